@@ -4,12 +4,16 @@ PYTHON ?= python3
 VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
+# pip compiles what it installs, but not an editable project. Without bytecode every start of a service
+# compiles some hundred files, while its lease runs out.
+unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: demo compose-demo test test-newest test-oldest constraints check soak-part soak-all compose chaos drills fencing network network-soak volumes postgres lab traces simulation simulate crash crash-replay soak model bench generate clean
 
 $(STAMP): pyproject.toml constraints.txt
 	$(PYTHON) -m venv $(VENV)
 	$(BIN)/pip install --quiet --disable-pip-version-check --constraint constraints.txt -e '.[dev]'
+	$(BIN)/python -m compileall -q services shared
 	touch $@
 
 # A newer tested set: the newest versions that pyproject.toml allows. Test it before you keep it.
