@@ -10,6 +10,7 @@ import shutil
 import signal
 import socket
 import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -25,6 +26,8 @@ LAN, SAN, OTHER_SAN, OUT = NETWORKS = range(4)
 HERE_OCTET = 254
 OBSERVER = f"10.9.{OUT}.{HERE_OCTET}"
 """Of this machine."""
+MEMORY = 640 << 20
+"""Bytes. What a machine writes outside of its disk counts, too."""
 DISK = 512 << 20
 """Bytes of what a machine keeps without power."""
 BOOTS_WITHIN = 60.0
@@ -43,10 +46,11 @@ def need(*tools: str) -> None:
 
 
 class Machine:
-    """One of them: off, until it is booted."""
+    """One of them: off, until it is booted. Set `memory` and `disk`, in bytes, before that."""
 
     def __init__(self, folder: Path, namespace: str, name: str, octet: int) -> None:
         self.name, self.octet = name, octet
+        self.memory, self.disk = MEMORY, DISK
         self._folder, self.namespace = folder, namespace
         self._disk = folder / f"{name}.img"
         self._guest: Guest | None = None
@@ -60,12 +64,14 @@ class Machine:
         """Power on; it takes commands when this returns."""
         if not self._disk.exists():
             with self._disk.open("wb") as made:
-                made.truncate(DISK)
+                made.truncate(self.disk)
             subprocess.run(["mkfs.ext4", "-q", "-F", self._disk], check=True, timeout=60)
         console = self._folder / f"{self.name}.console"
         given = {"name": self.name, "octet": self.octet, "folder": self._folder, "here": HERE}
         given["PATH"] = f"{os.environ['PATH']}:/usr/sbin:/sbin"  # what `need` found, it finds
-        argv = ["linux.uml", "mem=640M", "root=/dev/root", "rootfstype=hostfs", "rootflags=/", "ro"]
+        given["environment"] = sys.prefix
+        argv = ["linux.uml", f"mem={self.memory >> 20}M"]
+        argv += ["root=/dev/root", "rootfstype=hostfs", "rootflags=/", "ro"]
         argv += [f"init={HERE / 'boot'}", "quiet", "con=null", "con0=fd:0,fd:1"]
         argv += [f"umid={self.name}", f"ubda={self._disk}"]
         # With hardware addresses of their own: a machine that boots again is found at once.
