@@ -78,7 +78,11 @@ class Machine:
         wires = [(net, f"fe:fd:0:0:{net}:{self.octet}") for net in NETWORKS]
         argv += [f"eth{net}=tuntap,{self._tap(net)},{address}" for net, address in wires]
         argv += [f"lab.{key}={value}" for key, value in given.items()]
-        home = {"TMPDIR": str(self._folder), "HOME": str(self._folder)}
+        # Its memory is a file in TMPDIR: on a disk, all of it would be written out again and again.
+        home = {"TMPDIR": "/dev/shm", "HOME": str(self._folder)}
+        # The kernel and its processes take turns, which is twice as fast on one processor.
+        processors = sorted(os.sched_getaffinity(0))
+        argv[:0] = ["taskset", "--cpu-list", str(processors[self.octet % len(processors)])]
         with lab.inside(self.namespace), console.open("wb") as file:
             self._process = subprocess.Popen(
                 argv,
