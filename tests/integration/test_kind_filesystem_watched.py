@@ -18,6 +18,7 @@ from holdfast.kinds.base import ResourceState
 from holdfast.kinds.filesystem import mounts, watch
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.volume.attaching.record import Attachment
+from holdfast.local.stopping import end
 from tests.support.buses import MakeBus
 from tests.support.data_path import DataPath, running
 from tests.support.hands_host import Host, host
@@ -63,7 +64,7 @@ class Seen:
 
     async def is_now(self, health: Health, why: str) -> None:
         """Within a few seconds, though the next look is far."""
-        await until(lambda: self.health is health and why in self.why, within=8.0, what=self.why)
+        await until(lambda: self.health is health and why in self.why, within=30.0, what=self.why)
 
 
 @asynccontextmanager
@@ -91,7 +92,7 @@ async def test_what_others_do_to_a_mount_is_seen(
         run("mount", "-o", "remount,rw", it.root)
         await seen.is_now(Health.OK, "mounted")
         run("umount", it.root)
-        await seen.is_now(Health.FAILED, "somebody unmounted")
+        await seen.is_now(Health.FAILED, "was unmounted")
 
 
 def nbdfuse_of(path: DataPath) -> int:
@@ -212,3 +213,16 @@ async def by_somebody(alpha: Host, device: Path, root: Path) -> None:
     assert mounts.at(mounts.read(), str(root)) is not None
     assert len(alpha.all(ResourceStopped)) > stops
     assert (await alpha.done("stop", 3, "stop 3")).error == ""
+
+
+async def test_a_look_that_is_slow_is_waited_for(device, tmp_path, monkeypatch):
+    monkeypatch.setattr(watch, "WITHIN", 0.001)
+    config = FilesystemResource(mountpoint=str(tmp_path / "root"), device=str(device))
+    Mounted(config).ok("start")
+    told = []
+    looking = asyncio.create_task(watch.make(config, KNOWN).run(lambda how, _: told.append(how)))
+    try:
+        await until(lambda: len(told) > 1, within=watch.HANGS)
+    finally:
+        await end(looking)
+    assert told[:2] == [Health.UNKNOWN, Health.OK]

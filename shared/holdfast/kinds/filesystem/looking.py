@@ -1,5 +1,6 @@
 """How a file system is: whether it is mounted, for recovery, and whether it works."""
 
+import contextlib
 import mmap
 import os
 from enum import IntEnum
@@ -39,15 +40,16 @@ def look(task: Task) -> tuple[Answer, str]:
     """Whether it works: it may hang for as long as its disk does. Raises Problem, OSError."""
     there = mounts.at(mounts.read(), task.mountpoint)
     if there is None or not origin.is_it(task, there):
-        return Answer.GONE, f"somebody unmounted {task.mountpoint}"
+        return Answer.GONE, f"{task.mountpoint} was unmounted"
     if there.read_only and not task.read_only:
         return Answer.FAILED, (
-            f"{task.mountpoint} is read-only: the kernel found errors, or somebody remounted it"
+            f"{task.mountpoint} is read-only: the kernel found errors, or it was remounted"
         )
     try:
         about = os.statvfs(task.mountpoint)
         if origin.block(there.source):
-            _read(there.source)
+            with contextlib.suppress(PermissionError):  # as in a container: no fault of the disk
+                _read(there.source)
     except OSError as error:
         return Answer.FAILED, f"its disk fails: {error.strerror}"
     free = about.f_bavail * about.f_frsize

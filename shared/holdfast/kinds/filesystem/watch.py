@@ -45,7 +45,7 @@ class FilesystemWatcher:
         self._point = os.path.normpath(config.mountpoint)
         commands = config.commands()
         look = [*commands.probe[:-1], "look"]
-        self._check = CommandCheck(command=look, deadline=WITHIN)
+        self._check = CommandCheck(command=look, deadline=HANGS)
         self._environment = clean_environment() | commands.environment
 
     async def run(self, report: Report) -> None:
@@ -54,12 +54,21 @@ class FilesystemWatcher:
         with _changes() as changed:
             while True:
                 changed.clear()
-                result = await command.run(self._check, self._environment)
+                result = await self._look(report)
                 now = clock.monotonic()
                 if "exit_code" in result.measurements:
                     answered = now
                 report(*judge(result, now - answered))
                 await self._news(changed, now + LOOK_EVERY)
+
+    async def _look(self, report: Report) -> CheckResult:
+        """A slow one goes on: if each were cut short, a busy host would never get an answer."""
+        slow = f"its disk does not answer: a look takes more than {WITHIN:g} s"
+        late = asyncio.get_running_loop().call_later(WITHIN, report, Health.UNKNOWN, slow)
+        try:
+            return await command.run(self._check, self._environment)
+        finally:
+            late.cancel()
 
     async def _news(self, changed: asyncio.Event, until: float) -> None:
         """Until something is mounted or unmounted, or this one has other options. The kernel tells
