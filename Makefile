@@ -34,11 +34,14 @@ check: $(STAMP)
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
 
-# Five at a time on two cores: most tests wait for real servers and processes, not for the
-# processor. The longest files first (tests/conftest.py), which xdist's own order would undo.
-TESTS = pytest -n 5 --dist loadfile --no-loadscope-reorder -m 'not compose and not chaos and not simulation and not fencing and not lab'
+# First what computes, then what waits for real servers and processes: side by side, the one starves
+# the leases of the other. The longest files first (tests/conftest.py), which xdist's order would undo.
+TESTS = pytest --dist loadfile --no-loadscope-reorder -m 'not compose and not chaos and not simulation and not fencing and not lab'
+COMPUTING = -n 3 tests/unit tests/simulation
+WAITING = -n 4 tests/integration
 test: check
-	$(BIN)/$(TESTS)
+	$(BIN)/$(TESTS) $(COMPUTING)
+	$(BIN)/$(TESTS) $(WAITING)
 
 # The same tests with the newest of everything, also of what pyproject.toml does not allow yet, and
 # with the oldest that it does allow.
@@ -46,7 +49,8 @@ test-newest test-oldest: test-%:
 	$(PYTHON) -m venv --clear .venv-$*
 	.venv-$*/bin/pip install --quiet --disable-pip-version-check -e '.[dev]'
 	.venv-$*/bin/pip install --quiet --disable-pip-version-check --upgrade $$($(PYTHON) -m tests.support.versions $*)
-	.venv-$*/bin/$(TESTS)
+	.venv-$*/bin/$(TESTS) $(COMPUTING)
+	.venv-$*/bin/$(TESTS) $(WAITING)
 
 # A test or two of each long suite: that it works at all. One case of each, where it plays many.
 PART := tests/network/test_lease_only.py::test_isolated_owner_stops_before_its_lease_ends_and_the_group_moves \

@@ -1,12 +1,10 @@
 """Fixtures for all tests."""
 
-import contextlib
 import faulthandler
-import os
 from collections.abc import Generator
 
 import pytest
-from hypothesis import settings
+from hypothesis import HealthCheck, settings
 
 pytest_plugins = [
     "tests.support.nats",
@@ -17,14 +15,14 @@ pytest_plugins = [
 ]
 
 # How long an example takes says nothing: the machine may be busy with something else.
-settings.register_profile("holdfast", deadline=None)
+# The same examples in every run: a failure is one of the change, not of the day.
+settings.register_profile(
+    "holdfast", deadline=None, suppress_health_check=[HealthCheck.too_slow], derandomize=True
+)
 settings.load_profile("holdfast")
 
 CLEAN_UP = 240
 """Seconds for the clean-up of a test, above what its own deadlines add up to."""
-
-GIVE_WAY = 10
-"""Their nice value."""
 
 LONG = (
     "test_docs.py",
@@ -37,27 +35,23 @@ LONG = (
     "test_failover_kills.py",
     "test_bad_input.py",
     "test_recovery.py",
+    "test_kinds.py",
+    "test_recovery_retired.py",
+    "test_volume_membership.py",
+    "test_volume_founding.py",
     "test_volumes.py",
     "test_subscribers.py",
     "test_told_to_others.py",
     "test_trace_of_a_failover.py",
     "test_lease_model.py",
 )
-"""Files that take longest, in the order in which they are handed out to workers: those that compute
-among those that wait, and none of them last."""
+"""Files that take longest, in the order in which they are handed out to workers."""
 
 
 def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
     """The long files first; the others stay in their order."""
     order = {name: number for number, name in enumerate(LONG)}
     items.sort(key=lambda item: order.get(item.path.name, len(LONG)))
-
-
-@pytest.hookimpl(tryfirst=True)
-def pytest_runtest_protocol(item: pytest.Item) -> None:
-    """Tests that only compute give way to those beside them that run a cluster, with its clocks."""
-    with contextlib.suppress(PermissionError):  # others than root step back once, and stay there
-        os.setpriority(os.PRIO_PROCESS, 0, 0 if "integration" in item.path.parts else GIVE_WAY)
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)

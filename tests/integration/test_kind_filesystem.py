@@ -9,8 +9,10 @@ from pathlib import Path
 
 import pytest
 
+from holdfast.kinds.filesystem import notes
 from holdfast.kinds.filesystem.disk import LINKS, loops
 from holdfast.kinds.filesystem.section import FilesystemResource
+from holdfast.kinds.filesystem.task import Task
 from tests.support.data_path import DataPath, running
 from tests.support.loop_device import loop_device
 from tests.support.mounting import Mounted, cleared, need_mounts
@@ -263,5 +265,4 @@ def test_a_start_that_was_ended_halfway_is_undone(served: DataPath) -> None:
 
 def loops_of(it: Mounted) -> list[str]:
     """Its loop devices."""
-    notes = Path("/run/holdfast/filesystems")
-    return [one for path in notes.glob(f"{it.root.name}-*/v1") for one in loops(str(path))]
+    return loops(str(notes.folder(Task(mountpoint=str(it.root))) / "v1"))

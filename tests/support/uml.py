@@ -116,7 +116,7 @@ def booted_by(folder: Path, text: str, *options: str, says: str = "console") -> 
             stdin=subprocess.DEVNULL,
             stdout=console,
             stderr=subprocess.STDOUT,
-            env={**os.environ, "TMPDIR": str(folder), "HOME": str(folder)},
+            env={**os.environ, "TMPDIR": "/dev/shm", "HOME": str(folder)},
             start_new_session=True,
         )
     (folder / says).touch()
