@@ -160,7 +160,7 @@ def test_a_kill_and_a_restart_lose_nothing_and_only_one_serves(tmp_path: Path) -
                 check=False,
             )
             assert second.returncode == 2
-            assert "somebody else holds it" in second.stderr
+            assert "another process holds it" in second.stderr
             path.kill()
             with pytest.raises((EOFError, ConnectionError)):
                 client.read(0, 6)

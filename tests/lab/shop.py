@@ -2,17 +2,26 @@
 
 import contextlib
 import json
-from collections.abc import Callable, Iterator
+import os
+import time
+from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
+from holdfast.console.volume_view import degraded
 from holdfast.wire import StatusReply
 from tests.lab import ear
 from tests.lab.cluster import Cluster
 from tests.lab.ear import Ear
-from tests.lab.machines import HERE_OCTET, LAN, OBSERVER, Machine, machines
+from tests.lab.machines import HERE_OCTET, LAN, OBSERVER, OTHER_SAN, SAN, Machine, machines, need
+from tests.lab.storages import Storage
 
 WRITER = Path(__file__).with_name("writer.py")
+ROUNDS = range(int(os.environ.get("LAB_ROUNDS", "1")))
+MOVED_WITHIN = 180.0
+EXT4 = """
+files = { kind = "filesystem", volume = "orders", mountpoint = "/srv/orders", type = "ext4" }
+"""
 CLUSTER = f"""
 [cluster]
 name = "shop"
@@ -28,12 +37,11 @@ address = "10.9.{LAN}.2"
 address = "10.9.{LAN}.{HERE_OCTET}"
 
 [volumes.orders]
-probe_interval = 2
-probe_deadline = 4
 {{volume}}
 
 [groups.shop]
 nodes = ["alpha", "beta"]
+moves_window = 1
 [groups.shop.resources]
 store = {{{{ kind = "volume", volume = "orders" }}}}
 {{more}}
@@ -51,10 +59,76 @@ class Shop(NamedTuple):
     storage: Machine
     cluster: Cluster
     ear: Ear
+    kind: Storage
+
+    def do(self, arguments: str) -> str:
+        """What a `holdfast` command says. It must succeed."""
+        code, said = self.cluster.holdfast(arguments, within=MOVED_WITHIN)
+        assert code == 0, f"{said}\n{self.account()}"
+        return said
+
+    def shows(self, words: str, command: str = "volume status") -> None:
+        """Wait until a command says so."""
+        deadline = time.monotonic() + MOVED_WITHIN
+        while words not in (said := self.cluster.holdfast(command)[1]):
+            assert time.monotonic() < deadline, f"no {words!r} in {said}\n{self.account()}"
+            time.sleep(1)
+
+    def account(self) -> str:
+        """For a test that fails."""
+        events = self.cluster.holdfast("events --since all")[1].splitlines()
+        return "\n".join([self.cluster.holdfast("status")[1], *events[-50:]])
+
+    @contextlib.contextmanager
+    def _explained(self) -> Iterator[None]:
+        try:
+            yield
+        except AssertionError as error:
+            error.add_note(self.account())
+            raise
+
+    def writes(self, host: Machine) -> None:
+        """Wait for a write that began after now."""
+        for _ in range(2):
+            self.ear.first(host.name, "wrote", after=len(self.ear.told), within=MOVED_WITHIN)
+
+    def reboot(self, host: Machine) -> None:
+        """Its power is back."""
+        host.boot()
+        self.kind.reach(host, self.storage)
+        self.cluster.start(host)
+
+    @contextlib.contextmanager
+    def moving(self) -> Iterator[tuple[Machine, Machine]]:
+        """Owner and standby. What is done to them moves the group, and loses no write."""
+        owner, other = self.settled()
+        told = len(self.ear.told)
+        yield owner, other
+        with self._explained():
+            began = self.ear.first(other.name, "began", after=told, within=MOVED_WITHIN)
+        assert began.number >= self.ear.last(owner.name), "an acknowledged write is lost"
+
+    def survives_a_power_cut(self) -> None:
+        """Of the owner, which then returns."""
+        with self.moving() as (owner, other):
+            owner.cut_power()
+        self.reboot(owner)
+        assert self.settled()[0] is other
+
+    def survives_a_partition(self) -> None:
+        """The owner is cut off from everything, and acknowledges nothing once it is replaced."""
+        with self.moving() as (owner, other):
+            owner.unplug(LAN, SAN, OTHER_SAN)
+        last = self.ear.last(owner.name)
+        owner.plug_in(LAN, SAN, OTHER_SAN)
+        self.kind.mend(owner)
+        assert self.settled()[0] is other
+        assert self.ear.last(owner.name) == last, "two writers"
 
     def settled(self) -> tuple[Machine, Machine]:
         """The owner, which writes, and the other one."""
-        owner = self.cluster.until(all_well, "well on both hosts").groups[0].owner
+        with self._explained():
+            owner = self.cluster.until(all_well, "well on both hosts").groups[0].owner
         assert owner is not None
         self.ear.first(owner, "wrote", after=len(self.ear.told), within=60)
         return (self.alpha, self.beta) if owner == "alpha" else (self.beta, self.alpha)
@@ -68,30 +142,31 @@ class Shop(NamedTuple):
 
 
 def all_well(status: StatusReply) -> bool:
-    """The group runs, and both hosts tell that they reach the storage."""
-    told = [one for one in status.volumes if one.heard and not one.pulse.problem]
-    return len(told) == 2 and status.groups[0].reported == "active"
+    """The group runs, and both hosts could run it."""
+    roles = [one.pulse.role for one in status.volumes]
+    well = len(roles) == 2 and roles.count("primary") == 1 and not any(degraded(status.volumes))
+    return well and status.groups[0].reported == "active"
 
 
 @contextlib.contextmanager
-def opened(
-    folder: Path,
-    volume: str,
-    more: str,
-    share: Callable[[Machine], None],
-    reach: Callable[[Machine, Machine], None],
-) -> Iterator[Shop]:
-    """With these lines for the volume and for further resources. `share` offers the storage,
-    `reach` lets a host use it."""
-    text = CLUSTER.format(volume=volume, more=more)
+def opened(folder: Path, kind: Storage, files: str = EXT4) -> Iterator[Shop]:
+    """On this kind of storage, with these lines for its file system."""
+    need(*kind.tools)
+    text = CLUSTER.format(volume=kind.volume, more=files if kind.disk else "")
     with machines(folder, "alpha", "beta", "storage") as (alpha, beta, storage):
-        for one in (storage, alpha, beta):
-            one.boot()
-        share(storage)
+        if kind.share:
+            storage.boot()
+            kind.share(storage)
         for one in (alpha, beta):
-            reach(one, storage)
+            one.boot()
+            kind.reach(one, storage)
+        kind.prepare(alpha)
         with (
             ear.listening(alpha.namespace, OBSERVER) as heard,
             Cluster.running(folder, text, [alpha, beta]) as cluster,
         ):
-            yield Shop(alpha, beta, storage, cluster, heard)
+            shop = Shop(alpha, beta, storage, cluster, heard, kind)
+            if kind.create:
+                cluster.until(lambda status: len(status.volumes) == 2, "told by both hosts")
+                shop.do("volume create orders")
+            yield shop

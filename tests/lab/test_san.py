@@ -5,43 +5,27 @@ from collections.abc import Iterator
 
 import pytest
 
-from tests.lab import shared_disk
-from tests.lab.machines import Machine, need
-from tests.lab.shop import Shop, all_well, opened
+from tests.lab import shared_disk, storages
+from tests.lab.shop import ROUNDS, Shop, all_well, opened
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
-MOVED_WITHIN = 150.0
 TOLD_WITHIN = 60.0
 TRIES = 20
-VOLUME = f"""
-driver = "san"
-device = "{shared_disk.DISK}"
-"""
-FILES = """
-files = { kind = "filesystem", volume = "orders", mountpoint = "/srv/orders", type = "ext4" }
-"""
 
 
 @pytest.fixture(scope="module")
 def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
-    """The disk is reached by two paths, and has a file system."""
-    need(*shared_disk.TOOLS)
-
-    def reach(host: Machine, storage: Machine) -> None:
-        shared_disk.log_in(host, storage)
-        host.run(f"blkid {shared_disk.DISK} || mkfs.ext4 -q {shared_disk.DISK}")
-
-    folder = tmp_path_factory.mktemp("lab")
-    with opened(folder, VOLUME, FILES, shared_disk.share, reach) as made:
+    """The disk is reached by two paths."""
+    with opened(tmp_path_factory.mktemp("lab"), storages.ISCSI) as made:
         yield made
 
 
-def test_power_is_cut_and_the_old_owner_may_not_write_when_it_is_back(shop: Shop) -> None:
-    owner, other = shop.settled()
-    told = len(shop.ear.told)
-    owner.cut_power()
-    began = shop.ear.first(other.name, "began", after=told, within=MOVED_WITHIN)
-    assert began.number >= shop.ear.last(owner.name), "an acknowledged write is lost"
+@pytest.mark.parametrize("round", ROUNDS)
+def test_power_is_cut_and_the_old_owner_may_not_write_when_it_is_back(
+    shop: Shop, round: int
+) -> None:
+    with shop.moving() as (owner, _):
+        owner.cut_power()
 
     owner.boot()
     shared_disk.log_in(owner, shop.storage)
@@ -57,15 +41,10 @@ def test_power_is_cut_and_the_old_owner_may_not_write_when_it_is_back(shop: Shop
 
 
 def test_an_owner_that_alone_loses_the_disk_hands_over(shop: Shop) -> None:
-    owner, other = shop.settled()
-    shared_disk.patience(owner, 5)
-    told = len(shop.ear.told)
-    owner.unplug(*shared_disk.NETWORKS)
-    try:
-        began = shop.ear.first(other.name, "began", after=told, within=MOVED_WITHIN)
-    finally:
-        owner.plug_in(*shared_disk.NETWORKS)
-    assert began.number >= shop.ear.last(owner.name), "an acknowledged write is lost"
+    with shop.moving() as (owner, _):
+        shared_disk.patience(owner, 5)
+        owner.unplug(*shared_disk.NETWORKS)
+    owner.plug_in(*shared_disk.NETWORKS)
     shared_disk.mend(owner)
 
 
@@ -83,3 +62,8 @@ def test_a_storage_that_nobody_reaches_moves_nothing_and_is_told_once(shop: Shop
         shop.storage.plug_in(*shared_disk.NETWORKS)
     assert shop.settled()[0] is owner
     assert shop.refusals() == refused + 1
+
+
+@pytest.mark.parametrize("round", ROUNDS)
+def test_the_owner_is_cut_off(shop, round):
+    shop.survives_a_partition()

@@ -3,6 +3,10 @@
 import os
 import socket
 import sys
+import time
+
+PAUSE = 0.01
+"""Seconds between two writes: its machine has one processor, for Holdfast too."""
 
 
 def main(path: str, host: str, port: str) -> None:
@@ -22,6 +26,7 @@ def main(path: str, host: str, port: str) -> None:
             file.flush()
             os.fsync(file.fileno())
             told.sendall(f"{name} wrote {number}\n".encode())
+            time.sleep(PAUSE)
 
 
 if __name__ == "__main__":

@@ -51,7 +51,7 @@ def test_a_good_file_loads(tmp_path: Path) -> None:
 
 WRONG = [
     ('"replicated"', '"replicate"', "volumes.data.driver", "did you mean `replicated`"),
-    ('driver = "replicated"', "", "volumes.data.driver", "directory, san, replicated"),
+    ('driver = "replicated"', "", "volumes.data.driver", "san, nas, replicated, drbd"),
     ('"20GiB"', '"20"', "volumes.data.size", "20GiB"),
     ('"20GiB"', "20", "volumes.data.size", "20GiB"),
     ('"20GiB"', '"0GiB"', "volumes.data.size", ""),

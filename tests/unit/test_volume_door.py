@@ -30,7 +30,7 @@ async def test_a_socket_at_which_somebody_listens_stays_there(tmp_path: Path) ->
     path = tmp_path / "nbd.sock"
     first, second = door(path), door(path)
     await first.open(MemoryVolume(SIZE))
-    with pytest.raises(CannotListen, match="somebody listens"):
+    with pytest.raises(CannotListen, match="another process listens"):
         await second.open(MemoryVolume(SIZE))
     second.cut()
     assert path.is_socket()

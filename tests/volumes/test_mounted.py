@@ -114,7 +114,7 @@ def test_a_block_device_is_served_and_held(tmp_path: Path) -> None:
         run("mkfs.ext4", "-q", "-F", device)
         with mounted(device, tmp_path / "mnt"):
             second = DataPath(tmp_path, file=device)
-            with pytest.raises(AssertionError, match="somebody else holds it"):
+            with pytest.raises(AssertionError, match="another process holds it"):
                 second.start()
             second.kill()
 

@@ -7,7 +7,7 @@ from rich.markup import escape
 
 from holdfast.bus.bus import Bus
 from holdfast.config.model import ClusterFile, VolumeResource
-from holdfast.config.volume_check import replicated
+from holdfast.config.volume_check import copied
 from holdfast.console.ask import status_where
 from holdfast.console.status import ask
 from holdfast.console.volume_ask import NotThere, served, tell
@@ -54,7 +54,7 @@ def _volumes(cluster: ClusterFile, group: str) -> list[str]:
     return [
         resource.volume
         for resource in resources.values()
-        if isinstance(resource, VolumeResource) and resource.volume in replicated(cluster)
+        if isinstance(resource, VolumeResource) and resource.volume in copied(cluster)
     ]
 
 
@@ -66,7 +66,8 @@ def _stated(statuses: list[VolumeStatus], node: str) -> str:
         for member in status.pulse.members
         if status.pulse.role == "primary" and member.node == node
     ]
-    if not said:
+    # DRBD counts what it could not send, but not what is on its way.
+    if not said or (said[0].connected and statuses[0].pulse.driver == "drbd"):
         return "how much it lacks is not known"
     seconds = max(said[0].lag_seconds if said[0].lag_bytes else 0.0, said[0].behind_seconds)
     lag = f", the last {seconds:.1f} s" if seconds else ""

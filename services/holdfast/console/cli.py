@@ -82,6 +82,7 @@ _GROUPS = {
             "members": ("holdfast.console.volume:members", "Add or remove a copy."),
             "verify": ("holdfast.console.volume:verify", "Compare a copy with the primary's."),
             "resize": ("holdfast.console.volume:resize", "Grow it to the cluster file's size."),
+            "resolve": ("holdfast.console.volume:resolve", "End a split brain of DRBD."),
             "fallback": ("holdfast.console.volume:fallback", "Undo an unfinished resync."),
         },
     ),

@@ -8,8 +8,8 @@ from rich.console import Console
 from rich.markup import escape
 
 from holdfast.bus.bus import Bus
-from holdfast.config.volume_check import replicated
-from holdfast.config.volumes import ReplicatedVolume
+from holdfast.config.volume_check import copied
+from holdfast.config.volumes import CopiedVolume, DrbdVolume
 from holdfast.console import volume_view
 from holdfast.console.ask import status_where
 from holdfast.console.configuring import asking
@@ -30,6 +30,7 @@ from holdfast.wire.volumes import (
     CreateVolume,
     FallBackVolume,
     ResizeVolume,
+    ResolveSplit,
     VerifyVolume,
     VolumeRequest,
 )
@@ -90,15 +91,15 @@ async def create(
         How long to wait until that copy is ready: seconds, or a duration such as 2m.
     """
     config = await _configured(which, volume)
-    if content_of is not None and content_of not in config.members:
-        raise NotThere(
-            f"{content_of} is no member of volume {volume}",
-            place="--content-of",
-            cure=f"choose one of {', '.join(config.members)}",
-        )
+    if content_of is not None:
+        _require_member(config, volume, content_of, "--content-of")
     bus = await which.connect()
     try:
         node = content_of or await _whole(bus, volume) or next(iter(config.members))
+        if isinstance(config, DrbdVolume):
+            (peer,) = config.members.keys() - {node}
+            if code := await _carry_out(bus, peer, _change("add", volume, peer, overwrite)):
+                return code
         request = CreateVolume(volume=volume, operator=getpass.getuser(), overwrite=overwrite)
         code = await _carry_out(bus, node, request)
         return code or await _ready(bus, volume, node, timeout)
@@ -133,14 +134,33 @@ async def members(
     """
     bus = await which.connect()
     try:
-        request = ChangeMember(
-            action=action,
-            volume=volume,
-            member=node,
-            operator=getpass.getuser(),
-            overwrite=overwrite,
-        )
-        return await _carry_out(bus, await _primary(bus, volume), request)
+        drbd = any(one.pulse.driver == "drbd" for one in await statuses(bus, volume))
+        asked = node if drbd else await _primary(bus, volume)
+        return await _carry_out(bus, asked, _change(action, volume, node, overwrite))
+    finally:
+        await bus.close()
+
+
+async def resolve(volume: str, /, *, discard: str, which: Which = HERE) -> int:
+    """End a split brain of DRBD: one copy loses what it wrote alone. Exit code 1: refused.
+
+    Parameters
+    ----------
+    volume
+        The volume.
+    discard
+        The node whose writes are given up. It must not serve the volume.
+    """
+    config = await _configured(which, volume)
+    _require_member(config, volume, discard, "--discard")
+    bus = await which.connect()
+    try:
+        if not any(one.pulse.split for one in await statuses(bus, volume)):
+            Console(highlight=False).print(f"[bold red]refused:[/] {volume} has no split brain")
+            return 1
+        request = ResolveSplit(volume=volume, discard=discard, operator=getpass.getuser())
+        (survivor,) = config.members.keys() - {discard}
+        return await _carry_out(bus, discard, request) or await _carry_out(bus, survivor, request)
     finally:
         await bus.close()
 
@@ -206,6 +226,20 @@ async def fallback(volume: str, node: str, /, *, which: Which = HERE) -> int:
         await bus.close()
 
 
+def _require_member(config: CopiedVolume, volume: str, node: str, flag: str) -> None:
+    if node not in config.members:
+        cure = f"choose one of {', '.join(config.members)}"
+        raise NotThere(f"{node} is no member of volume {volume}", place=flag, cure=cure)
+
+
+def _change(
+    action: Literal["add", "remove"], volume: str, node: str, overwrite: bool
+) -> ChangeMember:
+    return ChangeMember(
+        action=action, volume=volume, member=node, operator=getpass.getuser(), overwrite=overwrite
+    )
+
+
 async def _carry_out(bus: Bus, node: str, request: VolumeRequest) -> int:
     console = Console(highlight=False, soft_wrap=True)
     answer = await tell(bus, node, request)
@@ -245,13 +279,13 @@ async def _primary(bus: Bus, volume: str) -> str:
     return (await serving(bus, volume)).node
 
 
-async def _configured(which: Which, volume: str) -> ReplicatedVolume:
+async def _configured(which: Which, volume: str) -> CopiedVolume:
     """By the cluster file of this machine, or by a newer one that was applied."""
-    known = replicated(which.find().cluster)
+    known = copied(which.find().cluster)
     if volume not in known:
         bus = await which.connect()
         try:
-            known = replicated((await asking.known(bus)).cluster())
+            known = copied((await asking.known(bus)).cluster())
         finally:
             await bus.close()
     if volume not in known:

@@ -5,7 +5,10 @@ from collections.abc import Iterator
 from rich.markup import escape
 from rich.table import Table
 
-from holdfast.wire.volumes import Comparing, MemberPulse, VolumePulse, VolumeStatus
+from holdfast.wire.volumes import Comparing, MemberPulse, VolumePulse, VolumeStatus, split_brain
+
+_OWNED = {"san": "only this node may write", "nas": "mounted here"}
+"""The drivers that have one copy for all nodes, and what its owner has of it."""
 
 
 def volumes(statuses: list[VolumeStatus]) -> Table:
@@ -13,21 +16,32 @@ def volumes(statuses: list[VolumeStatus]) -> Table:
     table = Table("volume", "node", "role", "copy", "epoch", "state")
     for status in statuses:
         copy, seen = status.pulse, as_seen(statuses, status)
-        good = status.heard and copy.standing in ("in_sync", "following") and not copy.problem
-        role = "standby" if (copy.driver, copy.role) == ("san", "off") else copy.role
+        word = state(status, seen)
+        role = "standby" if copy.driver in _OWNED and copy.role == "off" else copy.role
         table.add_row(
             copy.volume,
             status.node,
             role if status.heard else f"{role}, not heard now",
-            f"[{'green' if good else 'red'}]{_standing(status)}[/]",
+            f"[{'green' if word in ('in sync', 'lagging') else 'red'}]{word}[/]",
             str(copy.epoch),
             escape("; ".join(_said(copy, seen))),
         )
     return table
 
 
-def _standing(status: VolumeStatus) -> str:
-    return status.pulse.standing.replace("_", " ") if status.heard else "not heard"
+def state(status: VolumeStatus, seen: MemberPulse | None) -> str:
+    """A copy in one word, the same for every driver. `seen`: by its primary."""
+    copy = status.pulse
+    words = {
+        "not heard": not status.heard,
+        "split": copy.split,
+        "frozen": copy.frozen,
+        "resyncing": seen is not None and seen.resync is not None,
+        "behind": copy.standing in ("behind", "accepted"),
+        "lost": copy.problem or copy.standing == "none",
+        "lagging": copy.standing == "following",
+    }
+    return next((word for word, applies in words.items() if applies), "in sync")
 
 
 def as_seen(statuses: list[VolumeStatus], status: VolumeStatus) -> MemberPulse | None:
@@ -48,18 +62,23 @@ def _said(copy: VolumePulse, seen: MemberPulse | None) -> Iterator[str]:
         yield copy.problem
     if copy.frozen:
         yield f"writes wait: {copy.frozen}"
-    if copy.driver == "san" and not copy.problem:
-        who = "only this node may write" if copy.role == "primary" else "within reach"
-        yield f"{size(copy.size)}, {who}"
-    elif copy.role == "primary" and copy.driver != "san":
-        yield f"{size(copy.size)}, {copy.clients} clients"
+    if copy.split:
+        yield split_brain(copy.volume)
+    if copy.standing == "accepted":
+        yield "an operator accepted the loss"
+    if copy.driver in _OWNED and not copy.problem:
+        who = _OWNED[copy.driver] if copy.role == "primary" else "within reach"
+        yield f"{size(copy.size)}, {who}" if copy.size else who
+    elif copy.role == "primary" and copy.driver not in _OWNED:
+        use = copy.socket if copy.driver == "drbd" else f"{copy.clients} clients"
+        yield f"{size(copy.size)}, {use}"
     if seen is None:
         return
     if not seen.connected:
         yield "not connected" + (f": {seen.problem}" if seen.problem else "")
     elif seen.silent:
         yield f"silent for {seen.silent:.1f} s"
-    if copy.standing == "following" or seen.lag_bytes:
+    if (copy.standing == "following" and copy.driver != "drbd") or seen.lag_bytes:
         yield f"lag {size(seen.lag_bytes)}, {seen.lag_seconds:.1f} s"
     if seen.resync is not None:
         yield f"resync {_progress(seen.resync)}"
@@ -100,6 +119,8 @@ def complaints(statuses: list[VolumeStatus]) -> Iterator[tuple[str, str]]:
             yield node, f"{where}: {copy.problem}"
         elif copy.standing not in ("in_sync", "following"):
             yield node, f"{where} is {copy.standing}: it does not have all writes"
+        if copy.split:
+            yield node, f"{where}: {split_brain(copy.volume)}"
         if copy.frozen:
             yield node, f"{where}: writes wait: {copy.frozen}"
 

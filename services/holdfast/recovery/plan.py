@@ -9,8 +9,11 @@ from holdfast.config.model import (
     ClusterFile,
     ProcessCheck,
     Resource,
+    VolumeResource,
 )
-from holdfast.config.volumes import SanVolume
+from holdfast.config.volume_check import devices
+from holdfast.config.volumes import DrbdVolume, NasVolume
+from holdfast.structs import replace
 
 OVERTIME = 6.0
 """What a stop may take beyond its timeout: killing, and being sure."""
@@ -64,13 +67,13 @@ class GroupPlan:
 
 def plans(cluster: ClusterFile, node: str, boot: str) -> dict[str, GroupPlan]:
     """The plan of every group that may run on `node`."""
-    disks = {n: one.device for n, one in cluster.volumes.items() if isinstance(one, SanVolume)}
+    disks = devices(cluster)
     return {
         name: GroupPlan(
             group=name,
             node=node,
             boot=boot,
-            resources=_ordered(group.resources),
+            resources=_ordered({key: _timed(cluster, one) for key, one in group.resources.items()}),
             disks=disks,
         )
         for name, group in cluster.groups.items()
@@ -93,6 +96,18 @@ def with_retired(plan: GroupPlan, left: Mapping[str, Resource]) -> GroupPlan:
             if name in plan.resources and config.ending() != plan.resources[name].ending()
         },
         disks=plan.disks,
+    )
+
+
+def _timed(cluster: ClusterFile, resource: Resource) -> Resource:
+    """A volume gets at least the time that its driver may need."""
+    volume = cluster.volumes.get(resource.volume) if isinstance(resource, VolumeResource) else None
+    if not isinstance(volume, DrbdVolume | NasVolume):
+        return resource
+    return replace(
+        resource,
+        start_timeout=max(resource.start_timeout, volume.takes),
+        stop_timeout=max(resource.stop_timeout, volume.takes),
     )
 
 

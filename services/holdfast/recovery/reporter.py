@@ -8,7 +8,7 @@ from collections.abc import Callable, Mapping
 from holdfast import clock
 from holdfast.bus import subjects
 from holdfast.bus.bus import BusError
-from holdfast.config.volume_check import replicated
+from holdfast.config.volume_check import copied
 from holdfast.events import Draft
 from holdfast.local import machine
 from holdfast.recovery.actor import Actor
@@ -85,7 +85,7 @@ class Reporter:
         """
         subject = subjects.command(self._rt.place, "storage_replication")
         while True:
-            volumes = replicated(self._rt.cluster).values()
+            volumes = copied(self._rt.cluster).values()
             if not any(self._rt.place in volume.members for volume in volumes):
                 await asyncio.sleep(LOOK_EVERY)
                 continue

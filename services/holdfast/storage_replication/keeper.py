@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Callable
 
 from holdfast import clock
-from holdfast.config.volumes import SharedVolume
+from holdfast.config.volumes import NasVolume, SharedVolume
 from holdfast.errors import HoldfastError
 from holdfast.events import EventData
 from holdfast.events.storage import VolumeActivated, VolumeRefused, VolumeReleased
@@ -42,6 +42,7 @@ class Keeper:
         self._access = Slot(f"access-{volume}")
         # Leaving a volume whose storage hangs must not wait for what hangs on it.
         self._leave = Slot(f"leave-{volume}")
+        self._takes = config.takes if isinstance(config, NasVolume) else config.probe_deadline
         self._seen: Looked | None = None
         self._lost = self._unseen = ""
         self._reached_since: float | None = None
@@ -133,7 +134,7 @@ class Keeper:
             marked = here or await self._folders.marked(self.volume)
             expected = self._folders.number(self.volume)
             problem = await self._attempt(
-                self._access, lambda: self._use(wanted, marked=marked, number=expected)
+                self._access, lambda: self._use(wanted, marked=marked, number=expected), self._takes
             )
             if problem:
                 await self._look()  # whoever decides what is next should know whether it is there
@@ -156,10 +157,11 @@ class Keeper:
         if order.epoch < known.mark.epoch and known.active:
             problem = f"epoch {order.epoch} is past: it is active at epoch {known.mark.epoch}"
             return self._refuse(order, problem)
+        # Also if it is not active: an activation that failed may have mounted it.
+        if problem := await self._attempt(self._leave, self._driver.release, self._takes):
+            return Acknowledged(ok=False, error=problem)
         if not known.active:
             return Acknowledged(ok=True)
-        if problem := await self._attempt(self._leave, self._driver.release):
-            return Acknowledged(ok=False, error=problem)
         try:
             self._memory.store(self.volume, Remembered(mark=known.mark, marked=True))
         except HoldfastError as error:
@@ -167,14 +169,15 @@ class Keeper:
         data = VolumeReleased(volume=self.volume, node=order.node, epoch=known.mark.epoch)
         return Acknowledged(ok=True, event=self._emit(data, order))
 
-    async def _attempt(self, slot: Slot, work: Callable[[], None]) -> str:
-        """Run blocking work with the configured deadline. Returns the problem, or ""."""
+    async def _attempt(self, slot: Slot, work: Callable[[], None], within: float = 0.0) -> str:
+        """Run blocking work, by default with a probe's deadline. Returns the problem, or ""."""
+        within = within or self.config.probe_deadline
         try:
-            await slot.run(work, self.config.probe_deadline)
+            await slot.run(work, within)
         except StillHanging:
             return "an earlier access still hangs: its storage does not answer"
         except TimeoutError:
-            return f"no answer from its storage within {self.config.probe_deadline:g} s"
+            return f"no answer from its storage within {within:g} s"
         except VolumeProblem as error:
             return str(error)[:1000]
         except OSError as error:

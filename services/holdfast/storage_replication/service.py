@@ -9,19 +9,23 @@ from holdfast import clock
 from holdfast.bus import subjects
 from holdfast.bus.bus import BusError
 from holdfast.config.volume_check import reached_by
-from holdfast.config.volumes import SharedVolume
+from holdfast.config.volumes import DrbdVolume, SharedVolume
 from holdfast.errors import HoldfastError
 from holdfast.events import EventData
 from holdfast.events.fields import volume_entity
 from holdfast.local.stopping import end
 from holdfast.service import Runtime
+from holdfast.storage_replication.drbd.agent import DrbdAgent
+from holdfast.storage_replication.drbd.member import Member
+from holdfast.storage_replication.drbd.resource import Resource
 from holdfast.storage_replication.drivers.choosing import driver
 from holdfast.storage_replication.folders import Folders
 from holdfast.storage_replication.keeper import Keeper
 from holdfast.storage_replication.memory import Memory
 from holdfast.storage_replication.replicated.fleet import Fleet
+from holdfast.storage_replication.under_way import UnderWay
 from holdfast.wire import Acknowledged, MonitorPulse, VolumeOrder
-from holdfast.wire.volumes import NodeLease, VolumePulse
+from holdfast.wire.volumes import NodeLease, VolumeAnswer, VolumePulse, VolumeRequest
 
 
 class NotANode(HoldfastError):
@@ -51,6 +55,8 @@ class Storage:
         self._fleet = Fleet(rt, self._memory, self._changed.set)
         self._folders = Folders(self._fleet.register)
         self._keepers: dict[str, Keeper] = {}
+        self._drbd: dict[str, DrbdAgent] = {}
+        self._orders = UnderWay(self._obey)
         self._reports = self._fleet.reports
         self._tasks: set[asyncio.Task[None]] = set()
         self._follows = self._tells = False
@@ -62,6 +68,7 @@ class Storage:
         self._run(self._pulses(), "pulses")
         try:
             await rt.bus.serve(self._subject, VolumeOrder | NodeLease, self._ordered)
+            await rt.bus.serve(subjects.storage_admin(rt.place), VolumeRequest, self._asked)
             await self._keep(list(self._fleet.agents))
             rt.reconfigured = self._reconfigured
             self._reconfigured()
@@ -85,25 +92,54 @@ class Storage:
         cluster = self._rt.cluster
         for name, config in cluster.volumes.items():
             if isinstance(config, SharedVolume) and name not in self._keepers:
-                made = driver(config, cluster, self._rt.place)
+                made = driver(name, config, cluster, self._rt.place)
                 keeper = Keeper(name, config, made, self._memory, self._folders, self._emit)
                 self._keepers[name] = keeper
                 self._run(self._watch(keeper), f"volume {name}")
-        if (self._keepers or self._fleet.agents) and not self._follows:
+            elif isinstance(config, DrbdVolume) and self._rt.place in config.members:
+                self._keep_drbd(name, config)
+        if self._known() and not self._follows:
             self._follows = True
             self._run(self._fleet.register.run(), "records")
         if self._keepers and not self._tells:
             self._tells = True
             self._run(self._folders.run(), "folders")
-        await self._fleet.start(replicated, self._run)
+        self._fleet.start(replicated, self._run)
         if replicated:
             self._changed.set()
+
+    def _keep_drbd(self, name: str, config: DrbdVolume) -> None:
+        if name in self._drbd:
+            return
+        rt = self._rt
+        member = Member(
+            name,
+            config,
+            Resource(rt.cluster, name, config, rt.place),
+            node=rt.place,
+            boot=rt.boot,
+            register=self._fleet.register,
+            memory=self._memory,
+            reports=self._reports,
+        )
+        self._drbd[name] = DrbdAgent(member, self._changed.set)
+        self._run(self._drbd[name].run(), f"volume {name}")
+
+    def _known(self) -> set[str]:
+        return {*self._keepers, *self._drbd, *self._fleet.agents}
+
+    async def _asked(self, request: VolumeRequest) -> VolumeAnswer:
+        if request.volume not in self._known():
+            await self._rt.catch_up()
+        return await self._drbd.get(request.volume, self._fleet).asked(request)
 
     async def _ordered(self, order: VolumeOrder | NodeLease) -> Acknowledged | None:
         if isinstance(order, NodeLease):
             self._fleet.lease(order)
+            for agent in self._drbd.values():
+                agent.lease(order)
             return None
-        if order.volume not in {*self._keepers, *self._fleet.agents}:
+        if order.volume not in self._known():
             await self._rt.catch_up()  # recovery may have a new cluster file a moment before
         kind, problem = self._misdirected(order)
         if problem:
@@ -114,16 +150,19 @@ class Storage:
         try:
             if order.volume in self._fleet.agents:
                 return await self._fleet.agents[order.volume].order(order)
-            return await self._keepers[order.volume].order(order)
+            return await self._orders.answer(order)
         except HoldfastError as error:
             return Acknowledged(ok=False, error=f"it cannot be recorded: {error.problem}")
+
+    async def _obey(self, order: VolumeOrder) -> Acknowledged:
+        return await (self._drbd.get(order.volume) or self._keepers[order.volume]).order(order)
 
     def _misdirected(self, order: VolumeOrder) -> tuple[str, str]:
         if order.node != self._rt.place:
             return "forged", f"meant for node {order.node}, this is {self._rt.place}"
         if order.boot != self._rt.boot:
             return "stale", f"meant for boot {order.boot}, this is boot {self._rt.boot}"
-        if order.volume not in {*self._keepers, *self._fleet.agents}:
+        if order.volume not in self._known():
             return "forged", f"the cluster file has no volume {order.volume} for this node"
         return "", ""
 
@@ -166,7 +205,8 @@ class Storage:
 
     def _volumes(self) -> list[VolumePulse]:
         shared = (keeper.pulse(self._rt.boot) for keeper in self._keepers.values())
-        return [*self._fleet.pulses(), *(one for one in shared if one is not None)]
+        drbd = (agent.pulse() for agent in self._drbd.values())
+        return [*self._fleet.pulses(), *(one for one in (*shared, *drbd) if one is not None)]
 
     def _emit(self, data: EventData, order: VolumeOrder) -> str:
         return self._rt.emit(

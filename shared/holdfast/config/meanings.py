@@ -106,6 +106,35 @@ MEANINGS: dict[str, dict[str, str]] = {
         "probe_interval": "between two looks whether this node may still write",
         "probe_deadline": "after which such a look counts as failed",
     },
+    "NasVolume": {
+        "export": "`server:/path`",
+        "path": "where the owner mounts it; made if it is missing",
+        "version": "of NFS: 3, 4 (the newest 4 that the server has), 4.1 or 4.2",
+        "port": "of the NFS server",
+        "options": "more options for `mount -o`, e.g. `noatime`",
+        "timeout": "silence of the server after which reads and writes fail; set it above the "
+        "time that the server's own failover takes",
+        "grant": "program and arguments, run before each mount, that [take the export from all "
+        "other nodes](nas.md#keep-the-old-owner-off)",
+        "probe_interval": "between two looks at the server",
+        "probe_deadline": "after which such a look counts as failed",
+    },
+    "DrbdVolume": {
+        "device": "`/dev/drbd0`, `/dev/drbd1`, ...: the same on both nodes",
+        "members": "the two nodes, by name",
+        "resource": "the name of a resource that /etc/drbd.d has already; without it Holdfast "
+        "writes the resource's file",
+        "protocol": "a write is acknowledged when the peer has it on disk (`C`), has received it "
+        "(`B`), or when it is sent (`A`)",
+        "accept_loss": "of protocol `A`: fail over without an operator, and lose what was on its "
+        "way",
+    },
+    "DrbdMember": {
+        "path": "the disk below it, by a name that lasts: `/dev/vg/orders`, `/dev/disk/by-id/…`",
+        "port": "where DRBD listens for its peer",
+        "network": "the network of that port",
+        "address": "of that port, as on a direct cable; default the node's address in that network",
+    },
     "DirectoryVolume": {
         "path": "the folder, the same on every node",
         "probe_interval": "between two writes that test the volume while it is used",

@@ -3,9 +3,19 @@
 import re
 from collections.abc import Iterator
 
+from holdfast.config import driver_check
 from holdfast.config.model import ClusterFile, VolumeResource
 from holdfast.config.problem import Problem, did_you_mean
-from holdfast.config.volumes import DirectoryVolume, ReplicatedVolume, SanVolume, VolumeMember
+from holdfast.config.volumes import (
+    CopiedVolume,
+    DirectoryVolume,
+    DrbdMember,
+    DrbdVolume,
+    NasVolume,
+    ReplicatedVolume,
+    SanVolume,
+    VolumeMember,
+)
 from holdfast.kinds.filesystem.section import FilesystemResource
 
 _NUMBERED = re.compile(r"/dev/(sd|vd|xvd|nvme|dm-|md\d|loop|mmcblk)")
@@ -18,6 +28,17 @@ def replicated(cluster: ClusterFile) -> dict[str, ReplicatedVolume]:
         for name, volume in cluster.volumes.items()
         if isinstance(volume, ReplicatedVolume)
     }
+
+
+def copied(cluster: ClusterFile) -> dict[str, CopiedVolume]:
+    """The volumes of which nodes keep copies, by Holdfast or by DRBD."""
+    return {name: one for name, one in cluster.volumes.items() if isinstance(one, CopiedVolume)}
+
+
+def devices(cluster: ClusterFile) -> dict[str, str]:
+    """The volumes that are block devices of the nodes by themselves."""
+    volumes = cluster.volumes.items()
+    return {name: one.device for name, one in volumes if isinstance(one, SanVolume | DrbdVolume)}
 
 
 def reached_by(cluster: ClusterFile, volume: str) -> set[str]:
@@ -41,6 +62,10 @@ def paths(cluster: ClusterFile) -> Iterator[tuple[str, str]]:
                 yield f"{key}.members.{node}.path", member.path
                 if member.socket is not None:
                     yield f"{key}.members.{node}.socket", member.socket
+        elif isinstance(volume, DrbdVolume):
+            for node, copy in volume.members.items():
+                if copy.path is not None:
+                    yield f"{key}.members.{node}.path", copy.path
         elif isinstance(volume, SanVolume):
             yield f"{key}.device", volume.device
         else:
@@ -50,7 +75,7 @@ def paths(cluster: ClusterFile) -> Iterator[tuple[str, str]]:
 def problems(cluster: ClusterFile) -> Iterator[Problem]:
     """Members that are no nodes, places taken twice, groups that could go where no copy is."""
     taken = _ports_of_the_bus(cluster)
-    for name, volume in replicated(cluster).items():
+    for name, volume in copied(cluster).items():
         key = f"volumes.{name}"
         for node, member in volume.members.items():
             where = f"{key}.members.{node}"
@@ -63,13 +88,14 @@ def problems(cluster: ClusterFile) -> Iterator[Problem]:
                 yield Problem(key=f"{where}.network", problem=problem, cure=cure)
             else:
                 yield from _taken(cluster, node, member, where, taken)
-        if volume.mode == "sync" and volume.max_lag is not None:
+        if isinstance(volume, ReplicatedVolume) and volume.mode == "sync" and volume.max_lag:
             yield Problem(
                 key=f"{key}.max_lag",
                 problem="a sync volume has no lag",
                 cure='remove it, or set `mode = "async"`',
             )
     yield from _disks(cluster)
+    yield from driver_check.problems(cluster)
     yield from _groups(cluster)
     yield from _mounted(cluster)
 
@@ -111,7 +137,7 @@ def _ports_of_the_bus(cluster: ClusterFile) -> dict[tuple[str, object], str]:
     }
 
 
-def address_of(cluster: ClusterFile, node: str, member: VolumeMember) -> str:
+def address_of(cluster: ClusterFile, node: str, member: VolumeMember | DrbdMember) -> str:
     """Where the others reach a copy."""
     return member.address or cluster.nodes[node].address_in(member.network)
 
@@ -119,7 +145,7 @@ def address_of(cluster: ClusterFile, node: str, member: VolumeMember) -> str:
 def _taken(
     cluster: ClusterFile,
     node: str,
-    member: VolumeMember,
+    member: VolumeMember | DrbdMember,
     where: str,
     taken: dict[tuple[str, object], str],
 ) -> Iterator[Problem]:
@@ -129,13 +155,11 @@ def _taken(
         "port": (address, member.port),
         "path": (node, member.path),
     }
-    if member.nbd_port is not None:
-        wanted["nbd_port"] = (address, member.nbd_port)
-    if member.socket is not None:
-        wanted["socket"] = (node, member.socket)
+    if isinstance(member, VolumeMember):
+        wanted |= {"nbd_port": (address, member.nbd_port), "socket": (node, member.socket)}
     for field, place in wanted.items():
         other = taken.setdefault(place, f"{where}.{field}")
-        if other != f"{where}.{field}":
+        if place[1] is not None and other != f"{where}.{field}":
             problem = f"{place[1]} of {node} is also `{other}`"
             cure = "give each its own"
             yield Problem(key=f"{where}.{field}", problem=problem, cure=cure)
@@ -143,7 +167,12 @@ def _taken(
 
 def _mounted(cluster: ClusterFile) -> Iterator[Problem]:
     """File systems of volumes that nobody serves there, and two at one place of a node."""
-    points: dict[tuple[str, str], str] = {}
+    points = {
+        (node, volume.path.rstrip("/")): f"volumes.{name}"
+        for name, volume in cluster.volumes.items()
+        if isinstance(volume, NasVolume)
+        for node in reached_by(cluster, name)
+    }
     for group_name, group in cluster.groups.items():
         served = {r.volume for r in group.resources.values() if isinstance(r, VolumeResource)}
         for name, resource in group.resources.items():
@@ -155,7 +184,7 @@ def _mounted(cluster: ClusterFile) -> Iterator[Problem]:
                 cure = did_you_mean(wanted, cluster.volumes)
                 problem = f"there is no volume `{wanted}`"
                 yield Problem(key=f"{where}.volume", problem=problem, cure=cure)
-            elif wanted and isinstance(cluster.volumes[wanted], DirectoryVolume):
+            elif wanted and isinstance(cluster.volumes[wanted], DirectoryVolume | NasVolume):
                 cure = "use the folder itself: the volume's `path`"
                 problem = f"volume `{wanted}` is a folder, not a disk"
                 yield Problem(key=f"{where}.volume", problem=problem, cure=cure)
@@ -174,7 +203,7 @@ def _mounted(cluster: ClusterFile) -> Iterator[Problem]:
 
 
 def _groups(cluster: ClusterFile) -> Iterator[Problem]:
-    volumes = replicated(cluster)
+    volumes = copied(cluster)
     for name, group in cluster.groups.items():
         for resource_name, resource in group.resources.items():
             if not isinstance(resource, VolumeResource) or resource.volume not in volumes:

@@ -1,11 +1,11 @@
 """`[volumes.<v>]`: `driver` chooses between the types."""
 
-from typing import Annotated, Literal
+from typing import Annotated, ClassVar, Literal
 
 from msgspec import Meta
 
 from holdfast.events.fields import Name
-from holdfast.sections import ADDRESS, DURATION, PRIMARY, SIZE, Port, Positive, Section
+from holdfast.sections import ADDRESS, DURATION, PRIMARY, SIZE, Command, Port, Positive, Section
 from holdfast.typed import sizes
 
 MAX_MEMBERS = 5
@@ -13,6 +13,7 @@ SECTOR = 4096
 """Bytes; a volume's size is a multiple."""
 
 StoragePath = Annotated[str, Meta(min_length=1, max_length=400)]
+Address = Annotated[str, Meta(min_length=1, max_length=253, extra_json_schema=ADDRESS)]
 Size = Annotated[str, Meta(max_length=40, extra_json_schema=SIZE)]
 
 
@@ -43,6 +44,32 @@ class SanVolume(Section, frozen=True, kw_only=True, tag_field="driver", tag="san
     probe_deadline: Positive = 10.0
 
 
+class NasVolume(Section, frozen=True, kw_only=True, tag_field="driver", tag="nas"):
+    """An export of an NFS server, mounted on the node that owns the group."""
+
+    export: StoragePath
+    path: StoragePath
+    version: float = 4.1
+    port: Port = 2049
+    options: Annotated[str, Meta(pattern=r"^[^\s]*$", max_length=300)] | None = None
+    timeout: Annotated[float, Meta(ge=3, le=600, extra_json_schema=DURATION)] = 30.0
+    grant: Command | None = None
+    probe_interval: Positive = 5.0
+    probe_deadline: Positive = 10.0
+
+    @property
+    def server(self) -> str:
+        """Its name or address; "" if `export` names none."""
+        server, found, _ = self.export.partition(":/")
+        return server.strip("[]") if found else ""
+
+    @property
+    def takes(self) -> float:
+        """Seconds to activate or release it. Without its server, an unmount waits for several
+        requests to fail, one after the other."""
+        return 8 * self.timeout
+
+
 class MaxLag(Section, frozen=True, kw_only=True):
     """`max_lag = {...}` of an async volume: the most that a failover may lose."""
 
@@ -56,9 +83,7 @@ class VolumeMember(Section, frozen=True, kw_only=True):
     path: StoragePath
     port: Port
     network: Name = PRIMARY
-    address: (
-        Annotated[str, Meta(min_length=1, max_length=253, extra_json_schema=ADDRESS)] | None
-    ) = None
+    address: Address | None = None
     socket: Annotated[str, Meta(min_length=1, max_length=107)] | None = None
     nbd_port: Port | None = None
 
@@ -73,6 +98,48 @@ class ReplicatedVolume(Section, frozen=True, kw_only=True, tag_field="driver", t
     on_full: Literal["bitmap", "hold"] = "bitmap"
     member_timeout: Annotated[float, Meta(ge=0.5, le=60, extra_json_schema=DURATION)] | None = None
 
+    @property
+    def allowed_loss(self) -> str:
+        """What a failover may lose without an operator, in words; "": nothing."""
+        lag = self.max_lag
+        return f"the {lag.bytes} and {lag.seconds:g} s that `max_lag` allows" if lag else ""
 
-SharedVolume = DirectoryVolume | SanVolume
-Volume = SharedVolume | ReplicatedVolume
+
+class DrbdMember(Section, frozen=True, kw_only=True):
+    """`members.<node> = {...}` of a drbd volume: one node's copy; empty with `resource`."""
+
+    path: StoragePath | None = None
+    port: Port | None = None
+    network: Name = PRIMARY
+    address: Address | None = None
+
+
+class DrbdVolume(Section, frozen=True, kw_only=True, tag_field="driver", tag="drbd"):
+    """A block device that DRBD keeps on two nodes; the one that owns the group is Primary."""
+
+    device: StoragePath
+    members: Annotated[dict[Name, DrbdMember], Meta(min_length=2, max_length=2)]
+    resource: Annotated[str, Meta(pattern=r"^\w[\w.+-]*$", max_length=63)] | None = None
+    protocol: Literal["A", "B", "C"] = "C"
+    accept_loss: bool = False
+
+    takes: ClassVar[float] = 45.0
+    """Seconds to activate or release it."""
+
+    @property
+    def minor(self) -> str:
+        """DRBD's number of the device."""
+        return self.device.removeprefix("/dev/drbd")
+
+    @property
+    def allowed_loss(self) -> str:
+        """What a failover may lose without an operator, in words; "": nothing."""
+        allowed = self.protocol == "B" or (self.protocol == "A" and self.accept_loss)
+        return f"what protocol {self.protocol} leaves unwritten" if allowed else ""
+
+
+ReachedVolume = SanVolume | NasVolume
+"""Each node tells whether it reaches it."""
+SharedVolume = DirectoryVolume | ReachedVolume
+CopiedVolume = ReplicatedVolume | DrbdVolume
+Volume = SharedVolume | CopiedVolume

@@ -61,7 +61,7 @@ class VolumePulse(msgspec.Struct, frozen=True, kw_only=True):
 
     volume: VolumeName
     driver: Text = "replicated"
-    """Of `san` there is one disk, and each node tells whether it reaches it."""
+    """Of `san` and `nas` there is one copy, and each node tells whether it reaches it."""
     standing: Literal["in_sync", "following", "accepted", "behind", "none"]
     """What the record says of this member. `accepted`: an operator accepted what it lacks;
     `none`: there is no record, or it does not name this member."""
@@ -71,6 +71,8 @@ class VolumePulse(msgspec.Struct, frozen=True, kw_only=True):
     """Why it cannot be promoted, whatever the record says; empty: it can."""
     intact: bool = True
     """Nothing that it said it had is lost; False after a power loss, until it was compared."""
+    split: bool = False
+    """Of `drbd`: both copies were written while they were apart."""
     role: Literal["primary", "replica", "off"]
     """Of the data path; `off`: it does not run."""
     epoch: Epoch
@@ -94,6 +96,14 @@ class VolumePulse(msgspec.Struct, frozen=True, kw_only=True):
     """Its name there; empty: it is a disk."""
     reached_for: float = 0.0
     """Of a disk that all nodes reach: seconds for which each look at it found it."""
+
+
+def split_brain(volume: str) -> str:
+    """What `VolumePulse.split` means, and its cure."""
+    return (
+        "split brain: both copies were written while they were apart; "
+        f"`holdfast volume resolve {volume} --discard NODE` gives up one of them"
+    )
 
 
 class VolumeStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -166,8 +176,20 @@ class AcceptLoss(_VolumeRequest, frozen=True, kw_only=True, tag="accept_loss"):
     """What the operator was told would be lost."""
 
 
+class ResolveSplit(_VolumeRequest, frozen=True, kw_only=True, tag="resolve_split"):
+    """End a split brain. Asked of the node that loses its writes, then of the other one."""
+
+    discard: NodeName
+
+
 VolumeRequest = (
-    CreateVolume | ChangeMember | ResizeVolume | VerifyVolume | FallBackVolume | AcceptLoss
+    CreateVolume
+    | ChangeMember
+    | ResizeVolume
+    | VerifyVolume
+    | FallBackVolume
+    | AcceptLoss
+    | ResolveSplit
 )
 
 

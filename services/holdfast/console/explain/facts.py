@@ -12,7 +12,14 @@ import msgspec
 from holdfast.config.capacity import place
 from holdfast.config.model import Channel, ClusterFile, Node, WebhookChannel
 from holdfast.config.order import starting_order
-from holdfast.config.volumes import DirectoryVolume, SanVolume, Volume, size_in_bytes
+from holdfast.config.volumes import (
+    DirectoryVolume,
+    DrbdVolume,
+    NasVolume,
+    SanVolume,
+    Volume,
+    size_in_bytes,
+)
 from holdfast.kinds.section import Check, CommandCheck, HttpCheck, ResourceSection, TcpCheck
 from holdfast.timing import PROFILES
 from holdfast.typed import sizes
@@ -128,6 +135,11 @@ def _volume(volume: Volume) -> str:
         return f"the folder {volume.path}, the same one on every node"
     if isinstance(volume, SanVolume):
         return f"the disk {volume.device}, the same one on every node; only its owner may write"
+    if isinstance(volume, NasVolume):
+        return f"{volume.export} by NFS {volume.version:g}, mounted at {volume.path} on its owner"
+    if isinstance(volume, DrbdVolume):
+        nodes = " and ".join(volume.members)
+        return f"{volume.device}, which DRBD keeps on {nodes} by protocol {volume.protocol}"
     size = size_in_bytes(volume.size)
     copies = ", ".join(f"{node} ({member.path})" for node, member in volume.members.items())
     return f"{sizes.spelled(size)} ({size} bytes), {volume.mode}, copies on {copies}"

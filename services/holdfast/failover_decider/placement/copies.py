@@ -6,8 +6,8 @@ A hint: the storage service that is ordered to promote asks the record, which al
 from collections.abc import Iterator
 
 from holdfast.config.model import VolumeResource
-from holdfast.config.volume_check import replicated
-from holdfast.config.volumes import MaxLag, ReplicatedVolume, SanVolume
+from holdfast.config.volume_check import copied
+from holdfast.config.volumes import CopiedVolume, ReachedVolume
 from holdfast.failover_decider.state import NodeView, State
 from holdfast.wire.volumes import MemberPulse, VolumePulse
 
@@ -49,7 +49,7 @@ def _newer(state: State, view: NodeView, copy: VolumePulse) -> str:
 
 
 def _lags(
-    state: State, view: NodeView, config: ReplicatedVolume, copy: VolumePulse, orderly: bool
+    state: State, view: NodeView, config: CopiedVolume, copy: VolumePulse, orderly: bool
 ) -> bool:
     """Whether a copy that follows may lack more than may be lost. One that is away gets nothing by
     an orderly stop; one that lost power may lack more than its primary knows."""
@@ -58,7 +58,7 @@ def _lags(
     if orderly:
         member = _as_its_primary_sees_it(state, view.node, copy.volume, copy)
         return member is not None and member.phase != "streaming"
-    return config.max_lag is None or not copy.intact
+    return not config.allowed_loss or not copy.intact
 
 
 def misgivings(state: State, group: str, view: NodeView) -> list[str]:
@@ -70,25 +70,25 @@ def misgivings(state: State, group: str, view: NodeView) -> list[str]:
             found.append(f"its copy of volume {name} lost power since it was compared")
         if copy is not None and copy.standing != "in_sync":
             found.append(f"its copy of volume {name} {_lacks(state, view, name, copy)}")
-            if volume.max_lag is not None:
-                found[-1] += f", {_allowed(volume.max_lag)}"
+            if volume.allowed_loss:
+                found[-1] += f", which is within {volume.allowed_loss}"
     return found
 
 
-def volumes(state: State, group: str) -> Iterator[tuple[str, ReplicatedVolume]]:
+def volumes(state: State, group: str) -> Iterator[tuple[str, CopiedVolume]]:
     """The replicated volumes of a group, by name."""
-    known = replicated(state.cluster)
+    known = copied(state.cluster)
     for resource in state.cluster.groups[group].resources.values():
         if isinstance(resource, VolumeResource) and resource.volume in known:
             yield resource.volume, known[resource.volume]
 
 
-def reached(state: State, group: str) -> Iterator[tuple[str, SanVolume]]:
+def reached(state: State, group: str) -> Iterator[tuple[str, ReachedVolume]]:
     """The volumes of a group that are one thing for all nodes, and of which each tells."""
     for resource in state.cluster.groups[group].resources.values():
         if isinstance(resource, VolumeResource):
             volume = state.cluster.volumes.get(resource.volume)
-            if isinstance(volume, SanVolume):
+            if isinstance(volume, ReachedVolume):
                 yield resource.volume, volume
 
 
@@ -96,7 +96,7 @@ def _lacks(state: State, view: NodeView, volume: str, copy: VolumePulse) -> str:
     """In words, with bytes and seconds where the primary told them."""
     member = _as_its_primary_sees_it(state, view.node, volume, copy)
     if copy.standing == "following":
-        if member is None:
+        if member is None or copy.driver == "drbd":
             return "follows, how closely nobody tells"
         more = "" if copy.intact else "it lost power: more than "
         return f"follows: {more}{member.lag_bytes} bytes of {member.lag_seconds:.1f} s may be lost"
@@ -121,10 +121,6 @@ def _as_its_primary_sees_it(
     if latest is None or latest.epoch < copy.epoch:
         return None
     return next((member for member in latest.members if member.node == node), None)
-
-
-def _allowed(lag: MaxLag) -> str:
-    return f"which is within the {lag.bytes} and {lag.seconds:g} s that `max_lag` allows"
 
 
 def _cure(copy: VolumePulse) -> str:

@@ -5,7 +5,7 @@ from itertools import chain
 import msgspec
 
 from holdfast.config.model import VolumeResource
-from holdfast.config.volume_check import replicated
+from holdfast.config.volume_check import copied
 from holdfast.events.fields import Health, Layer, volume_entity
 from holdfast.events.ownership import Alternative
 from holdfast.events.policies import Scope
@@ -154,7 +154,7 @@ def _without_storage(state: State, group: str, view: NodeView) -> str | None:
         volume_entity(resource.volume)
         for resource in state.cluster.groups[group].resources.values()
         if isinstance(resource, VolumeResource)
-    } - {volume_entity(name) for name in replicated(state.cluster)}
+    } - {volume_entity(name) for name in copied(state.cluster)}
     for signal in complaints:
         if signal.entity in volumes:
             return f"its {signal.entity} is {signal.state}: {signal.reason}"

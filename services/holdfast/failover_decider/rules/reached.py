@@ -5,7 +5,7 @@ everybody has looked since the owner lost it, and it was reached from there all 
 storage that stalls, or comes back, would move whatever notices that first.
 """
 
-from holdfast.config.volumes import SanVolume
+from holdfast.config.volumes import ReachedVolume
 from holdfast.events.fields import Health, volume_entity
 from holdfast.failover_decider.placement import copies
 from holdfast.failover_decider.state import GroupView, NodeView, State
@@ -50,5 +50,5 @@ def failed(owner: NodeView, volume: str) -> SignalSummary | None:
     return None
 
 
-def _all_looked(volume: SanVolume) -> float:
+def _all_looked(volume: ReachedVolume) -> float:
     return volume.probe_interval + volume.probe_deadline + TOLD

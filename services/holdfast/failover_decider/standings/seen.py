@@ -5,7 +5,7 @@ from typing import Literal
 
 import msgspec
 
-from holdfast.config.volume_check import replicated
+from holdfast.config.volume_check import copied
 from holdfast.events.fields import group_entity, node_entity, volume_entity
 from holdfast.events.ownership import MoveKind
 from holdfast.events.standings import GroupStanding
@@ -96,7 +96,7 @@ def seen(state: State, now: float) -> Iterator[Seen]:
         known = life(state, node, now)
         if known != "unseen" or not young:
             yield _node(node, "off" if known == "unseen" else known)
-    for volume, described in replicated(state.cluster).items():
+    for volume, described in copied(state.cluster).items():
         copies = {
             node.node: copy
             for node in state.nodes.values()

@@ -238,7 +238,7 @@ def _open(path: Path, read_only: bool) -> tuple[int, bool]:
 def _unusable(path: Path, error: OSError) -> BackingError:
     if isinstance(error, BlockingIOError) or error.errno == errno.EBUSY:
         return BackingInUse(
-            "somebody else holds it",
+            "another process holds it",
             place=str(path),
             cure=f"stop the other one first; `fuser -v {path}` names it if it runs here",
         )

@@ -1,17 +1,20 @@
 """Which driver a shared volume has."""
 
 from holdfast.config.model import ClusterFile
-from holdfast.config.volumes import SanVolume, SharedVolume
+from holdfast.config.volumes import NasVolume, SanVolume, SharedVolume
 from holdfast.storage_replication.drivers.base import Driver
 from holdfast.storage_replication.drivers.directory import DirectoryDriver
+from holdfast.storage_replication.drivers.nas.driver import NasDriver
 from holdfast.storage_replication.drivers.san.device import Disk
 from holdfast.storage_replication.drivers.san.driver import SanDriver
 from holdfast.storage_replication.drivers.san.keys import Names
 
 
-def driver(config: SharedVolume, cluster: ClusterFile, node: str) -> Driver:
+def driver(volume: str, config: SharedVolume, cluster: ClusterFile, node: str) -> Driver:
     """For one node."""
     if isinstance(config, SanVolume):
         names = Names(cluster.cluster.name, tuple(cluster.nodes))
         return SanDriver(config.device, Disk(config.device, config.probe_deadline), names)
+    if isinstance(config, NasVolume):
+        return NasDriver(volume, config)
     return DirectoryDriver(config.path, node)

@@ -34,7 +34,6 @@ class Fleet:
         self._founding: dict[str, Founding] = {}
         self._heard: set[str] = set()
         """Nodes whose pulses are heard."""
-        self._takes_requests = False
         self.look()
         if rt.telemetry is not None:
             measure(rt.telemetry, self.agents.values())
@@ -60,8 +59,8 @@ class Fleet:
             )
         return new
 
-    async def start(self, names: list[str], spawn: Spawn) -> None:
-        """Keep the data paths of those volumes running; take requests, if there are any volumes."""
+    def start(self, names: list[str], spawn: Spawn) -> None:
+        """Keep the data paths of those volumes running."""
         for name in names:
             agent = self.agents[name]
             spawn(agent.run(), f"volume {name}")
@@ -69,10 +68,6 @@ class Fleet:
                 agent.recorded(record)
         if names:
             spawn(self._found(names, spawn), f"new volumes {' '.join(names)}")
-        if self.agents and not self._takes_requests:
-            self._takes_requests = True
-            subject = subjects.storage_admin(self._rt.place)
-            await self._rt.bus.serve(subject, VolumeRequest, self._asked)
 
     def lease(self, lease: NodeLease) -> None:
         """Recovery renewed the node's lease."""
@@ -119,7 +114,8 @@ class Fleet:
         if record.volume in self.agents:
             self.agents[record.volume].recorded(record)
 
-    async def _asked(self, request: VolumeRequest) -> VolumeAnswer:
+    async def asked(self, request: VolumeRequest) -> VolumeAnswer:
+        """Carry out an operator's request."""
         agent = self.agents.get(request.volume)
         if agent is None:
             return VolumeAnswer(

@@ -1,7 +1,5 @@
 """What operators ask of a volume, done and answered."""
 
-from collections.abc import Awaitable, Callable
-
 from holdfast import clock
 from holdfast.config.volumes import size_in_bytes
 from holdfast.errors import HoldfastError
@@ -11,7 +9,7 @@ from holdfast.storage_replication.control import FallBack, Resize, State, Verify
 from holdfast.storage_replication.replicated import membership, transitions
 from holdfast.storage_replication.replicated.agent import Agent
 from holdfast.storage_replication.replicated.client import Client
-from holdfast.storage_replication.replicated.reports import Trail
+from holdfast.storage_replication.replicated.reports import Reports, Trail
 from holdfast.storage_replication.replicated.transitions import ChangeRefused
 from holdfast.volumes import WORD_HOLDS, VolumeRecord
 from holdfast.wire.volumes import (
@@ -20,6 +18,7 @@ from holdfast.wire.volumes import (
     CreateVolume,
     FallBackVolume,
     ResizeVolume,
+    ResolveSplit,
     VerifyVolume,
     VolumeAnswer,
     VolumeRequest,
@@ -35,29 +34,45 @@ CREATE_WITHIN = 30.0
 
 async def carry_out(agent: Agent, request: VolumeRequest) -> VolumeAnswer:
     """To its end, or to where it goes on by itself. A refusal is an answer, not an exception."""
-    work: Callable[[Trail], Awaitable[str]]
-    match request:
-        case CreateVolume():
-            name, work = "create_volume", lambda trail: _create(agent, request, trail)
-        case ChangeMember():
-            name, work = f"{request.action}_member", lambda trail: _member(agent, request, trail)
-        case ResizeVolume():
-            name, work = "resize_volume", lambda trail: _resize(agent, trail)
-        case VerifyVolume():
-            name, work = "verify_volume", lambda _: _verify(agent, request)
-        case FallBackVolume():
-            name, work = "fall_back_volume", lambda trail: _fall_back(agent, trail)
-        case AcceptLoss():
-            name, work = "accept_loss", lambda _: _accept_loss(agent, request)
-    member = {"member": request.member} if isinstance(request, ChangeMember | VerifyVolume) else {}
-    trail = agent.reports.asked(agent.volume, request.operator, name, **member)
+    trail = asked(agent.reports, request)
     try:
-        text = await work(trail)
+        text = await _done(agent, request, trail)
     except HoldfastError as error:
         return VolumeAnswer(
             ok=False, text=f"{error.problem}; {error.cure}"[:1000], incident=trail.incident
         )
     return VolumeAnswer(ok=True, text=text[:1000], incident=trail.incident)
+
+
+def asked(reports: Reports, request: VolumeRequest) -> Trail:
+    """Put an operator's request on record."""
+    name, about = str(request.__struct_config__.tag), {}
+    if isinstance(request, ChangeMember):
+        name = f"{request.action}_member"
+    if isinstance(request, ChangeMember | VerifyVolume):
+        about = {"member": request.member}
+    elif isinstance(request, ResolveSplit):
+        about = {"discard": request.discard}
+    return reports.asked(request.volume, request.operator, name, **about)
+
+
+async def _done(agent: Agent, request: VolumeRequest, trail: Trail) -> str:
+    match request:
+        case CreateVolume():
+            return await _create(agent, request, trail)
+        case ChangeMember():
+            return await _member(agent, request, trail)
+        case ResizeVolume():
+            return await _resize(agent, trail)
+        case VerifyVolume():
+            return await _verify(agent, request)
+        case FallBackVolume():
+            return await _fall_back(agent, trail)
+        case AcceptLoss():
+            return await _accept_loss(agent, request)
+        case ResolveSplit():
+            place = f"volume {agent.volume}"
+            raise ChangeRefused("it has no split brain", place=place, cure="nothing is to be done")
 
 
 async def _create(agent: Agent, request: CreateVolume, trail: Trail) -> str:

@@ -3,7 +3,8 @@
 from pathlib import Path
 
 from holdfast.config.model import ClusterFile
-from holdfast.config.volumes import ReplicatedVolume, SanVolume
+from holdfast.config.volume_check import devices
+from holdfast.config.volumes import ReplicatedVolume
 
 NBD = "nbd.sock"
 
@@ -16,8 +17,7 @@ def socket(config: ReplicatedVolume, node: str, folder: Path) -> Path:
 
 def sockets(cluster: ClusterFile, node: str, state: Path) -> dict[str, str]:
     """Of all volumes that the node has as disks, by name; `state` is the node's folder."""
-    shared = {n: one.device for n, one in cluster.volumes.items() if isinstance(one, SanVolume)}
-    return shared | {
+    return devices(cluster) | {
         name: str(socket(volume, node, state / "storage_replication" / name))
         for name, volume in cluster.volumes.items()
         if isinstance(volume, ReplicatedVolume) and node in volume.members

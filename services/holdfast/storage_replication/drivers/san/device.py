@@ -94,7 +94,7 @@ def _opened(name: str, flags: int = 0) -> Iterator[int]:
             raise
         who = "; ".join(users(Path(os.path.realpath(name)))) or "as the kernel says"
         raise VolumeProblem(
-            f"{name} is still in use here, by somebody who may not write to it any more "
+            f"{name} is still in use here, by a program that may not write to it any more "
             f"({who}): unmount it, and take it from LVM"
         ) from error
     try:

@@ -152,7 +152,7 @@ def _lost(keys: list[int], names: Names, mine: int) -> str:
         )
     if mine in keys:
         return "this node reaches it by another path than before, on which it may not write"
-    return "the storage has forgotten this node's key, or somebody removed it"
+    return "the storage has forgotten this node's key, or it was removed"
 
 
 def _none_above(keys: list[int], names: Names, mine: int) -> list[int]:

@@ -1,0 +1,97 @@
+"""DRBD's own configuration: the file that Holdfast writes, and what any must say. Pure."""
+
+import ipaddress
+import shlex
+import sys
+from collections.abc import Iterator
+from typing import NamedTuple
+from xml.etree import ElementTree
+
+from holdfast.config.volumes import DrbdVolume
+
+_HANDLER = "holdfast.storage_replication.drbd.fence_peer"
+FENCING = "resource-and-stonith"
+_AFTER_SPLIT_BRAIN = ("after-sb-0pri", "after-sb-1pri", "after-sb-2pri")
+
+
+class Host(NamedTuple):
+    """One `on` section."""
+
+    name: str
+    disk: str
+    address: str
+    port: int
+
+
+def render(resource: str, config: DrbdVolume, hosts: list[Host], *, nine: bool) -> str:
+    """The resource's file, for DRBD 8.4 or 9. `hosts` have the same order on both nodes."""
+    fencing = f"fencing {FENCING};"
+    lines = [
+        f"device {config.device};",
+        "meta-disk internal;",
+        f"handlers {{ {_handler()} }}",
+        "options { auto-promote no; }" if nine else f"disk {{ {fencing} }}",
+        "net {",
+        f"    protocol {config.protocol};",
+        # A lost peer is noticed within five seconds: about as long as a lease lasts.
+        "    timeout 30; connect-int 3; ping-int 3; ping-timeout 20;",
+        *([f"    {fencing}"] if nine else []),
+        "}",
+    ]
+    for number, host in enumerate(hosts):
+        six = ipaddress.ip_address(host.address).version == 6
+        address = f"ipv6 [{host.address}]" if six else host.address
+        lines += [
+            f"on {_quoted(host.name)} {{",
+            *([f"    node-id {number};"] if nine else []),
+            f"    disk {_quoted(host.disk)};",
+            f"    address {address}:{host.port};",
+            "}",
+        ]
+    body = "".join(f"    {line}\n" for line in lines)
+    head = "# Holdfast writes this file from its cluster file. Change that one."
+    return f"{head}\nresource {_quoted(resource)} {{\n{body}}}\n"
+
+
+def demands(dump: str, resource: str, config: DrbdVolume, *, nine: bool) -> list[str]:
+    """What the configuration, as `drbdadm dump-xml` prints it, must say and does not."""
+    try:
+        root = ElementTree.fromstring(dump)
+    except ElementTree.ParseError as error:
+        return [f"a form that `drbdadm dump-xml` can print ({error})"]
+    found = next((one for one in root.iter("resource") if one.get("name") == resource), None)
+    if found is None:
+        return ["a section in /etc/drbd.d"]
+    return list(_demands(found, [*root.iter("common"), found], config, nine))
+
+
+def _demands(
+    resource: ElementTree.Element, scopes: list[ElementTree.Element], config: DrbdVolume, nine: bool
+) -> Iterator[str]:
+    options = {
+        option.get("name"): option.get("value", "yes")
+        for scope in scopes
+        for option in scope.iter("option")
+    }
+    if [one.get("minor") for one in resource.iter("device")] != [config.minor] * 2:
+        yield f"two hosts, each with the one device {config.device}"
+    if options.get("protocol", "C") != config.protocol:
+        yield f"`protocol {config.protocol};`, as in the cluster file"
+    if options.get("fencing") != FENCING:
+        yield f"`{'net' if nine else 'disk'} {{ fencing {FENCING}; }}`"
+    if _HANDLER not in options.get("fence-peer", ""):
+        yield f"`handlers {{ {_handler()} }}`"
+    if nine and options.get("auto-promote") != "no":
+        yield "`options { auto-promote no; }`"
+    defaults = {"allow-two-primaries": "no", "on-congestion": "block", "on-io-error": "detach"}
+    for key, safe in (defaults | dict.fromkeys(_AFTER_SPLIT_BRAIN, "disconnect")).items():
+        if options.get(key, safe) != safe:
+            yield f"`{key} {safe};`"
+
+
+def _handler() -> str:
+    return f"fence-peer {_quoted(shlex.join([sys.executable, '-m', _HANDLER]))};"
+
+
+def _quoted(text: str) -> str:
+    return '"' + text.replace("\\", "\\\\").replace('"', '\\"') + '"'

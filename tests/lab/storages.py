@@ -1,0 +1,107 @@
+"""The volume `orders` with each driver: its lines of the cluster file, and what machines need."""
+
+from collections.abc import Callable
+from typing import NamedTuple
+
+from tests.lab import shared_disk
+from tests.lab.cluster import KEPT
+from tests.lab.machines import SAN, Machine
+
+PROBES = "probe_interval = 2\nprobe_deadline = 4\n"
+MIB = 96
+BACKING = "/dev/mapper/orders"
+EXPORT = f"{KEPT}/orders"
+SERVER = f"10.9.{SAN}.3"
+
+
+def _nothing(*machines):
+    pass
+
+
+class Storage(NamedTuple):
+    volume: str
+    tools: tuple[str, ...]
+    disk: bool = True
+    share: Callable[[Machine], None] | None = None
+    """Offer it, on a third machine."""
+    reach: Callable[[Machine, Machine], None] = _nothing
+    """After each boot of a host."""
+    prepare: Callable[[Machine], None] = _nothing
+    """Once, on alpha, before Holdfast starts."""
+    mend: Callable[[Machine], None] = _nothing
+    """After a host's cables are back."""
+    create: bool = False
+    """It waits for `holdfast volume create`."""
+
+
+ISCSI = Storage(
+    f'{PROBES}driver = "san"\ndevice = "{shared_disk.DISK}"',
+    shared_disk.TOOLS,
+    share=shared_disk.share,
+    reach=shared_disk.log_in,
+    mend=shared_disk.mend,
+)
+
+
+def _members(path):
+    return "".join(
+        f'members.{name} = {{ path = "{path}", port = 7788, address = "10.9.{SAN}.{octet}" }}\n'
+        for octet, name in enumerate(("alpha", "beta"), 1)
+    )
+
+
+REPLICATED = Storage(
+    f'driver = "replicated"\nsize = "{MIB}MiB"\n{_members(f"{KEPT}/orders.raw")}',
+    ("nbd-client", "modprobe"),
+    reach=lambda host, _: host.run("modprobe nbd"),
+)
+
+
+def local_disk(host, _=None):
+    """BACKING, through the device mapper, so that it can fail."""
+    host.run(f"""set -e
+        modprobe -a loop dm-mod
+        truncate --size {MIB}M {KEPT}/orders.raw
+        losetup --direct-io=on /dev/loop0 {KEPT}/orders.raw
+        dmsetup create orders --noudevsync --table "0 {MIB << 11} linear /dev/loop0 0"
+        dmsetup mknodes""")
+
+
+def set_disk(host, *, works):
+    """Every read and write of BACKING fails, or works again."""
+    target = "linear /dev/loop0 0" if works else "error"
+    host.run(f"""set -e
+        dmsetup load orders --table "0 {MIB << 11} {target}"
+        dmsetup resume --noudevsync --nolockfs orders""")
+
+
+def drbd(protocol="C"):
+    """A new resource, which Holdfast sets up."""
+
+    def reach(host, _):
+        local_disk(host)
+        # DRBD's default gives way to a writer that never rests, down to 250 KiB/s.
+        common = "global { usage-count no; } common { disk { c-plan-ahead 0; c-min-rate 0; "
+        host.run(f"echo '{common} resync-rate 500M; }} }}' >/etc/drbd.d/global_common.conf")
+
+    lines = f'driver = "drbd"\ndevice = "/dev/drbd0"\nprotocol = "{protocol}"\n{_members(BACKING)}'
+    return Storage(lines, ("drbdadm", "dmsetup", "modprobe"), reach=reach, create=True)
+
+
+def nfs(version, more=""):
+    """An export of the kernel's server, to both hosts."""
+
+    def share(server):
+        server.run(f"""set -e
+            modprobe nfsd
+            mkdir -p {EXPORT} /run/rpcbind
+            mount --bind {EXPORT} {EXPORT}
+            mount -t nfsd nfsd /proc/fs/nfsd
+            exportfs -o ro,fsid=0,no_subtree_check 10.9.{SAN}.0/24:{KEPT}
+            exportfs -o rw,sync,no_root_squash,no_subtree_check,fsid=1 10.9.{SAN}.{{1,2}}:{EXPORT}
+            {{ rpcbind; rpc.mountd; rpc.nfsd --grace-time 10 4; }} >/dev/console 2>&1""")
+
+    export = EXPORT if version == 3 else EXPORT.removeprefix(KEPT)
+    lines = f'{PROBES}driver = "nas"\nexport = "{SERVER}:{export}"\npath = "/srv/orders"\n'
+    lines += f"version = {version}\ntimeout = 9\n{more}"
+    return Storage(lines, ("mount.nfs", "rpc.nfsd", "modprobe"), disk=False, share=share)
