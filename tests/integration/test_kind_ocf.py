@@ -33,6 +33,7 @@ parameters = {{ state = "{folder}/it.state", fake = "a b" }}
 AGENT = """#!/bin/sh
 case $1 in
 start) sleep 30 &
+    echo $! >>"$0.pids"
     echo "ocf-exit-reason:first"
     echo "ocf-exit-reason:the disk is $OCF_RESKEY_disk" >&2 ;;
 monitor) yes noise | head -c 3000000 >&2 ;;
@@ -59,7 +60,7 @@ def acted(folder: Path, action: str, code: int) -> tuple[int, str]:
 def test_what_an_agent_starts_holds_nobody_up_and_its_last_reason_is_told(tmp_path: Path) -> None:
     assert acted(tmp_path, "start", 0)[0] == 0
     code, said = acted(tmp_path, "start", 1)
-    subprocess.run(["pkill", "-x", "-f", "sleep 30"])
+    subprocess.run(["kill", *(tmp_path / "agent.pids").read_text().split()])
     assert (code, said) == (1, "the disk is full (the agent's exit code is 1)")
 
 

@@ -14,7 +14,7 @@ from holdfast.monitor.probes.asking import AskingProbe
 from holdfast.monitor.probes.base import Probe, Report, Unable
 from holdfast.monitor.probes.kind import KindProbe
 from holdfast.monitor.probes.links import LinksProbe
-from holdfast.monitor.probes.own import OwnProbe
+from holdfast.monitor.probes.own import OwnProbe, Paced
 from holdfast.monitor.probes.process import ProcessProbe
 from holdfast.wire import WatchedResource
 
@@ -50,7 +50,8 @@ def resource_probes(resource: Resource | None, node: str, watched: WatchedResour
     if not (complete or resource.checks) and (commands := resource.commands()) is not None:
         environment = of_resource(watched.group, watched.resource, _epoch(watched), node)
         environment |= commands.environment
-        found.append(OwnProbe(_subject(node, watched, "probe"), commands.probe, environment))
+        pace = resource if isinstance(resource, Paced) else None
+        found.append(OwnProbe(_subject(node, watched, "probe"), commands.probe, environment, pace))
     if complete:
         known = ResourceState(state="running", instance=watched.instance)
         subject = _subject(node, watched, str(resource.__struct_config__.tag))

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import io
 import os
 import xml.etree.ElementTree as ET
 from dataclasses import dataclass
@@ -51,6 +52,8 @@ def parse(document: str, name: str) -> Agent:
         tree = ET.fromstring(document)
     except ET.ParseError as error:
         raise Unable(f"what the agent {name} says of itself does not parse: {error}") from error
+    if tree.tag != "resource-agent":
+        raise Unable(f"{name} is no resource agent: its metadata lacks `<resource-agent>`")
     parameters = {}
     for one in tree.iter("parameter"):
         content = one.find("content")
@@ -76,6 +79,18 @@ async def describe(program: Path) -> Agent:
 
 
 async def _ask(program: Path) -> str:
+    # A pipe of our own: asyncio would wait for the end of its one, which an agent can withhold.
+    ours, theirs = os.pipe()
+    with io.FileIO(ours) as reading, io.FileIO(theirs, "w") as writing:
+        output = asyncio.StreamReader()
+        transport, _ = await asyncio.get_running_loop().connect_read_pipe(
+            lambda: asyncio.StreamReaderProtocol(output), reading
+        )
+        with contextlib.closing(transport):
+            return await _read(program, writing, output)
+
+
+async def _read(program: Path, writing: io.FileIO, output: asyncio.StreamReader) -> str:
     environment = {**clean_environment(), "OCF_ROOT": str(ROOT)}
     try:
         process = await asyncio.create_subprocess_exec(
@@ -83,17 +98,17 @@ async def _ask(program: Path) -> str:
             "meta-data",
             env=environment,
             stdin=asyncio.subprocess.DEVNULL,
-            stdout=asyncio.subprocess.PIPE,
+            stdout=writing,
             stderr=asyncio.subprocess.DEVNULL,
             process_group=0,
         )
     except OSError as error:
         raise Unable(f"the agent {program} cannot be executed: {error.strerror}") from error
-    assert process.stdout is not None
+    writing.close()
     document = b""
     try:
         async with asyncio.timeout(ANSWER_WITHIN):
-            while chunk := await process.stdout.read(64 * 1024):
+            while chunk := await output.read(64 * 1024):
                 document += chunk
                 if len(document) > MAX_BYTES:
                     raise Unable(f"the agent {program} says more than {MAX_BYTES} bytes of itself")

@@ -5,12 +5,14 @@ A program of its own, run without `site`: the standard library only, and little 
 
 import json
 import os
+import select
 import stat
 import subprocess
 import sys
 
 REASON = b"ocf-exit-reason:"
 MAX_READ = 256 * 1024
+SHIMS = os.path.join(os.path.dirname(os.path.abspath(__file__)), "shims")
 RUNNING, UNCLEAR, ABSENT, STOPPED = 0, 2, 5, 7
 _MONITOR = {
     0: RUNNING,
@@ -33,10 +35,15 @@ def environment(action: str) -> dict[str, str]:
     agent = ours["HOLDFAST_OCF_AGENT"]
     name = f"{ours['HOLDFAST_GROUP']}-{ours['HOLDFAST_RESOURCE']}"
     parameters = json.loads(ours["HOLDFAST_OCF_PARAMETERS"])
+    timeout = json.loads(ours.get("HOLDFAST_OCF_TIMEOUTS", "{}")).get(action, 20)
+    # Only the monitor sets it. With 0, agents take the call for a probe, and check less.
+    interval = float(ours.get("HOLDFAST_PROBE_INTERVAL", 0))
     kept = {key: value for key, value in ours.items() if not key.startswith("HOLDFAST_OCF_")}
     return {
         **kept,
-        "PATH": f"{kept.get('PATH', os.defpath)}:/usr/sbin:/sbin",
+        "PATH": f"{SHIMS}:{kept.get('PATH', os.defpath)}:/usr/sbin:/sbin",
+        "HA_SBIN_DIR": SHIMS,
+        "HOLDFAST_PYTHON": sys.executable,
         "OCF_ROOT": "/usr/lib/ocf",
         "OCF_RA_VERSION_MAJOR": "1",
         "OCF_RA_VERSION_MINOR": "1",
@@ -45,8 +52,8 @@ def environment(action: str) -> dict[str, str]:
         "OCF_RESOURCE_PROVIDER": os.path.basename(os.path.dirname(agent)),
         "OCF_EXIT_REASON_PREFIX": REASON.decode(),
         "OCF_CHECK_LEVEL": ours["HOLDFAST_OCF_DEPTH"] if action == "monitor" else "0",
-        "OCF_RESKEY_CRM_meta_interval": "0",
-        "OCF_RESKEY_CRM_meta_timeout": "20000",
+        "OCF_RESKEY_CRM_meta_interval": str(round(interval * 1000)),
+        "OCF_RESKEY_CRM_meta_timeout": str(round(timeout * 1000)),
         "OCF_RESKEY_CRM_meta_on_node": ours["HOLDFAST_NODE"],
         "OCF_RESKEY_crm_feature_set": "3.16.0",
         **{f"OCF_RESKEY_{key.replace('-', '_')}": value for key, value in parameters.items()},
@@ -59,24 +66,43 @@ def reason(said: bytes) -> str:
     return given[-1][len(REASON) :].decode(errors="replace").strip() if given else ""
 
 
+def _logged(command: list[str], variables: dict[str, str]) -> tuple[int, bytes]:
+    """Exit code and the end of its output. What it starts keeps our log, which never blocks."""
+    began = os.lseek(2, 0, os.SEEK_END)
+    code = subprocess.call(command, env=variables, stdout=2)
+    with open("/proc/self/fd/2", "rb") as file:
+        size = os.fstat(2).st_size
+        file.seek(max(began if began <= size else 0, size - MAX_READ))  # a full log is cut
+        return code, file.read(MAX_READ)
+
+
+def _piped(command: list[str], variables: dict[str, str]) -> tuple[int, bytes]:
+    """The same without a log, in bounded memory. A child that keeps the pipe is not waited for."""
+    ours, theirs = os.pipe()
+    agent = subprocess.Popen(command, env=variables, stdout=theirs, stderr=theirs)
+    ended, said = os.pidfd_open(agent.pid), b""
+    while True:
+        ready, _, _ = select.select([ended, ours], [], [])
+        if ours in ready:
+            said = (said + os.read(ours, MAX_READ))[-MAX_READ:]
+        if agent.returncode is not None:  # since before that read, so nothing is left
+            os.write(1, said[-4096:])
+            return agent.returncode, said
+        agent.poll()
+
+
 def main(action: str) -> int:
-    """Run it. What it starts keeps our output: a file, which neither blocks nor ends it."""
+    """Run it, and end our output with its reason."""
     os.makedirs("/run/resource-agents", mode=0o1755, exist_ok=True)
-    own = stat.S_ISREG(os.fstat(2).st_mode)
-    # A monitor's output may be a pipe, which a file of memory stands in for: it can be read again.
-    log = os.dup(2) if own else os.memfd_create("ocf")
-    began = os.lseek(log, 0, os.SEEK_END)
+    run = _logged if stat.S_ISREG(os.fstat(2).st_mode) else _piped
     command = [os.environ["HOLDFAST_OCF_AGENT"], action]
     try:
-        code = subprocess.call(command, env=environment(action), stdout=log, stderr=log)
+        code, said = run(command, environment(action))
     except OSError as error:
         print(f"{command[0]}: {error.strerror}")  # noqa: T201
         return 127
-    with open(f"/proc/self/fd/{log}", "rb") as file:
-        file.seek(max(began, os.fstat(log).st_size - MAX_READ))
-        said = file.read(MAX_READ)
-    if not own:
-        sys.stdout.buffer.write(said[-4096:])
+    if said and not said.endswith(b"\n"):
+        print()  # noqa: T201
     why = reason(said)
     if why or code:
         print(f"{why or 'no reason was given'} (the agent's exit code is {code})")  # noqa: T201

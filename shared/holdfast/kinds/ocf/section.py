@@ -10,10 +10,12 @@ from msgspec import Meta
 
 from holdfast.kinds.command.section import CommandResource
 from holdfast.kinds.section import Fault, ResourceSection
+from holdfast.sections import Positive
 
 ROOT = Path("/usr/lib/ocf")
 AGENT, PARAMETERS, DEPTH = "HOLDFAST_OCF_AGENT", "HOLDFAST_OCF_PARAMETERS", "HOLDFAST_OCF_DEPTH"
 """What `run.py` finds in its environment: parameters may be secrets, so they are no arguments."""
+TIMEOUTS = "HOLDFAST_OCF_TIMEOUTS"
 _RUN = str(Path(__file__).with_name("run.py"))
 
 
@@ -30,6 +32,8 @@ class OcfResource(
     agent: Annotated[str, Meta(min_length=1, max_length=128)]
     parameters: Annotated[dict[str, str | int | float | bool], Meta(max_length=64)] = {}
     depth: Annotated[int, Meta(ge=0, le=100)] = 0
+    interval: Positive = 5.0
+    deadline: Positive = 5.0
 
     @property
     def program(self) -> Path:
@@ -40,6 +44,11 @@ class OcfResource(
     def commands(self) -> CommandResource:
         """As any other program that starts, stops and looks."""
         run = [sys.executable, "-I", "-S", _RUN]
+        timeouts = {
+            "start": self.start_timeout,
+            "stop": self.stop_timeout,
+            "monitor": self.deadline,
+        }
         return CommandResource(
             start=[*run, "start"],
             stop=[*run, "stop"],
@@ -48,6 +57,7 @@ class OcfResource(
                 AGENT: str(self.program),
                 PARAMETERS: json.dumps(self.texts()),
                 DEPTH: str(self.depth),
+                TIMEOUTS: json.dumps(timeouts),
             },
             after=self.after,
             start_timeout=self.start_timeout,
@@ -84,5 +94,7 @@ MEANINGS = {
         "agent": "e.g. `ocf:heartbeat:nginx`; `nginx` alone means the same",
         "parameters": "as the agent's documentation names them: `holdfast agents NAME`",
         "depth": "how thoroughly it is monitored (`OCF_CHECK_LEVEL`), if the agent has levels",
+        "interval": "between two runs of its `monitor`, where there are no `checks`",
+        "deadline": "for one run of its `monitor`; after that its state is unknown",
     },
 }
