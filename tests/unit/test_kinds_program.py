@@ -5,6 +5,7 @@ import subprocess
 
 import pytest
 
+from holdfast.kinds import registry
 from holdfast.kinds.command.section import CommandResource
 from holdfast.kinds.process.section import ProcessResource
 
@@ -48,3 +49,10 @@ def test_commands_get_it_all_and_others_stay_as_they_are() -> None:
     assert [f.key for f in ProcessResource(command=["x"], limits={"files": 1}).faults()] == [
         "limits.files"
     ]
+
+
+async def test_a_node_without_the_user_says_so_before_any_start() -> None:
+    commands = CommandResource(start=["true"], stop=["true"], probe=["true"], user="no-such")
+    for config in (commands, ProcessResource(command=["true"], user="no-such")):
+        assert "there is no user no-such" in await registry.missing(config)
+    assert await registry.missing(ProcessResource(command=["true"], user="root")) == ""
