@@ -1,0 +1,1 @@
+"""A virtual machine of libvirt and QEMU."""

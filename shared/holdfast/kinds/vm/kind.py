@@ -1,0 +1,182 @@
+"""Starting and stopping a libvirt domain. It is stopped when its QEMU process is gone."""
+
+import asyncio
+import contextlib
+import logging
+import os
+import signal
+
+from holdfast import clock
+from holdfast.kinds.base import (
+    ActionFailed,
+    Host,
+    ResourceState,
+    RunAction,
+    Running,
+    Stopped,
+    Unable,
+    epoch_instance,
+)
+from holdfast.kinds.vm import definition, states
+from holdfast.kinds.vm.guard import Guard
+from holdfast.kinds.vm.qemu import Qemu, find
+from holdfast.kinds.vm.section import VmResource
+from holdfast.kinds.vm.states import State
+from holdfast.kinds.vm.virsh import Domain, NoAnswer, NotRunning
+
+ASK_AGAIN = 0.5
+BACK_WITHIN = 20.0
+"""Seconds that a start waits for a libvirt that is being restarted."""
+PRESS_AGAIN = 3.0
+"""Seconds between two presses of the power button: a guest that is still booting misses it."""
+GRACE = {signal.SIGTERM: 1.5, signal.SIGKILL: 3.5}
+"""Seconds for QEMU to end. On SIGTERM it still writes out its own caches."""
+GUARD_PAUSES = (1.0, 2.0, 5.0, 15.0, 60.0, 300.0, 0.0)
+_log = logging.getLogger("holdfast.recovery")
+
+
+def make(config: VmResource, host: Host) -> "VmKind":
+    """For recovery."""
+    return VmKind(config)
+
+
+async def missing(config: VmResource) -> str:
+    """Why this node could not run it."""
+    if os.geteuid() != 0:
+        return "only root may control libvirt's domains: run recovery as root"
+    try:
+        return await definition.lacking(await definition.read(Domain(config.domain)))
+    except (Unable, NotRunning) as error:
+        return str(error)
+    except ActionFailed:
+        return ""  # libvirt cannot be asked now
+
+
+class VmKind:
+    """libvirt starts it and asks it to shut down; ending it needs only the kernel."""
+
+    def __init__(self, config: VmResource) -> None:
+        self._name = config.domain
+        self._domain, self._guard = Domain(config.domain), Guard(config.domain)
+        self._held: Qemu | None = None
+        self._guarding: asyncio.Task[None] | None = None
+
+    async def start(self, action: RunAction) -> Running:
+        """Start it, or adopt what runs."""
+        state = await self._settled(min(BACK_WITHIN, 0.8 * action.timeout))
+        await self._guard.install()
+        self._guard.allow()
+        try:
+            if state.off:
+                await self._launch()
+            elif not state.running:
+                raise ActionFailed(f"domain {self._name} is {state} before its start")
+        except Unable as error:  # that would claim that nothing was begun
+            raise ActionFailed(str(error)) from error
+        self._expect_qemu()
+        return Running(epoch_instance(action), lives=self._lives)
+
+    async def stop(self, action: RunAction) -> Stopped:
+        """Shut the guest down; switch it off when its time is over."""
+        self._guard.forbid()
+        qemu = self._qemu()
+        if qemu is None:
+            await self._confirm_off(action.timeout)
+            return Stopped(found=False)
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(action.timeout):
+                await self._shut_down(qemu, ours=action.known.state == "running")
+        if qemu.ended:
+            return Stopped(found=True)
+        for number, grace in GRACE.items():
+            qemu.send(number)
+            if await qemu.ends(grace):
+                return Stopped(found=True, killed=True)
+        raise ActionFailed(f"QEMU of {self._name} survives SIGKILL: see whether its storage hangs")
+
+    def alive(self, known: ResourceState) -> bool:
+        """Whether its QEMU is there."""
+        return self._qemu() is not None
+
+    def hold(self, known: ResourceState) -> None:
+        """Guard it on every node, also on one where it has never run."""
+        with contextlib.suppress(OSError):
+            self._qemu()
+        self._guarding = asyncio.create_task(self._stand_guard(), name=f"guard of {self._name}")
+
+    def sever(self) -> None:
+        """Kill QEMU, and let libvirt start none again."""
+        try:
+            self._guard.forbid()
+        finally:
+            if qemu := self._qemu():
+                qemu.send(signal.SIGKILL)
+
+    async def _launch(self) -> None:
+        """Paused at first: libvirt goes on with a start that was given up, and the guest must not
+        run before its process can be killed."""
+        await definition.grant_sockets(await definition.read(self._domain))
+        # Memory from `virsh managedsave` may be older than the disk: --force-boot discards it.
+        await self._domain.do("start", "--paused", "--force-boot", within=None)
+        self._expect_qemu()
+        await self._domain.do("resume", within=None)
+
+    async def _shut_down(self, qemu: Qemu, *, ours: bool) -> None:
+        while not qemu.ended:
+            with contextlib.suppress(ActionFailed):  # libvirt may be back in time
+                command = states.towards_shutdown(await self._domain.state(), ours=ours)
+                if command is None:
+                    return
+                await self._domain.do(command)
+            await qemu.ends(PRESS_AGAIN)
+
+    async def _confirm_off(self, within: float) -> None:
+        """No QEMU is seen. That is enough unless libvirt keeps saying otherwise."""
+        state = None
+        with contextlib.suppress(ActionFailed, TimeoutError):
+            async with asyncio.timeout(within):
+                while not (state := await self._domain.state()).off:
+                    self.sever()  # a start that was given up may get as far as a paused QEMU
+                    await asyncio.sleep(ASK_AGAIN)
+        if state is not None and not state.off:
+            raise ActionFailed(f"libvirt says that {self._name} is {state}, but no QEMU is seen")
+
+    async def _settled(self, within: float) -> State:
+        """Its state, once libvirt answers and has noticed the end of an earlier QEMU."""
+        deadline = clock.monotonic() + within
+        while True:
+            late = clock.monotonic() >= deadline
+            try:
+                state = await self._domain.state()
+                if late or state.off or self._qemu():
+                    return state
+            except NoAnswer:
+                if late:
+                    raise
+            await asyncio.sleep(ASK_AGAIN)
+
+    async def _stand_guard(self) -> None:
+        for pause in GUARD_PAUSES:
+            try:
+                await self._guard.install()
+            except NotRunning:
+                return  # it finds the hook when it starts
+            except ActionFailed as error:
+                _log.warning("domain %s is not guarded against a start: %s", self._name, error)
+                await asyncio.sleep(pause)
+            else:
+                return
+
+    def _qemu(self) -> Qemu | None:
+        held = self._held
+        if held is None or held.ended:
+            held = self._held = find(self._name)
+        return held
+
+    def _expect_qemu(self) -> None:
+        if self._qemu() is None:
+            log = f"/var/log/libvirt/qemu/{self._name}.log"
+            raise ActionFailed(f"no QEMU runs after the start of {self._name}: see {log}")
+
+    async def _lives(self) -> bool:
+        return self._qemu() is not None

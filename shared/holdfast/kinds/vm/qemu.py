@@ -1,0 +1,62 @@
+"""The QEMU process of a domain, seen and ended through the kernel: libvirt may be away or hang."""
+
+import asyncio
+import contextlib
+import os
+import select
+import signal
+import weakref
+from pathlib import Path
+
+PID_FILES = Path("/run/libvirt/qemu")
+
+
+class Qemu:
+    """Held by a pidfd, so a signal never reaches a later process with the same number."""
+
+    def __init__(self, pid: int) -> None:
+        self._fd = os.pidfd_open(pid)
+        weakref.finalize(self, os.close, self._fd)
+
+    @property
+    def ended(self) -> bool:
+        """Whether all of its threads are gone."""
+        poll = select.poll()
+        poll.register(self._fd, select.POLLIN)
+        return bool(poll.poll(0))
+
+    def send(self, number: signal.Signals) -> None:
+        """Never waits; any thread may call it."""
+        with contextlib.suppress(ProcessLookupError):
+            signal.pidfd_send_signal(self._fd, number)
+
+    async def ends(self, within: float) -> bool:
+        """Wait for its end; whether it came."""
+        loop, ended = asyncio.get_running_loop(), asyncio.Event()
+        own = os.dup(self._fd)  # the loop has only one reader for each descriptor
+        try:
+            loop.add_reader(own, ended.set)
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(within):
+                    await ended.wait()
+        finally:
+            loop.remove_reader(own)
+            os.close(own)
+        return self.ended
+
+
+def find(domain: str) -> Qemu | None:
+    """None if none runs. Raises OSError if that cannot be told."""
+    try:
+        pid = int((PID_FILES / f"{domain}.pid").read_text())
+        qemu = Qemu(pid)
+        arguments = Path(f"/proc/{pid}/cmdline").read_bytes()
+        program = Path(f"/proc/{pid}/comm").read_bytes()
+    except (FileNotFoundError, ProcessLookupError, ValueError):
+        return None
+    # The file outlives QEMU while libvirt is away, and the number may have been reused.
+    names = (one.partition(b",")[0] for one in arguments.split(b"\0"))
+    named = f"guest={domain}".encode() in names
+    # One that is exiting has no arguments any more, but may still have writes in flight.
+    exiting = not arguments and (program.startswith(b"qemu") or program == b"kvm\n")
+    return qemu if (named or exiting) and not qemu.ended else None

@@ -1,0 +1,46 @@
+"""`kind = "vm"` in the cluster file."""
+
+import re
+from collections.abc import Iterator
+from typing import Annotated
+
+from msgspec import Meta
+
+from holdfast.kinds.section import Fault, ResourceSection
+from holdfast.sections import Positive
+
+_NAME = re.compile(r"\w[\w.+:@ -]*(?<! )", re.ASCII)
+_ID_OR_UUID = re.compile(r"\d+|(?:[0-9a-fA-F]-?){32}")
+
+
+class VmResource(ResourceSection, frozen=True, kw_only=True, tag="vm"):
+    """A virtual machine that is defined in libvirt on every node of the group."""
+
+    domain: Annotated[str, Meta(min_length=1, max_length=200)]
+    start_timeout: Positive = 120.0
+    stop_timeout: Positive = 120.0
+
+    def files(self) -> list[str]:
+        """The nodes should have the same libvirt and QEMU."""
+        return ["virsh", "qemu-system-x86_64"]
+
+    def ending(self) -> object:
+        """The domain that is stopped."""
+        return self.domain
+
+    def faults(self) -> Iterator[Fault]:
+        """A name that is unsafe in a path, or that virsh could take for another domain."""
+        cure = "write the name that `virsh list --all` shows; `virsh domrename` changes it"
+        if _ID_OR_UUID.fullmatch(self.domain):
+            yield Fault("domain", f"`{self.domain}` looks like an id or a UUID", cure)
+        elif not _NAME.fullmatch(self.domain):
+            allowed = "ASCII letters and digits, with spaces or `_.+:@-` between them"
+            yield Fault("domain", f"{self.domain!r} is not a name of {allowed}", cure)
+
+
+MEANINGS = {
+    "VmResource": {
+        "domain": "its name in `virsh list --all`, the same on every node",
+        "stop_timeout": "how long the guest has to shut down; then it is switched off",
+    },
+}

@@ -1,0 +1,86 @@
+"""Calls to libvirt, through virsh.
+
+It always matches the host's libvirt, and unlike a call into the library it can be ended when the
+daemon hangs.
+"""
+
+import asyncio
+import contextlib
+from asyncio.subprocess import DEVNULL, PIPE
+
+from holdfast.kinds.base import ActionFailed, Unable
+from holdfast.kinds.vm.states import State
+from holdfast.local.environment import clean_environment
+
+ANSWER_WITHIN = 10.0
+NOT_INSTALLED = "virsh is not installed on this node (Debian: libvirt-daemon-system)"
+
+
+class NoAnswer(ActionFailed):
+    """libvirt is away or hangs."""
+
+
+class NotRunning(NoAnswer):
+    """Nothing listens at libvirt's socket."""
+
+
+async def virsh(*arguments: str, within: float | None = ANSWER_WITHIN) -> str:
+    """What it prints. With `within=None` the caller limits the time. Raises ActionFailed."""
+    try:
+        process = await asyncio.create_subprocess_exec(
+            *("virsh", "--quiet", "--connect", "qemu:///system", *arguments),
+            env={**clean_environment(), "LC_ALL": "C"},
+            stdin=DEVNULL,
+            stdout=PIPE,
+            stderr=PIPE,
+        )
+    except FileNotFoundError as error:
+        raise Unable(NOT_INSTALLED) from error
+    except OSError as error:
+        raise NoAnswer(f"virsh cannot be run: {error}") from error
+    try:
+        async with asyncio.timeout(within):
+            output, errors = await process.communicate()
+    except TimeoutError:
+        raise NoAnswer(f"libvirt does not answer `virsh {arguments[0]}` in time") from None
+    finally:
+        if process.returncode is None:
+            with contextlib.suppress(ProcessLookupError):
+                process.kill()
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(1.0):
+                    await process.communicate()
+    if process.returncode == 0:
+        return output.decode(errors="replace")
+    lines = errors.decode(errors="replace").splitlines()
+    said = "; ".join(line.removeprefix("error: ") for line in lines if line)[-600:]
+    if "failed to connect to the hypervisor" not in said:
+        raise ActionFailed(f"virsh {arguments[0]}: {said or f'exit {process.returncode}'}")
+    if "No such file" in said or "Connection refused" in said:
+        raise NotRunning("libvirt does not run on this node: `systemctl start libvirtd`")
+    raise NoAnswer(said)
+
+
+class Domain:
+    """One domain, by its name."""
+
+    def __init__(self, name: str) -> None:
+        self.name = name
+
+    async def do(self, command: str, *options: str, within: float | None = ANSWER_WITHIN) -> str:
+        """One command on it. Raises Unable if it is not defined, else ActionFailed."""
+        try:
+            return await virsh(command, "--domain", self.name, *options, within=within)
+        except ActionFailed as error:
+            # virsh says the same when it loses the daemon during the look-up.
+            if "failed to get domain" in str(error) and not await self._defined():
+                cure = "copy it from another node with `virsh dumpxml` and `virsh define`"
+                raise Unable(f"domain {self.name} is not defined on this node: {cure}") from error
+            raise
+
+    async def state(self) -> State:
+        """As libvirt sees it."""
+        return State.parse(await self.do("domstate", "--reason"))
+
+    async def _defined(self) -> bool:
+        return self.name in map(str.strip, (await virsh("list", "--all", "--name")).splitlines())

@@ -1,0 +1,1 @@
+"""Virtual machines inside the machines of the lab."""

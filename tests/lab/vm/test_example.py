@@ -1,0 +1,47 @@
+"""What happens to the guest of docs/examples/vm.toml."""
+
+import pytest
+
+from tests.lab.vm import guest
+from tests.lab.vm.office import example, opened
+
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
+
+
+@pytest.fixture(scope="module")
+def office(tmp_path_factory):
+    with opened(tmp_path_factory.mktemp("lab"), example()) as made:
+        yield made
+
+
+def test_no_second_copy_and_no_needless_start(office):
+    owner, other = office.settled()
+    started = len(office.console.links)
+    assert "Holdfast protects erp" in other.does("virsh start erp")[1]
+    owner.run("pid=$(cat /run/libvirtd.pid); kill $pid; tail --pid $pid -f /dev/null")
+    owner.run(guest.LIBVIRTD)
+    office.console.press(b"r")
+    office.boots_with_every_write(owner)
+    assert office.settled()[0] is owner
+    assert len(office.console.links) == started
+
+
+def test_a_guest_that_panics_is_restarted(office):
+    owner, _ = office.settled()
+    office.console.press(b"p")
+    office.boots_with_every_write(owner)
+
+
+def test_a_switchover_shuts_it_down_in_order(office, record_property):
+    owner, other = office.settled()
+    office.holdfast(f"switchover erp --to {other.name}")
+    office.boots_with_every_write(other)
+    assert office.console.story(office.mark) == ["halted", "began"]
+    record_property("outage", office.outage(owner, other))
+
+
+def test_it_survives_its_host(office, record_property):
+    owner, other = office.settled()
+    owner.cut_power()
+    office.boots_with_every_write(other)
+    record_property("outage", office.outage(owner, other))
