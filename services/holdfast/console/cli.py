@@ -25,6 +25,10 @@ _COMMANDS = {
     "stop": ("holdfast.console.group:stop", "Stop a group and keep it stopped."),
     "start": ("holdfast.console.group:start", "Start a group that is held or stopped."),
     "try": ("holdfast.console.trying:try_", "Could each node run a group? Nothing is started."),
+    "protect": (
+        "holdfast.console.protecting.command:protect",
+        "Take over a service that runs on this host.",
+    ),
     "lead": ("holdfast.console.lead:lead", "Hand the deciders' leadership to a place."),
     "whatif": ("holdfast.console.whatif:whatif", "What would happen if? Asked of the live state."),
     "init": ("holdfast.console.init:init", "Make keys and certificates for a cluster."),

@@ -177,6 +177,8 @@ def _busy(signal: SignalSummary) -> bool:
 
 def _group(group: GroupStatus) -> Iterator[Finding]:
     why = f": {group.reason}" if group.reason else ""
+    for name in group.unmanaged:
+        yield Finding(f"{name} of group {group.group} is not protected: `managed = false`")
     if group.stopped_by_operator and group.phase == "held" and group.owner is None:
         yield Finding(f"group {group.group} is stopped{why}", wrong=False)
     elif group.phase != "active":

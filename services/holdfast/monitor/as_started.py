@@ -13,6 +13,7 @@ from pathlib import Path
 import msgspec
 
 from holdfast.config.model import ClusterFile, Resource
+from holdfast.kinds.adoptable import AdoptableSection
 from holdfast.kinds.section import Check, LocalRecovery, ProcessCheck
 from holdfast.local.durable import replace_atomically
 from holdfast.wire import WatchedResource
@@ -84,6 +85,8 @@ class AsStarted:
 
 def _timeless(resource: Resource) -> Resource:
     """What it is when it runs: without times, and without what is done when it fails."""
+    if isinstance(resource, AdoptableSection):
+        resource = msgspec.structs.replace(resource, managed=True)
     return msgspec.structs.replace(
         resource,
         checks=[_check(check) for check in resource.checks],

@@ -148,6 +148,7 @@ class Actor:
             left=self._left(),
             unable=self._unable if state.phase == "stopped" else "",
             resumable=state.phase == "stopped" and state.resumable,
+            unmanaged=list(state.unmanaged),
         )
 
     async def look(self, *, thorough: bool = False) -> Looked:

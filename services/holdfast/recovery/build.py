@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable
 from holdfast.bus.bus import Bus
 from holdfast.config.model import ProcessResource, Resource, VolumeResource
 from holdfast.kinds import registry
+from holdfast.kinds.adoptable import Adoptable, unmanaged
 from holdfast.kinds.base import Host, Kind, Severable
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.recovery.actor import Actor, Inputs
@@ -16,6 +17,7 @@ from holdfast.recovery.kinds.changed import ChangedKind
 from holdfast.recovery.kinds.command import CommandKind
 from holdfast.recovery.kinds.leased import LeasedKind
 from holdfast.recovery.kinds.process import ProcessKind
+from holdfast.recovery.kinds.unmanaged import UnmanagedKind
 from holdfast.recovery.kinds.volume import VolumeKind
 from holdfast.recovery.messages import Resumed, Spawned
 from holdfast.recovery.plan import GroupPlan
@@ -114,6 +116,8 @@ class Builder:
                 return VolumeKind(config, node=plan.node, boot=plan.boot, bus=self._bus)
             case _:
                 kind = registry.make(config, Host(plan.node, plan.boot))
+                if unmanaged(config) and isinstance(kind, Adoptable):
+                    return UnmanagedKind(kind, self._dead_man, f"{plan.group}/{name}")
                 if isinstance(kind, Severable):
                     return LeasedKind(kind, self._dead_man, f"{plan.group}/{name}")
                 return kind

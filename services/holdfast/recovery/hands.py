@@ -13,6 +13,7 @@ from holdfast.events.fields import node_entity
 from holdfast.events.hands import LeaseAcquired, LeaseLost
 from holdfast.events.health import HealthSignal
 from holdfast.ids import uuid7
+from holdfast.kinds.base import Host
 from holdfast.kinds.volume.served import sockets
 from holdfast.local.stopping import end
 from holdfast.recovery.actor import Actor
@@ -28,12 +29,14 @@ from holdfast.recovery.orders import NOT_ARMED, begins, refuse
 from holdfast.recovery.recorder import Recorder
 from holdfast.recovery.reporter import Reporter
 from holdfast.recovery.roles import Roles
+from holdfast.recovery.survey import Surveyor
 from holdfast.recovery.suspended import Suspended
 from holdfast.recovery.watchdog import Watchdog
 from holdfast.recovery.watchdog_device import device
 from holdfast.service import Runtime
 from holdfast.structs import replace
 from holdfast.wire import Look, Looked, MonitorPulse, Order, OrderReply, Pulse, Suspend
+from holdfast.wire.surveys import Survey, Surveyed
 
 LOST = "no majority of voters renewed the lease in time, or it was taken away"
 _log = logging.getLogger("holdfast.recovery")
@@ -112,6 +115,7 @@ class Hands:
         self._leaving = Leaving(rt, self._actors, self._recorder.record, self._reporter.changed.set)
         self._reporter.leaving = lambda: self._leaving.reason
         self._roles = Roles(rt, self._actors, self._lease, self._recorder)
+        self._surveyor = Surveyor(Host(rt.place, rt.boot))
         rt.reconfigured = self._reconfigured
         self._dead_man.start()
         self._follower.start()
@@ -146,9 +150,14 @@ class Hands:
     async def _listen(self) -> None:
         await self._rt.bus.ready.wait()
         await self._rt.bus.subscribe(subjects.pulse(self._rt.place), Pulse, self._heard)
-        await self._rt.bus.serve(self._subject, Order | Suspend | Look, self._ordered)
+        await self._rt.bus.serve(self._subject, Order | Suspend | Look | Survey, self._ordered)
 
-    async def _ordered(self, order: Order | Suspend | Look) -> OrderReply | Looked | None:
+    async def _ordered(
+        self, order: Order | Suspend | Look | Survey
+    ) -> OrderReply | Looked | Surveyed | None:
+        if isinstance(order, Survey):
+            ours = order.boot == self._rt.boot
+            return await self._surveyor.survey(order.proposal) if ours else None
         if isinstance(order, Suspend):
             self._suspended.hear(order, monotonic())
             return None

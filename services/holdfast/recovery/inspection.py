@@ -43,11 +43,12 @@ async def obstacles(plan: GroupPlan, state: GroupState) -> list[str]:
 
 async def versions(plan: GroupPlan) -> dict[str, str]:
     """The installed package that each resource is of, where a package manager knows it."""
-    found = {name: await _package(config) for name, config in plan.resources.items()}
+    found = {name: await package_of(config) for name, config in plan.resources.items()}
     return {name: package for name, package in found.items() if package}
 
 
-async def _package(config: Resource) -> str:
+async def package_of(config: Resource) -> str:
+    """Name and version; "" if no package manager knows it."""
     files = [path for file in config.files() if (path := shutil.which(file) or file)[0] == "/"]
     if not files:
         return ""

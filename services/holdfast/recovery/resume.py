@@ -1,6 +1,7 @@
 """Beginning again with what the journal held: adopt, go on, stop, or find out. Pure."""
 
 from holdfast.events.hands import ResourceStarted
+from holdfast.kinds.adoptable import unmanaged
 from holdfast.recovery import endings, steps
 from holdfast.recovery.messages import Resumed
 from holdfast.recovery.plan import GroupPlan
@@ -21,11 +22,19 @@ def resume(turn: Turn, resumed: Resumed) -> None:
         resources={
             name: _carried(state.resource(name), same_boot=same_boot) for name in turn.plan.names
         },
+        unmanaged=tuple(name for name, one in turn.plan.resources.items() if unmanaged(one)),
     )
+    # What was called stopped while it was unmanaged may run (I4).
+    taken_over = set(state.unmanaged) - set(turn.state.unmanaged)
+    unseen = tuple(
+        n for n in turn.plan.names if n in taken_over and state.resource(n).state == "stopped"
+    )
+    for name in unseen:
+        turn.set_resource(name, state="unknown")
     if not same_boot:
         _confirm(turn, endings.NEW_BOOT)
     elif resumed.adopt:
-        _adopt(turn, resumed)
+        _adopt(turn, resumed, unseen)
     elif state.work is not None or not turn.state.all_stopped():
         _confirm(turn, LEASE_PASSED)
 
@@ -39,7 +48,7 @@ def _carried(known: ResourceState, *, same_boot: bool) -> ResourceState:
     )
 
 
-def _adopt(turn: Turn, resumed: Resumed) -> None:
+def _adopt(turn: Turn, resumed: Resumed, unseen: tuple[str, ...]) -> None:
     """The lease lasts. Finish what was begun; what runs is left to run (I10)."""
     state = turn.state
     work = state.work
@@ -62,6 +71,9 @@ def _adopt(turn: Turn, resumed: Resumed) -> None:
             )
     if work is not None:
         head, left = work.steps[0], _planned(turn.plan, work)
+        if work.kind not in ("start", "recover"):
+            # A stop that is under way has passed over what was unmanaged until now.
+            left = (*steps.stop_steps(unseen), *left)
         begun = head.verb == "start" and head.resource in turn.plan.resources
         if begun and state.resource(head.resource).state == "starting":
             # How far that start came nobody knows: undo it, then do it again.

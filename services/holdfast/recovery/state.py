@@ -70,6 +70,8 @@ class GroupState(msgspec.Struct, frozen=True, kw_only=True):
     resources: dict[str, ResourceState]
     resumable: bool = False
     """It ran until its lease, or its machine's shutdown, ended it: nobody stopped it by hand."""
+    unmanaged: tuple[str, ...] = ()
+    """Resources with `managed = false`: they may run although they are called stopped."""
     work: Work | None = None
     action: int = 0
     """Number of the action in flight; 0 if none."""

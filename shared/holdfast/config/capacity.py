@@ -21,6 +21,7 @@ def weaknesses(cluster: ClusterFile) -> list[str]:
         found += [
             f"the loss of {lost} could not be borne: {group} would have no place: {why}"
             for group, why in gone
+            if cluster.groups[group].redundant
         ]
     return found
 

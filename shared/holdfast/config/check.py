@@ -21,6 +21,7 @@ from holdfast.config.model import (
 from holdfast.config.policy_check import policy_problems
 from holdfast.config.problem import Problem, did_you_mean
 from holdfast.events.registry import event_types
+from holdfast.kinds.adoptable import unmanaged
 
 RESERVED_PLACES = frozenset({"ca", "operator", "reader"})
 """Folders of `holdfast init` beside those of the places."""
@@ -167,6 +168,12 @@ def _group(cluster: ClusterFile, name: str, group: Group) -> Iterator[Problem]:
     yield from _order(key, group)
     yield from _checks(key, group)
     for resource_name, resource in group.resources.items():
+        if unmanaged(resource) and len(group.nodes) > 1:
+            yield Problem(
+                key=f"{key}.resources.{resource_name}.managed",
+                problem="what Holdfast does not stop cannot move to another node",
+                cure="leave only the node where it runs in `nodes`, or remove this key",
+            )
         for fault in resource.faults():
             where = f"{key}.resources.{resource_name}.{fault.key}"
             yield Problem(key=where, problem=fault.problem, cure=fault.cure)

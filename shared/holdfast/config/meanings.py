@@ -145,6 +145,7 @@ MEANINGS: dict[str, dict[str, str]] = {
         "resources": "by name",
         "enabled": "`false` stops the group, in order, and keeps it down until it is `true` again",
         "load": "what it takes of a node's `capacity`, in the same unit",
+        "redundant": "`false`: admitted although the loss of a node would leave it no place",
         "requires": "groups that must be active, anywhere, before it is started",
         "together_with": "groups at whose node it must run, wherever that is; it follows them",
         "prefer_together_with": "the same as a wish",

@@ -17,6 +17,7 @@ class GroupPolicy(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fiel
     """What a group needs of nodes and of other groups, when it moves back, and how often it may."""
 
     load: Load = 0.0
+    redundant: bool = True
     requires: Others = []
     together_with: Others = []
     prefer_together_with: Others = []

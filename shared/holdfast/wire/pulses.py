@@ -71,6 +71,8 @@ class GroupReport(msgspec.Struct, frozen=True, kw_only=True):
     """Why the node cannot run the group, which is stopped there: a program is missing, say."""
     resumable: bool = False
     """Stopped, and by nothing but the end of the lease or an orderly shutdown of the machine."""
+    unmanaged: Annotated[list[Name], Meta(max_length=64)] = []
+    """Resources that the node neither starts nor stops: `managed = false`."""
 
 
 class WatchdogReport(msgspec.Struct, frozen=True, kw_only=True):

@@ -52,6 +52,8 @@ class GroupStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Wall time since when it is active there, for people. Empty: it is not, or nobody knows."""
     stopped_by_operator: bool = False
     """An operator stopped it, or wants it stopped."""
+    unmanaged: list[Name] = []
+    """Resources that its owner neither starts nor stops."""
 
 
 class PathStatus(msgspec.Struct, frozen=True, kw_only=True):

@@ -8,6 +8,7 @@ from holdfast.events.fields import BootId, GroupName, Name, NodeName, Reason
 from holdfast.events.policies import Scope
 from holdfast.wire.configurations import ApplyRequest, ConfigurationRequest
 from holdfast.wire.message import Message
+from holdfast.wire.surveys import SurveyRequest
 
 
 class StatusRequest(Message, frozen=True, kw_only=True, tag="status"):
@@ -94,6 +95,7 @@ AdminRequest = (
     | LeadRequest
     | GroupRequest
     | TryRequest
+    | SurveyRequest
     | StandingRequest
     | SnapshotRequest
     | FenceRequest

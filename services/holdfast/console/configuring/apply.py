@@ -162,9 +162,9 @@ async def _apply(
         if in_use and not restarts:
             return 0
         question = f"Restart {', '.join(restarts)}?" if in_use else "Apply it?"
-        if not yes and not await asyncio.to_thread(_confirmed, console, question):
+        if not yes and not await asyncio.to_thread(confirmed, console, question):
             return 1
-        if not in_use and not await send(bus, where, prepared, reason, console):
+        if not in_use and not await send(bus, where, new, prepared.now, reason, console):
             return 1
     finally:
         await bus.close()
@@ -189,7 +189,8 @@ def _check_options(cluster: ClusterFile, restarts: list[str], *, yes: bool) -> N
         )
 
 
-def _confirmed(console: Console, question: str) -> bool:
+def confirmed(console: Console, question: str) -> bool:
+    """Whether the operator answers yes."""
     try:
         return console.input(f"{question} (y/N) ").strip().lower() in ("y", "yes")
     except EOFError:

@@ -9,6 +9,8 @@ import msgspec
 from holdfast.config import ClusterFile
 from holdfast.config.model import Group, VolumeResource
 from holdfast.console.configuring.differences import Difference, differences
+from holdfast.kinds.adoptable import AdoptableSection
+from holdfast.structs import replace
 
 
 class Plan(msgspec.Struct, frozen=True, kw_only=True):
@@ -78,7 +80,15 @@ def _later(old: ClusterFile, new: ClusterFile, answer: dict[str, Any]) -> Iterat
 
 
 def _started_otherwise(old: Group, new: Group) -> bool:
-    return old.resources != new.resources or list(old.resources) != list(new.resources)
+    return _as_started(old) != _as_started(new)
+
+
+def _as_started(group: Group) -> list[tuple[str, object]]:
+    """Its resources in order, without `managed`, which counts at once."""
+    return [
+        (name, replace(one, managed=True) if isinstance(one, AdoptableSection) else one)
+        for name, one in group.resources.items()
+    ]
 
 
 def _disturbing(answer: dict[str, Any]) -> Iterator[tuple[str, bool]]:

@@ -11,7 +11,7 @@ from holdfast.bus.bus import Bus
 from holdfast.clock import monotonic
 from holdfast.console.ask import status_where
 from holdfast.console.configuring import asking
-from holdfast.console.configuring.preparing import Prepared
+from holdfast.console.configuring.reading import New
 from holdfast.console.credentials import seed_file
 from holdfast.console.whereabouts import Whereabouts
 from holdfast.signed_word import OPERATOR
@@ -23,16 +23,16 @@ TAKEN_WITHIN = 15.0
 
 
 async def send(
-    bus: Bus, where: Whereabouts, prepared: Prepared, reason: str, console: Console
+    bus: Bus, where: Whereabouts, new: New, now: asking.Known, reason: str, console: Console
 ) -> bool:
     """Sign it, give it to the leader, and wait until every living place has it."""
     began = monotonic()
     configuration = sign(
         seed_file(where.secrets, OPERATOR),
-        prepared.new.text,
-        cluster=prepared.new.cluster.cluster.name,
-        number=prepared.now.latest + 1,
-        replaces=prepared.now.digest,
+        new.text,
+        cluster=new.cluster.cluster.name,
+        number=now.latest + 1,
+        replaces=now.digest,
         operator=getpass.getuser(),
         reason=reason,
         now=datetime.now(UTC),

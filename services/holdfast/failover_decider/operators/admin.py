@@ -20,6 +20,7 @@ from holdfast.failover_decider.messages import (
 )
 from holdfast.failover_decider.operators.configurations import Configurations
 from holdfast.failover_decider.operators.status import status
+from holdfast.failover_decider.operators.surveying import survey
 from holdfast.failover_decider.operators.trying import try_group
 from holdfast.failover_decider.placement.placement import alive
 from holdfast.failover_decider.state import State
@@ -48,9 +49,10 @@ from holdfast.wire.configurations import (
     ConfigurationReply,
     ConfigurationRequest,
 )
+from holdfast.wire.surveys import SurveyReply, SurveyRequest
 
 Applying = AppliedReply | ConfigurationReply
-Reply = StatusReply | Begun | Refused | SnapshotReply | TryReply | Applying
+Reply = StatusReply | Begun | Refused | SnapshotReply | TryReply | SurveyReply | Applying
 
 
 class Look(Protocol):
@@ -97,6 +99,8 @@ class Admin:
                 return self._answer(number, GroupAsked(number, request))
             case TryRequest():
                 return await try_group(self._state, request, partial(self._look, thorough=True))
+            case SurveyRequest():
+                return await survey(self._rt.bus, self._state(), request)
             case MaintenanceRequest() | ClearRequest():
                 number = next(self._numbers)
                 return self._answer(number, StandingAsked(number, request))

@@ -165,6 +165,7 @@ def _group(state: State, view: GroupView, now: float) -> GroupStatus:
         or (report.reason if report else ""),
         since=_since(record),
         stopped_by_operator=disabled.stays_down(state, view),
+        unmanaged=report.unmanaged if report else [],
     )
 
 

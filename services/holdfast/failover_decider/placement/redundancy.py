@@ -41,7 +41,11 @@ def not_admitted(state: State, group: str, target: str, now: float, after: Trail
     for node in state.nodes:
         known = homeless(replace(state, groups=before), node, now)
         without = homeless(replace(state, groups=there), node, now)
-        told = "; ".join(why for name, why in without.items() if name not in known)
+        told = "; ".join(
+            why
+            for name, why in without.items()
+            if name not in known and state.cluster.groups[name].redundant
+        )
         if told:
             reason = f"N+1: with it the loss of {node} could not be borne: {told}"
             return Refusal("not_admitted", reason[:1000], after, [after.cause])

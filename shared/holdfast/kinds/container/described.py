@@ -30,6 +30,7 @@ class State(_Said):
     exit_code: int = 0
     oom_killed: bool = msgspec.field(default=False, name="OOMKilled")
     error: str = ""
+    started_at: str = ""
     health: Health | None = None
 
 
@@ -45,6 +46,7 @@ class Config(_Said):
     labels: dict[str, str] | None = None
     healthcheck: Healthcheck | None = None
     volumes: dict[str, Any] | None = None
+    stop_timeout: int | None = None
 
 
 class RestartPolicy(_Said):
@@ -53,12 +55,28 @@ class RestartPolicy(_Said):
     name: str = ""
 
 
+class Binding(_Said):
+    """Where on the node a port is published."""
+
+    host_ip: str = ""
+    host_port: str = ""
+
+
+class Mounted(_Said):
+    """A volume, or a path of the node, that it sees."""
+
+    source: str = ""
+    writable: bool = msgspec.field(default=True, name="RW")
+
+
 class HostConfig(_Said):
     """What it was given of the node."""
 
     restart_policy: RestartPolicy = msgspec.field(default_factory=RestartPolicy)
     auto_remove: bool = False
     pid_mode: str = ""
+    network_mode: str = ""
+    port_bindings: dict[str, list[Binding] | None] | None = None
 
 
 class Container(_Said):
@@ -69,6 +87,12 @@ class Container(_Said):
     state: State = msgspec.field(default_factory=State)
     config: Config = msgspec.field(default_factory=Config)
     host_config: HostConfig = msgspec.field(default_factory=HostConfig)
+    mounts: list[Mounted] | None = None
+
+    @property
+    def run(self) -> str:
+        """Tells this start of it from any other."""
+        return f"{self.id[:12]} {self.state.started_at}"
 
     @property
     def called(self) -> str:

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import re
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -46,7 +47,11 @@ class Engine:
 
     async def of_project(self, project: str) -> list[Container]:
         """All containers of a Compose project, in the order of their names."""
-        filters = msgspec.json.encode({"label": [f"{PROJECT}={project}"]}).decode()
+        return await self.labelled(f"{PROJECT}={project}")
+
+    async def labelled(self, label: str) -> list[Container]:
+        """All containers with a label, `key` or `key=value`, in the order of their names."""
+        filters = msgspec.json.encode({"label": [label]}).decode()
         listed = await self._call("GET", "/containers/json", all=1, filters=filters)
         found = [await self.container(one["Id"]) for one in _read(listed, list[dict[str, Any]])]
         return sorted((one for one in found if one is not None), key=lambda one: one.name)
@@ -93,6 +98,13 @@ class Engine:
         """From now on the engine starts it only when it is told to."""
         policy = {"RestartPolicy": {"Name": "no"}}
         await self._call("POST", f"/containers/{quote(one)}/update", policy)
+
+    async def changes_policies(self) -> bool:
+        """Whether `never_restart` has an effect: podman has learned it with 5.1."""
+        said = _read(await self._call("GET", "/version"), dict[str, Any])
+        podman = any("Podman" in one.get("Name", "") for one in said.get("Components") or [])
+        version = [int(part) for part in re.findall(r"[0-9]+", said.get("Version", ""))]
+        return not podman or version >= [5, 1]
 
     async def execute(self, one: str, command: list[str]) -> int | None:
         """Run a program within it to its end; its exit code. The caller limits the time."""

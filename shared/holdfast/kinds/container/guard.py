@@ -23,6 +23,8 @@ ASK_AGAIN, ASK_AT_LEAST = 1.0, 10.0
 """Seconds between tries to reach an engine that is away."""
 _allowed: set[str] = set()
 """What may run on this node, by `Members.key`: whoever asks, and by whichever configuration."""
+_watching: dict[str, set[asyncio.Task[None]]] = {}
+"""The tasks of all guards, by the same key."""
 _log = logging.getLogger("holdfast.recovery")
 
 
@@ -60,6 +62,11 @@ class Guard:
         self.forbid()
         self._begin()
 
+    def dismiss(self) -> None:
+        """No guard watches it any more, not those of earlier configurations either."""
+        for task in _watching.pop(self._members.key, ()):
+            task.cancel()
+
     @asynccontextmanager
     async def stopping(self) -> AsyncIterator[None]:
         """The same; who uses this stops it in order, and nobody else does meanwhile."""
@@ -79,6 +86,9 @@ class Guard:
     def _begin(self) -> None:
         if self._task is None or self._task.done():
             self._task = asyncio.create_task(self._watch(), name=f"guard of {self._members.key}")
+            tasks = _watching.setdefault(self._members.key, set())
+            tasks.add(self._task)
+            self._task.add_done_callback(tasks.discard)
 
     async def _watch(self) -> None:
         pause = ASK_AGAIN
@@ -126,12 +136,17 @@ async def calm(engine: Engine, containers: list[Container]) -> None:
             await engine.never_restart(one.id)
         now = await engine.container(one.id)  # older versions of podman agree and do nothing
         if now is not None and now.host_config.restart_policy.name == policy:
-            raise ActionFailed(
-                f"{one.called} has the restart policy {policy}, which this engine cannot change: "
-                "make it anew with --restart=no"
-            )
+            raise ActionFailed(fixed_policy(one))
         _log.warning(
             "the restart policy of %s was %s and is `no` now, for Holdfast restarts it. Once "
             "Holdfast does not protect it any more: docker update --restart=%s %s",
             *(one.called, policy, policy, one.called),
         )
+
+
+def fixed_policy(one: Container) -> str:
+    """What to do about a restart policy that cannot be changed."""
+    return (
+        f"{one.called} has the restart policy {one.host_config.restart_policy.name}, which this "
+        "engine cannot change: make it anew with --restart=no"
+    )

@@ -19,7 +19,7 @@ from holdfast.kinds.base import (
 from holdfast.kinds.container.connection import NoEngine, Refused, Unsure
 from holdfast.kinds.container.engine import Engine, find
 from holdfast.kinds.container.findings import explain
-from holdfast.kinds.container.guard import Guard, calm
+from holdfast.kinds.container.guard import Guard, calm, fixed_policy
 from holdfast.kinds.container.members import Members, layers
 from holdfast.kinds.container.readiness import bring_up, ended
 from holdfast.kinds.container.section import ContainerResource
@@ -117,6 +117,23 @@ class ContainerKind:
         if self._killer is None or not self._killer.is_alive():
             self._killer = threading.Thread(target=self._kill, name="kill containers", daemon=True)
             self._killer.start()
+
+    async def running(self) -> list[str]:
+        """One id for each of its containers that is up."""
+        return [one.run for one in await self._members.find(find(self._config.engine)) if one.up]
+
+    async def unguardable(self) -> str:
+        """That the engine would start it after a boot, and cannot be told not to."""
+        engine = find(self._config.engine)
+        for one in await self._members.find(engine):
+            restarts = one.host_config.restart_policy.name not in ("", "no")
+            if restarts and not await engine.changes_policies():
+                return fixed_policy(one)
+        return ""
+
+    def release(self) -> None:
+        """It may be started and stopped by hand again."""
+        self._guard.dismiss()
 
     def _kill(self) -> None:
         with contextlib.suppress(ActionFailed):

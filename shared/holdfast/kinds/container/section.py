@@ -7,8 +7,9 @@ from typing import Annotated
 
 from msgspec import Meta
 
+from holdfast.kinds import adoptable
 from holdfast.kinds.container.words import BadWord, mount, port
-from holdfast.kinds.section import Fault, ResourceSection
+from holdfast.kinds.section import Fault
 from holdfast.sections import Command
 
 _NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_.-]+")
@@ -33,7 +34,7 @@ Device = Annotated[str, Meta(pattern=r"^(/.+|[abc] [0-9*]+:[0-9*]+ [rwm]+)$", ma
 
 
 class ContainerResource(
-    ResourceSection,
+    adoptable.AdoptableSection,
     frozen=True,
     kw_only=True,
     forbid_unknown_fields=True,
@@ -108,6 +109,7 @@ class ContainerResource(
 
 MEANINGS = {
     "ContainerResource": {
+        **adoptable.MEANINGS,
         "name": "of the container, as `docker ps` shows it",
         "image": "from which Holdfast makes the container anew at each start; without it the "
         "container must exist on every node",

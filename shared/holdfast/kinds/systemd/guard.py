@@ -44,6 +44,12 @@ class Guard:
         new.replace(self._file)
         return True
 
+    def remove(self) -> bool:
+        """Delete the drop-in; whether there was one. Raises OSError."""
+        there = self._file.exists()
+        self._file.unlink(missing_ok=True)
+        return there
+
     def allow(self) -> None:
         """It may be started here. Raises OSError."""
         self._mark.parent.mkdir(parents=True, exist_ok=True)

@@ -2,6 +2,8 @@
 
 import asyncio
 import contextlib
+import logging
+import os
 
 from holdfast import clock
 from holdfast.kinds.base import (
@@ -14,7 +16,7 @@ from holdfast.kinds.base import (
     Unable,
     epoch_instance,
 )
-from holdfast.kinds.systemd.guard import Guard
+from holdfast.kinds.systemd.guard import UNITS, Guard
 from holdfast.kinds.systemd.manager import Manager, Unit, booted, manager
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.local import cgroup
@@ -22,6 +24,7 @@ from holdfast.local import cgroup
 NO_SYSTEMD = "systemd does not run this machine"
 KILL_GRACE = 5.0
 """Seconds for what SIGKILL ends to be gone."""
+_log = logging.getLogger("holdfast.recovery")
 
 
 def make(config: SystemdResource, host: Host) -> "SystemdKind":
@@ -103,10 +106,13 @@ class SystemdKind:
         return bool(known.instance)
 
     def hold(self, known: ResourceState) -> None:
-        """What runs may go on to restart itself."""
-        if known.state == "running" and booted():
+        """What runs may go on to restart itself. One that was taken over gets its drop-in."""
+        if not booted():
+            return
+        if known.state == "running":
             with contextlib.suppress(OSError):
                 self._guard.allow()
+        if known.state in ("running", "stopped"):  # else a stop follows, which sees to it
             self._learning = asyncio.create_task(self._learn(), name=f"group of {self._unit}")
 
     def sever(self) -> None:
@@ -114,10 +120,39 @@ class SystemdKind:
         self._guard.forbid()
         self._cgroup.kill()
 
+    async def running(self) -> list[str]:
+        """Its invocation, unless it is down."""
+        async with manager() as systemd:
+            unit = await systemd.unit(self._unit)
+        return [] if unit.down else [unit.invocation]
+
+    async def unguardable(self) -> str:
+        """That the drop-in could not be written."""
+        return "" if os.access(UNITS, os.W_OK) else f"{UNITS} is read-only: run recovery as root"
+
+    def release(self) -> None:
+        """systemd may start it again at will."""
+        self._learning = asyncio.create_task(self._release(), name=f"release {self._unit}")
+
+    async def _release(self) -> None:
+        try:
+            if self._guard.remove():
+                async with manager() as systemd:
+                    await systemd.reload()
+            self._guard.forbid()  # a mark left behind would open the next drop-in
+        except (ActionFailed, OSError) as error:
+            _log.error("the drop-in of %s may still keep it from starting: %s", self._unit, error)
+
     async def _learn(self) -> None:
-        with contextlib.suppress(ActionFailed):
+        try:
             async with manager() as systemd:
-                self._cgroup = cgroup.named((await systemd.unit(self._unit)).cgroup)
+                unit = await systemd.unit(self._unit)
+                if unit.cgroup:
+                    self._cgroup = cgroup.named(unit.cgroup)
+                if unit.loaded == "loaded":
+                    await self._stand_guard(systemd)
+        except ActionFailed as error:
+            _log.error("%s may be unguarded until its next start or stop: %s", self._unit, error)
 
     async def _stand_guard(self, systemd: Manager) -> None:
         """Before it is started here, and as soon as it is seen to be installed here."""

@@ -71,24 +71,26 @@ class Manager:
 
     async def unit(self, name: str) -> Unit:
         """What it is now. Loads it if it is not."""
-        (path,) = await self._ask(ROOT, MANAGER, "LoadUnit", "s", name)
-        (found,) = await self._ask(path, PROPERTIES, "GetAll", "s", UNIT)
-        values = {key: one.value for key, one in found.items()}
-        cgroup = result = ""
-        with contextlib.suppress(DBusError):  # a target has neither
-            (more,) = await self._ask(path, PROPERTIES, "GetAll", "s", _interface(name))
-            cgroup = more["ControlGroup"].value if "ControlGroup" in more else ""
-            result = more["Result"].value if "Result" in more else ""
+        values = await self.properties(name)
         return Unit(
             loaded=values["LoadState"],
             active=values["ActiveState"],
             sub=values["SubState"],
             enabled=values["UnitFileState"],
             invocation=bytes(values["InvocationID"]).hex(),
-            cgroup=cgroup,
-            result=result,
+            cgroup=values.get("ControlGroup", ""),
+            result=values.get("Result", ""),
             job=values["Job"][0] != 0,
         )
+
+    async def properties(self, name: str) -> dict[str, Any]:
+        """All that `systemctl show` says of it."""
+        (path,) = await self._ask(ROOT, MANAGER, "LoadUnit", "s", name)
+        (found,) = await self._ask(path, PROPERTIES, "GetAll", "s", UNIT)
+        with contextlib.suppress(DBusError):  # a target has none of its own
+            (more,) = await self._ask(path, PROPERTIES, "GetAll", "s", _interface(name))
+            found = more | found
+        return {key: one.value for key, one in found.items()}
 
     async def run(self, verb: Literal["StartUnit", "StopUnit"], name: str) -> str:
         """Start or stop it; how the job ended: `done`, `failed`, `canceled`, `timeout`, …"""

@@ -6,14 +6,15 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from holdfast.kinds.section import Fault, ResourceSection
+from holdfast.kinds import adoptable
+from holdfast.kinds.section import Fault
 
 SUFFIXES = ("service", "socket", "timer", "target", "mount", "path", "slice", "scope", "swap")
 _NAME = re.compile(r"[A-Za-z0-9:_.\\@-]+")
 
 
 class SystemdResource(
-    ResourceSection,
+    adoptable.AdoptableSection,
     frozen=True,
     kw_only=True,
     forbid_unknown_fields=True,
@@ -56,5 +57,8 @@ class SystemdResource(
 
 
 MEANINGS = {
-    "SystemdResource": {"unit": "e.g. `nginx.service`; `.service` may be left out"},
+    "SystemdResource": {
+        **adoptable.MEANINGS,
+        "unit": "e.g. `nginx.service`; `.service` may be left out",
+    },
 }

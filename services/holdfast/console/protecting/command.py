@@ -1,0 +1,150 @@
+"""`holdfast protect`: its options, and what the operator is shown."""
+
+import asyncio
+import sys
+from pathlib import Path
+from typing import Annotated
+
+from cyclopts import Parameter
+from rich.console import Console
+
+from holdfast.bus.bus import Bus
+from holdfast.config.model import Group
+from holdfast.console.configuring import asking
+from holdfast.console.configuring.apply import confirmed
+from holdfast.console.protecting import judging
+from holdfast.console.protecting.drafting import Draft, as_name
+from holdfast.console.protecting.finding import Sort, find
+from holdfast.console.protecting.proposing import Proposed, Wishes, propose, survey
+from holdfast.console.protecting.takeover import Takeover
+from holdfast.console.times import Patience
+from holdfast.console.whereabouts import HERE, Which
+from holdfast.console.why_asked import Why
+from holdfast.errors import HoldfastError
+from holdfast.kinds.address.section import AddressResource
+from holdfast.kinds.adoptable import unmanaged
+
+
+async def protect(
+    service: str,
+    /,
+    *,
+    address: str | None = None,
+    group: str | None = None,
+    nodes: str = "",
+    kind: Sort | None = None,
+    engine: Path | None = None,
+    local_data: bool = False,
+    dry_run: bool = False,
+    yes: Annotated[bool, Parameter(name=["--yes", "-y"])] = False,
+    reason: Why = "",
+    timeout: Patience = 30.0,
+    which: Which = HERE,
+) -> int:
+    """Take over a service that runs on this host, without restarting it.
+
+    It finds its ports and data, tries it on the other nodes, shows the new group and asks.
+    Exit code 0: it is protected; 1: refused; 2: an error. The service runs on in each case.
+
+    Parameters
+    ----------
+    service
+        A systemd service, a container, or a Compose project by its name, folder or file.
+    address
+        A free address that moves with it, such as 10.0.0.10/24.
+    group
+        The name of the group: default that of the service.
+    nodes
+        The nodes that may run it, with commas: default all. This one comes first.
+    kind
+        What is meant, if the name fits more than one.
+    engine
+        The socket of the container engine: default docker's, else podman's.
+    local_data
+        Accept that data on a local disk does not move: each node has its own.
+    dry_run
+        Find, try and show; change nothing.
+    yes
+        Do not ask.
+    reason
+        Why, for the record and for `config history`.
+    timeout
+        How long to wait for each step: seconds, or a duration such as 2m.
+    """
+    wishes = _wishes(group, nodes, address, local_data=local_data)
+    if not (yes or dry_run or sys.stdin.isatty()):
+        cure = "look at --dry-run, then give --yes"
+        raise HoldfastError("it is not a terminal", place="standard input", cure=cure)
+    console = Console(highlight=False, markup=False, emoji=False, soft_wrap=True)
+    where = which.find()
+    found = await find(service, kind, str(Path.cwd() / engine) if engine else None)
+    bus = await where.connect()
+    try:
+        now = await asking.known(bus)
+        cluster = now.cluster()
+        if (has := judging.group_with(cluster, found.service)) and _whole(cluster.groups[has]):
+            console.print(f"{found.title} is in the group {has} already: nothing is changed")
+            return 0
+        proposed = await propose(bus, now, found, wishes)
+        _show(console, proposed)
+        if proposed.problems or dry_run:
+            console.print("nothing is changed")
+            return 1 if proposed.problems else 0
+        if not yes and not await asyncio.to_thread(confirmed, console, "Protect it?"):
+            return 1
+        draft, base = proposed.draft, proposed.base
+        takeover = Takeover(bus, where, console, draft=draft, base=base, now=now, reason=reason)
+        await takeover.run(timeout)
+        await _conclude(bus, console, draft)
+    finally:
+        await bus.close()
+    return 0
+
+
+def _wishes(group: str | None, nodes: str, address: str | None, *, local_data: bool) -> Wishes:
+    if group is not None and group != as_name(group):
+        raise HoldfastError("not a name", place=f"--group {group}", cure=f"try {as_name(group)}")
+    resource = None if address is None else AddressResource(address=address.strip())
+    if resource is not None and (fault := next(resource.faults(), None)):
+        raise HoldfastError(fault.problem, place=f"--address {address}", cure=fault.cure)
+    names = list(dict.fromkeys(nodes.replace(",", " ").split()))
+    return Wishes(group=group, nodes=names, address=resource, local_data=local_data)
+
+
+def _whole(group: Group) -> bool:
+    """Whether it is more than a step of a takeover."""
+    begun = len(group.nodes) == 1 and not group.redundant
+    return not begun and not any(map(unmanaged, group.resources.values()))
+
+
+def _show(console: Console, proposed: Proposed) -> None:
+    draft, found = proposed.draft, proposed.draft.found
+    home, *others = draft.nodes
+    console.print(f"{found.title} runs on {home}", style="bold")
+    console.print(f"  ports: {', '.join(map(str, found.listeners)) or 'none found'}")
+    storage = proposed.answers[home].storage
+    for verb, paths in (("writes", found.written), ("reads", found.read)):
+        for path in paths:
+            console.print(f"  {verb}: {path}, on {storage.get(path, 'unknown storage')}")
+    if not found.written:
+        console.print("  writes: no data folder found")
+    console.print(f"\n{draft.section()}")
+    for warning in judging.warnings(draft, proposed.answers):
+        console.print(f"! {warning}", style="yellow")
+    for problem in proposed.problems:
+        console.print(f"refused: {problem}", style="bold red")
+    if others and not proposed.problems:
+        console.print(f"{', '.join(others)} could run it; its configuration is not compared")
+
+
+async def _conclude(bus: Bus, console: Console, draft: Draft) -> None:
+    """Say only what the nodes confirm."""
+    home, *others = draft.nodes
+    answers = await survey(bus, draft.found, None, draft.nodes)
+    same = " and was not restarted" if judging.home(draft.found, answers) == home else ""
+    console.print(f"{draft.found.title} is protected{same}", style="green")
+    for node in others:
+        if answers[node].running:
+            console.print(f"! it was started on {node} meanwhile; Holdfast stops it there")
+    if others:
+        console.print(f"to see it move: holdfast switchover {draft.group}")

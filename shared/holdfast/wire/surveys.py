@@ -1,0 +1,63 @@
+"""Trying a service on the nodes before it is in the cluster file, for `holdfast protect`.
+
+Unlike a cluster file a proposal is not signed, so a node executes nothing that it names.
+"""
+
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta
+
+from holdfast.events.fields import BootId, NodeName, Reason
+from holdfast.kinds.address.section import AddressResource
+from holdfast.kinds.container.section import ContainerResource
+from holdfast.kinds.systemd.section import SystemdResource
+from holdfast.sections import Port
+from holdfast.wire.message import Message
+
+MOST = 64
+"""Ports, and paths, of one service."""
+
+
+class Proposal(msgspec.Struct, frozen=True, kw_only=True):
+    """A service, and what it needs of a node."""
+
+    service: SystemdResource | ContainerResource
+    address: AddressResource | None = None
+    ports: Annotated[list[Port], Meta(max_length=MOST)] = []
+    """TCP."""
+    paths: Annotated[list[Annotated[str, Meta(max_length=4096)]], Meta(max_length=MOST)] = []
+
+
+class SurveyRequest(Message, frozen=True, kw_only=True, tag="survey_request"):
+    """From an operator to the leading decider."""
+
+    proposal: Proposal
+    nodes: Annotated[list[NodeName], Meta(max_length=15)]
+
+
+class Survey(Message, frozen=True, kw_only=True, tag="survey"):
+    """From the decider to recovery on one node."""
+
+    proposal: Proposal
+    boot: BootId
+
+
+class Surveyed(Message, frozen=True, kw_only=True, tag="surveyed"):
+    """What one node found."""
+
+    unable: Reason = ""
+    """Why it could not run the service, or cannot tell whether it does."""
+    running: list[str] = []
+    """As `Adoptable.running` names it."""
+    address_in_use: Reason = ""
+    ports_in_use: list[Port] = []
+    storage: dict[str, str] = {}
+    """What each path lies on, if it exists."""
+    package: Reason = ""
+
+
+class SurveyReply(Message, frozen=True, kw_only=True, tag="survey_reply"):
+    """One answer for each node that was named."""
+
+    nodes: dict[NodeName, Surveyed]
