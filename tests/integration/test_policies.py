@@ -8,6 +8,7 @@ import pytest
 
 from holdfast.clock import wall_time
 from holdfast.console import maintenance
+from holdfast.console.demo.processes import run
 from holdfast.console.group import switchover
 from holdfast.console.lead import lead
 from holdfast.console.status import status as show_status
@@ -84,3 +85,29 @@ async def test_a_node_in_maintenance_takes_nothing_and_the_refusal_says_so(
     assert await maintenance.list_(json=True, which=which) == 0
     assert msgspec.json.decode(capsys.readouterr().out) == []
     assert await cluster.owner() == owner
+
+
+async def test_a_scheduled_switchover_outlives_its_command_and_its_leader(
+    cluster: RunningCluster, capsys: pytest.CaptureFixture[str]
+) -> None:
+    which, owner = Which(state=cluster.local.state), await cluster.owner()
+    await cluster.lead_from("witness")
+    began = wall_time()
+    assert await switchover("ledger", at="tomorrow 23:00", reason="new fan", which=which) == 0
+    await cluster.lead_from(owner)
+    capsys.readouterr()
+    await show_status(json=True, which=which)
+    assert any("new fan" in one for one in msgspec.json.decode(capsys.readouterr().out)["notes"])
+    assert await switchover("ledger", cancel=True, reason="no part", which=which) == 0
+    assert "no part" in (await cluster.seen("switchover_unscheduled", since=began)).data["reason"]
+    assert await switchover("ledger", cancel=True, which=which) == 1
+
+    assert await switchover("ledger", at="in 10s", reason="new kernel", which=which) == 0
+    cluster.send(owner, "failover_decider", signal.SIGKILL)
+    moved = await cluster.seen("move_completed", since=began, kind="switchover", timeout=60)
+    assert moved.data["node"] != owner
+    await cluster.status_where(lambda status: not status.scheduled, "nothing is scheduled")
+    await cluster.healthy()
+    await cluster.audit()
+    _, said = await run(cluster.holdfast("why", moved.envelope.correlationid), timeout=60)
+    assert "kernel" in said

@@ -7,13 +7,23 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.clock import monotonic
 from holdfast.console.connection import Unreachable
-from holdfast.wire import Begun, GroupRequest, Refused, StandingRequest, StatusReply, StatusRequest
+from holdfast.wire import (
+    Begun,
+    GroupRequest,
+    Refused,
+    ScheduleRequest,
+    StandingRequest,
+    StatusReply,
+    StatusRequest,
+)
 
 ASK_TIMEOUT = 3.0
 POLL = 0.3
 
 
-async def ask(bus: Bus, request: GroupRequest | StandingRequest) -> Begun | Refused:
+async def ask(
+    bus: Bus, request: GroupRequest | ScheduleRequest | StandingRequest
+) -> Begun | Refused:
     """What the leader says to it. Raises Unreachable."""
     try:
         reply: Begun | Refused = await bus.request(

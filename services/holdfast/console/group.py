@@ -1,6 +1,7 @@
 """`holdfast switchover`, `stop`, `start`: an operator's word about a group, to its end."""
 
 import getpass
+from datetime import UTC, datetime
 from typing import Literal
 
 import msgspec
@@ -10,6 +11,7 @@ from rich.markup import escape
 from holdfast.bus.bus import Bus
 from holdfast.clock import monotonic
 from holdfast.config import ClusterFile
+from holdfast.console import scheduling
 from holdfast.console.accepting import accepted
 from holdfast.console.ask import ask, status_where
 from holdfast.console.configuring.asking import newest
@@ -17,7 +19,8 @@ from holdfast.console.course import Course, waiting
 from holdfast.console.times import Patience
 from holdfast.console.whereabouts import HERE, Which
 from holdfast.console.why_asked import Why
-from holdfast.wire import Begun, GroupRequest, GroupStatus, Refused, StatusReply
+from holdfast.errors import HoldfastError
+from holdfast.wire import Begun, GroupRequest, GroupStatus, Refused, ScheduleRequest, StatusReply
 
 UNDER_WAY_WITHIN = 5.0
 
@@ -27,6 +30,8 @@ async def switchover(
     /,
     *,
     to: str | None = None,
+    at: str | None = None,
+    cancel: bool = False,
     reason: Why = "",
     timeout: Patience = 120.0,
     json: bool = False,
@@ -37,7 +42,7 @@ async def switchover(
     Before anything is stopped, both nodes are asked whether it can succeed.
 
     Exit code 0: it runs on the new node; 1: refused, rolled back, not finished in time, or a host
-    was switched off because it did not stop there.
+    was switched off because it did not stop there. With --at or --cancel, 0: that is stored.
 
     Parameters
     ----------
@@ -45,6 +50,10 @@ async def switchover(
         The group to move.
     to
         The node to move it to: default the best other one.
+    at
+        Not now, but at this local time: 02:00, "sunday 02:00", "in 2h". The cluster keeps it.
+    cancel
+        Call off the switchover that --at has scheduled.
     reason
         Why, for the record: `status`, `why` and `events --group` tell it.
     timeout
@@ -52,8 +61,27 @@ async def switchover(
     json
         Print the outcome as JSON: done, incident, phase, owner and reason.
     """
-    request = _request("switchover", group, to, reason)
-    return await _carry_out(await which.connect(), request, timeout, json=json)
+    if at is None and not cancel:
+        request = _request("switchover", group, to, reason)
+        return await _carry_out(await which.connect(), request, timeout, json=json)
+    if cancel and (at is not None or to is not None):
+        cure = "give it alone; a new --at replaces the earlier one by itself"
+        raise HoldfastError("it takes no time and no node", place="--cancel", cure=cure)
+    due = None if at is None else scheduling.when(at, datetime.now(UTC))
+    later = ScheduleRequest(
+        group=group, at=due, target=to, operator=getpass.getuser(), reason=reason
+    )
+    return await _schedule(await which.connect(), later, timeout, json=json)
+
+
+async def _schedule(bus: Bus, request: ScheduleRequest, timeout: float, *, json: bool) -> int:
+    try:
+        incident, said = await scheduling.store(bus, request, timeout)
+    finally:
+        await bus.close()
+    outcome = Outcome(done=incident is not None, incident=incident, reason=said)
+    Console(highlight=False).out(msgspec.json.encode(outcome).decode() if json else said)
+    return 0 if outcome.done else 1
 
 
 async def stop(

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from holdfast.console import volume_view
+from holdfast.console import scheduling, volume_view
 from holdfast.events.fields import CERTIFICATES_PROBE, Health, Layer
 from holdfast.structs import replace
 from holdfast.wire import GroupStatus, MarkStatus, NodeStatus, SignalSummary, StatusReply
@@ -47,6 +47,8 @@ def findings(reply: StatusReply) -> Iterator[Finding]:
         yield Finding(f"{what} {place}: {notice}", not everywhere)
     for mark in reply.marks:
         yield Finding(_mark(mark), mark.kind != "maintenance")
+    for one in reply.scheduled:
+        yield Finding(scheduling.described(one), wrong=False)
     for name in unpromised(reply):
         yield Finding(f"the lease of {name} ends before the work on the network does")
     for loss in reply.unbearable:

@@ -30,11 +30,13 @@ from holdfast.failover_decider.messages import (
     RecordSeen,
     RecordsLoaded,
     RecordSpoiled,
+    ScheduleAsked,
     StandingAsked,
     StandingSeen,
     StandingWritten,
     Tick,
     VoteReceived,
+    WallTime,
     Windows,
     WriteDone,
 )
@@ -42,6 +44,7 @@ from holdfast.failover_decider.moves import asking, moves, ordering_phase, spoil
 from holdfast.failover_decider.operators import (
     configured,
     requests,
+    scheduled,
     standing,
     standing_requests,
     suspending,
@@ -59,6 +62,7 @@ def decide(state: State, happened: Input, now: float, mint: Mint) -> tuple[State
     leadership.check(turn)
     _take_in(turn, happened)
     if turn.state.leading:
+        scheduled.remove_begun(turn)
         _advance_groups(turn)
     return turn.state, turn.effects
 
@@ -132,6 +136,10 @@ def _take_in(turn: Turn, happened: Input) -> None:
             suspending.on_tick(turn)
         case Windows(open_now):
             turn.set_windows(open_now)
+        case ScheduleAsked():
+            scheduled.on_asked(turn, happened)
+        case WallTime(seconds):
+            scheduled.on_wall_time(turn, seconds)
         case Configured():
             configured.on_configured(turn, happened)
         case Recording(possible):

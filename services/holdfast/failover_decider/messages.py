@@ -24,6 +24,7 @@ from holdfast.wire import (
     Refused,
     Release,
     Renew,
+    ScheduleRequest,
     StandingRequest,
     Suspend,
     Vote,
@@ -182,6 +183,20 @@ class StandingAsked(msgspec.Struct, frozen=True):
     request: StandingRequest
 
 
+class ScheduleAsked(msgspec.Struct, frozen=True):
+    """An operator schedules a switchover, or calls it off, at the Unix time `wall`; one Answer."""
+
+    number: int
+    request: ScheduleRequest
+    wall: float
+
+
+class WallTime(msgspec.Struct, frozen=True):
+    """The Unix time, told while a scheduled switchover is due. No lease or proof rests on it."""
+
+    seconds: float
+
+
 class FenceAsked(msgspec.Struct, frozen=True):
     """An operator's word about a node, its signature verified; ends in one Answer."""
 
@@ -197,6 +212,8 @@ Input = (
     | StandingSeen
     | StandingWritten
     | Windows
+    | ScheduleAsked
+    | WallTime
     | Configured
     | Recording
     | PulseHeard

@@ -32,6 +32,7 @@ from holdfast.failover_decider.messages import (
     RecordSpoiled,
     StandingSeen,
     Tick,
+    WallTime,
     Windows,
 )
 from holdfast.failover_decider.operators.admin import Admin
@@ -172,8 +173,11 @@ class Decider:
             await asyncio.sleep(LOOK_AT_FILE_EVERY)
 
     def _look_at_the_calendar(self) -> None:
-        """The only use of wall time: windows that the cluster file names."""
-        open_now = open_windows(self._rt.cluster, datetime.now(UTC))
+        """The only use of wall time: failback windows, and scheduled switchovers."""
+        wall = datetime.now(UTC)
+        if any(one.at <= wall.timestamp() for one in self._state.standing.stored.switchovers):
+            self.feed(WallTime(wall.timestamp()))
+        open_now = open_windows(self._rt.cluster, wall)
         if open_now != self._state.windows:
             self.feed(Windows(open_now))
 

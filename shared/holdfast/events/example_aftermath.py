@@ -31,6 +31,8 @@ from holdfast.events.policies import (
     QuarantineBegan,
     QuarantineEnded,
     Scope,
+    SwitchoverScheduled,
+    SwitchoverUnscheduled,
 )
 from holdfast.events.storage import VolumeRefused
 from holdfast.events.system import (
@@ -224,3 +226,14 @@ def _held(record: Recorder, steps: Steps, signal: Envelope, stopped: Envelope) -
         ChannelState(channel="pager", works=False, reason="connection refused", waiting=2),
         held,
     )
+
+
+def a_move_is_called_off(record: Recorder) -> None:
+    """A switchover is scheduled for the night, and cancelled."""
+    given = {"at": "2026-01-16T02:00:00Z", "target": "alpha", "reason": "kernel update on beta"}
+    asked = OperatorRequest(operator="ana", request="switchover", arguments=given)
+    stored = SwitchoverScheduled(group="ledger", operator="ana", **given)
+    record("witness", DECIDER, stored, record("witness", DECIDER, asked))
+    asked = OperatorRequest(operator="ben", request="switchover cancel", arguments={})
+    ended = SwitchoverUnscheduled(group="ledger", reason="ben called it off")
+    record("witness", DECIDER, ended, record("witness", DECIDER, asked))

@@ -4,7 +4,12 @@ It starts on alpha, dies and is restarted there, alpha loses power and beta take
 returns, and at last a broken disk keeps the group down.
 """
 
-from holdfast.events.example_aftermath import alpha_is_repaired, alpha_returns, disk_breaks
+from holdfast.events.example_aftermath import (
+    a_move_is_called_off,
+    alpha_is_repaired,
+    alpha_returns,
+    disk_breaks,
+)
 from holdfast.events.example_applied import a_group_is_added
 from holdfast.events.example_parts import (
     fence_status,
@@ -64,6 +69,7 @@ def tell(record: Recorder) -> None:
     disk_breaks(record, steps)
     record.wait(60)
     a_group_is_added(record)
+    a_move_is_called_off(record)
     record("alpha", "monitor", ServiceStopped(service="monitor", place="alpha", reason="SIGTERM"))
 
 

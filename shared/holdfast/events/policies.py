@@ -1,11 +1,11 @@
-"""Maintenance and quarantine: what the decider leaves alone for a time."""
+"""Maintenance, quarantine and scheduled switchovers: the decider's standing orders."""
 
 from enum import StrEnum
 from typing import Annotated
 
 from msgspec import Meta
 
-from holdfast.events.fields import Name, Reason, Seconds
+from holdfast.events.fields import GroupName, Name, Reason, Seconds
 from holdfast.events.registry import EventData, event
 
 
@@ -63,3 +63,22 @@ class QuarantineEnded(EventData, frozen=True, kw_only=True):
     scope: Scope
     name: Name
     reason: Annotated[Reason, Meta(description="who ended it, or that its time was over")]
+
+
+@event("switchover_scheduled")
+class SwitchoverScheduled(EventData, frozen=True, kw_only=True):
+    """The cluster has stored that a group moves at a set time."""
+
+    group: GroupName
+    target: Annotated[Name | None, Meta(description="null: the best other node")]
+    at: Annotated[str, Meta(max_length=40, description="wall time, RFC 3339")]
+    operator: Annotated[str, Meta(max_length=100)]
+    reason: Reason
+
+
+@event("switchover_unscheduled")
+class SwitchoverUnscheduled(EventData, frozen=True, kw_only=True):
+    """A scheduled switchover waits no longer."""
+
+    group: GroupName
+    reason: Annotated[Reason, Meta(description="begun, called off, replaced, needless or too late")]

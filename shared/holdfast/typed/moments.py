@@ -38,6 +38,32 @@ def moment(text: str, now: datetime) -> datetime | None:
     return _date(text)
 
 
+def coming(text: str, now: datetime) -> datetime | None:
+    """The same of the future: `02:00`, `tomorrow 02:00`, `sunday 02:00`, `in 2h`, or with a date.
+
+    A time without a date is the next that comes. A day without a time is not certain.
+    """
+    text = " ".join(text.split())
+    day, _, rest = text.lower().partition(" ")
+    if day == "in":
+        seconds = None if rest[-1:].isdigit() else in_seconds(rest)
+        try:
+            return None if seconds is None else now + timedelta(seconds=seconds)
+        except OverflowError:
+            return None
+    daily = _clock(text)
+    at = daily or _clock(rest)
+    if at is not None:
+        week = [_on(now, -ahead, at) for ahead in range(8)]
+        if day in ("today", "tomorrow"):
+            return week[day == "tomorrow"]
+        for one in week:
+            name = _DAYS[one.weekday()]
+            if one > now and (daily or day in (name, name[:3])):
+                return one
+    return _date(text) if ":" in text else None
+
+
 def shown(when: datetime, now: datetime) -> str:
     """A time that `moment` reads again: `14:30:05.123+01:00`, on another day with its date."""
     local = when.astimezone()

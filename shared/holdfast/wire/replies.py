@@ -80,6 +80,18 @@ class MarkStatus(msgspec.Struct, frozen=True, kw_only=True):
     """The network is worked on: leases last until it is over."""
 
 
+class ScheduledStatus(msgspec.Struct, frozen=True, kw_only=True):
+    """A switchover that waits for its time. `obstacle`: why it would not begin if that were now."""
+
+    group: GroupName
+    target: NodeName | None
+    at: str
+    operator: str
+    reason: Reason
+    incident: EventId
+    obstacle: Reason = ""
+
+
 class LossStatus(msgspec.Struct, frozen=True, kw_only=True):
     """A node whose loss could not be borne (N+1), and which groups would have no place."""
 
@@ -101,6 +113,7 @@ class StatusReply(Message, frozen=True, kw_only=True, tag="status_reply"):
     paths: list[PathStatus] = []
     """Of every network and node; empty if there is only one network."""
     marks: list[MarkStatus] = []
+    scheduled: list[ScheduledStatus] = []
     unbearable: list[LossStatus] = []
     configuration: int = 0
     """The one that the leader uses."""

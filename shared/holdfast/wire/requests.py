@@ -6,6 +6,7 @@ from msgspec import Meta
 
 from holdfast.events.fields import BootId, GroupName, Name, NodeName, Reason
 from holdfast.events.policies import Scope
+from holdfast.standing import UnixTime
 from holdfast.wire.configurations import ApplyRequest, ConfigurationRequest
 from holdfast.wire.message import Message
 from holdfast.wire.surveys import SurveyRequest
@@ -27,6 +28,19 @@ class GroupRequest(Message, frozen=True, kw_only=True, tag="group"):
 
     action: Literal["switchover", "stop", "start"]
     group: GroupName
+    target: NodeName | None = None
+    operator: Annotated[str, Meta(max_length=100)]
+    reason: Annotated[str, Meta(max_length=200)] = ""
+
+
+class ScheduleRequest(Message, frozen=True, kw_only=True, tag="schedule"):
+    """Move a group at a set time; without one, call that off.
+
+    Not a field of GroupRequest: an earlier version would ignore it, and move the group at once.
+    """
+
+    group: GroupName
+    at: UnixTime | None
     target: NodeName | None = None
     operator: Annotated[str, Meta(max_length=100)]
     reason: Annotated[str, Meta(max_length=200)] = ""
@@ -94,6 +108,7 @@ AdminRequest = (
     StatusRequest
     | LeadRequest
     | GroupRequest
+    | ScheduleRequest
     | TryRequest
     | SurveyRequest
     | StandingRequest

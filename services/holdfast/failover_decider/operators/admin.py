@@ -16,6 +16,7 @@ from holdfast.failover_decider.messages import (
     GroupAsked,
     Input,
     LeadAsked,
+    ScheduleAsked,
     StandingAsked,
 )
 from holdfast.failover_decider.operators.configurations import Configurations
@@ -36,6 +37,7 @@ from holdfast.wire import (
     Looked,
     MaintenanceRequest,
     Refused,
+    ScheduleRequest,
     SnapshotReply,
     SnapshotRequest,
     StatusReply,
@@ -97,6 +99,9 @@ class Admin:
                 await self._ask_first(request)
                 number = next(self._numbers)
                 return self._answer(number, GroupAsked(number, request))
+            case ScheduleRequest():
+                number, wall = next(self._numbers), datetime.now(UTC).timestamp()
+                return self._answer(number, ScheduleAsked(number, request, wall))
             case TryRequest():
                 return await try_group(self._state, request, partial(self._look, thorough=True))
             case SurveyRequest():

@@ -51,7 +51,7 @@ def on_group_asked(turn: Turn, asked: GroupAsked) -> None:
     if (starting := _starts_already(view, request)) is not None:
         turn.do(Answer(asked.number, starting))
         return
-    verdict = _judge(turn.state, view, request, root, turn.now)
+    verdict = judge(turn.state, view, request, root, turn.now)
     carry_out(turn, view, verdict)
     match verdict:
         case Decision():
@@ -76,9 +76,10 @@ def _starts_already(view: GroupView, request: GroupRequest) -> Begun | None:
     return Begun(incident=record.intent.incident, target=record.owner)
 
 
-def _judge(
+def judge(
     state: State, view: GroupView, request: GroupRequest, root: Trail, now: float
 ) -> Decision | Refusal:
+    """What follows from a request now; `root` is its event."""
     rule = f"operator_{request.action}"
     reason = _impossible(state, view, request, now)
     if reason is not None:

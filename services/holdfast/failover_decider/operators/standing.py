@@ -1,4 +1,4 @@
-"""Storing maintenance and quarantine, and telling hands and record. Only what is stored counts.
+"""Storing the standing orders, and putting them on the record. Only what is stored counts.
 
 The leader alone writes. Every decider estimates on its own clock when a mark ends: it counts from
 when it first saw it, and takes the earlier of two estimates, so it errs towards late only. The
@@ -15,11 +15,13 @@ from holdfast.events.policies import (
     QuarantineBegan,
     QuarantineEnded,
     Scope,
+    SwitchoverScheduled,
+    SwitchoverUnscheduled,
 )
 from holdfast.failover_decider.messages import Reject, StandingSeen, StandingWritten, WriteStanding
 from holdfast.failover_decider.state import StandingView, State, Trail
 from holdfast.failover_decider.turn import Turn
-from holdfast.standing import MAX_MARKS, STANDING_KEY, Mark, Standing
+from holdfast.standing import MAX_MARKS, STANDING_KEY, Mark, Standing, Switchover, utc
 from holdfast.structs import replace
 
 WRITE_AGAIN = 0.5
@@ -45,6 +47,21 @@ def drop(turn: Turn, mark: Mark, after: Trail, reason: str) -> None:
     view = turn.state.standing
     _set(turn, replace(view, why={**view.why, key(mark): (after, reason)}))
     _write(turn, [one for one in _current(turn) if not _same(one, mark)])
+
+
+def schedule(turn: Turn, switchover: Switchover) -> None:
+    """Store a switchover, in place of another one of its group."""
+    others = [
+        one for one in turn.state.standing.stored.switchovers if one.group != switchover.group
+    ]
+    _write(turn, _current(turn), [*others, switchover])
+
+
+def unschedule(turn: Turn, switchover: Switchover, after: Trail, reason: str) -> None:
+    """Store that a switchover waits no longer."""
+    view = turn.state.standing
+    _set(turn, replace(view, why={**view.why, switchover.id: (after, reason)}))
+    _write(turn, _current(turn), [one for one in view.stored.switchovers if one != switchover])
 
 
 def key(mark: Mark) -> str:
@@ -123,8 +140,10 @@ def _same(one: Mark, other: Mark) -> bool:
     return (one.kind, one.scope, one.name) == (other.kind, other.scope, other.name)
 
 
-def _write(turn: Turn, marks: list[Mark]) -> None:
-    view, wanted = turn.state.standing, Standing(marks=marks)
+def _write(turn: Turn, marks: list[Mark], switchovers: list[Switchover] | None = None) -> None:
+    view = turn.state.standing
+    kept = view.stored.switchovers if switchovers is None else switchovers
+    wanted = Standing(marks=marks, switchovers=kept)
     _set(turn, replace(view, writing=wanted, in_flight=True))
     turn.do(WriteStanding(wanted, view.revision))
 
@@ -141,6 +160,7 @@ def _adopt(turn: Turn, standing: Standing, revision: int) -> None:
     for name, mark in after.items():
         if name not in before:
             _say_began(turn, mark)
+    _say_scheduled(turn, view, standing.switchovers)
     _take(
         turn,
         replace(turn.state.standing, writing=None, in_flight=False, why={}),
@@ -207,6 +227,25 @@ def _say_ended(turn: Turn, mark: Mark, trail: Trail, reason: str) -> None:
     kind = MaintenanceEnded if mark.kind == "maintenance" else QuarantineEnded
     ended = kind(scope=mark.scope, name=mark.name, reason=reason)
     turn.emit(ended, entity(mark.scope, mark.name), trail)
+
+
+def _say_scheduled(turn: Turn, view: StandingView, switchovers: list[Switchover]) -> None:
+    both = {one.id for one in view.stored.switchovers} & {one.id for one in switchovers}
+    for one in view.stored.switchovers:
+        if one.id not in both:
+            trail, reason = view.why.get(one.id, (Trail(one.id, one.id), "replaced"))
+            ended = SwitchoverUnscheduled(group=one.group, reason=reason)
+            turn.emit(ended, group_entity(one.group), trail)
+    for one in switchovers:
+        if one.id not in both:
+            began = SwitchoverScheduled(
+                group=one.group,
+                target=one.target,
+                at=utc(one.at),
+                operator=one.operator,
+                reason=one.reason,
+            )
+            turn.emit(began, group_entity(one.group), Trail(one.id, one.id))
 
 
 def _set(turn: Turn, view: StandingView) -> None:

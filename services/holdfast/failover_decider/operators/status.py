@@ -6,6 +6,7 @@ from holdfast.events.fields import path_probe
 from holdfast.failover_decider.fencing import checkups
 from holdfast.failover_decider.liveness import leaving, monitors, twins
 from holdfast.failover_decider.liveness.boots import awaited
+from holdfast.failover_decider.operators.scheduled import obstacle
 from holdfast.failover_decider.operators.standing import left
 from holdfast.failover_decider.placement import constraints
 from holdfast.failover_decider.placement.placement import alive, choose
@@ -15,7 +16,7 @@ from holdfast.failover_decider.rules.verdicts import DISABLED
 from holdfast.failover_decider.state import GroupView, NodeView, State
 from holdfast.ids import moment
 from holdfast.ownership import OwnershipRecord, Phase
-from holdfast.standing import Mark
+from holdfast.standing import Mark, Switchover, utc
 from holdfast.structs import replace
 from holdfast.wire import (
     GroupStatus,
@@ -23,6 +24,7 @@ from holdfast.wire import (
     MarkStatus,
     NodeStatus,
     PathStatus,
+    ScheduledStatus,
     StatusReply,
 )
 from holdfast.wire.volumes import VolumePulse, VolumeStatus
@@ -41,6 +43,7 @@ def status(state: State, now: float) -> StatusReply:
         nodes=[_node(state, view, now) for view in state.nodes.values()],
         groups=[_group(state, view, now) for view in state.groups.values()],
         marks=[_mark(state, mark, now) for mark in state.standing.stored.marks],
+        scheduled=[_scheduled(state, one, now) for one in state.standing.stored.switchovers],
         volumes=[
             _copy(view.node, pulse, heard=alive(state, view, now))
             for view in state.nodes.values()
@@ -63,6 +66,18 @@ def _mark(state: State, mark: Mark, now: float) -> MarkStatus:
         left=left(state.standing, mark, now),
         drained=mark.drained,
         network=mark.network,
+    )
+
+
+def _scheduled(state: State, one: Switchover, now: float) -> ScheduledStatus:
+    return ScheduledStatus(
+        group=one.group,
+        target=one.target,
+        at=utc(one.at),
+        operator=one.operator,
+        reason=one.reason,
+        incident=one.id,
+        obstacle=obstacle(state, one, now)[:200],
     )
 
 

@@ -1,4 +1,4 @@
-"""Sentences about maintenance and quarantine."""
+"""Sentences about maintenance, quarantine and scheduled switchovers."""
 
 from holdfast.events import policies
 from holdfast.events.sentences.words import say, until
@@ -27,3 +27,14 @@ def _(data: policies.QuarantineBegan) -> str:
 @say.register
 def _(data: policies.QuarantineEnded) -> str:
     return f"The quarantine of {data.scope} {data.name} ends: {data.reason}"
+
+
+@say.register
+def _(data: policies.SwitchoverScheduled) -> str:
+    where, why = data.target or "another node", f": {data.reason}" if data.reason else ""
+    return f"{data.operator} schedules a switchover of {data.group} to {where} at {data.at}{why}"
+
+
+@say.register
+def _(data: policies.SwitchoverUnscheduled) -> str:
+    return f"The switchover of {data.group} is no longer scheduled: {data.reason}"
