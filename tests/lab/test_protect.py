@@ -81,12 +81,14 @@ class Site:
         """As the manual has it, of the file's last group, which runs on alpha."""
         before, head, keys = self.holdfast("config show").partition(f"[groups.{group}]")
         keys = keys.replace('["beta", "alpha"]', '["alpha"]\nredundant = false')
-        file = self.folder / "new.toml"
-        file.write_text(f"{before}{head}{keys}managed = false\n")
-        self.holdfast(f"config apply --yes {file}")
+        self.apply(f"{before}{head}{keys}managed = false\n")
         self.cluster.until(lambda status: bool(status.groups[-1].unmanaged), "unmanaged")
         self.holdfast(f"stop {group}")
-        file.write_text(before)
+        self.apply(before)
+
+    def apply(self, text):
+        file = self.folder / "new.toml"
+        file.write_text(text)
         self.holdfast(f"config apply --yes {file}")
 
 
@@ -203,7 +205,10 @@ def test_a_container_and_a_compose_project_are_taken_over(tmp_path):
         site.until(beta, "docker ps | grep worker")
         site.cluster.until(lambda s: all(one.reported == "active" for one in s.groups), "well")
 
+        # An address leaves with its group, however often that was changed while it ran.
+        site.apply(site.holdfast("config show").replace(f'{ADDRESS}"\n', f'{ADDRESS}/24"\n'))
         site.holdfast("switchover shop")
+        assert not has_address(beta)
         site.holdfast("switchover wiki")
         moved = runs(alpha)
         assert (moved.keys(), runs(beta)) == (first.keys(), {})

@@ -6,6 +6,7 @@ from collections.abc import Awaitable, Callable
 from holdfast.bus.bus import Bus
 from holdfast.config.model import ProcessResource, Resource, VolumeResource
 from holdfast.kinds import registry
+from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.adoptable import Adoptable, unmanaged
 from holdfast.kinds.base import Host, Kind, Severable
 from holdfast.kinds.filesystem.section import FilesystemResource
@@ -45,6 +46,7 @@ class Builder:
         self._bus, self._journal, self._dead_man = bus, journal, dead_man
         self._recorder, self._changed, self._suspended = recorder, changed, suspended
         self._sockets = sockets
+        self._addresses: dict[object, tuple[AddressResource, Kind]] = {}
 
     def actor(self, plan: GroupPlan, *, lease_lasts: bool, known: bool = False) -> Actor:
         """A group as the journal left it. What it may have left running is held at once.
@@ -114,10 +116,30 @@ class Builder:
                 )
             case VolumeResource():
                 return VolumeKind(config, node=plan.node, boot=plan.boot, bus=self._bus)
+            case AddressResource():
+                return self._address(plan, name, config)
             case _:
-                kind = registry.make(config, Host(plan.node, plan.boot))
-                if unmanaged(config) and isinstance(kind, Adoptable):
-                    return UnmanagedKind(kind, self._dead_man, f"{plan.group}/{name}")
-                if isinstance(kind, Severable):
-                    return LeasedKind(kind, self._dead_man, f"{plan.group}/{name}")
-                return kind
+                return self._registered(plan, name, config)
+
+    def _address(self, plan: GroupPlan, name: str, config: AddressResource) -> Kind:
+        """The object that started an address keeps putting it back until it is told to stop, so
+        it must outlive its actor when the cluster file changes."""
+        key = (plan.group, name, config.ending())
+        kind = self._registered(plan, name, config)
+        if key in self._addresses:
+            was, keeper = self._addresses[key]
+            kind = keeper if was == config else ChangedKind(keeper, kind, _nothing_to_forget)
+        self._addresses[key] = config, kind
+        return kind
+
+    def _registered(self, plan: GroupPlan, name: str, config: Resource) -> Kind:
+        kind = registry.make(config, Host(plan.node, plan.boot))
+        if unmanaged(config) and isinstance(kind, Adoptable):
+            return UnmanagedKind(kind, self._dead_man, f"{plan.group}/{name}")
+        if isinstance(kind, Severable):
+            return LeasedKind(kind, self._dead_man, f"{plan.group}/{name}")
+        return kind
+
+
+async def _nothing_to_forget() -> None:
+    """The journal keeps no former section of what is stopped in the same way."""
