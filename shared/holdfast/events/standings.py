@@ -35,7 +35,7 @@ class GroupState(EventData, frozen=True, kw_only=True):
 
     `active`: it serves on `node`. `recovering`: it is restarted there. `starting`, `stopping`,
     `fencing`: it moves. `failed`: it does not serve, and what to do is being decided. `down`: it
-    stays so until somebody or something helps. `stopped`: an operator wants it so.
+    stays so until its cause is removed. `stopped`: an operator wants it so.
     `unknown`: its node is silent, or cannot tell.
     """
 
@@ -54,8 +54,8 @@ class GroupState(EventData, frozen=True, kw_only=True):
 
 @event("group_failed")
 class GroupFailed(EventData, frozen=True, kw_only=True):
-    """A group does not serve on its node, and no other may run it: it stays so until somebody or
-    something helps. Of one that was stopped `group_held` says this."""
+    """A group does not serve on its node, and no other may run it: it stays so until the cause
+    is removed. Of one that was stopped `group_held` says this."""
 
     group: GroupName
     node: NodeName

@@ -153,7 +153,7 @@ async def _apply(
         prepared = await prepare(bus, where, new, timeout)
         show(prepared, console)
         if if_ and not prepared.now.digest.startswith(if_):
-            said = f"{prepared.now.digest[:12]} is in use, not {if_}: somebody changed it"
+            said = f"{prepared.now.digest[:12]} is in use, not {if_}: it was changed meanwhile"
             console.print(Text(f"refused: {said}", "bold red"))
             return 1
         if prepared.problems:

@@ -62,7 +62,7 @@ def on_vote(turn: Turn, vote: Vote) -> None:
     if not turn.state.leading and turn.state.leadership.valid(turn.now):
         _take_up(turn)
     if turn.state.leading and not turn.state.leadership.valid(turn.now):
-        step_down(turn, "a majority of voters agreed to somebody else")
+        step_down(turn, "a majority of voters agreed to another leader")
 
 
 def on_tick(turn: Turn) -> None:

@@ -115,7 +115,7 @@ class Guard:
                 if one.up:
                     if not self.grips:  # else it ran here in order, and ends with the lease
                         _log.warning(
-                            "somebody started %s here, where its group does not run: it is "
+                            "%s was started here, where its group does not run: it is "
                             "stopped. To move the group: holdfast switchover GROUP",
                             one.called,
                         )
