@@ -151,12 +151,12 @@ class Machine:
 
 
 @contextlib.contextmanager
-def machines(folder: Path, *names: str) -> Iterator[list[Machine]]:
+def machines(folder: Path, *names: str, kind: type[Machine] = Machine) -> Iterator[list[Machine]]:
     """They are off. Whatever runs in the end loses its power."""
     namespace = f"hf{os.getpid()}-lab"
     ip = ("ip", "-n", namespace)
     lab.run("ip", "netns", "add", namespace)
-    made = [Machine(folder, namespace, name, octet) for octet, name in enumerate(names, 1)]
+    made = [kind(folder, namespace, name, octet) for octet, name in enumerate(names, 1)]
     try:
         for net in NETWORKS:
             lab.run(*ip, "link", "add", f"net{net}", "type", "bridge")

@@ -102,6 +102,13 @@ class Machine:
         check = ("python", "-m", "holdfast.healthcheck", service)
         return self._run("docker-compose", "exec", "-T", service, *check).returncode == 0
 
+    def shell(self, command: str) -> str:
+        """What a shell command says on the machine itself; fails if it does."""
+        assert self._process is not None
+        spaces = f"/proc/{self._process.pid}/ns"
+        enter = (f"--mount={spaces}/mnt", f"--net={spaces}/net", f"--pid={spaces}/pid_for_children")
+        return self._said("nsenter", *enter, "sh", "-ec", command)
+
     def load(self, images: Path) -> None:
         """Bring images there, as a registry would."""
         self.docker("load", "--quiet", "--input", str(images))

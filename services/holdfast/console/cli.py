@@ -31,7 +31,10 @@ _COMMANDS = {
     ),
     "lead": ("holdfast.console.lead:lead", "Hand the deciders' leadership to a place."),
     "whatif": ("holdfast.console.whatif:whatif", "What would happen if? Asked of the live state."),
-    "init": ("holdfast.console.init:init", "Make keys and certificates for a cluster."),
+    "init": ("holdfast.console.init:init", "Make a cluster's file, keys and bundles."),
+    "deploy": ("holdfast.console.deploying.deploy:deploy", "Install all places over ssh."),
+    "join": ("holdfast.console.deploying.join:join", "Install a place's bundle on this machine."),
+    "upgrade": ("holdfast.console.deploying.deploy:upgrade", "Change the version, place by place."),
     "backup": (
         "holdfast.console.backup.saving:backup",
         "Save what a lost place, or cluster, needs.",
@@ -125,9 +128,20 @@ _GROUPS = {
     "node": (
         "One node.",
         {
+            "add": ("holdfast.console.deploying.membership:add_node", "Add a host without a vote."),
+            "remove": ("holdfast.console.deploying.membership:remove_node", "Remove such a host."),
             "drain": ("holdfast.console.draining:drain", "Empty it in order, and keep it empty."),
             "ready": ("holdfast.console.draining:ready", "Let groups run there again."),
             "clear": ("holdfast.console.maintenance:clear_node", "Forget what failed on it."),
+        },
+    ),
+    "witness": (
+        "The witness.",
+        {
+            "replace": (
+                "holdfast.console.deploying.membership:replace_witness",
+                "Move it to a new machine.",
+            )
         },
     ),
     "host": (

@@ -1,5 +1,6 @@
 """`holdfast init`, `holdfast bus-config`: what a cluster of several machines needs beforehand."""
 
+import os
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated
@@ -14,6 +15,7 @@ from holdfast.config.problem import ConfigError
 from holdfast.console import credentials, names
 from holdfast.console.bus_config import ROUTES_FILE, render, render_routes
 from holdfast.console.bus_reader import admit, closed_to, group_of, known_group
+from holdfast.console.deploying.flags import AS_BEFORE, NO_LAYOUT, Deployment, Layout
 from holdfast.console.files import folder, write
 from holdfast.console.permissions import PEOPLE
 from holdfast.errors import HoldfastError
@@ -21,20 +23,27 @@ from holdfast.errors import HoldfastError
 
 def init(
     *,
-    config: Annotated[Path, Parameter(name=["--config", "-c"])],
-    out: Path,
+    layout: Layout = NO_LAYOUT,
+    deployment: Deployment = AS_BEFORE,
+    config: Annotated[Path | None, Parameter(name=["--config", "-c"])] = None,
+    out: Path | None = None,
+    bundles: bool = False,
     tls: bool = False,
     renew: bool = False,
     san: list[str] | None = None,
 ) -> int:
-    """Make keys for every user of the bus, and certificates with `--tls`. Replaces no key.
+    """Make a cluster's folder: its file, keys, certificates and a bundle for each place.
+
+    It replaces no key. With `--config` it makes keys only, unless `--bundles` is given.
 
     Parameters
     ----------
     config
-        The cluster file.
+        A cluster file of your own, instead of `--node` and the like.
     out
-        Where to put them: a folder per place to bring there, one for operators, one for readers.
+        The folder: default $HOLDFAST_HOME.
+    bundles
+        With `--config`: make certificates and bundles too.
     tls
         Make a certificate authority (its key stays in `ca`) and certificates too.
     renew
@@ -42,9 +51,23 @@ def init(
     san
         A further name in a place's certificate, as place=name; may be repeated.
     """
+    if out is None and not os.environ.get("HOLDFAST_HOME"):
+        cure = "give it, or set HOLDFAST_HOME, to a folder that you keep safe"
+        raise HoldfastError("no folder for the keys", place="--out", cure=cure)
+    out = out or Path(os.environ["HOLDFAST_HOME"])
+    console = Console(highlight=False, soft_wrap=True)
+    if config is None or bundles or (layout, deployment) != (NO_LAYOUT, AS_BEFORE):
+        # Not at the top: `bus-config` runs at every start of a place in containers.
+        from holdfast.console.deploying.founding import establish
+
+        places = establish(out, config, layout, deployment, renew=renew, names=_names(san or []))
+        for place in places:
+            console.print(Text(f"made {out / place}.tar.gz"))
+            warn_of_ends(out / place)
+        console.print("Next: `holdfast deploy`, or `holdfast join BUNDLE` on each place")
+        return 0
     cluster = load(config, new=True)
     made = credentials.initialise(cluster, out, tls=tls, renew=renew, names=_names(san or []))
-    console = Console(highlight=False, soft_wrap=True)
     for path in made:
         console.print(Text(f"made {path}"))
     if renew:

@@ -15,10 +15,11 @@ from holdfast.config.load import load
 from holdfast.config.model import ClusterFile
 from holdfast.config.problem import ConfigError
 from holdfast.console.connection import connect
-from holdfast.console.here import read_here
+from holdfast.console.here import CLUSTER_FILE, read_here
 from holdfast.local.cluster_file import recall
 
 CONNECT_TIMEOUT = 5.0
+PLACE = Path("/etc/holdfast")
 
 
 class Whereabouts(msgspec.Struct, frozen=True, kw_only=True):
@@ -43,14 +44,14 @@ class Which:
     """The options of every command that talks to a cluster."""
 
     state: Annotated[Path | None, Parameter(name=["--state", "-s"])] = None
-    """The folder given to `holdfast up`: default $HOLDFAST_HOME, else .holdfast."""
+    """The folder of `holdfast init` or `holdfast up`: default $HOLDFAST_HOME, else .holdfast."""
     config: Annotated[Path | None, Parameter(name=["--config", "-c"])] = None
     """The cluster file, for a cluster that was not started by `holdfast up`."""
     secrets: Path | None = None
     """The folder of `holdfast init`; it needs `operator/operator.nk` only."""
 
     def find(self) -> Whereabouts:
-        """The cluster of `--config` and `--secrets`, else the one started from the state folder.
+        """The cluster of `--config` and `--secrets`, else the state folder's, else this place's.
 
         `HOLDFAST_CONFIG` and `HOLDFAST_SECRETS` stand for options that are not given, unless
         `--state` is. Raises HoldfastError.
@@ -61,6 +62,14 @@ class Which:
         if config is not None and secrets is not None:
             return Whereabouts(cluster=_usable(config, _folders_here()), secrets=secrets)
         folder = state_folder(self.state)
+        if not (folder / CLUSTER_FILE).exists():
+            homes = [(folder, folder)]
+            if self.state is None and _named("HOME") is None:
+                homes.append((PLACE, PLACE / "secrets"))
+            for home, keys in homes:
+                if os.access(keys / "operator", os.R_OK):
+                    cluster = _usable(config or home / "cluster.toml", _folders_here())
+                    return Whereabouts(cluster=cluster, secrets=secrets or keys)
         here = read_here(folder)
         kept = (folder / "places").glob("*/*")
         return Whereabouts(

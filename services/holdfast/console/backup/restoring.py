@@ -116,7 +116,7 @@ def _say(manifest: Manifest, out: Path, place: str | None) -> None:
         console.print(
             "If the cluster has a newer file, take that: `holdfast config show > cluster.toml`. "
             "Then write the bus configuration, and start the services with empty state folders "
-            "(docs/install.md, from step 3 on)"
+            "(docs/manual-setup.md, from step 3 on)"
         )
         return
     console.print("To set the cluster up again: `Back up and restore` in docs/operate.md")

@@ -1,0 +1,123 @@
+"""A bundle: every file that one place needs, by name. On disk it is a compressed tar archive."""
+
+import gzip
+import io
+import re
+import tarfile
+import time
+import zlib
+from pathlib import Path
+
+import msgspec
+
+from holdfast.applied.record import digest
+from holdfast.config.live import LIVE
+from holdfast.config.load import understood
+from holdfast.config.model import ClusterFile
+from holdfast.console.bus_config import monitor_host
+from holdfast.console.deploying.installer import (
+    CLUSTER,
+    MANIFEST,
+    Files,
+    Manifest,
+    as_bytes,
+    as_text,
+)
+from holdfast.console.files import replacing
+from holdfast.errors import HoldfastError
+
+FORMAT = 1
+MOST_BYTES = 8 * 1024 * 1024
+_TEMPLATES = Path(__file__).parent
+_KNOWN = re.compile(
+    r"bundle\.json|cluster\.toml|compose\.yaml|\.env|(secrets|systemd)(/\w[\w@.-]*){1,2}"
+)
+
+
+def parsed(text: str) -> ClusterFile:
+    """What the text of a cluster file says. Raises ConfigError."""
+    return understood(as_bytes(text), CLUSTER).cluster
+
+
+def services(cluster: ClusterFile, place: str) -> list[str]:
+    """What runs at a place, in the order of starting."""
+    # Two notifiers, so that the loss of either place is still reported.
+    notifier = ["notifier"] if place in cluster.cluster.voters[-2:] else []
+    host = ["storage_replication", "monitor", "recovery"] if place in cluster.nodes else []
+    return ["bus", "failover_decider", *notifier, *host]
+
+
+def make(text: str, place: str, secrets: Files, image: str | None) -> Files:
+    """With a Compose project if there is an `image`, else with systemd units."""
+    cluster = parsed(text)
+    here, wanted = cluster.places()[place], services(cluster, place)
+    supervision = _project(place, wanted, image) if image else _units()
+    fixed = {key: one for key, one in msgspec.structs.asdict(cluster).items() if key not in LIVE}
+    node = cluster.nodes.get(place)
+    manifest = Manifest(
+        format=FORMAT,
+        place=place,
+        addresses=here.all_addresses(),
+        voter=place in cluster.cluster.voters,
+        watchdog=node.watchdog.device if node and node.watchdog else None,
+        services=wanted,
+        bus_health=f"{monitor_host(here.address)}:{here.bus.monitor_port}",
+        image=image,
+        stamp=digest(msgspec.json.encode([fixed, supervision], order="sorted")),
+    )
+    keys = {f"secrets/{name}": content for name, content in secrets.items()}
+    return {MANIFEST: msgspec.json.encode(manifest).decode(), CLUSTER: text, **keys, **supervision}
+
+
+def _units() -> Files:
+    found = [*_TEMPLATES.glob("systemd/*.service"), *_TEMPLATES.glob("systemd/*.d/*.conf")]
+    return {str(path.relative_to(_TEMPLATES)): path.read_text("utf-8") for path in found}
+
+
+def _project(place: str, wanted: list[str], image: str) -> Files:
+    parts = ["place", *(one for one in ("notifier", "recovery") if one in wanted)]
+    texts = [(_TEMPLATES / f"compose/{one}.yaml").read_text("utf-8") for one in parts]
+    return {
+        "compose.yaml": "\n".join(texts),
+        ".env": f"COMPOSE_PROJECT_NAME=holdfast-{place.lower()}\nPLACE={place}\nIMAGE={image}\n",
+    }
+
+
+def save(path: Path, files: Files) -> None:
+    """For its owner alone, since it holds keys. Raises HoldfastError."""
+    with replacing(path) as file, tarfile.open(fileobj=file, mode="w:gz") as tar:
+        for name, text in files.items():
+            entry, content = tarfile.TarInfo(name), as_bytes(text)
+            entry.size, entry.mode, entry.mtime = len(content), 0o600, int(time.time())
+            tar.addfile(entry, io.BytesIO(content))
+
+
+def read(path: Path) -> Files:
+    """All of it or nothing. Raises HoldfastError."""
+    try:
+        files = _unpacked(path)
+        manifest = msgspec.json.decode(files[MANIFEST], type=Manifest)
+    except (OSError, EOFError, ValueError, tarfile.TarError, zlib.error) as error:
+        cure = "copy PLACE.tar.gz from the folder of `holdfast init` again"
+        raise HoldfastError(f"is no whole bundle: {error}", place=str(path), cure=cure) from error
+    if manifest["format"] > FORMAT:
+        cure = "install that version here, and join with it"
+        raise HoldfastError("was made by a newer version", place=str(path), cure=cure)
+    return files
+
+
+def _unpacked(path: Path) -> Files:
+    with gzip.open(path) as packed:
+        raw = packed.read(MOST_BYTES + 1)
+    if len(raw) > MOST_BYTES:
+        raise ValueError("it is too large")
+    files = {}
+    with tarfile.open(fileobj=io.BytesIO(raw), mode="r:") as tar:
+        for entry in tar:
+            content = tar.extractfile(entry) if entry.type == tarfile.REGTYPE else None
+            if content is None or entry.issparse() or not _KNOWN.fullmatch(entry.name):
+                raise ValueError(f"it holds {entry.name!r}")
+            files[entry.name] = as_text(content.read())
+    if missing := {MANIFEST, CLUSTER} - files.keys():
+        raise ValueError(f"it lacks {min(missing)}")
+    return files

@@ -1,0 +1,3 @@
+  notifier:
+    <<: *holdfast
+    command: ["holdfast.notifier"]

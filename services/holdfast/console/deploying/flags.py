@@ -1,0 +1,56 @@
+"""The flags that describe a cluster and its deployment."""
+
+from dataclasses import dataclass
+
+from cyclopts import Parameter
+
+from holdfast.config.model import Profile
+
+
+@Parameter(name="*")
+@dataclass(frozen=True, kw_only=True)
+class Fencing:
+    """The flags that say how hosts are proven off."""
+
+    fence: tuple[str, ...] = ()
+    """A host's fence device, as alpha=fence_ipmilan,ip=10.0.9.1,secret_file=PATH; may be
+    repeated."""
+    watchdog: bool = False
+    """Use /dev/watchdog of each host."""
+
+
+NO_FENCING = Fencing()
+
+
+@Parameter(name="*")
+@dataclass(frozen=True, kw_only=True)
+class Layout:
+    """The flags that stand for a cluster file."""
+
+    name: str = "holdfast"
+    """The cluster's name."""
+    node: tuple[str, ...] = ()
+    """A host, as alpha=10.0.0.1; may be repeated."""
+    witness: str | None = None
+    """The witness, as witness=10.0.0.3."""
+    fencing: Fencing = NO_FENCING
+    lease_only: bool = False
+    """Allow hosts without fence device and watchdog, at the risk of two owners."""
+    profile: Profile | None = None
+    """How long a host may be silent."""
+
+
+@Parameter(name="*")
+@dataclass(frozen=True, kw_only=True)
+class Deployment:
+    """The flags that the folder remembers."""
+
+    compose: str | None = None
+    """Run the places in containers of this image, not under systemd."""
+    ssh_user: str | None = None
+    """Whom `holdfast deploy` logs in as: root, or a user with sudo."""
+    operator: tuple[str, ...] = ()
+    """A place on which root may give commands to the cluster; may be repeated."""
+
+
+NO_LAYOUT, AS_BEFORE = Layout(), Deployment()

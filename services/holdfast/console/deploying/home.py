@@ -1,0 +1,124 @@
+"""The folder of `holdfast init`: a cluster's file, keys and bundles, and how it is deployed."""
+
+import fcntl
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+import msgspec
+
+from holdfast.config.model import ClusterFile
+from holdfast.console import credentials
+from holdfast.console.configuring.reading import read_new
+from holdfast.console.deploying import bundle
+from holdfast.console.deploying.installer import CLUSTER, Files, as_bytes, as_text
+from holdfast.console.files import write
+from holdfast.console.whereabouts import Which, state_folder
+from holdfast.errors import HoldfastError
+from holdfast.signed_word import OPERATOR
+
+SETTINGS = "deployment.json"
+
+
+class Settings(msgspec.Struct, frozen=True, kw_only=True):
+    """What `holdfast init` was told that is not part of the cluster file."""
+
+    image: str | None = None
+    """None: the places run under systemd."""
+    ssh_user: str = "root"
+    operators: list[str] = []
+    """The places that get the operator's key."""
+
+    def check(self, cluster: ClusterFile) -> None:
+        """Raises HoldfastError."""
+        if not re.fullmatch(r"\w[\w.@-]*", self.ssh_user):
+            raise HoldfastError("is no user name", place="--ssh-user", cure="give one like admin")
+        if self.image is None:
+            return
+        if not re.fullmatch(r"\w[\w./:@-]*", self.image):
+            raise HoldfastError("is no image", place="--compose", cure="give one like holdfast:0.1")
+        if any(node.watchdog for node in cluster.nodes.values()):
+            cure = "use fence devices, or leave --compose out"
+            raise HoldfastError("the containers have no watchdog", place="--compose", cure=cure)
+
+
+@dataclass(frozen=True)
+class Home:
+    """One such folder. Every method raises HoldfastError."""
+
+    path: Path
+
+    @property
+    def which(self) -> Which:
+        """Its cluster, for other commands."""
+        return Which(config=self.path / CLUSTER, secrets=self.path)
+
+    def text(self) -> str:
+        """Its cluster file, checked."""
+        return as_text(read_new(self.path / CLUSTER).text)
+
+    def settings(self) -> Settings:
+        """The defaults, for a folder that was made without bundles."""
+        path = self.path / SETTINGS
+        try:
+            return msgspec.json.decode(path.read_bytes(), type=Settings)
+        except FileNotFoundError:
+            return Settings()
+        except (OSError, ValueError) as error:
+            cure = "delete it, and run `holdfast init` again"
+            raise HoldfastError(f"cannot be read: {error}", place=str(path), cure=cure) from error
+
+    def make_keys(self, cluster: ClusterFile) -> None:
+        """For places that have none yet. The authority may be offline otherwise."""
+        if not all((self.path / place).is_dir() for place in cluster.places()):
+            tls = (self.path / OPERATOR / "ca.pem").exists()
+            if tls and not (self.path / "ca/ca.pem").exists():
+                cure = "bring the folder `ca` back"
+                raise HoldfastError("the authority is missing", place=str(self.path), cure=cure)
+            credentials.initialise(cluster, self.path, tls=tls)
+
+    def bundle(self, text: str, place: str) -> Files:
+        """The bundle of a place, with that cluster file."""
+        settings, secrets = self.settings(), self._keys(place)
+        if place in settings.operators:
+            secrets |= {f"{OPERATOR}/{name}": key for name, key in self._keys(OPERATOR).items()}
+        return bundle.make(text, place, secrets, settings.image)
+
+    def keep(self, text: str) -> None:
+        """Make this its cluster file, and write the bundles anew."""
+        file = self.path / CLUSTER
+        if file.exists() and (before := file.read_bytes()) != as_bytes(text):
+            write(self.path / f"{CLUSTER}.before", before)
+        write(file, as_bytes(text))
+        for place in bundle.parsed(text).places():
+            bundle.save(self.path / f"{place}.tar.gz", self.bundle(text, place))
+
+    def _keys(self, owner: str) -> Files:
+        folder = self.path / owner
+        try:
+            found = sorted(one for one in folder.iterdir() if re.fullmatch(r"\w[\w.-]*", one.name))
+            return {one.name: as_text(one.read_bytes()) for one in found if one.is_file()}
+        except OSError as error:
+            cure = "bring it back as `holdfast init` made it; `holdfast restore` has it, too"
+            raise HoldfastError(f"cannot be read: {error}", place=str(folder), cure=cure) from error
+
+
+@contextmanager
+def locked(state: Path | None) -> Iterator[Home]:
+    """The folder meant, for this command alone. Raises HoldfastError."""
+    path = state_folder(state)
+    try:
+        lock = credentials.seed_file(path, OPERATOR).open("rb")
+    except OSError as error:
+        problem = f"is no folder of `holdfast init`: {error.strerror}"
+        cure = "give that with --state, or in HOLDFAST_HOME"
+        raise HoldfastError(problem, place=str(path), cure=cure) from error
+    with lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            problem = "another command is changing this cluster"
+            raise HoldfastError(problem, place=str(path), cure="wait for its end") from None
+        yield Home(path)

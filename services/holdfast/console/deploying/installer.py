@@ -1,0 +1,429 @@
+"""What is done on a place itself, as root. Every step can be repeated.
+
+`holdfast join` imports this file; the other commands send it over ssh, to machines that have no
+Holdfast yet or another version. So it uses the standard library only, and calls the installed
+version through its command line.
+"""
+
+import base64
+import contextlib
+import fcntl
+import http.client
+import json
+import os
+import pwd
+import re
+import shutil
+import socket
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Callable, Iterator
+from pathlib import Path
+from typing import TypedDict
+
+MANIFEST, CLUSTER = "bundle.json", "cluster.toml"
+ETC = Path("/etc/holdfast")
+STATE, STORE = Path("/var/lib/holdfast"), Path("/var/lib/holdfast-bus")
+RELEASES = Path("/opt/holdfast-releases")
+UNITS = Path("/usr/local/lib/systemd/system")
+"""What the operator puts into /etc/systemd/system takes precedence, and is never touched."""
+COMMAND = Path("/usr/local/bin/holdfast")
+BUS_USER = "holdfast-bus"
+SERVICES = ("bus", "failover_decider", "notifier", "storage_replication", "monitor", "recovery")
+KEPT_RELEASES = 3
+STEP_WITHIN, INSTALL_WITHIN, ASK_WITHIN, POLL = 120.0, 900.0, 5.0, 0.5
+
+Files = dict[str, str]
+
+
+class Manifest(TypedDict):
+    """What a bundle is for. `stamp` changes with whatever needs a restart of the services."""
+
+    format: int
+    place: str
+    addresses: list[str]
+    voter: bool
+    watchdog: str | None
+    services: list[str]
+    bus_health: str
+    image: str | None
+    stamp: str
+
+
+class Package(TypedDict):
+    """`wheels` are in base64, by name; `wheel` names Holdfast's own."""
+
+    release: str
+    wheel: str
+    constraints: str
+    wheels: dict[str, str]
+
+
+class Found(TypedDict):
+    """What a machine has: its cluster file, its Python environment, and the services that run."""
+
+    text: str
+    environment: str
+    running: list[str]
+    releases: list[str]
+
+
+class Failed(Exception):
+    """Its arguments are the problem and the cure."""
+
+
+def as_text(raw: bytes) -> str:
+    """Loses no byte, whatever the encoding: a cluster file is known by its digest."""
+    return raw.decode(errors="surrogateescape")
+
+
+def as_bytes(text: str) -> bytes:
+    """The reverse."""
+    return text.encode(errors="surrogateescape")
+
+
+def look(files: Files) -> Found:
+    """Refuses a machine that is not the place of this bundle."""
+    manifest = _manifest(files)
+    for address in manifest["addresses"]:
+        try:
+            family, kind, _, _, where = socket.getaddrinfo(address, 0)[0]
+            with socket.socket(family, kind) as probe:
+                probe.bind(where)
+        except OSError as error:
+            problem = f"{address}, the address of {manifest['place']}, is not this machine's"
+            raise Failed(problem, "correct the address, or take this machine's bundle") from error
+    for name in files:
+        if name.endswith(".nk") and _text(ETC / name).strip() not in ("", files[name].strip()):
+            problem = f"{ETC / name} is another key: this is another place, or another cluster's"
+            raise Failed(problem, "use the folder of `holdfast init` that it was set up from")
+    text = _text(ETC / CLUSTER)
+    if manifest["image"]:
+        listed = ("ps", "--services", "--filter", "status=running")
+        running = _compose(*listed).split() if (ETC / "compose.yaml").exists() else []
+        return Found(text=text, environment="", running=running, releases=[])
+    if not Path("/run/systemd/system").is_dir():
+        raise Failed("systemd does not run here", "make the bundles with `init --compose IMAGE`")
+    program = re.search(r"path=(\S+)/bin/python ", _shown("failover_decider", "ExecStart"))
+    running = [one for one, state in _states() if state not in ("inactive", "failed")]
+    releases = [one.parent.name for one in RELEASES.glob("*/complete")]
+    return Found(
+        text=text, environment=program[1] if program else "", running=running, releases=releases
+    )
+
+
+def install(package: Package, release: str, host: bool) -> None:
+    """A Python environment beside those that are there."""
+    environment = RELEASES / release
+    if (environment / "complete").exists():
+        return
+    cure = "install Python's venv module (Debian: python3-venv), or free space"
+    _run("nice", sys.executable, "-m", "venv", "--clear", environment, cure=cure)
+    with tempfile.TemporaryDirectory(dir=environment) as room:
+        for name, content in package["wheels"].items():
+            Path(room, name).write_bytes(base64.b64decode(content))
+        Path(room, "constraints.txt").write_text(package["constraints"])
+        _run(
+            *("nice", environment / "bin/pip", "install", "--quiet", "--no-cache-dir"),
+            *(("--no-index", "--find-links", room) if len(package["wheels"]) > 1 else ()),
+            *("--disable-pip-version-check", "--constraint", f"{room}/constraints.txt"),
+            f"{room}/{package['wheel']}{'[host]' if host else ''}",
+            cure="give a folder with all wheels for this machine's Python and processor",
+            within=INSTALL_WITHIN,
+        )
+    _run("sync", "--file-system", environment)
+    (environment / "complete").touch()
+
+
+def prune() -> None:
+    """Delete old releases. A volume's data path may outlive several upgrades in its own."""
+    used = _shown("failover_decider", "ExecStart")
+    for process in Path("/proc").glob("[0-9]*"):
+        with contextlib.suppress(OSError):
+            used += os.fsdecode((process / "cmdline").read_bytes())
+    complete = sorted(RELEASES.glob("*/complete"), key=lambda one: one.stat().st_mtime)
+    for marker in complete[:-KEPT_RELEASES]:
+        if str(marker.parent) not in used:
+            marker.unlink()
+            shutil.rmtree(marker.parent)
+
+
+def extends_leases(environment: str) -> bool:
+    """Whether that version can hold leases through announced work."""
+    return "--network" in _run(f"{environment}/bin/holdfast", "maintenance", "on", "--help")
+
+
+def check(files: Files, environment: str) -> list[str]:
+    """Try the bundle with that version, changing nothing. Returns the services to (re)start."""
+    manifest = _manifest(files)
+    if image := manifest["image"]:
+        if not _run("docker", "images", "--quiet", image).strip():
+            cure = "push the image to a registry, or bring it here with `docker load`"
+            _run("docker", "pull", "--quiet", image, cure=cure, within=INSTALL_WITHIN)
+        return []
+    _check_machine(manifest, environment)
+    with tempfile.TemporaryDirectory(dir="/run") as name:
+        room = Path(name)
+        _unpack(files, room)
+        _configure_bus(room, manifest, environment)
+        _run(f"{environment}/bin/nats-server", "-t", "-c", room / "bus/nats.conf")
+        if manifest["voter"]:
+            _check_fencing(room / CLUSTER, environment)
+    active = [one for one, state in _states() if state == "active"]
+    stamp = _stamp(manifest, environment)
+    current = [one for one in active if _text(ETC / "started" / one) == stamp]
+    return [one for one in SERVICES if one in manifest["services"] + active and one not in current]
+
+
+def _check_machine(manifest: Manifest, environment: str) -> None:
+    if not re.fullmatch(r"[\w/.+-]+", environment):
+        raise Failed(f"a unit cannot name {environment!r}", "install it in /opt/holdfast")
+    if closed := [one for one in Path(environment, "bin").parents if not one.stat().st_mode & 1]:
+        raise Failed(f"{BUS_USER} cannot enter {closed[0]}", "install it in /opt/holdfast")
+    if manifest["watchdog"] and not Path(manifest["watchdog"]).exists():
+        raise Failed(f"there is no {manifest['watchdog']}", "load its driver, also at every boot")
+    if variables := _text(ETC / "place.env"):
+        if missing := set(_variables(manifest)) - set(variables.replace('"', "").split()):
+            cure = "move its files there, or follow docs/manual-setup.md"
+            raise Failed(f"{ETC}/place.env does not say {min(missing)}", cure)
+    elif (STATE / "failover_decider").exists():
+        problem = "this machine keeps votes and records of an earlier installation"
+        raise Failed(problem, f"move {STATE} and {STORE} away")
+
+
+def _check_fencing(file: Path, environment: str) -> None:
+    command = (f"{environment}/bin/holdfast", "config", "check", "--json", file)
+    said = json.loads(_run(*command, codes=(0, 2)))
+    for one in said["problems"]:
+        raise Failed(f"{one['key']}: {one['problem']}", one["cure"])
+    for agent in said.get("unchecked", []):
+        raise Failed(f"{agent} is missing", "install it on every voter (Debian: fence-agents)")
+
+
+def refresh(files: Files) -> None:
+    """Give a running place what needs no restart, such as renewed certificates."""
+    renewed = any(_text(ETC / name) != files[name] for name in files if name.endswith(".pem"))
+    _unpack(files, ETC, pwd.getpwnam(BUS_USER).pw_gid)
+    if renewed:
+        _run("systemctl", "reload", _unit("bus"))
+
+
+def start(files: Files, environment: str, services: list[str]) -> None:
+    """Put the bundle in place, and start or restart these services from that environment."""
+    manifest = _manifest(files)
+    if manifest["image"]:
+        _unpack(files, ETC)
+        _compose("up", "--detach", "--no-recreate")
+        return
+    for started in ETC.glob("started/*"):
+        if _text(started) != _stamp(manifest, environment):
+            started.unlink()  # a crash or a reboot would make it untrue from here on
+    user = _bus_user()
+    STATE.mkdir(exist_ok=True)
+    for folder, owner in ((STORE, user.pw_uid), (ETC / "secrets", 0), (ETC / "bus", 0)):
+        folder.mkdir(parents=True, exist_ok=True)
+        os.chown(folder, owner, user.pw_gid)
+        folder.chmod(0o750)
+    ETC.chmod(ETC.stat().st_mode | 0o011)
+    _unpack(files, ETC, user.pw_gid)
+    _configure_bus(ETC, manifest, environment)
+    for file in (ETC / "bus").glob("*.conf"):
+        os.chown(file, 0, user.pw_gid)
+        file.chmod(0o640)
+    if not (ETC / "place.env").exists():
+        _write(ETC / "place.env", "\n".join([*_variables(manifest), ""]), 0o644)
+    _install_units(files, environment)
+    _run("systemctl", "enable", "--no-reload", *map(_unit, manifest["services"]))
+    _run("systemctl", "daemon-reload")
+    _run("sync", "--file-system", ETC, UNITS)
+    for one in services:
+        if f"path={environment}/bin/" not in _shown(one, "ExecStart"):
+            cure = f"remove that ExecStart; `systemctl cat {_unit(one)}` shows it"
+            raise Failed(f"a drop-in gives {_unit(one)} another program", cure)
+        (ETC / "started" / one).unlink(missing_ok=True)
+        _run("systemctl", "restart", _unit(one), cure=f"see `journalctl --unit {_unit(one)}` there")
+        _write(ETC / "started" / one, _stamp(manifest, environment), 0o644)
+
+
+def _install_units(files: Files, environment: str) -> None:
+    for name, text in files.items():
+        if name.startswith("systemd/"):
+            _write(UNITS / name.removeprefix("systemd/"), text, 0o644)
+    # The real path, not a link: a process that runs on must go on importing its own version.
+    for unit, program in (
+        ("holdfast@", "python -m holdfast.%i"),
+        ("holdfast-bus", f"nats-server -c {ETC}/bus/nats.conf"),
+    ):
+        text = f"[Service]\nExecStart=\nExecStart={environment}/bin/{program}\n"
+        _write(UNITS / f"{unit}.service.d/release.conf", text, 0o644)
+    if COMMAND.is_symlink() or not COMMAND.exists():
+        COMMAND.unlink(missing_ok=True)
+        COMMAND.symlink_to(f"{environment}/bin/holdfast")
+
+
+def ready(files: Files) -> None:
+    """Wait until the bus has caught up with the others, and every service is connected."""
+    manifest, began = _manifest(files), time.time()
+    deadline = time.monotonic() + STEP_WITHIN
+    for one in manifest["services"]:
+        while not (_bus_is_well(manifest) if one == "bus" else _beat_since(one, began)):
+            if time.monotonic() > deadline:
+                problem = f"{_unit(one)} is not ready after {STEP_WITHIN:.0f} s"
+                raise Failed(problem, f"see `journalctl --unit {_unit(one)}`, and the firewall")
+            time.sleep(POLL)
+
+
+def _bus_is_well(manifest: Manifest) -> bool:
+    link = http.client.HTTPConnection(manifest["bus_health"], timeout=ASK_WITHIN)
+    with contextlib.closing(link), contextlib.suppress(OSError, http.client.HTTPException):
+        link.request("GET", "/healthz")
+        return link.getresponse().status == http.HTTPStatus.OK
+    return False
+
+
+def _beat_since(service: str, moment: float) -> bool:
+    try:
+        return (STATE / service / "alive").stat().st_mtime > moment
+    except FileNotFoundError:
+        return False
+
+
+def leave(files: Files) -> None:
+    """Stop the services for good and delete the keys. Data and software stay."""
+    if look(files)["environment"]:
+        _run("systemctl", "disable", "--now", *map(_unit, SERVICES))
+    for folder in (ETC / "secrets", ETC / "bus", ETC / "started"):
+        with contextlib.suppress(FileNotFoundError):
+            shutil.rmtree(folder)
+    for name in (CLUSTER, "place.env"):
+        (ETC / name).unlink(missing_ok=True)
+    _run("sync", "--file-system", "/etc")
+
+
+def _manifest(files: Files) -> Manifest:
+    manifest: Manifest = json.loads(files[MANIFEST])
+    return manifest
+
+
+def _stamp(manifest: Manifest, environment: str) -> str:
+    return f"{environment} {manifest['stamp']}\n"
+
+
+def _variables(manifest: Manifest) -> list[str]:
+    return [
+        f"HOLDFAST_CONFIG={ETC / CLUSTER}",
+        f"HOLDFAST_PLACE={manifest['place']}",
+        f"HOLDFAST_STATE={STATE}",
+        f"HOLDFAST_SECRETS={ETC}/secrets",
+    ]
+
+
+def _bus_user() -> pwd.struct_passwd:
+    with contextlib.suppress(KeyError):
+        return pwd.getpwnam(BUS_USER)
+    _run("useradd", "--system", "--user-group", "--shell", "/usr/sbin/nologin", BUS_USER)
+    return pwd.getpwnam(BUS_USER)
+
+
+def _configure_bus(folder: Path, manifest: Manifest, environment: str) -> None:
+    """By the version that is to run, which knows the permissions that it needs."""
+    _run(
+        *(f"{environment}/bin/holdfast", "bus-config", "--config", folder / CLUSTER),
+        *("--place", manifest["place"], "--secrets", folder / "secrets"),
+        *("--store", STORE, "--out", folder / "bus"),
+        cure="that version cannot use the cluster file: change the file, or take another version",
+    )
+
+
+def _unpack(files: Files, folder: Path, bus_group: int = 0) -> None:
+    for name, text in files.items():
+        if name in ("secrets/ca.pem", "secrets/server.pem", "secrets/server.key"):
+            _write(folder / name, text, 0o640, bus_group)
+        elif name != MANIFEST and not name.startswith("systemd/"):
+            _write(folder / name, text, 0o600)
+
+
+def _write(path: Path, text: str, mode: int, group: int = 0) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    partial = path.with_name(f".{path.name}.new")
+    with open(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode), "wb") as file:
+        os.fchown(file.fileno(), 0, group)
+        file.write(as_bytes(text))
+        file.flush()
+        os.fsync(file.fileno())
+    partial.replace(path)
+
+
+def _text(path: Path) -> str:
+    return as_text(path.read_bytes()) if path.exists() else ""
+
+
+def _unit(service: str) -> str:
+    return "holdfast-bus" if service == "bus" else f"holdfast@{service}"
+
+
+def _shown(service: str, what: str) -> str:
+    return _run("systemctl", "show", "--value", "--property", what, _unit(service)).strip()
+
+
+def _states() -> Iterator[tuple[str, str]]:
+    said = _run("systemctl", "show", "--value", "--property", "ActiveState", *map(_unit, SERVICES))
+    return zip(SERVICES, said.split(), strict=True)
+
+
+def _compose(*arguments: str) -> str:
+    program = ["docker-compose"] if shutil.which("docker-compose") else ["docker", "compose"]
+    return _run(*program, *arguments, within=INSTALL_WITHIN, folder=ETC)
+
+
+def _run(
+    *argv: str | Path,
+    cure: str = "correct that, and run the command again",
+    within: float = STEP_WITHIN,
+    codes: tuple[int, ...] = (0,),
+    folder: Path = Path("/"),
+) -> str:
+    try:
+        done = subprocess.run(
+            argv, input="", capture_output=True, errors="replace", timeout=within, cwd=folder
+        )
+    except (OSError, subprocess.TimeoutExpired) as error:
+        raise Failed(str(error), cure) from error
+    if done.returncode not in codes:
+        said = (done.stdout + done.stderr).strip()[-2000:]
+        raise Failed(f"`{' '.join(map(str, argv[:3]))}` failed: {said}", cure)
+    return done.stdout
+
+
+@contextlib.contextmanager
+def session() -> Iterator[None]:
+    """Around any of the steps. Whatever goes wrong on the machine becomes Failed."""
+    if os.geteuid():
+        raise Failed("this needs root", "run it with sudo")
+    os.umask(0o022)
+    try:
+        with open("/run/holdfast-installer.lock", "w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            yield
+    except BlockingIOError as error:
+        raise Failed("another installation is under way here", "wait for its end") from error
+    except (OSError, ValueError) as error:
+        raise Failed(str(error), "correct that, and run the command again") from error
+
+
+def _serve() -> None:
+    """One step from standard input; its outcome is the last line of standard output."""
+    name, arguments, options = json.load(sys.stdin)
+    step: Callable[..., object] = globals()[name]
+    try:
+        with session():
+            outcome = {"result": step(*arguments, **options)}
+    except Failed as error:
+        outcome = {"failed": error.args}
+    sys.stdout.write(f"\n{json.dumps(outcome)}\n")
+
+
+if __name__ == "__main__":
+    _serve()

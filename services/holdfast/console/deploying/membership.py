@@ -1,0 +1,161 @@
+"""`holdfast node add`, `node remove`, `witness replace`. The list of voters stays as it is."""
+
+from pathlib import Path
+
+from holdfast.console import certificates
+from holdfast.console.ask import status_where
+from holdfast.console.deploying import drafting, installer
+from holdfast.console.deploying.bundle import parsed
+from holdfast.console.deploying.doubts import heard, owned
+from holdfast.console.deploying.flags import NO_FENCING, Fencing
+from holdfast.console.deploying.package import read_package
+from holdfast.console.deploying.remote import NoAnswer
+from holdfast.console.deploying.rollout import USUAL, Options, Rollout, begin
+from holdfast.console.deploying.running import say
+from holdfast.errors import HoldfastError
+
+UNFENCED_FOR = 86_400.0
+"""Seconds in which a removal that was cut short can be finished."""
+_VOTERS = "the list of voters cannot change while the cluster runs"
+_CHANGE_VOTERS = "follow `Exchange a voter` or `Change the voters` in docs/operate.md"
+
+
+async def add_node(
+    node: str, package: Path, /, *, fencing: Fencing = NO_FENCING, options: Options = USUAL
+) -> int:
+    """Add a host without a vote. The other places are restarted one at a time; groups run on.
+
+    Parameters
+    ----------
+    node
+        The new host, as gamma=10.0.0.4.
+    package
+        The wheel, or folder of wheels, of the cluster's version.
+    """
+    name, address = drafting.pair(node, "NODE")
+    software = read_package(package)
+    async with begin(options, f"node add {name}") as rollout:
+        rollout.need_systemd()
+        rollout.text = drafting.with_node(await rollout.in_use(), name, address, fencing)
+        await rollout.survey()
+        _certify(rollout, name)  # an earlier attempt may have had another address
+        await rollout.prepare(software)
+        await rollout.permit()
+        await rollout.change()
+        await rollout.finish()
+    say(f"To let a group run on {name}, add it to the group's `nodes`: holdfast config edit")
+    return 0
+
+
+async def remove_node(node: str, /, *, gone: bool = False, options: Options = USUAL) -> int:
+    """Remove an empty host without a vote: stop its services and delete its keys, not its data.
+
+    Parameters
+    ----------
+    node
+        The host.
+    gone
+        The machine is off for good: do not try to reach it.
+    """
+    async with begin(options, f"node remove {node}") as rollout:
+        rollout.need_systemd()
+        in_use, cluster = await rollout.in_use(), await rollout.cluster()
+        if node in parsed(in_use).cluster.voters:
+            raise HoldfastError(f"has a vote, and {_VOTERS}", place=node, cure=_CHANGE_VOTERS)
+        # The folder's file has it until a removal is complete.
+        if node not in parsed(in_use).nodes | parsed(rollout.text).nodes:
+            cure = f"one of: {', '.join(parsed(in_use).nodes)}"
+            raise HoldfastError("there is no such host", place=node, cure=cure)
+        await _require_empty(rollout, node)
+        rollout.text = drafting.without_node(in_use, node)
+        cluster.absent.add(node)
+        await rollout.survey()
+        await rollout.prepare(None)
+        await rollout.permit()
+        if node in parsed(in_use).nodes:
+            await _require_reached(rollout, in_use, node, gone=gone)
+            await cluster.settled()
+            await cluster.spare(node, UNFENCED_FOR)
+            await _require_empty(rollout, node)
+            await _retire(rollout, in_use, node, options, gone=gone)
+        await rollout.change()
+        await cluster.release(node)
+        await rollout.finish()
+        (rollout.home.path / f"{node}.tar.gz").unlink(missing_ok=True)
+    return 0
+
+
+async def replace_witness(
+    witness: str, package: Path, /, *, gone: bool = False, options: Options = USUAL
+) -> int:
+    """Move a witness to a new machine, under the same name. Groups run on.
+
+    Parameters
+    ----------
+    witness
+        Its name and the new machine's address, as witness=10.0.0.9.
+    package
+        The wheel, or folder of wheels, of the cluster's version.
+    gone
+        The old machine is off for good: do not try to reach it.
+    """
+    name, address = drafting.pair(witness, "WITNESS", "witness=10.0.0.9")
+    software = read_package(package)
+    async with begin(options, f"witness replace {name}") as rollout:
+        rollout.need_systemd()
+        in_use, cluster = await rollout.in_use(), await rollout.cluster()
+        if name not in parsed(in_use).witnesses:
+            cure = f"keep the old witness's name, or {_CHANGE_VOTERS}"
+            raise HoldfastError(f"is no witness, and {_VOTERS}", place=name, cure=cure)
+        rollout.text = drafting.with_witness_at(in_use, name, address)
+        await rollout.survey()
+        _certify(rollout, name)
+        await rollout.prepare(software)
+        await rollout.permit()
+        new = next(one for one in rollout.places if one.name == name)
+        if not new.runs and address != parsed(in_use).witnesses[name].address:
+            await _require_reached(rollout, in_use, name, gone=gone)
+            cluster.absent.add(name)
+            await cluster.settled()
+            await rollout.relieve(name)
+            await _retire(rollout, in_use, name, options, gone=gone)
+            cluster.absent.remove(name)
+        await rollout.change()
+        await rollout.finish()
+    return 0
+
+
+def _certify(rollout: Rollout, name: str) -> None:
+    """A certificate that names the place's new address."""
+    if (rollout.home.path / name / "ca.pem").exists():
+        certificates.renew({name: parsed(rollout.text).places()[name]}, (), rollout.home.path, {})
+
+
+async def _require_empty(rollout: Rollout, node: str) -> None:
+    if groups := owned(await (await rollout.cluster()).status(), node):
+        cure = f"run `holdfast node drain {node}` until it exits with 0"
+        raise HoldfastError(f"still owns {', '.join(groups)}", place=node, cure=cure)
+
+
+async def _require_reached(rollout: Rollout, text: str, name: str, *, gone: bool) -> None:
+    """The machine must answer over ssh; or, if it is said to be gone, be silent in the cluster."""
+    if gone:
+        if heard(await (await rollout.cluster()).status(), parsed(text), name):
+            raise HoldfastError("is still heard", place=name, cure="leave --gone out")
+        return
+    try:
+        await rollout.remote(text, name).run(installer.look, rollout.home.bundle(text, name))
+    except NoAnswer as error:
+        error.cure += "; if that machine is off and will never start again, give --gone"
+        raise
+
+
+async def _retire(rollout: Rollout, text: str, name: str, options: Options, *, gone: bool) -> None:
+    remote, cluster = rollout.remote(text, name), parsed(text)
+    if not gone:
+        say(f"{name}: stopping Holdfast on {remote.address}")
+        await remote.run(installer.leave, rollout.home.bundle(text, name))
+    bus = (await rollout.cluster()).bus
+    if not await status_where(bus, lambda now: not heard(now, cluster, name), options.timeout):
+        cure = "find the machine that runs under this name, and switch it off"
+        raise HoldfastError("is still heard", place=name, cure=cure)

@@ -1,0 +1,133 @@
+"""The running cluster, as a deployment watches and steers it."""
+
+import getpass
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+from rich.console import Console
+
+from holdfast.bus.bus import Bus
+from holdfast.clock import monotonic
+from holdfast.console import maintenance
+from holdfast.console.ask import ASK_TIMEOUT, status_where
+from holdfast.console.configuring import asking
+from holdfast.console.configuring.reading import New
+from holdfast.console.configuring.sending import send
+from holdfast.console.deploying.bundle import parsed
+from holdfast.console.deploying.doubts import doubts, owned
+from holdfast.console.deploying.installer import as_bytes
+from holdfast.console.group import see_through
+from holdfast.console.whereabouts import Whereabouts
+from holdfast.errors import HoldfastError
+from holdfast.events.policies import Scope
+from holdfast.structs import replace
+from holdfast.timing import PROFILES
+from holdfast.wire import GroupRequest, MaintenanceRequest, StatusReply
+
+MAINTENANCE = 900.0
+"""Seconds: enough for a restart that times out, and for the way back."""
+AGAIN = "see `holdfast status`, correct that, and run this command again"
+_console = Console(highlight=False, soft_wrap=True, markup=False)
+say = _console.print
+
+
+class Running:
+    """`timeout` is in seconds, for each wait. Every method raises HoldfastError."""
+
+    def __init__(self, bus: Bus, where: Whereabouts, reason: str, timeout: float) -> None:
+        self.bus, self._where, self._reason, self._timeout = bus, where, reason, timeout
+        self._cluster = where.cluster.cluster
+        self.absent: set[str] = set()
+        """Places that are not waited for."""
+
+    async def status(self) -> StatusReply:
+        """What the leader sees."""
+        status = await status_where(self.bus, lambda _: True, self._timeout)
+        if status is None:
+            raise HoldfastError("no decider answers", place=self._cluster.name, cure=AGAIN)
+        return status
+
+    async def settled(self) -> StatusReply:
+        """Wait until nothing has been wrong for a whole lease.
+
+        A single good status may rest on a lease or a vote from before the last restart.
+        """
+        steady = PROFILES[self._cluster.profile].ttl
+        since = answered = monotonic()
+        wrong = ["no decider answers"]
+
+        def well(status: StatusReply) -> bool:
+            nonlocal since, answered, wrong
+            now, found = monotonic(), doubts(status, self.absent)
+            if found or now - answered > ASK_TIMEOUT:
+                since, wrong = now, found or wrong
+            answered = now
+            return now - since >= steady
+
+        status = await status_where(self.bus, well, self._timeout + steady)
+        if status is None:
+            problem = f"is not healthy: {'; '.join(wrong)}"
+            raise HoldfastError(problem, place=self._cluster.name, cure=AGAIN)
+        return status
+
+    async def empty(self, node: str) -> None:
+        """Move its groups away, in order."""
+        for group in owned(await self.status(), node):
+            if group not in owned(await self.status(), node):
+                continue  # it followed another one
+            say(f"{node}: moving {group} away")
+            request = GroupRequest(
+                action="switchover", group=group, operator=getpass.getuser(), reason=self._reason
+            )
+            outcome = await see_through(self.bus, request, self._timeout, quiet=True, itself=False)
+            if not outcome.done:
+                raise HoldfastError(f"did not move: {outcome.reason}", place=group, cure=AGAIN)
+
+    @asynccontextmanager
+    async def spared(self, node: str | None) -> AsyncIterator[None]:
+        """`spare` and `release`. After a failure it is released only if the cluster is healthy."""
+        command = f"holdfast maintenance off {f'--node {node}' if node else '--network'}"
+        left = f"a maintenance lasts up to {MAINTENANCE / 60:.0f} min more; `{command}` ends it"
+        try:
+            await self.spare(node, MAINTENANCE)
+            yield
+        except HoldfastError:
+            try:
+                await self.settled()
+                await self.release(node)
+            except HoldfastError:
+                say(left, style="yellow")
+            raise
+        except BaseException:
+            say(left, style="yellow")
+            raise
+        await self.release(node)
+
+    async def spare(self, node: str | None, seconds: float) -> None:
+        """The node is not fenced and gets no group. None: all leases last, renewed or not."""
+        on = replace(self._off(node), action="on", seconds=seconds, reason=self._reason)
+        await self._store(replace(on, network=node is None))
+
+    async def release(self, node: str | None) -> None:
+        """End that, unless it is over."""
+        off, marks = self._off(node), (await self.status()).marks
+        if ("maintenance", off.scope, off.name) in [(m.kind, m.scope, m.name) for m in marks]:
+            await self._store(off)
+
+    def _off(self, node: str | None) -> MaintenanceRequest:
+        scope, name = (Scope.NODE, node) if node else (Scope.CLUSTER, self._cluster.name)
+        return MaintenanceRequest(action="off", scope=scope, name=name, operator=getpass.getuser())
+
+    async def _store(self, request: MaintenanceRequest) -> None:
+        outcome = await maintenance.stored(self.bus, request)
+        if not outcome["done"]:
+            place = f"maintenance of {request.name}"
+            raise HoldfastError(outcome["reason"], place=place, cure=AGAIN)
+
+    async def record(self, text: str) -> None:
+        """If the places' files have superseded an applied configuration, make them the next one."""
+        now = await asking.known(self.bus)
+        if now.latest and not now.number:
+            new = New(name=self._reason, text=as_bytes(text), cluster=parsed(text))
+            if not await send(self.bus, self._where, new, now, self._reason, _console):
+                raise HoldfastError("is not stored", place="the new cluster file", cure=AGAIN)

@@ -1,0 +1,207 @@
+"""Installing, upgrading and changing a cluster, on machines with systemd and sshd."""
+
+import contextlib
+import re
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from holdfast.console.deploying.installer import RELEASES
+from holdfast.console.deploying.package import read_package
+from tests.lab.machines import machines, need
+from tests.lab.software import Software
+from tests.lab.system_container import SystemContainer
+from tests.support.documents import DOCS, blocks
+from tests.support.workstation import Workstation
+
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(1800)]
+PLACES = ("alpha", "beta", "witness")
+INIT = (
+    "holdfast init --node alpha=10.9.0.1 --node beta=10.9.0.2 --witness witness=10.9.0.3 "
+    "--lease-only"
+)
+GROUP = """
+[groups.work]  # the author's comment
+nodes = ["alpha", "beta"]
+resources.program = { kind = "process", command = ["/bin/sleep", "86400"] }
+"""
+WORKLOAD = "pgrep -xf '/bin/sleep 86400'"
+SERVICES = "systemctl show --value -p MainPID holdfast-bus 'holdfast@*' | grep . | sort"
+
+
+@pytest.fixture
+def software(tmp_path_factory):
+    need("sshd", "ssh", "sudo", "nginx", "curl", "fence_dummy", "systemd-nspawn", "dbus-daemon")
+    return Software(tmp_path_factory.getbasetemp())
+
+
+@contextlib.contextmanager
+def site(folder, software, *names):
+    """The operator's workstation, and machines that it can log in to."""
+    with machines(folder, *names, kind=SystemContainer) as made:
+        desk = Workstation(folder, made[0].namespace)
+
+        def boot(one):
+            one.boot()
+            one.run(f"mkdir {RELEASES} && mount --bind {software.releases} {RELEASES}")
+            # Only what its role needs, or some would be pruned. As a host, gamma runs pip itself.
+            unneeded = "*[!t]" if one.name in PLACES[:2] else "*-host"
+            one.run(f"rm {RELEASES}/{unneeded}/complete && {desk.sshd}")
+
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(boot, made))
+        try:
+            yield desk, *made
+        except BaseException:
+            for one in made:
+                with contextlib.suppress(OSError):
+                    journal = one.does("journalctl --unit 'holdfast*' --lines 400", within=15)[1]
+                    (folder / f"{one.name}.journal").write_text(journal)
+            raise
+
+
+def runs_from(machine, wheels):
+    programs = machine.run(f"ps -ww -o args= -p $({SERVICES} | paste -sd,)").splitlines()
+    release = read_package(wheels)["release"]
+    return len(programs) >= 3 and all(release in one for one in programs)
+
+
+def before_recovery(machine, command):
+    folder = "/etc/systemd/system/holdfast@recovery.service.d"
+    lines = f"[Service]\nExecStartPre={command}"
+    machine.run(f"mkdir -p {folder}; echo '{lines}' >{folder}/test.conf; systemctl daemon-reload")
+
+
+def test_the_install_page_leads_to_a_protected_service(tmp_path, software):
+    page = blocks(DOCS / "install.md", "text")[0].replace("\\\n", "").replace("10.0.0.", "10.9.0.")
+    commands = re.sub(r"(\w+)=fence_\S+", r"\1=fence_dummy,status_file=/run/\1", page).splitlines()
+    assert len(commands) <= 8
+    (tmp_path / "wheels").symlink_to(software.preinstalled(software.present()))
+    with site(tmp_path, software, *PLACES) as (desk, alpha, beta, witness):
+        for one in (alpha, beta, witness):
+            one.run("printf on | tee /run/alpha /run/beta; hostname >/var/www/html/index.html")
+        alpha.run("systemctl start nginx")
+        for command in commands:
+            if not re.search(r"\b(venv|pip)\b", command):  # the fixture has done these
+                desk.run(command)
+        assert desk.run("curl -sS -m 30 http://10.9.0.10") == "alpha\n"
+        alpha.run("systemctl is-enabled holdfast@recovery")
+        beta.run("test ! -e /etc/holdfast/secrets/operator")
+        assert beta.does("sudo -u holdfast-bus cat /etc/holdfast/secrets/recovery.nk")[0]
+
+        desk.describe("[audit]\ninputs_megabytes = 64")
+        assert "not those in use" in desk.run("holdfast deploy", code=2)
+        desk.run("holdfast config show >shown; mv shown web/cluster.toml")
+        desk.describe('[nodes.alpha.watchdog]\ndevice = "/dev/null"')
+        assert "its watchdog would reset it" in desk.run("holdfast deploy", code=2)
+
+        alpha.cut_power()
+        desk.active_on("beta")
+        assert desk.run("curl -sS -m 30 http://10.9.0.10") == "beta\n"
+
+
+def test_places_join_by_themselves_and_get_new_certificates(tmp_path, software):
+    release = read_package(software.preinstalled(software.present()))["release"]
+    with site(tmp_path, software, *PLACES) as (desk, *places):
+        desk.run(f"{INIT} --ssh-user admin; {INIT} --out other")
+        join, witness = f"{RELEASES}/{release}-host/bin/holdfast join", places[-1]
+        assert "is not this machine's" in witness.does(f"{join} {desk.home}/alpha.tar.gz")[1]
+        witness.run("test ! -e /etc/holdfast")
+        for one in places:
+            one.run(f"{join} {desk.home}/{one.name}.tar.gz", within=300)
+            one.run("useradd -m -p '*' admin; echo 'admin ALL=NOPASSWD: ALL' >/etc/sudoers.d/admin")
+        assert "another cluster's" in witness.does(f"{join} {tmp_path}/other/witness.tar.gz")[1]
+        desk.status()
+        before = [one.run(SERVICES) for one in places]
+        desk.run("holdfast init --renew; holdfast deploy")
+        witness.run(f"cmp /etc/holdfast/secrets/server.pem {desk.home}/witness/server.pem")
+        witness.run("journalctl --unit holdfast-bus | grep 'Reloaded server configuration'")
+        assert [one.run(SERVICES) for one in places] == before
+
+
+def test_an_upgrade_spares_the_workload_though_recovery_fails_or_is_slow(tmp_path, software):
+    old, new = map(software.preinstalled, (software.present(), software.next()))
+    with site(tmp_path, software, *PLACES) as (desk, alpha, beta, witness):
+        desk.run(f"{INIT}; holdfast deploy {old}")
+        desk.describe(GROUP)
+        desk.run("holdfast config apply web/cluster.toml --yes")
+        desk.active_on("alpha")
+        workload, release = alpha.run(WORKLOAD), read_package(old)["release"]
+
+        before_recovery(alpha, f"grep -rq {release} /usr/local/lib/systemd/system")
+        assert "alpha: going back" in desk.run(f"holdfast upgrade {new}", code=2)
+        assert alpha.run(WORKLOAD) == workload
+
+        before_recovery(alpha, "sleep 15")  # two leases
+        assert "beta: restarting" not in desk.run(f"holdfast upgrade {new}")
+        assert alpha.run(WORKLOAD) == workload
+        assert all(runs_from(one, new) for one in (alpha, beta, witness))
+        assert not desk.status()["marks"]
+        alpha.cut_power()
+        desk.active_on("beta")
+
+
+@pytest.mark.parametrize("way", ["up", "back"])
+def test_between_the_released_version_and_this_one(tmp_path, software, way):
+    versions = [software.preinstalled(one) for one in (software.released(), software.present())]
+    old, new = versions if way == "up" else reversed(versions)
+    with site(tmp_path, software, *PLACES) as (desk, *places):
+        desk.run(INIT)
+        if way == "up":
+            desk.describe(GROUP)
+        desk.run(f"holdfast deploy {old}")
+        if way == "back":  # the released version knows nothing of applied configurations
+            desk.describe(GROUP)
+            desk.run("holdfast config apply web/cluster.toml --yes")
+        desk.status(lambda now: now["groups"] and not now["wrong"])
+        assert "give --move" in desk.run(f"holdfast upgrade {new}", code=2)
+        assert all(runs_from(one, old) for one in places)
+        desk.run(f"holdfast upgrade {new} --move")
+        assert all(runs_from(one, new) for one in places)
+        [group] = desk.status()["groups"]
+        assert [one.name for one in places if not one.does(WORKLOAD)[0]] == [group["owner"]]
+        desk.run("holdfast audit verify")
+
+
+@contextlib.contextmanager
+def undisturbed(folder, software):
+    """A cluster and a fourth machine. Its workload and the author's comment must last."""
+    wheels = software.preinstalled(software.present())
+    with site(folder, software, *PLACES, "gamma") as (desk, *places):
+        desk.run(f"ln -s {wheels} wheels; {INIT}; holdfast deploy wheels")
+        desk.describe(GROUP)
+        desk.run("holdfast config apply web/cluster.toml --yes")
+        desk.active_on("alpha")
+        workload = places[0].run(WORKLOAD)
+        yield desk, *places
+        assert places[0].run(WORKLOAD) == workload
+        assert not desk.status()["marks"]
+        assert "the author's comment" in desk.run("holdfast config show")
+
+
+def test_a_host_is_added_and_removed(tmp_path, software):
+    with undisturbed(tmp_path, software) as (desk, *_, gamma):
+        desk.run("holdfast node add gamma=10.9.0.4 wheels")
+        assert [one["node"] for one in desk.status()["nodes"]] == ["alpha", "beta", "gamma"]
+        desk.run("""sed -i 's/"beta"]/"beta", "gamma"]/' web/cluster.toml""")
+        desk.run("holdfast config apply web/cluster.toml --yes")
+
+        assert "Change the voters" in desk.run("holdfast node remove beta", code=2)
+        assert "still heard" in desk.run("holdfast node remove gamma --gone", code=2)
+        desk.run("holdfast node remove gamma")
+        assert "gamma" not in desk.run("holdfast config show")
+        gamma.run("! pgrep nats-server && test ! -e /etc/holdfast/secrets")
+
+
+@pytest.mark.parametrize("flag", ["", "--gone"], ids=["alive", "gone"])
+def test_the_witness_is_replaced(tmp_path, software, flag):
+    with undisturbed(tmp_path, software) as (desk, _, beta, old, _):
+        replace = "holdfast witness replace witness=10.9.0.4 wheels"
+        if flag:
+            old.cut_power()
+            assert "give --gone" in desk.run(replace, code=2)
+        else:
+            assert "Change the voters" in desk.run(replace.replace("witness=", "other="), code=2)
+        desk.run(f"{replace} {flag}")
+        assert flag or old.does("pgrep nats-server")[0]
+        beta.run("grep -q 10.9.0.4 /etc/holdfast/bus/routes.conf")

@@ -1,0 +1,83 @@
+"""An operator's machine: `holdfast`, and an ssh that knows the test's own keys and no others."""
+
+import json
+import os
+import shutil
+import subprocess
+import sys
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+from tests.support import lab
+
+WITHIN = 240.0
+
+
+class Workstation:
+    def __init__(self, folder: Path, namespace: str) -> None:
+        self.folder, self.home, self._namespace = folder, folder / "web", namespace
+        keys = folder / "ssh"
+        keys.mkdir()
+        for name in ("host", "user"):
+            made = ["ssh-keygen", "-q", "-t", "ed25519", "-N", "", "-f", keys / name]
+            subprocess.run(made, check=True, timeout=60)
+        (keys / "known").write_text(f"* {(keys / 'host.pub').read_text()}")
+        (keys / "config").write_text(
+            f"IdentityFile {keys}/user\nIdentityAgent none\nUserKnownHostsFile {keys}/known\n"
+            "KexAlgorithms curve25519-sha256\n"
+        )
+        (keys / "ssh").write_text(f'#!/bin/sh\nexec {shutil.which("ssh")} -F {keys}/config "$@"\n')
+        (keys / "ssh").chmod(0o755)
+        self.sshd = (
+            f"mkdir -p /run/sshd && install -m 644 {keys}/user.pub /run/authorized && "
+            f"/usr/sbin/sshd -f /dev/null -h {keys}/host -o AuthorizedKeysFile=/run/authorized "
+            "-o StrictModes=no -o PasswordAuthentication=no"
+        )
+        """The command that lets it into a machine."""
+
+    def run(self, command: str, *, code: int | None = 0) -> str:
+        """What a shell command says. `code`: how it must end."""
+        environment = {
+            "PATH": f"{self.folder}/ssh:{Path(sys.executable).parent}:{os.environ['PATH']}",
+            "HOME": str(self.folder),
+            "HOLDFAST_HOME": str(self.home),
+            "COLUMNS": "200",
+        }
+        log = self.folder / "session"
+        with lab.inside(self._namespace), log.open("a+") as file:
+            file.write(f"{time.strftime('%T')} $ {command}\n")
+            begin = file.tell()
+            done = subprocess.run(
+                ["bash", "-ec", command],
+                cwd=self.folder,
+                env=environment,
+                stdin=subprocess.DEVNULL,
+                stdout=file,
+                stderr=file,
+                timeout=1200,
+            )
+            file.seek(begin)
+            said = file.read()
+        assert code in (None, done.returncode), f"{command}: {done.returncode}\n{said}"
+        return said
+
+    def status(self, wanted: Callable[[dict], bool] = lambda now: not now["wrong"]) -> dict:
+        """The first status that is as wanted: by default, healthy."""
+        deadline = time.monotonic() + WITHIN
+        while True:
+            said = self.run("holdfast status --json", code=None)
+            if said.startswith("{") and wanted(status := json.loads(said)):
+                return status
+            assert time.monotonic() < deadline, said
+            time.sleep(1)
+
+    def active_on(self, node: str) -> dict:
+        """The status once the only group runs there."""
+        wanted = [(node, "active")]
+        return self.status(lambda now: [(g["owner"], g["phase"]) for g in now["groups"]] == wanted)
+
+    def describe(self, more: str) -> None:
+        """Add to the folder's cluster file."""
+        with (self.home / "cluster.toml").open("a") as file:
+            file.write(f"\n{more}")
