@@ -142,7 +142,8 @@ def serving(software, folder, profile):
             try:
                 scenario.owner().run(f"set -e\n{software.on_volume}", within=PATIENCE)
                 if first != whole:
-                    scenario.holdfast(f"config apply --yes {folder}/whole.toml")
+                    group = software.added_later.split(".")[1]
+                    scenario.holdfast(f"config apply {folder}/whole.toml --yes --restart {group}")
                 software.connect(client)
                 scenario.client.start()
                 scenario.client.served()

@@ -1,7 +1,9 @@
 """For each example: what its page tells the operator to do, and how a client uses the service."""
 
 import socket
+import subprocess
 
+from tests.lab.cluster import KEPT
 from tests.lab.examples import lock_holder
 from tests.lab.machines import LAN, OUT
 from tests.support.documents import DOCS
@@ -9,7 +11,14 @@ from tests.support.documents import DOCS
 EXAMPLES = DOCS / "examples"
 NETWORK = f"10.9.{LAN}"
 ADDRESS = f"{NETWORK}.10"
+TRY_FOR = 2
+"""Seconds after which a client gives a request up, and sends the next."""
 PATIENCE = 180
+
+
+def _output(*command, within):
+    done = subprocess.run(command, capture_output=True, text=True, timeout=within, check=True)
+    return done.stdout
 
 
 class Software:
@@ -33,6 +42,46 @@ class Software:
 
     def stored(self, owner):
         """The numbers that the service has; None if it keeps none."""
+
+
+class Nginx(Software):
+    file, tools = "web.toml", ("nginx", "curl")
+
+    def request(self, number):
+        _output("curl", "--fail", "--noproxy", "*", f"http://{ADDRESS}/", within=TRY_FOR)
+
+
+class Redis(Software):
+    file, tools = "redis.toml", ("redis-server", "redis-cli")
+    on_hosts = f"""
+        printf '%s\\n' 'bind {ADDRESS}' 'protected-mode no' 'appendonly yes' 'appendfsync always' \\
+            >>/etc/redis/redis.conf
+        rm -rf /var/lib/redis
+    """
+    on_volume = "chown redis: /var/lib/redis; sync"
+    added_later = "[groups.redis.resources.server]"
+
+    def request(self, number):
+        _output("redis-cli", "-e", "-h", ADDRESS, "sadd", "numbers", str(number), within=TRY_FOR)
+
+    def stored(self, owner):
+        return _output("redis-cli", "-h", ADDRESS, "smembers", "numbers", within=PATIENCE).split()
+
+
+class Container(Redis):
+    """Under podman. The image is made of Debian's Redis, so that no registry is needed."""
+
+    file, tools = "container.toml", ("podman", "crun", "iptables-legacy", *Redis.tools)
+    on_hosts = f"""
+        mkdir -p {KEPT}/containers /var/lib/containers /etc/queue
+        mount --bind {KEPT}/containers /var/lib/containers
+        update-alternatives --set iptables /usr/sbin/iptables-legacy
+        echo 'protected-mode no' >/etc/queue/redis.conf
+        tar -ch /usr/bin/redis-server $(ldd /usr/bin/redis-server | grep -o '/[^ ]*') |
+            podman import -c 'WORKDIR /data' -c 'VOLUME /data' - docker.io/library/redis:7
+        systemctl start podman.socket
+    """
+    on_volume, added_later = "true", None
 
 
 class Nfs(Software):

@@ -3,11 +3,19 @@
 import pytest
 
 from tests.lab.examples.scenario import serving
-from tests.lab.examples.software import Nfs
+from tests.lab.examples.software import Container, Nfs, Nginx
 from tests.lab.machines import need
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 PROFILE = "tolerant"  # three kernels may share two processors
+
+
+@pytest.mark.parametrize("software", [Nginx, Container])
+def test_the_service_outlives_its_host(software, tmp_path):
+    need(*software.tools)
+    with serving(software(), tmp_path, PROFILE) as scenario:
+        scenario.switch_over()
+        assert not scenario.cut_power().lost
 
 
 def locked(host):
