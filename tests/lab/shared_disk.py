@@ -53,6 +53,7 @@ paths=$(for each in $(disks); do echo "$(cat $each/dev) 1"; done)
 size=$(cat "$(disks | head -n 1)/size")
 dmsetup create lab --noudevsync --uuid mpath-lab --table \\
     "0 $size multipath 0 0 1 1 round-robin 0 {len(NETWORKS)} 1 $(echo $paths)"
+dmsetup mknodes
 ln -sfn "/dev/$(dmsetup info -c --noheadings -o blkdevname lab)" {DISK}
 """
 _MEND = """

@@ -12,6 +12,8 @@ _AT_ONCE = 4 << 20
 _SECTOR = 4096
 _ZERO = 2
 """Of `base:allocation`: it reads as zeroes."""
+_MKFS_OPTIONS = {"ntfs": ("--quick", "--force")}
+"""Without them mkfs.ntfs zeroes what is blank already, and refuses a disk without partitions."""
 _NOTHING, _SEVERAL = 2, 8
 
 
@@ -47,7 +49,7 @@ def make(task: Task, device: str, uri: str) -> None:
     if shutil.which(f"mkfs.{task.type}") is None:
         raise Problem(f"mkfs.{task.type} is not installed: install it, or make the file system")
     say(f"volume {task.volume} is blank: making {task.type} on it")
-    code, said = run(f"mkfs.{task.type}", device)
+    code, said = run(f"mkfs.{task.type}", *_MKFS_OPTIONS.get(task.type, ()), device)
     if code:
         raise Problem(f"mkfs.{task.type}: {last(said)}")
 
