@@ -169,6 +169,7 @@ generate: $(STAMP)
 	$(BIN)/python -m holdfast.events.generate
 	$(BIN)/python -m holdfast.config.generate
 	$(BIN)/python -m holdfast.record.generate
+	$(BIN)/python -m holdfast.console.generate
 
 clean:
 	rm -rf $(VENV) .venv-newest .venv-oldest $(BACKEND) .demo dist

@@ -1,4 +1,4 @@
-"""`docs/network-soak.md`, made of the runs that the file beside it holds. Pure."""
+"""`docs/evidence/network-soak.md`, made of the runs that the file beside it holds. Pure."""
 
 from tests.network.runs import Run, summary, table
 
@@ -43,11 +43,11 @@ serve, and be seen. `make network` proves that: it starts one on purpose, and th
 An outage of everything is as long as it lasts, plus a new start where it outlasted the lease. Where
 hosts have nothing but their leases, an owner that was frozen past its own is killed once it wakes:
 it was there beside the next one for {awake:.2f} s at most. That is what [lease-only
-risks](fencing.md#without-fence-devices); above one second it counts as an overlap. [All
+risks](../fencing.md#without-fence-devices); above one second it counts as an overlap. [All
 runs](network-soak.json).
 
 ```text
-make network-soak N=200 SEED=1 JSON=docs/network-soak.json
+make network-soak N=200 SEED=1 JSON=docs/evidence/network-soak.json
 ```
 A run takes some 15 s, and each of the six clusters half a minute to start. Seeds that the file
 holds are not run again: the same command goes on where it was stopped, and other seeds are added.

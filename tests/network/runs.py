@@ -89,7 +89,7 @@ def summary(runs: list[Run]) -> Summary:
 
 
 def table(runs: list[Run], by: Callable[[Run], str]) -> Iterator[str]:
-    """Rows of `docs/network-soak.md`: what, runs, moves, overlaps, longest outage in seconds."""
+    """Rows of the page: what, runs, moves, overlaps, longest outage in seconds."""
     parts: defaultdict[str, list[Run]] = defaultdict(list)
     for run in runs:
         parts[by(run)].append(run)

@@ -15,6 +15,7 @@ from holdfast.config.fit import fit
 from holdfast.config.generate import PAGE, TAGS, reference
 from holdfast.config.meanings import MEANINGS
 from holdfast.config.model import ClusterFile
+from holdfast.console import generate
 from holdfast.timing import PROFILES
 from tests.network.page import page
 from tests.network.runs import read
@@ -29,6 +30,10 @@ EXAMPLE, DATABASE = (
 
 def test_the_reference_of_the_cluster_file_is_fresh() -> None:
     assert (DOCS / PAGE).read_text("utf-8") == reference(), "run `make generate`"
+
+
+def test_the_page_of_commands_is_fresh() -> None:
+    assert _text("commands.md") == generate.page(), "run `make generate`"
 
 
 def test_every_key_has_a_meaning_and_no_meaning_is_left_over() -> None:
@@ -115,4 +120,4 @@ def _text(page: str) -> str:
 
 
 def test_the_network_soaks_page_says_what_its_runs_say() -> None:
-    assert _text("network-soak.md") == page(read(DOCS / "network-soak.json"))
+    assert _text("evidence/network-soak.md") == page(read(DOCS / "evidence/network-soak.json"))

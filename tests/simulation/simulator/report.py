@@ -32,7 +32,7 @@ class Report:
                 "# Figures of a simulation run",
                 "",
                 f"Made by `make soak N={self.count} FIRST={self.first} "
-                "FIGURES=docs/simulation-figures.md`; [what it means](simulation.md).",
+                "FIGURES=docs/evidence/simulation-figures.md`; [what it means](simulation.md).",
                 "",
                 *_markdown("run", self._rows()),
                 *_markdown("faults, by kind", _counted(self.figures.faults)),
