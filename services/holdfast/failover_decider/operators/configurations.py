@@ -14,9 +14,10 @@ from datetime import UTC, datetime
 from holdfast.applied.kept import Kept
 from holdfast.applied.record import NotApplicable, digest, named, pack, without_text
 from holdfast.bus import subjects
-from holdfast.bus.bus import BusError, BusTimeout
+from holdfast.bus.bus import BusError, BusTimeout, BusUnavailable
 from holdfast.bus.bus_errors import Conflict
 from holdfast.bus.store import OwnershipStore
+from holdfast.clock import monotonic
 from holdfast.config import ClusterFile
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import cluster_entity
@@ -43,6 +44,7 @@ from holdfast.wire.configurations import (
 )
 
 WRITE_TIMEOUT = 3.0
+ASK_AGAIN = 0.2
 STORE_AGAIN = 5.0
 """Seconds after this place's disk refused."""
 SHOWN_WITHIN = 4.0
@@ -205,7 +207,7 @@ class Configurations:
         slot = wanted.number % SLOTS
         revision = self._revisions.get(slot, 0)
         try:
-            written = await self._store.set_configuration(wanted, revision, timeout=WRITE_TIMEOUT)
+            written = await self._set(wanted, revision)
         except Conflict:
             return "another configuration got this number just now: try again"
         except BusTimeout:
@@ -214,6 +216,18 @@ class Configurations:
             return f"it cannot be stored: {error.problem}"
         self.seen(slot, wanted, written)
         return ""
+
+    async def _set(self, wanted: Configuration, revision: int) -> int:
+        """The bucket has no leader for a moment after a group has started: its lead moves then."""
+        deadline = monotonic() + WRITE_TIMEOUT
+        while True:
+            left = max(deadline - monotonic(), ASK_AGAIN)
+            try:
+                return await self._store.set_configuration(wanted, revision, timeout=left)
+            except BusUnavailable:
+                if left <= 2 * ASK_AGAIN:
+                    raise
+            await asyncio.sleep(ASK_AGAIN)
 
     async def _shown(self, wanted: Configuration) -> bool:
         """Whether the bucket shows that it is stored. A store that elects a leader answers late."""

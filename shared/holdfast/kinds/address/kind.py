@@ -148,7 +148,7 @@ async def _keep(kind: AddressKind, link: Link, address: Interface) -> None:
                     due = [time.monotonic(), *_schedule()]
                 carrier = changed.carrier
             if await _missing(network, link, address):
-                _log.warning("somebody removed %s from %s: it is put back", address, link.name)
+                _log.warning("%s was removed from %s: it is put back", address, link.name)
                 if not await _put_back(network, link, address):
                     continue
                 due = [time.monotonic(), *_schedule()]
