@@ -2,9 +2,12 @@
 
 import random
 import subprocess
+from pathlib import Path
 
 import pytest
 
+from holdfast.config.load import understood
+from holdfast.config.problem import ConfigError
 from holdfast.events.fields import Health
 from holdfast.kinds.base import Unable
 from holdfast.kinds.vm import guard
@@ -71,3 +74,18 @@ async def test_the_hook_refuses_only_starts_of_its_domain(tmp_path, monkeypatch)
     made.forbid()
     assert refused("my erp") == ["prepare", "started", "restore", "migrate"]
     assert refused("my") == []
+
+
+@pytest.mark.parametrize(
+    ("more", "mode", "problem"),
+    [
+        ('domain = "erp"', "sync", "also the domain of `groups.erp.resources.guest`"),
+        ('domain = "crm", memory_dir = "srv"', "sync", "not an absolute path"),
+        ('domain = "crm", memory_dir = "/srv"', "async", "volume `erp` is asynchronous"),
+    ],
+)
+def test_an_unsafe_cluster_file_is_refused(more, mode, problem):
+    text = (Path(__file__).parents[2] / "docs/examples/vm.toml").read_text()
+    text = text.replace("size =", f'mode = "{mode}"\nsize =')
+    with pytest.raises(ConfigError, match=problem):
+        understood(f'{text}second = {{ kind = "vm", {more} }}'.encode(), "vm.toml")

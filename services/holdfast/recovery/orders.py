@@ -138,6 +138,7 @@ def _accept(turn: Turn, order: Order, leaving: str) -> None:
             epoch=order.epoch,
             intent=order.intent,
             patience=order.patience if order.action == "start" else 0.0,
+            handover=order.handover is True,
         ),
         resumable=False,
     )

@@ -24,6 +24,7 @@ class OrderState(msgspec.Struct, frozen=True, kw_only=True):
     lease_ended: bool = False
     runs_on: bool = False
     patience: float = 0.0
+    handover: bool = False
 
 
 class Step(msgspec.Struct, frozen=True):

@@ -14,7 +14,7 @@ from holdfast.wire import SignalSummary, Suspend
 
 TOLD_WITHIN = 3.0
 """Seconds: the leader says it every two, while there is such a group."""
-ENDED = ("process", "systemd", "container")
+ENDED = ("process", "systemd", "container", "vm")
 """The probes whose failure says that a program ended, unless the reason names its health check."""
 OVERTAKEN = 1.0
 """Seconds by which a word may seem older than one before it: the leader estimates this clock."""

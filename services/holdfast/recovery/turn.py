@@ -102,5 +102,6 @@ class Turn:
                 incident=work.incident,
                 cause=work.root,
                 patience=order.patience if ordered and order is not None else 0.0,
+                handover=work.kind == "stop" and work.ran and order is not None and order.handover,
             )
         )

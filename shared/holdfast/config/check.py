@@ -20,6 +20,7 @@ from holdfast.config.model import (
 )
 from holdfast.config.policy_check import policy_problems
 from holdfast.config.problem import Problem, did_you_mean
+from holdfast.config.vm_check import vm_problems
 from holdfast.events.registry import event_types
 from holdfast.kinds.adoptable import unmanaged
 
@@ -39,6 +40,7 @@ def problems(cluster: ClusterFile) -> list[Problem]:
         *volume_check.problems(cluster),
         *_notifications(cluster),
         *policy_problems(cluster),
+        *vm_problems(cluster),
         *(
             found
             for name, group in cluster.groups.items()

@@ -59,6 +59,8 @@ class RunAction(msgspec.Struct, frozen=True):
     cause: str
     patience: float = 0.0
     """Seconds that a start may take beyond its time-out, as long as it lives."""
+    handover: bool = False
+    """Of a stop: the group is well, and is to start on another node within this incident."""
 
 
 class ActionFailed(Exception):

@@ -93,6 +93,10 @@ class ResourceSection(KindSection, frozen=True, kw_only=True):
         """The commands that start, stop and probe it, if it is of a kind that consists of them."""
         return None
 
+    def carries_state(self) -> bool:
+        """Whether its stop needs `RunAction.handover`, to leave something for the next start."""
+        return False
+
     def on_node(self, node: str) -> Self:
         """As it is there, if what it names differs from node to node."""
         return self

@@ -3,7 +3,7 @@
 from typing import Annotated, Literal
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from holdfast.events.fields import (
     BootId,
@@ -37,6 +37,9 @@ class Order(Message, frozen=True, kw_only=True, tag="order"):
     leader_term: Term
     patience: Annotated[float, Meta(ge=0, le=3600, description="seconds")] = 0.0
     """What a start may take beyond its time-out, as long as it lives: no other node is better."""
+    handover: bool | UnsetType = UNSET
+    """Of a stop: a start on another node follows. Set only for groups that use it, so that older
+    journals replay unchanged."""
 
 
 class Look(Message, frozen=True, kw_only=True, tag="look"):

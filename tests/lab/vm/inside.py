@@ -34,6 +34,7 @@ CONFIG = VmResource(domain="erp")
 RUNNING = ResourceState(state="running", instance="epoch:1.1")
 START = RunAction(1, "start", "erp", "guest", 1, ResourceState(), WITHIN, "incident", "cause")
 STOP = replace(START, verb="stop", known=RUNNING)
+HANDOVER, NEXT = replace(STOP, handover=True), replace(START, epoch=2)
 PID_FILE = Path("/run/libvirt/qemu/erp.pid")
 
 test_a_life = conformance.test_a_life
@@ -274,3 +275,46 @@ async def test_what_the_node_lacks_is_named(vm, monkeypatch):
             with pytest.raises(Unable, match=why):
                 await VmKind(other).start(START)
             assert await VmKind(other).stop(STOP) == Stopped(found=False)
+
+
+async def started_with_memory(vm, folder):
+    vm.kind = VmKind(replace(CONFIG, memory_dir=str(folder)))
+    await vm.start()
+
+
+async def test_saved_memory_is_resumed_once(vm):
+    await started_with_memory(vm, vm.folder)
+    assert await vm.kind.stop(HANDOVER) == Stopped(found=True, killed=False)
+    await vm.start(NEXT)
+    assert not list(vm.folder.rglob("*.save"))
+    await vm.kind.stop(STOP)
+    assert vm.console.story() == ["began", "halted"]
+
+
+@pytest.mark.parametrize(
+    ("start", "meanwhile"),
+    [
+        (replace(NEXT, epoch=3), "true"),
+        (replace(NEXT, incident="another"), "true"),
+        (NEXT, "echo changed | dd of=disk.raw seek=30000 conv=notrunc"),
+        (NEXT, "truncate --size 100k */*.save"),
+    ],
+    ids=["ran-elsewhere", "another-move", "disk-changed", "damaged"],
+)
+async def test_saved_memory_that_does_not_fit_is_discarded(vm, start, meanwhile):
+    await started_with_memory(vm, vm.folder)
+    await vm.kind.stop(HANDOVER)
+    shell(f"cd {vm.folder} && ls */*.save && {meanwhile}")
+    await vm.start(start)
+    assert vm.console.story() == ["began", "began"]
+    assert not list(vm.folder.rglob("*.save"))
+
+
+@pytest.mark.parametrize("why", ["virsh save", "root file system"])
+async def test_without_a_place_for_saved_memory_it_shuts_down(vm, why, caplog):
+    small = vm.folder / "small"
+    shell(f"mkdir {small}; mount -t tmpfs -o size=64k tmp {small}")
+    await started_with_memory(vm, small if why == "virsh save" else "/var")
+    assert await vm.kind.stop(HANDOVER) == Stopped(found=True, killed=False)
+    assert vm.console.story() == ["began", "halted"]
+    assert why in caplog.text

@@ -96,7 +96,7 @@ def opened(folder, text):
         with contextlib.closing(console), Cluster.running(folder, text, hosts) as cluster:
             office = Office(hosts, cluster, console)
             cluster.until(
-                lambda status: sum(one.heard for one in status.volumes) == text.count(".members."),
+                lambda status: sum(one.heard for one in status.volumes) == text.count("port = 78"),
                 "heard of every copy",
             )
             office.holdfast("volume create erp --content-of alpha --timeout 2m")

@@ -7,7 +7,7 @@ import msgspec
 from holdfast.events.fields import group_entity
 from holdfast.events.ownership import OrderSent
 from holdfast.failover_decider.messages import OrderAnswered, SendOrder
-from holdfast.failover_decider.moves.writing import trail_of
+from holdfast.failover_decider.moves.writing import ORDERLY, trail_of
 from holdfast.failover_decider.rules.again import patience
 from holdfast.failover_decider.state import GroupView, NodeView, State
 from holdfast.failover_decider.turn import Turn
@@ -47,9 +47,19 @@ def keep_ordering(turn: Turn, view: GroupView, owner: NodeView) -> None:
                 not_after=owner.clock + (turn.now - owner.heard) + turn.state.timing.order_expiry,
                 leader_term=turn.state.leadership.term,
                 patience=patience(turn.state, view, turn.now) if action == "start" else 0.0,
+                handover=_handover(turn.state, view) or msgspec.UNSET,
             )
         )
     )
+
+
+def _handover(state: State, view: GroupView) -> bool:
+    """Whether this is the stop of an orderly move, of a group that takes state along."""
+    intent, group = view.record.intent, state.cluster.groups.get(view.group)
+    if intent is None or group is None or action_of(view) != "stop":
+        return False
+    moves = intent.kind in ORDERLY and intent.target is not None
+    return moves and any(one.carries_state() for one in group.resources.values())
 
 
 def matches(view: GroupView, answer: OrderAnswered) -> bool:

@@ -1,6 +1,7 @@
 """What a domain's XML asks of the node, and giving QEMU access to its volumes."""
 
 import asyncio
+import contextlib
 import os
 import shutil
 import stat
@@ -42,6 +43,22 @@ async def grant_sockets(definition: Element) -> None:
     user = label.partition(":")[0].removeprefix("+")
     for socket in sockets:
         await asyncio.to_thread(_grant, socket, int(user) if user.isdecimal() else user)
+
+
+def disk_stamps(definition: Element) -> list[str]:
+    """Which writable disks it has, and of files when they were last written. Waits for storage."""
+    stamps = []
+    for disk in definition.iterfind("devices/disk"):
+        source = disk.find("source")
+        if source is None or disk.find("readonly") is not None:
+            continue
+        place = [source.get(key) for key in ("file", "dev", "pool", "volume", "name")]
+        stamps.append(repr(place + [host.get("socket") for host in source.iterfind("host")]))
+        if path := source.get("file"):
+            # Opened, so that NFS asks its server. If that is not possible, libvirt says why.
+            with contextlib.suppress(FileNotFoundError, PermissionError), open(path, "rb") as file:
+                stamps.append(str(os.fstat(file.fileno()).st_mtime_ns))
+    return stamps
 
 
 def _grant(socket: str, user: int | str) -> None:

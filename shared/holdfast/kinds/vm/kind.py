@@ -5,6 +5,7 @@ import contextlib
 import logging
 import os
 import signal
+from pathlib import Path
 
 from holdfast import clock
 from holdfast.kinds.base import (
@@ -19,6 +20,7 @@ from holdfast.kinds.base import (
 )
 from holdfast.kinds.vm import definition, states
 from holdfast.kinds.vm.guard import Guard
+from holdfast.kinds.vm.memory import Memory
 from holdfast.kinds.vm.qemu import Qemu, find
 from holdfast.kinds.vm.section import VmResource
 from holdfast.kinds.vm.states import State
@@ -58,6 +60,7 @@ class VmKind:
     def __init__(self, config: VmResource) -> None:
         self._name = config.domain
         self._domain, self._guard = Domain(config.domain), Guard(config.domain)
+        self._memory = Memory(self._domain, Path(config.memory_dir)) if config.memory_dir else None
         self._held: Qemu | None = None
         self._guarding: asyncio.Task[None] | None = None
 
@@ -68,7 +71,7 @@ class VmKind:
         self._guard.allow()
         try:
             if state.off:
-                await self._launch()
+                await self._launch(action)
             elif not state.running:
                 raise ActionFailed(f"domain {self._name} is {state} before its start")
         except Unable as error:  # that would claim that nothing was begun
@@ -77,7 +80,7 @@ class VmKind:
         return Running(epoch_instance(action), lives=self._lives)
 
     async def stop(self, action: RunAction) -> Stopped:
-        """Shut the guest down; switch it off when its time is over."""
+        """Save the guest or shut it down; switch it off when its time is over."""
         self._guard.forbid()
         qemu = self._qemu()
         if qemu is None:
@@ -85,6 +88,8 @@ class VmKind:
             return Stopped(found=False)
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(action.timeout):
+                if self._memory and action.handover:
+                    await self._memory.save(action)
                 await self._shut_down(qemu, ours=action.known.state == "running")
         if qemu.ended:
             return Stopped(found=True)
@@ -112,12 +117,14 @@ class VmKind:
             if qemu := self._qemu():
                 qemu.send(signal.SIGKILL)
 
-    async def _launch(self) -> None:
+    async def _launch(self, action: RunAction) -> None:
         """Paused at first: libvirt goes on with a start that was given up, and the guest must not
         run before its process can be killed."""
-        await definition.grant_sockets(await definition.read(self._domain))
-        # Memory from `virsh managedsave` may be older than the disk: --force-boot discards it.
-        await self._domain.do("start", "--paused", "--force-boot", within=None)
+        defined = await definition.read(self._domain)
+        await definition.grant_sockets(defined)
+        if not (self._memory and await self._memory.restore(action, defined)):
+            # Memory from `virsh managedsave` may be older than the disk: --force-boot discards it.
+            await self._domain.do("start", "--paused", "--force-boot", within=None)
         self._expect_qemu()
         await self._domain.do("resume", within=None)
 

@@ -17,6 +17,7 @@ class VmResource(ResourceSection, frozen=True, kw_only=True, tag="vm"):
     """A virtual machine that is defined in libvirt on every node of the group."""
 
     domain: Annotated[str, Meta(min_length=1, max_length=200)]
+    memory_dir: Annotated[str, Meta(min_length=1, max_length=400)] | None = None
     start_timeout: Positive = 120.0
     stop_timeout: Positive = 120.0
 
@@ -24,12 +25,20 @@ class VmResource(ResourceSection, frozen=True, kw_only=True, tag="vm"):
         """The nodes should have the same libvirt and QEMU."""
         return ["virsh", "qemu-system-x86_64"]
 
+    def carries_state(self) -> bool:
+        """Its memory, if there is a folder for it."""
+        return self.memory_dir is not None
+
     def ending(self) -> object:
         """The domain that is stopped."""
         return self.domain
 
     def faults(self) -> Iterator[Fault]:
         """A name that is unsafe in a path, or that virsh could take for another domain."""
+        folder = self.memory_dir
+        if folder is not None and not (folder.startswith("/") and folder.isprintable()):
+            cure = "write the whole path, beginning with /"
+            yield Fault("memory_dir", f"{folder!r} is not an absolute path", cure)
         cure = "write the name that `virsh list --all` shows; `virsh domrename` changes it"
         if _ID_OR_UUID.fullmatch(self.domain):
             yield Fault("domain", f"`{self.domain}` looks like an id or a UUID", cure)
@@ -41,6 +50,8 @@ class VmResource(ResourceSection, frozen=True, kw_only=True, tag="vm"):
 MEANINGS = {
     "VmResource": {
         "domain": "its name in `virsh list --all`, the same on every node",
+        "memory_dir": "a folder that moves with the group: a switchover saves the guest's memory "
+        "there and resumes it on the other node, instead of shutting it down",
         "stop_timeout": "how long the guest has to shut down; then it is switched off",
     },
 }
