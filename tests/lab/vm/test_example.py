@@ -1,9 +1,13 @@
 """What happens to the guest of docs/examples/vm.toml."""
 
+import re
+import time
+
 import pytest
 
+from tests.lab.machines import OUT
 from tests.lab.vm import guest
-from tests.lab.vm.office import example, opened
+from tests.lab.vm.office import WITHIN, example, opened
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 
@@ -26,10 +30,32 @@ def test_no_second_copy_and_no_needless_start(office):
     assert len(office.console.links) == started
 
 
+def test_try_names_what_the_other_host_lacks(office):
+    _, other = office.settled()
+    other.run("ip link set br0 down; ip link set br0 name spare")
+    try:
+        # A node that is slow to look finds nothing.
+        deadline = time.monotonic() + WITHIN
+        while "no bridge br0" not in (said := office.cluster.holdfast("try erp")[1]):
+            assert time.monotonic() < deadline, said
+    finally:
+        other.run("ip link set spare name br0 up")
+    office.holdfast("try erp")
+
+
 def test_a_guest_that_panics_is_restarted(office):
     owner, _ = office.settled()
     office.console.press(b"p")
     office.boots_with_every_write(owner)
+
+
+def test_a_guest_whose_volume_breaks_away_is_restarted(office):
+    owner, _ = office.settled()
+    listener = re.search(r"pid=(\d+)", owner.run("ss -xlp src /run/holdfast-erp.sock"))
+    owner.run(f"kill -9 {listener[1]}")
+    office.cluster.until(lambda _: "began" in office.console.story(office.mark), "booted again")
+    host = office.console.told[-1].host
+    office.boots_with_every_write(next(one for one in office.hosts if one.address(OUT) == host))
 
 
 def test_a_switchover_shuts_it_down_in_order(office, record_property):
