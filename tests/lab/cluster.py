@@ -47,7 +47,7 @@ class Cluster:
         self._namespace = hosts[0].namespace
         file, secrets = folder / "cluster.toml", folder / "secrets"
         file.write_text(text)
-        _holdfast("init", "--config", file, "--out", secrets)
+        _holdfast("init", "--tls", "--config", file, "--out", secrets)
         stores = {one.name: f"{KEPT}/bus" for one in hosts} | {WITNESS: f"{folder}/{WITNESS}/bus"}
         for name, store in stores.items():
             given = ("--config", file, "--place", name, "--secrets", secrets / name)

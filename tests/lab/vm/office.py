@@ -3,10 +3,9 @@
 import contextlib
 import re
 import socket
-import subprocess
 from concurrent.futures import ThreadPoolExecutor
 
-from tests.lab.cluster import BIN, KEPT, Cluster
+from tests.lab.cluster import KEPT, Cluster
 from tests.lab.ear import PORT
 from tests.lab.machines import HERE_OCTET, LAN, OBSERVER, OUT, machines, need
 from tests.lab.vm import guest
@@ -80,9 +79,6 @@ def opened(folder, text):
     need(*guest.TOOLS)
     guest.make_disk(folder / "erp.raw")
     (folder / "vm.xml").write_text(guest.domain(OBSERVER))
-    (folder / "cluster.toml").write_text(text)
-    init = ["init", "--tls", "--config", "cluster.toml", "--out", "secrets"]  # for the volume
-    subprocess.run([BIN / "holdfast", *init], cwd=folder, check=True, timeout=60)
     with machines(folder, "alpha", "beta") as hosts:
         for one in hosts:
             one.memory = 1536 << 20

@@ -82,7 +82,7 @@ def _member(parser: argparse.ArgumentParser, found: argparse.Namespace) -> Membe
     if found.read_only:
         parser.error("--read-only is for volumes without replicas")
     if not found.secrets and not _is_loopback(found.listen[0]):
-        parser.error("--listen needs --secrets, except on a loopback address")
+        parser.error("--listen needs --secrets, except on loopback: run `holdfast init --tls`")
     return MemberSettings(
         folder=found.folder,
         member=found.member,
