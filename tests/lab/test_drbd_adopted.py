@@ -1,7 +1,5 @@
 """An operator's own resource, with protocol A and his data on it, is taken over as it is."""
 
-import sys
-
 import pytest
 
 from tests.lab import storages
@@ -17,9 +15,9 @@ protocol = "A"
 accept_loss = true
 members = { alpha = {}, beta = {} }
 """
-FENCING = f"""
-handlers {{ fence-peer "{sys.executable} -m holdfast.storage_replication.drbd.fence_peer"; }}
-disk {{ fencing resource-and-stonith; }}
+FENCING = """
+handlers { fence-peer "sh /run/holdfast/drbd/fence-peer"; }
+disk { fencing resource-and-stonith; }
 """
 
 

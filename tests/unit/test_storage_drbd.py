@@ -67,7 +67,7 @@ def test_only_a_split_brain_that_stays_is_one():
         ("", "", ""),
         ("protocol C", "protocol A", "protocol C"),
         ("resource-and-stonith", "resource-only", "fencing resource-and-stonith"),
-        ("drbd.fence_peer", "other", "fence-peer"),
+        ("drbd/fence-peer", "other", "fence-peer"),
         ("/dev/drbd7", "/dev/drbd8", "/dev/drbd7"),
         ("protocol C;", "allow-two-primaries;", "allow-two-primaries no"),
         ("# H", "common { net { after-sb-1pri discard-secondary; } } # H", "after-sb-1pri"),

@@ -5,7 +5,10 @@ import contextlib
 import logging
 import math
 import os
+import shlex
+import sys
 from collections.abc import Callable
+from pathlib import Path
 
 from holdfast import clock
 from holdfast.errors import HoldfastError
@@ -15,6 +18,7 @@ from holdfast.storage_replication.drbd.member import Member
 from holdfast.storage_replication.drbd.resource import DrbdFailed
 from holdfast.storage_replication.drbd.status import UP_TO_DATE, tells_split_brain
 from holdfast.storage_replication.drbd.telling import Teller
+from holdfast.storage_replication.files import replace_durably
 from holdfast.wire import Acknowledged, VolumeOrder
 from holdfast.wire.volumes import NodeLease, VolumeAnswer, VolumePulse, VolumeRequest
 
@@ -177,7 +181,9 @@ class DrbdAgent:
             return
         path = fence_peer.socket_path(self._member.resource.name)
         try:
-            os.makedirs(os.path.dirname(path), mode=0o700, exist_ok=True)
+            os.makedirs(fence_peer.FOLDER, mode=0o700, exist_ok=True)
+            script = shlex.join(["exec", sys.executable, "-I", "-m", fence_peer.__name__])
+            replace_durably(Path(fence_peer.SCRIPT), f"{script}\n".encode())
             self._handlers = await asyncio.start_unix_server(self._fence_peer, path)
         except OSError as error:
             cure = "run storage_replication as root"

@@ -8,6 +8,9 @@ import os
 import socket
 import sys
 
+FOLDER = "/run/holdfast/drbd"
+SCRIPT = f"{FOLDER}/fence-peer"
+"""Runs this module. The storage service writes it, so DRBD's files outlive an upgrade."""
 GRANTED = b"granted"
 WITHIN = 20.0
 PEER_IS_OUTDATED = 4
@@ -16,7 +19,7 @@ PEER_IS_OUTDATED = 4
 
 def socket_path(resource: str) -> str:
     """Where the storage service answers for a resource."""
-    return f"/run/holdfast/drbd/{resource}.sock"
+    return f"{FOLDER}/{resource}.sock"
 
 
 def main() -> int:

@@ -1,15 +1,14 @@
 """DRBD's own configuration: the file that Holdfast writes, and what any must say. Pure."""
 
 import ipaddress
-import shlex
-import sys
 from collections.abc import Iterator
 from typing import NamedTuple
 from xml.etree import ElementTree
 
 from holdfast.config.volumes import DrbdVolume
+from holdfast.storage_replication.drbd.fence_peer import SCRIPT
 
-_HANDLER = "holdfast.storage_replication.drbd.fence_peer"
+_HANDLER = f'handlers {{ fence-peer "sh {SCRIPT}"; }}'
 FENCING = "resource-and-stonith"
 _AFTER_SPLIT_BRAIN = ("after-sb-0pri", "after-sb-1pri", "after-sb-2pri")
 
@@ -29,7 +28,7 @@ def render(resource: str, config: DrbdVolume, hosts: list[Host], *, nine: bool) 
     lines = [
         f"device {config.device};",
         "meta-disk internal;",
-        f"handlers {{ {_handler()} }}",
+        _HANDLER,
         "options { auto-promote no; }" if nine else f"disk {{ {fencing} }}",
         "net {",
         f"    protocol {config.protocol};",
@@ -79,18 +78,14 @@ def _demands(
         yield f"`protocol {config.protocol};`, as in the cluster file"
     if options.get("fencing") != FENCING:
         yield f"`{'net' if nine else 'disk'} {{ fencing {FENCING}; }}`"
-    if _HANDLER not in options.get("fence-peer", ""):
-        yield f"`handlers {{ {_handler()} }}`"
+    if not options.get("fence-peer", "").endswith(f"sh {SCRIPT}"):
+        yield f"`{_HANDLER}`"
     if nine and options.get("auto-promote") != "no":
         yield "`options { auto-promote no; }`"
     defaults = {"allow-two-primaries": "no", "on-congestion": "block", "on-io-error": "detach"}
     for key, safe in (defaults | dict.fromkeys(_AFTER_SPLIT_BRAIN, "disconnect")).items():
         if options.get(key, safe) != safe:
             yield f"`{key} {safe};`"
-
-
-def _handler() -> str:
-    return f"fence-peer {_quoted(shlex.join([sys.executable, '-m', _HANDLER]))};"
 
 
 def _quoted(text: str) -> str:
