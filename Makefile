@@ -125,10 +125,11 @@ $(BACKEND)/bin/jaeger-all-in-one:
 traces: $(STAMP) $(BACKEND)/bin/jaeger-all-in-one
 	PATH="$(BACKEND)/bin:$$PATH" PICTURE=docs/trace.png $(BIN)/pytest tests/traces
 
-# Machines with real kernels, whose power and cables are cut: three at a time, some minutes on a quiet
-# machine (Debian: user-mode-linux, open-iscsi, dmsetup, kmod, iproute2, e2fsprogs; root).
+# Machines with real kernels, whose power and cables are cut, N times for each storage driver (root).
+# A scenario is skipped if it lacks its programs; tests/lab/packages names them for Debian.
+lab: N = 1
 lab: $(STAMP)
-	$(BIN)/pytest -m lab tests/lab
+	LAB_ROUNDS=$(N) $(BIN)/pytest -m lab tests/lab
 
 # The safety core on virtual time: planted bugs and more seeds than `make test` has (0 to 399); one
 # seed as a timeline; N seeds from FIRST on in figures, also kept in a file FIGURES (.md or .json).

@@ -20,7 +20,7 @@ _WAYS = {
     "cluster.voters": "follow `Change the voters` in docs/operate.md",
     "cluster.profile": "follow `Change the profile` in docs/operate.md",
     "nodes": "follow `Add a host` or `Remove a node` in docs/operate.md",
-    "witnesses": "follow `Exchange a voter` or `Change the voters` in docs/operate.md",
+    "witnesses": "follow `Replace the witness` or `Change the voters` in docs/operate.md",
     "networks": "follow `Add a second network` in docs/operate.md",
     "volumes": f"{_ELSEWHERE}; docs/volumes.md has the order",
 }
