@@ -6,7 +6,6 @@ A guest has one slow processor. With systemd and a real service it has no time l
 import contextlib
 import re
 import subprocess
-from unittest import mock
 
 from tests.lab.cluster import BIN, WITNESS, Cluster
 from tests.lab.machines import HERE_OCTET, LAN
@@ -16,7 +15,6 @@ VOTERS = {
     name: f"10.9.{LAN}.{HERE_OCTET - number}"
     for number, name in enumerate((WITNESS, "second", "third"))
 }
-IN_GUESTS = ("bus", "storage_replication", "recovery", "monitor")
 
 
 def voting(text):
@@ -35,8 +33,7 @@ def running(folder, text, hosts):
         with lab.inside(hosts[0].namespace):
             for name in VOTERS.keys() - {WITNESS}:
                 _start_voter(folder, name, ending)
-        with mock.patch("tests.lab.cluster.HOST", IN_GUESTS):
-            yield ending.enter_context(Cluster.running(folder, text, hosts))
+        yield ending.enter_context(Cluster.running(folder, text, hosts))
 
 
 def _start_voter(folder, name, ending):

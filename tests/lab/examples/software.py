@@ -116,3 +116,6 @@ class Nfs(Software):
 
     def stored(self, owner):
         return owner.run(f"cat {self.NUMBERS}").split()
+
+
+ALL = {kind.file: kind for kind in (Nginx, Redis, Container, Nfs)}

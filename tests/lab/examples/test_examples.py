@@ -3,14 +3,14 @@
 import pytest
 
 from tests.lab.examples.scenario import serving
-from tests.lab.examples.software import Container, Nfs, Nginx
+from tests.lab.examples.software import Container, Nfs, Nginx, Redis
 from tests.lab.machines import need
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 PROFILE = "tolerant"  # three kernels may share two processors
 
 
-@pytest.mark.parametrize("software", [Nginx, Container])
+@pytest.mark.parametrize("software", [Nginx, Redis, Container])
 def test_the_service_outlives_its_host(software, tmp_path):
     need(*software.tools)
     with serving(software(), tmp_path, PROFILE) as scenario:
