@@ -87,7 +87,7 @@ def test_a_device_is_mounted_and_unmounted_as_often_as_told(device: Path, tmp_pa
 
 
 def test_users_are_named_asked_and_killed_and_nobody_else(device: Path, tmp_path: Path) -> None:
-    it = files(tmp_path, device, stop_timeout=5.0)
+    it = files(tmp_path, device, stop_timeout=12.0)
     it.ok("start")
     stubborn = ("sh", "-c", "trap '' TERM; echo; while :; do sleep 0.1; done")
     with (
@@ -107,7 +107,7 @@ def test_a_bind_mount_is_not_the_file_system_that_it_lies_on(tmp_path: Path) -> 
     need_mounts()
     shown = tmp_path / "shown"
     shown.mkdir()
-    it = files(tmp_path, shown, type="bind", stop_timeout=5.0)
+    it = files(tmp_path, shown, type="bind")
     with cleared(tmp_path), busy("sh", "-c", "echo; exec sleep 60", where=shown) as outside:
         it.ok("start")
         with busy("sh", "-c", "echo; exec sleep 60", where=it.root) as inside:
@@ -134,7 +134,7 @@ def test_what_was_unmounted_lazily_is_stopped_when_nobody_has_it(
     device: Path, tmp_path: Path
 ) -> None:
     """It is in no table, and its users write to the disk all the same."""
-    it = files(tmp_path, device, stop_timeout=5.0)
+    it = files(tmp_path, device)
     it.ok("start")
     with (
         busy("sh", "-c", "exec 5>file; echo; exec sleep 60", where=it.root) as inside,

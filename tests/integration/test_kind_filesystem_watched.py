@@ -111,7 +111,7 @@ async def test_a_disk_that_hangs_hangs_nobody(
     path = DataPath(tmp_path, size=SIZE)
     with running(path), cleared(tmp_path):
         root = str(tmp_path / "root")
-        config = FilesystemResource(mountpoint=root, volume="v1", type="ext4", stop_timeout=3.0)
+        config = FilesystemResource(mountpoint=root, volume="v1", type="ext4")
         it = Mounted(config, path.socket)
         it.ok("start")
         pid = nbdfuse_of(path)

@@ -93,7 +93,8 @@ def _stray(link: Path, number: int, table: set[int]) -> bool:
         fd = os.open(link, os.O_PATH | os.O_CLOEXEC)
         try:
             about = Path(f"/proc/self/fdinfo/{fd}").read_text()
-            return os.fstat(fd).st_dev == number and _mount_id(about) not in table
+            # In this order: fstat waits for any other file system that hangs.
+            return _mount_id(about) not in table and os.fstat(fd).st_dev == number
         finally:
             os.close(fd)
     return False
