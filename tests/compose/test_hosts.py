@@ -114,6 +114,8 @@ def test_the_database_outlives_holdfast_and_its_host(machines: dict[str, Machine
     def started() -> str:
         return alpha.docker("inspect", "--format", "{{.State.StartedAt}}", "shop-database")
 
+    # It answers before its start is over, and a start that recovery did not finish is repeated.
+    until(lambda: alpha.agrees("status"), UP_WITHIN, told)
     before = started()
     for command in (("restart",), ("up", "--detach", "--force-recreate", "--no-deps")):
         alpha.compose(*command, "recovery", "monitor")
