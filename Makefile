@@ -64,6 +64,7 @@ PART := tests/network/test_lease_only.py::test_isolated_owner_stops_before_its_l
 	tests/volumes/test_clients.py::test_nbdcopy_there_and_back
 soak-part: $(STAMP)
 	VOLUME_RUNS=1 POSTGRES_ROUNDS=2 DRILLS=1 $(BIN)/pytest -n 2 --dist loadfile --no-loadscope-reorder $(PART)
+	$(BIN)/pytest tests/lab/test_drbd.py -k "loses_power or afterwards"
 	$(BIN)/python -m tests.simulation.volumes soak 200
 	tests/model/run network3 minority
 
