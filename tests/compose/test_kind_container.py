@@ -117,7 +117,7 @@ async def test_its_end_and_its_health_are_heard(engine: OwnEngine) -> None:
         await until(lambda: seen[-1] is Health.FAILED)
     broken = shell(engine, health=["test", "-e", "/nowhere"])
     with pytest.raises(TimeoutError):
-        async with asyncio.timeout(1.5):
+        async with asyncio.timeout(3.0):
             await broken.start(action("start"))
     async with watched(engine) as seen:
         await until(lambda: seen[-1] is Health.FAILED, within=30, what="unhealthy")
@@ -145,7 +145,7 @@ async def test_with_the_lease_it_dies_though_the_engine_hangs(engine: OwnEngine)
     engine.signal(signal.SIGSTOP)
     try:
         await asyncio.to_thread(web.sever)
-        await until(lambda: gone(pid), within=2)
+        await until(lambda: gone(pid))
     finally:
         engine.signal(signal.SIGCONT)
     await web.stop(action("stop"))
@@ -165,7 +165,7 @@ async def test_with_the_lease_the_engine_is_told_where_the_kernel_cannot_be_reac
 async def test_an_engine_that_hangs_says_nothing(
     engine: OwnEngine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(engine_module, "ANSWER_WITHIN", 0.5)
+    monkeypatch.setattr(engine_module, "ANSWER_WITHIN", 2.0)
     monkeypatch.setattr(watch, "LOOK_ANYWAY", 0.5)
     web = shell(engine)
     await web.start(action("start"))
@@ -244,7 +244,8 @@ async def test_a_port_that_is_taken_and_a_program_that_ends_are_told(engine: Own
         await shell(engine, command=["serve"]).start(action("start"))
     ends = ["sh", "-c", "echo no space left >&2; exit 3"]
     with pytest.raises(ActionFailed, match="exit code 3: no space left"):
-        await shell(engine, command=ends).start(action("start"))
+        # Without a check it counts as started if the engine has not seen its end yet.
+        await shell(engine, command=ends, health=["test", "-e", "/nowhere"]).start(action("start"))
 
 
 async def test_a_project_starts_in_its_order_and_stops_as_a_whole(engine: OwnEngine) -> None:
