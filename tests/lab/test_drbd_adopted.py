@@ -17,7 +17,7 @@ members = { alpha = {}, beta = {} }
 """
 FENCING = """
 handlers { fence-peer "sh /run/holdfast/drbd/fence-peer"; }
-disk { fencing resource-and-stonith; }
+disk { fencing resource-only; }
 """
 
 
@@ -46,7 +46,7 @@ def prepare(alpha):
 def test_it_is_adopted_once_it_is_safe_and_a_loss_is_on_record(tmp_path):
     kind = storages.Storage(VOLUME, storages.drbd().tools, reach=reach, prepare=prepare)
     with opened(tmp_path, kind) as shop:
-        shop.shows("fencing resource-and-stonith", "volume status --json")
+        shop.shows("fencing resource-only", "volume status --json")
         for host in (shop.alpha, shop.beta):
             describe(host, FENCING)
         shop.shows("drbdadm adjust r0`", "volume status --json")
@@ -63,3 +63,9 @@ def test_it_is_adopted_once_it_is_safe_and_a_loss_is_on_record(tmp_path):
         owner.cut_power()
         shop.writes(other)
         shop.shows("volume_loss_accepted", "events --since all")
+
+
+def test_a_new_resource_of_protocol_a_connects_and_hands_over(tmp_path):
+    """The kernel checks protocol against fencing policy only when it connects."""
+    with opened(tmp_path, storages.drbd("A")) as shop, shop.moving():
+        shop.do("switchover shop")

@@ -80,7 +80,10 @@ class Resource:
     async def require_settings(self) -> None:
         """What the record rests on must hold in the kernel, whatever the files say by now."""
         shown = await self._run("drbdsetup", "show", "--show-defaults", self.name)
-        wanted = {"fencing": resource_file.FENCING, "protocol": self._config.protocol}
+        wanted = {
+            "fencing": resource_file.fencing_policy(self._config),
+            "protocol": self._config.protocol,
+        }
         for key, value in re.findall(r"^\s*(fencing|protocol)\s+([\w-]+);", shown, re.MULTILINE):
             if value != wanted[key]:
                 raise self._failed(

@@ -9,7 +9,6 @@ from holdfast.config.volumes import DrbdVolume
 from holdfast.storage_replication.drbd.fence_peer import SCRIPT
 
 _HANDLER = f'handlers {{ fence-peer "sh {SCRIPT}"; }}'
-FENCING = "resource-and-stonith"
 _AFTER_SPLIT_BRAIN = ("after-sb-0pri", "after-sb-1pri", "after-sb-2pri")
 
 
@@ -22,9 +21,14 @@ class Host(NamedTuple):
     port: int
 
 
+def fencing_policy(config: DrbdVolume) -> str:
+    """DRBD refuses to freeze with protocol A. Its peer never counts as in sync while it writes."""
+    return "resource-only" if config.protocol == "A" else "resource-and-stonith"
+
+
 def render(resource: str, config: DrbdVolume, hosts: list[Host], *, nine: bool) -> str:
     """The resource's file, for DRBD 8.4 or 9. `hosts` have the same order on both nodes."""
-    fencing = f"fencing {FENCING};"
+    fencing = f"fencing {fencing_policy(config)};"
     lines = [
         f"device {config.device};",
         "meta-disk internal;",
@@ -76,8 +80,8 @@ def _demands(
         yield f"two hosts, each with the one device {config.device}"
     if options.get("protocol", "C") != config.protocol:
         yield f"`protocol {config.protocol};`, as in the cluster file"
-    if options.get("fencing") != FENCING:
-        yield f"`{'net' if nine else 'disk'} {{ fencing {FENCING}; }}`"
+    if options.get("fencing") != fencing_policy(config):
+        yield f"`{'net' if nine else 'disk'} {{ fencing {fencing_policy(config)}; }}`"
     if not options.get("fence-peer", "").endswith(f"sh {SCRIPT}"):
         yield f"`{_HANDLER}`"
     if nine and options.get("auto-promote") != "no":
