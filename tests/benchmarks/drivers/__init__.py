@@ -1,1 +1,0 @@
-"""All storage drivers side by side, on the kernels of the lab."""
