@@ -1,6 +1,6 @@
 """Replace an unwritable HA_EVENTS by an empty one: NATS_URL=... NATS_PASSWORD=... python FILE.
 
-Save the record first; docs/failure-guide.md has the whole procedure. A cluster with TLS wants
+Save the record first; docs/failures.md has the whole procedure. A cluster with TLS wants
 `tls=` in `nats.connect`.
 """
 

@@ -78,7 +78,7 @@ async def test_a_bucket_that_is_missing_is_not_made_anew(
         with pytest.raises(BucketsLost, match="is missing") as raised:
             await deciders.of(place).ensure()
         assert raised.value.place == stream
-        assert "failure-guide" in raised.value.cure
+        assert "failures.md" in raised.value.cure
     assert stream not in await bucket_times(bus)
 
 

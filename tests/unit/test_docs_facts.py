@@ -89,7 +89,7 @@ def test_names_in_the_failure_guide_exist_in_the_code() -> None:
         for part in ("services", "shared")
         for path in (ROOT / part).rglob("*.py")
     )
-    names = set(re.findall(r"`([a-z]+(?:_[a-z]+)+)`", _text("failure-guide.md")))
+    names = set(re.findall(r"`([a-z]+(?:_[a-z]+)+)`", _text("failures.md")))
     assert len(names) > 30
     assert not {name for name in names if not re.search(rf"\b{name}\b", code)}
 

@@ -161,7 +161,7 @@ async def _ensure(bus: Bus, settings: dict[str, Any], remembered: str) -> str:
             f"the bucket that this cluster has had since {remembered} {what}",
             place=name,
             cure="nothing is started until you have seen to it: see `The ownership records are "
-            "lost` in docs/failure-guide.md",
+            "lost` in docs/failures.md",
         )
     if info is None:
         info = await jetstream.api(bus, f"STREAM.CREATE.{name}", settings, timeout=CALL_TIMEOUT)

@@ -30,7 +30,7 @@ MEANINGS: dict[str, dict[str, str]] = {
         "fencing": "whether every node must have a fence device or a watchdog; "
         "[what lease-only risks](fencing.md#without-fence-devices)",
         "fence_limit": "how many nodes may be switched off, or wait to be, within `fence_window`; "
-        "more wait for [an operator](failure-guide.md#a-fence-is-held). Default: half of the "
+        "more wait for [an operator](failures.md#a-fence-is-held). Default: half of the "
         "nodes, and never a majority of them",
         "fence_window": "the time meant by `fence_limit`",
         "admission": "whether a group that never ran may be started although the loss of a node "

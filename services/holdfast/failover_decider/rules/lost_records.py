@@ -26,7 +26,7 @@ SETTLE = 2.0
 STUCK = 20.0
 """Seconds after which a write is late for more than a change of the stream's leader."""
 ON_ITS_WAY = ("starting", "stopping")
-CURE = "see `The ownership records are lost` in docs/failure-guide.md"
+CURE = "see `The ownership records are lost` in docs/failures.md"
 
 
 def on_buckets_checked(turn: Turn, problem: str) -> None:
