@@ -24,7 +24,7 @@ names every problem at once, with its line, its key and its cure; with `--explai
 file means. A key that is not on this page is an error. This page is generated from the types:
 change those, then `make generate`.
 
-A whole file: [examples/cluster.toml](examples/cluster.toml). What the times of a profile are:
+A whole file: [examples/cluster.toml](examples/cluster.toml). The times of each profile:
 [tuning.md](tuning.md).
 
 ## How values are written
@@ -38,13 +38,13 @@ A whole file: [examples/cluster.toml](examples/cluster.toml). What the times of 
   mask and `http://`.
 - **command**: a list, `["program", "argument"]`; or text, `"program argument"`, if that needs no
   shell.
-- **string**: text between quotes; a number may stand without.
+- **string**: text between quotes; a number needs none.
 
 Names of places, groups, resources and volumes have letters, digits, `-` and `_`, and no dots. Where
-a list of them is meant, one name will do.
+a list of names is expected, a single name also works.
 
 The file is in UTF-8, or in any form of Unicode with a byte-order mark, with any line ends. A
-no-break or zero-width blank outside of text counts as an ordinary one; `config check` tells of it.
+no-break or zero-width space outside a string counts as an ordinary one; `config check` reports it.
 """
 
 

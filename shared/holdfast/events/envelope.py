@@ -70,7 +70,7 @@ class Envelope(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=False):
         Annotated[str, Meta(max_length=20, description="`info`, `warning` or `critical`")] | None
     ) = None
     severitynumber: (
-        Annotated[int, Meta(description="the same as OpenTelemetry counts: 9, 13, 17")] | None
+        Annotated[int, Meta(description="OpenTelemetry's severity number: 9, 13, 17")] | None
     ) = None
     group: (
         Annotated[str, Meta(max_length=64, description="the protected group that it is about")]

@@ -32,10 +32,12 @@ IntentId = Annotated[
 WallTime = Annotated[
     str,
     Meta(
-        max_length=40, description="RFC 3339, for people", extra_json_schema={"format": "date-time"}
+        max_length=40,
+        description="RFC 3339, for display",
+        extra_json_schema={"format": "date-time"},
     ),
 ]
-Reason = Annotated[str, Meta(max_length=1000, description="why, for people")]
+Reason = Annotated[str, Meta(max_length=1000, description="human-readable reason")]
 Seconds = Annotated[float, Meta(ge=0, description="duration in seconds, monotonic clock")]
 
 

@@ -40,7 +40,7 @@ class LeaseLost(EventData, frozen=True, kw_only=True):
 
 @event("order_accepted")
 class OrderAccepted(EventData, frozen=True, kw_only=True):
-    """Recovery took an order and stored it; work begins."""
+    """Recovery accepted and stored an order, and begins to carry it out."""
 
     group: GroupName
     node: NodeName
@@ -88,7 +88,7 @@ class ResourceStopped(EventData, frozen=True, kw_only=True):
 
 @event("resource_failed")
 class ResourceFailed(EventData, frozen=True, kw_only=True):
-    """An action on a resource failed or timed out. A failed stop is never taken for stopped."""
+    """An action on a resource failed or timed out. After a failed stop it may still run."""
 
     group: GroupName
     resource: ResourceName
@@ -160,7 +160,7 @@ class RecoverySucceeded(EventData, frozen=True, kw_only=True):
 
 @event("recovery_exhausted")
 class RecoveryExhausted(EventData, frozen=True, kw_only=True):
-    """Local recovery is not possible or used up: the group is escalated to the decider."""
+    """Local restarts are impossible or used up, so the group is escalated to the decider."""
 
     group: GroupName
     resource: ResourceName
@@ -171,9 +171,9 @@ class RecoveryExhausted(EventData, frozen=True, kw_only=True):
 
 @event("role_command_failed")
 class RoleCommandFailed(EventData, frozen=True, kw_only=True):
-    """The command for a change of role (`on_role_change`) failed; nothing waits for it."""
+    """The `on_role_change` command failed. The group is not affected."""
 
     group: GroupName
     node: NodeName
-    role: Annotated[Literal["active", "inactive"], Meta(description="the group's, on this node")]
+    role: Annotated[Literal["active", "inactive"], Meta(description="the group's role here")]
     reason: Reason

@@ -31,7 +31,7 @@ class HealthSignal(EventData, frozen=True, kw_only=True):
 
 @event("node_seen")
 class NodeSeen(EventData, frozen=True, kw_only=True):
-    """The deciders hear a node for the first time, or in a new boot."""
+    """The deciders hear a node for the first time, or after a reboot."""
 
     node: NodeName
     boot: BootId
@@ -49,7 +49,7 @@ class NodeSuspected(EventData, frozen=True, kw_only=True):
 
 @event("node_cleared")
 class NodeCleared(EventData, frozen=True, kw_only=True):
-    """A suspected node is heard again, same boot, before anything was done to it."""
+    """A suspected node is heard again, without a reboot and before any action against it."""
 
     node: NodeName
     boot: BootId

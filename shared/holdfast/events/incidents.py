@@ -18,7 +18,7 @@ class _Incident(EventData, frozen=True, kw_only=True):
     group: GroupName
     key: Key
     since: Annotated[WallTime, Meta(description="when its first signal was seen")]
-    state: Annotated[GroupStanding, Meta(description="how the group stands now")]
+    state: Annotated[GroupStanding, Meta(description="the group's current state")]
     node: NodeName | None
     severity: Annotated[
         Literal["warning", "critical"],
@@ -29,21 +29,21 @@ class _Incident(EventData, frozen=True, kw_only=True):
 
 @event("incident_opened")
 class IncidentOpened(_Incident, frozen=True, kw_only=True):
-    """A group does not serve, and nobody wanted that."""
+    """A group has an unplanned outage."""
 
 
 @event("incident_updated")
 class IncidentUpdated(_Incident, frozen=True, kw_only=True):
-    """The group still does not serve, but stands otherwise than it did."""
+    """The group's state has changed, but it is still down."""
 
 
 @event("incident_resolved")
 class IncidentResolved(EventData, frozen=True, kw_only=True):
-    """The group serves again, whoever repaired it, or an operator stopped it for good."""
+    """The group is up again, or an operator stopped it."""
 
     group: GroupName
     key: Key
     since: Annotated[WallTime, Meta(description="when its first signal was seen")]
-    state: Annotated[GroupStanding, Meta(description="how the group stands now")]
+    state: Annotated[GroupStanding, Meta(description="the group's current state")]
     node: NodeName | None
     lasted: Seconds

@@ -81,7 +81,7 @@ class DecisionMade(EventData, frozen=True, kw_only=True):
 
 @event("decision_refused")
 class DecisionRefused(EventData, frozen=True, kw_only=True):
-    """Something called for an action and the decider will not take it, for this reason."""
+    """The decider declines to act on a failure or a request, and gives the reason."""
 
     group: GroupName | None
     node: NodeName | None
@@ -92,14 +92,14 @@ class DecisionRefused(EventData, frozen=True, kw_only=True):
 
 @event("fence_started")
 class FenceStarted(EventData, frozen=True, kw_only=True):
-    """A fence agent is run against this boot of a node. `status` only looks; `off` acts."""
+    """A fence agent is run for this boot of a node: `status` queries, `off` cuts the power."""
 
     node: NodeName
     boot: BootId
     action: Annotated[str, Meta(max_length=20, description="status or off")]
     agent: Annotated[str, Meta(max_length=200)]
     expires_in: Annotated[
-        Seconds, Meta(description="after which, or when it no longer leads, the run is ended")
+        Seconds, Meta(description="time limit; the run also ends if leadership is lost")
     ] = 0.0
 
 
@@ -116,13 +116,13 @@ class FenceFinished(EventData, frozen=True, kw_only=True):
     took: Seconds
     devices: Annotated[
         list[str],
-        Meta(max_length=8, description="those that gave the outcome: agent, plug and address"),
+        Meta(max_length=8, description="devices that answered: agent, plug and address"),
     ] = []
 
 
 @event("lease_revoked")
 class LeaseRevoked(EventData, frozen=True, kw_only=True):
-    """A majority of voters took a node's lease away for good; what proved it dead stands beside."""
+    """A majority of voters permanently revoked a node's lease. `proof` gives the grounds."""
 
     node: NodeName
     boot: BootId
@@ -164,7 +164,7 @@ class OrderSent(EventData, frozen=True, kw_only=True):
 
 @event("move_completed")
 class MoveCompleted(EventData, frozen=True, kw_only=True):
-    """The group runs and is verified where the decision put it."""
+    """The group is running on its target node, and its checks have passed."""
 
     group: GroupName
     kind: MoveKind
@@ -198,4 +198,4 @@ class GroupHeld(EventData, frozen=True, kw_only=True):
     group: GroupName
     epoch: Epoch
     reason: Reason
-    ordered: Annotated[bool, Meta(description="an operator wants it so: no outage")] = False
+    ordered: Annotated[bool, Meta(description="stopped on request: not an outage")] = False

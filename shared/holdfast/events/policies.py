@@ -17,12 +17,12 @@ class Scope(StrEnum):
     GROUP = "group"
 
 
-Lasts = Annotated[Seconds | None, Meta(description="until it ends by itself; null: it does not")]
+Lasts = Annotated[Seconds | None, Meta(description="time until it expires; null: never")]
 
 
 @event("maintenance_began")
 class MaintenanceBegan(EventData, frozen=True, kw_only=True):
-    """An operator works here: the decider leaves it alone until this ends."""
+    """Maintenance began: the decider takes no automatic action within its scope."""
 
     scope: Scope
     name: Name
@@ -33,22 +33,22 @@ class MaintenanceBegan(EventData, frozen=True, kw_only=True):
         bool, Meta(description="of a node: nothing is placed there, and what runs there is moved")
     ] = False
     network: Annotated[
-        bool, Meta(description="the network is worked on: leases last until the end, heard or not")
+        bool, Meta(description="network maintenance: leases last for the whole window")
     ] = False
 
 
 @event("maintenance_ended")
 class MaintenanceEnded(EventData, frozen=True, kw_only=True):
-    """The decider decides here again, on what it finds."""
+    """Maintenance ended: the decider acts on the current state again."""
 
     scope: Scope
     name: Name
-    reason: Annotated[Reason, Meta(description="who ended it, or that its time was over")]
+    reason: Annotated[Reason, Meta(description="who ended it, or that it expired")]
 
 
 @event("quarantine_began")
 class QuarantineBegan(EventData, frozen=True, kw_only=True):
-    """Too much failed: a group is not moved any more, a node is the last choice for any group."""
+    """After too many failures, a group stops moving or a node becomes the last choice."""
 
     scope: Scope
     name: Name
@@ -58,16 +58,16 @@ class QuarantineBegan(EventData, frozen=True, kw_only=True):
 
 @event("quarantine_ended")
 class QuarantineEnded(EventData, frozen=True, kw_only=True):
-    """What failed before is forgotten; the decider tries again."""
+    """A quarantine ended, and the failure count is reset."""
 
     scope: Scope
     name: Name
-    reason: Annotated[Reason, Meta(description="who ended it, or that its time was over")]
+    reason: Annotated[Reason, Meta(description="who ended it, or that it expired")]
 
 
 @event("switchover_scheduled")
 class SwitchoverScheduled(EventData, frozen=True, kw_only=True):
-    """The cluster has stored that a group moves at a set time."""
+    """A switchover is scheduled for a set time."""
 
     group: GroupName
     target: Annotated[Name | None, Meta(description="null: the best other node")]
@@ -78,7 +78,7 @@ class SwitchoverScheduled(EventData, frozen=True, kw_only=True):
 
 @event("switchover_unscheduled")
 class SwitchoverUnscheduled(EventData, frozen=True, kw_only=True):
-    """A scheduled switchover waits no longer."""
+    """A scheduled switchover has begun or was dropped."""
 
     group: GroupName
     reason: Annotated[Reason, Meta(description="begun, called off, replaced, needless or too late")]

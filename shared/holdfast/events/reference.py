@@ -14,15 +14,15 @@ from holdfast.field_table import cells, choices, row
 _HEAD = f"""# Events
 
 Everything Holdfast sees, decides and does is an event: a CloudEvent 1.0 in structured JSON on
-`ha.events.<name>`, kept in the JetStream stream `{subjects.EVENT_STREAM}`. `docs/subscribe.md`
-shows how to listen. This page is generated from the types: change those, then `make generate`.
-Beside it: a [JSON Schema](events/schemas) and an [example](events/examples) per type, and the
+`ha.events.<name>`, kept in the JetStream stream `{subjects.EVENT_STREAM}`. See
+[Listen to events](subscribe.md). `make generate` writes this page from the types, along with
+a [JSON Schema](events/schemas) and an [example](events/examples) per type, and the
 [AsyncAPI 3 document](events/asyncapi.json).
 
 **Reading them.** Ignore fields and types you do not know: fields are only ever added, and a
 breaking change is a new version of a type, published beside the old one. Delivery is at least
-once: `id` tells a repetition. `time` is for people; durations in `data` are measured on one
-machine's monotonic clock.
+once: a duplicate has the same `id`. `time` is for display;
+durations in `data` are measured on one machine's monotonic clock.
 
 **Trusting them.** Every producer chains its events: `sequence` counts, `previoushash` is the
 `hash` of the one before, and `hash` covers everything else. `causationid` names the event that

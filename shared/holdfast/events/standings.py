@@ -26,23 +26,23 @@ GroupStanding = Literal[
     "stopped",
     "unknown",
 ]
-Since = Annotated[WallTime, Meta(description="since when, by the clock of who told it")]
+Since = Annotated[WallTime, Meta(description="when this state began, by the sender's clock")]
 
 
 @event("group_state")
 class GroupState(EventData, frozen=True, kw_only=True):
-    """Where a group runs and how it stands; the last one is also on `ha.state.group.<group>`.
+    """A group's state and node. The latest is also on `ha.state.group.<group>`.
 
-    `active`: it serves on `node`. `recovering`: it is restarted there. `starting`, `stopping`,
-    `fencing`: it moves. `failed`: it does not serve, and what to do is being decided. `down`: it
-    stays so until its cause is removed. `stopped`: an operator wants it so.
-    `unknown`: its node is silent, or cannot tell.
+    `active`: it serves on `node`. `recovering`: it is being restarted there. `starting`,
+    `stopping`, `fencing`: it is moving. `failed`: it is not serving, and a decision is pending.
+    `down`: it stays down until the cause is fixed. `stopped`: an operator stopped it. `unknown`:
+    its node is silent, or cannot tell.
     """
 
     group: GroupName
     state: GroupStanding
     node: Annotated[
-        NodeName | None, Meta(description="where it runs or may run; null: surely nowhere")
+        NodeName | None, Meta(description="where it runs or may run; null: known to be stopped")
     ]
     epoch: Epoch
     since: Since
@@ -54,8 +54,10 @@ class GroupState(EventData, frozen=True, kw_only=True):
 
 @event("group_failed")
 class GroupFailed(EventData, frozen=True, kw_only=True):
-    """A group does not serve on its node, and no other may run it: it stays so until the cause
-    is removed. Of one that was stopped `group_held` says this."""
+    """A group has failed on its node, and no other node is eligible.
+
+    It stays down until the cause is fixed. A group that has been stopped gets `group_held` instead.
+    """
 
     group: GroupName
     node: NodeName
@@ -65,10 +67,10 @@ class GroupFailed(EventData, frozen=True, kw_only=True):
 
 @event("node_state")
 class NodeState(EventData, frozen=True, kw_only=True):
-    """Whether a host lives; the last one is also on `ha.state.node.<node>`.
+    """A host's state. The latest is also on `ha.state.node.<node>`.
 
-    `suspected`: it is silent. `dead`: its lease is taken away. `off`: it shut down in order, or was
-    not heard yet.
+    `suspected`: it is silent. `dead`: its lease is revoked. `off`: it shut down cleanly, or has not
+    been heard yet.
     """
 
     node: NodeName
@@ -79,9 +81,9 @@ class NodeState(EventData, frozen=True, kw_only=True):
 
 @event("volume_state")
 class VolumeState(EventData, frozen=True, kw_only=True):
-    """Who has the data of a replicated volume; the last one is also on `ha.state.volume.<volume>`.
+    """A replicated volume's state. The latest is also on `ha.state.volume.<volume>`.
 
-    `in_sync` have every acknowledged write, `behind` lack some, or are not heard.
+    Copies in `in_sync` have every acknowledged write. Those in `behind` lack some, or are silent.
     """
 
     volume: VolumeName

@@ -52,7 +52,7 @@ class _Replicated(EventData, frozen=True, kw_only=True):
 
 @event("volume_created")
 class VolumeCreated(_Replicated, frozen=True, kw_only=True):
-    """A replicated volume is on record; its content is that of the node's copy."""
+    """A replicated volume was created, with the content of this node's copy."""
 
     size: Bytes
     members: Nodes
@@ -60,7 +60,7 @@ class VolumeCreated(_Replicated, frozen=True, kw_only=True):
 
 @event("volume_set_changed")
 class VolumeSetChanged(_Replicated, frozen=True, kw_only=True):
-    """The record of a volume was changed: who must have every write before it is acknowledged."""
+    """A volume's record changed: its primary, members, in-sync set or size."""
 
     change: Literal["promoted", "taken_out", "taken_in", "added", "removed", "resized"]
     member: NodeName
@@ -71,14 +71,14 @@ class VolumeSetChanged(_Replicated, frozen=True, kw_only=True):
 
 @event("volume_loss_accepted")
 class VolumeLossAccepted(_Replicated, frozen=True, kw_only=True):
-    """A copy that lacks acknowledged writes was promoted, as the configuration or a person said."""
+    """A copy that lacks acknowledged writes was promoted, as a setting or an operator allowed."""
 
     loss: Annotated[str, Meta(max_length=1200)]
 
 
 @event("volume_member_lost")
 class VolumeMemberLost(_Replicated, frozen=True, kw_only=True):
-    """The primary does not reach a member; it goes on without it once the record says so."""
+    """The primary cannot reach a member, and continues without it once that is recorded."""
 
     member: NodeName
     reason: Reason
@@ -86,21 +86,21 @@ class VolumeMemberLost(_Replicated, frozen=True, kw_only=True):
 
 @event("volume_member_joined")
 class VolumeMemberJoined(_Replicated, frozen=True, kw_only=True):
-    """A member has everything again: it is in sync, or follows within its bound."""
+    """A member has caught up: it is in sync, or within its allowed lag."""
 
     member: NodeName
 
 
 @event("volume_frozen")
 class VolumeFrozen(_Replicated, frozen=True, kw_only=True):
-    """Writes wait: a member is missing and the record does not say yet that it may be."""
+    """Writes are blocked: a member is missing, and its loss is not recorded yet."""
 
     members: Nodes
 
 
 @event("volume_thawed")
 class VolumeThawed(_Replicated, frozen=True, kw_only=True):
-    """Writes go on."""
+    """Writes have resumed."""
 
 
 @event("volume_resync_started")
@@ -122,26 +122,26 @@ class VolumeResyncFinished(_Replicated, frozen=True, kw_only=True):
 
 @event("volume_deposed")
 class VolumeDeposed(_Replicated, frozen=True, kw_only=True):
-    """A primary found that there is a newer one; it acknowledges nothing any more."""
+    """A primary found a newer one, and no longer acknowledges writes."""
 
     successor: Epoch
 
 
 @event("volume_disk_failed")
 class VolumeDiskFailed(_Replicated, frozen=True, kw_only=True):
-    """The disk under a copy failed; it is used no more until its data path is started anew."""
+    """The disk under a copy failed. It is not used until its data path restarts."""
 
     reason: Reason
 
 
 @event("volume_fallback_lost")
 class VolumeFallbackLost(_Replicated, frozen=True, kw_only=True):
-    """The undo log of a resync is gone: until the resync is done there is no way back."""
+    """The undo log of a resync is lost, so the resync can no longer be rolled back."""
 
 
 @event("volume_fell_back")
 class VolumeFellBack(_Replicated, frozen=True, kw_only=True):
-    """An unfinished resync was undone: the copy is as consistent, and as old, as before it."""
+    """An unfinished resync was rolled back to the copy's last consistent state."""
 
 
 @event("volume_verified")
@@ -160,7 +160,7 @@ class VolumeVerified(_Replicated, frozen=True, kw_only=True):
 
 @event("volume_verify_cut")
 class VolumeVerifyCut(_Replicated, frozen=True, kw_only=True):
-    """A comparison ended before its time, as its member was lost: it says nothing of the rest."""
+    """A comparison was interrupted because the member was lost. The rest is unchecked."""
 
     member: NodeName
     reason: Reason
@@ -168,19 +168,16 @@ class VolumeVerifyCut(_Replicated, frozen=True, kw_only=True):
 
 @event("volume_repaired")
 class VolumeRepaired(_Replicated, frozen=True, kw_only=True):
-    """What a comparison with `--repair` found was overwritten on both, or was not."""
+    """The result of repairing the differences that `volume verify --repair` found."""
 
     member: NodeName
-    ranges: Annotated[int, Meta(ge=0, description="that differed")]
+    ranges: Annotated[int, Meta(ge=0, description="ranges that differed")]
     problem: Annotated[str, Meta(max_length=1000)] = ""
     """Why not; empty: it was."""
 
 
 @event("volume_data_path_ended")
 class VolumeDataPathEnded(_Replicated, frozen=True, kw_only=True):
-    """The process that moves the data has ended, perhaps killed because it stood still.
-
-    It is started again.
-    """
+    """A volume's data path process exited, or was killed because it hung. It is restarted."""
 
     reason: Reason

@@ -10,7 +10,7 @@ from holdfast.events.registry import EventData, event
 
 @event("service_started")
 class ServiceStarted(EventData, frozen=True, kw_only=True):
-    """A Holdfast service runs."""
+    """A Holdfast service has started."""
 
     service: ServiceName
     place: Name
@@ -24,7 +24,7 @@ class ServiceStarted(EventData, frozen=True, kw_only=True):
 
 @event("service_stopped")
 class ServiceStopped(EventData, frozen=True, kw_only=True):
-    """A Holdfast service stops in an orderly way; the workloads go on (I10)."""
+    """A Holdfast service is stopping cleanly. The workloads keep running."""
 
     service: ServiceName
     place: Name
@@ -33,7 +33,7 @@ class ServiceStopped(EventData, frozen=True, kw_only=True):
 
 @event("message_rejected")
 class MessageRejected(EventData, frozen=True, kw_only=True):
-    """A bad message changed nothing. Reported once per subject and kind; then only counted."""
+    """An invalid message was ignored. Reported once per subject and kind, then only counted."""
 
     message_subject: Annotated[str, Meta(max_length=200)]
     kind: Annotated[
@@ -61,7 +61,7 @@ class SpoolSetAside(EventData, frozen=True, kw_only=True):
     events_kept: Annotated[int, Meta(ge=0)]
     deleted: Annotated[
         list[Annotated[str, Meta(max_length=400)]],
-        Meta(max_length=16, description="files set aside earlier, deleted to keep few"),
+        Meta(max_length=16, description="files set aside earlier, now deleted to save space"),
     ] = []
 
 
@@ -73,7 +73,7 @@ class OperatorRequest(EventData, frozen=True, kw_only=True):
     request: Annotated[str, Meta(max_length=100)]
     arguments: Annotated[dict[str, str], Meta(max_length=16)] = {}
     signed: Annotated[
-        str, Meta(max_length=1000, description="the text that was signed, if the word had to be")
+        str, Meta(max_length=1000, description="the signed text, if a signature is required")
     ] = ""
     signature: Annotated[
         str, Meta(max_length=200, description="base64, by the nkey in the arguments")
@@ -85,9 +85,9 @@ Names = Annotated[list[Name], Meta(max_length=64)]
 
 @event("configuration_applied")
 class ConfigurationApplied(EventData, frozen=True, kw_only=True):
-    """The cluster has a new configuration; every place takes it over, what runs goes on."""
+    """The cluster has a new configuration. Every place loads it while groups keep running."""
 
-    number: Annotated[int, Meta(ge=1, description="they count up")]
+    number: Annotated[int, Meta(ge=1, description="rises with each configuration")]
     digest: Annotated[str, Meta(max_length=64, description="SHA-256 of its text")]
     operator: Annotated[str, Meta(max_length=100)]
     reason: Reason = ""
@@ -107,7 +107,7 @@ class ConfigurationRefused(EventData, frozen=True, kw_only=True):
 
 @event("notification_sent")
 class NotificationSent(EventData, frozen=True, kw_only=True):
-    """A channel took the notification about an event."""
+    """A notification was delivered to a channel."""
 
     channel: Name
     about: EventId
@@ -116,7 +116,7 @@ class NotificationSent(EventData, frozen=True, kw_only=True):
 
 @event("notification_failed")
 class NotificationFailed(EventData, frozen=True, kw_only=True):
-    """A notification was given up: the channel refused it, or took none for too long."""
+    """A notification was dropped: the channel refused it, or was unavailable for too long."""
 
     channel: Name
     about: EventId
@@ -126,12 +126,12 @@ class NotificationFailed(EventData, frozen=True, kw_only=True):
 
 @event("channel_state")
 class ChannelState(EventData, frozen=True, kw_only=True):
-    """Whether a channel takes notifications, told when that changes and after a notifier's start.
+    """Whether a channel accepts notifications. Sent on each change and when a notifier starts.
 
-    Those that it does not take wait for it, unless they are refused.
+    Undelivered notifications are queued, unless the channel refused them.
     """
 
     channel: Name
     works: bool
     reason: Reason = ""
-    waiting: Annotated[int, Meta(ge=0, description="notifications that wait for it")] = 0
+    waiting: Annotated[int, Meta(ge=0, description="queued notifications")] = 0

@@ -53,8 +53,8 @@ class ProgramSection(ResourceSection, frozen=True, kw_only=True):
 
 
 MEANINGS = {
-    "environment": "added to what its programs find",
-    "user": "as whom its programs run, with that user's groups and `HOME`; else as recovery does",
-    "umask": 'of its programs, such as `"027"`',
-    "limits": "of its programs, by the names of `prlimit`, such as `{ nofile = 65536 }`",
+    "environment": "extra environment variables for its programs",
+    "user": "the user its programs run as, with groups and `HOME`; default recovery's user",
+    "umask": 'the umask of its programs, such as `"027"`',
+    "limits": "resource limits, named as in `prlimit`, such as `{ nofile = 65536 }`",
 }

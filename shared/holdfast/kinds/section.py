@@ -110,8 +110,8 @@ class ResourceSection(KindSection, frozen=True, kw_only=True):
 MEANINGS: dict[str, str] = {
     "after": "resources of the group that start before it and stop after it; without it they start "
     "in the order of the file",
-    "start_timeout": "until a start counts as failed; it goes on if it lives and no node is better",
-    "stop_timeout": "until a stop counts as failed; a process is killed then",
+    "start_timeout": "time limit for a start; extended while it is alive and no node is better",
+    "stop_timeout": "time limit for a stop; a process is killed then",
     "checks": "how the monitor sees that it works; also run after each start, before it counts",
     "recovery": "restarts on the same node before the group moves",
 }

@@ -58,7 +58,7 @@ def _(data: hands.GroupVerified) -> str:
 @say.register
 def _(data: hands.GroupStopped) -> str:
     if data.confirmed:
-        return f"{data.node} has made sure that nothing of {data.group} is left there"
+        return f"{data.node} confirms that no part of {data.group} is running there"
     return f"All of {data.group} stopped cleanly on {data.node} in {seconds(data.took)}"
 
 
@@ -83,4 +83,4 @@ def _(data: hands.RecoveryExhausted) -> str:
 
 @say.register
 def _(data: hands.RoleCommandFailed) -> str:
-    return f"The command for {data.group} being {data.role} on {data.node} failed: {data.reason}"
+    return f"The role command of {data.group} ({data.role}) on {data.node} failed: {data.reason}"

@@ -7,7 +7,7 @@ from holdfast.events.sentences.words import say, seconds
 @say.register
 def _(data: health.NodeSeen) -> str:
     return f"{data.node} is heard " + (
-        "in a new boot" if data.previous_boot else "for the first time"
+        "after a reboot" if data.previous_boot else "for the first time"
     )
 
 

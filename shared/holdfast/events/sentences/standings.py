@@ -8,10 +8,10 @@ _GROUP = {
     "recovering": "is being restarted on",
     "starting": "is being started on",
     "stopping": "is being stopped on",
-    "fencing": "waits for proof of the end of",
-    "failed": "does not run any more on",
-    "down": "is down, and may hold on to",
-    "stopped": "is stopped, as ordered, and may hold on to",
+    "fencing": "waits for the fencing of",
+    "failed": "no longer runs on",
+    "down": "is down, and may still have resources on",
+    "stopped": "is stopped, as ordered, and may still have resources on",
     "unknown": "is in an unknown state on",
 }
 _NOWHERE = {"down": "is down", "stopped": "is stopped, as ordered"}
@@ -49,7 +49,7 @@ def _(data: incidents.IncidentOpened) -> str:
 
 @say.register
 def _(data: incidents.IncidentUpdated) -> str:
-    return f"Incident goes on: {_standing(data.group, data.state, data.node)}" + _because(
+    return f"Incident continues: {_standing(data.group, data.state, data.node)}" + _because(
         data.reason
     )
 

@@ -35,8 +35,8 @@ def _(data: storage.VolumeSetChanged) -> str:
         after += f"; following: {', '.join(data.following)}"
     what = {
         "promoted": f"{data.member} is its primary",
-        "taken_out": f"{data.member} is taken out",
-        "taken_in": f"{data.member} is taken in",
+        "taken_out": f"{data.member} leaves the set",
+        "taken_in": f"{data.member} joins the set",
         "added": f"{data.member} is added",
         "removed": f"{data.member} is removed",
         "resized": f"it has {data.size} bytes",
@@ -66,7 +66,7 @@ def _(data: storage.VolumeFrozen) -> str:
 
 @say.register
 def _(data: storage.VolumeThawed) -> str:
-    return f"Writes to volume {data.volume} go on on {data.node}"
+    return f"Writes to volume {data.volume} resume on {data.node}"
 
 
 @say.register
@@ -95,7 +95,7 @@ def _(data: storage.VolumeDiskFailed) -> str:
 
 @say.register
 def _(data: storage.VolumeFallbackLost) -> str:
-    return f"Volume {data.volume} on {data.node} has no way back until its resync is done"
+    return f"Volume {data.volume} on {data.node} can no longer roll back its resync"
 
 
 @say.register
@@ -106,7 +106,7 @@ def _(data: storage.VolumeFellBack) -> str:
 @say.register
 def _(data: storage.VolumeVerifyCut) -> str:
     return (
-        f"The comparison of volume {data.volume} on {data.member} with {data.node} did not end: "
+        f"The comparison of volume {data.volume} on {data.member} with {data.node} was cut off: "
         f"{data.reason}"
     )
 
@@ -116,7 +116,7 @@ def _(data: storage.VolumeRepaired) -> str:
     what = f"Volume {data.volume} on {data.member}"
     if data.problem:
         return f"{what} was not repaired: {data.problem}"
-    return f"{what} was repaired in {number(data.ranges, 'place')}, with what {data.node} has"
+    return f"{what} was repaired in {number(data.ranges, 'range')} from the copy on {data.node}"
 
 
 @say.register
@@ -124,7 +124,7 @@ def _(data: storage.VolumeVerified) -> str:
     found = number(data.differences, "difference") if data.differences else "no difference"
     if data.unreadable:
         found += f"; {data.node} cannot read {', '.join(data.unreadable)}"
-    more = "" if data.complete else "; there is more than was counted and repaired: compare again"
+    more = "" if data.complete else "; more differences remain: compare again"
     return f"Volume {data.volume} on {data.member} was compared with {data.node}: {found}{more}"
 
 

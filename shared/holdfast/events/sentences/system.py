@@ -26,7 +26,7 @@ def _(data: system.MessageRejected) -> str:
 
 @say.register
 def _(data: system.SpoolSetAside) -> str:
-    deleted = f" (deleted for it: {', '.join(data.deleted)})" if data.deleted else ""
+    deleted = f" (older files deleted: {', '.join(data.deleted)})" if data.deleted else ""
     return (
         f"A damaged spool of {data.service} on {data.place} was set aside as {data.file}{deleted}, "
         f"{number(data.events_kept, 'event')} kept: {data.reason}"

@@ -110,22 +110,22 @@ class ContainerResource(
 MEANINGS = {
     "ContainerResource": {
         **adoptable.MEANINGS,
-        "name": "of the container, as `docker ps` shows it",
-        "image": "from which Holdfast makes the container anew at each start; without it the "
+        "name": "the container's name, as `docker ps` shows it",
+        "image": "the image from which the container is recreated at each start; without it the "
         "container must exist on every node",
-        "command": "instead of the image's own",
+        "command": "overrides the image's default",
         "environment": "added to the image's; everybody who reads this file sees it",
         "env_file": "a file on the nodes with lines `NAME=value`, for secrets",
         "volumes": "`folder:/path` or `volume:/path`, with `:ro` if it is only read",
         "ports": "`8080:80`, `10.0.0.10:5432:5432` or `53:53/udp`",
         "network": "a network of the engine, or `host`",
-        "user": "instead of the image's own",
+        "user": "overrides the image's default",
         "health": "exits 0 within the container if it works; instead of the image's health check",
-        "capabilities": "beside those that the engine gives to all, e.g. `NET_ADMIN`",
-        "devices": "of the node, e.g. `/dev/ttyUSB0`; or a rule such as `b 7:* rwm`",
+        "capabilities": "added to the engine's defaults, e.g. `NET_ADMIN`",
+        "devices": "host devices, e.g. `/dev/ttyUSB0`; or a rule such as `b 7:* rwm`",
         "security": "as `docker run --security-opt`, e.g. `no-new-privileges:true`",
-        "compose": "the file of a Compose project that exists on every node, a whole path",
-        "project": "its name; without it, that of the file's folder",
-        "engine": "its socket; without it, that of docker, else of podman",
+        "compose": "the file of a Compose project that exists on every node, an absolute path",
+        "project": "the Compose project's name; default the name of the file's folder",
+        "engine": "the engine's socket; default docker's, then podman's",
     },
 }

@@ -94,7 +94,7 @@ MEANINGS = {
         "agent": "e.g. `ocf:heartbeat:nginx`; `nginx` alone means the same",
         "parameters": "as the agent's documentation names them: `holdfast agents NAME`",
         "depth": "how thoroughly it is monitored (`OCF_CHECK_LEVEL`), if the agent has levels",
-        "interval": "between two runs of its `monitor`, where there are no `checks`",
-        "deadline": "for one run of its `monitor`; after that its state is unknown",
+        "interval": "time between runs of its `monitor`, where there are no `checks`",
+        "deadline": "time limit for one run of its `monitor`; after that its state is unknown",
     },
 }

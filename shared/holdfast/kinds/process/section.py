@@ -33,7 +33,7 @@ class ProcessResource(
 MEANINGS = {
     "ProcessResource": {
         "command": "program and arguments, without a shell",
-        "directory": "working folder, a whole path",
+        "directory": "working folder, an absolute path",
         **program.MEANINGS,
     },
 }
