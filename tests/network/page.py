@@ -21,16 +21,15 @@ NAMES = {
 _PAGE = """\
 # Random faults on real networks
 
-Real clusters, each place a network namespace with its own addresses, on one network or two; hosts
-have a fence device, a watchdog, or nothing but their leases. Every run draws one fault from its
-seed, by nft rules or SIGSTOP, and says what may come of it; of those on one place, three in five
-hit the owner. The profile is `standard`, the machine has two cores:
+Each place of a real cluster runs in its own network namespace, on one network or two. Every run
+draws one fault from its seed, injects it with nft rules or SIGSTOP, and checks the outcome. Three
+in five faults on a single place hit the owner. With the profile `standard`, on two cores:
 {runs} runs, {failed} of them wrong, **{overlaps} overlaps, {unneeded_moves} unneeded moves**, \
 {moves} moves where a move was due.
 
-Probes outside ask each host for the service every 50 ms, and look whose processes can act. Nothing
-but Holdfast keeps two owners apart: each host has a journal of its own, so a second owner would
-serve, and be seen. `make network` proves that: it starts one on purpose, and the run is wrong.
+An *overlap* is two owners at once. External probes query each host every 50 ms and check whose
+processes can run. Each host has its own journal, so a second owner would serve and be detected.
+`make network` confirms this by starting one on purpose.
 
 | hosts have | runs | moves | overlaps | longest outage, s |
 |---|---|---|---|---|
@@ -40,18 +39,17 @@ serve, and be seen. `make network` proves that: it starts one on purpose, and th
 |---|---|---|---|---|
 {by_fault}
 
-An outage of everything is as long as it lasts, plus a new start where it outlasted the lease. Where
-hosts have nothing but their leases, an owner that was frozen past its own is killed once it wakes:
-it was there beside the next one for {awake:.2f} s at most. That is what [lease-only
-risks](../fencing.md#without-fence-devices); above one second it counts as an overlap. [All
-runs](network-soak.json).
+When the whole network fails, the outage lasts as long as the fault, plus a restart if the lease
+expired. Without fencing, an owner frozen past its lease is killed when it wakes. It ran alongside
+its successor for at most {awake:.2f} s, which is the [risk of
+lease-only](../fencing.md#without-fence-devices); more than one second counts as an overlap.
+[network-soak.json](network-soak.json) has all runs.
 
 ```text
 make network-soak N=200 SEED=1 JSON=docs/evidence/network-soak.json
 ```
-A run takes some 15 s, and each of the six clusters half a minute to start. Seeds that the file
-holds are not run again: the same command goes on where it was stopped, and other seeds are added.
-This page is written with the file.
+A run takes about 15 s, and each of the six clusters takes half a minute to start. The command
+skips seeds that are already in the file, so it can be resumed, and rewrites this page.
 """
 
 

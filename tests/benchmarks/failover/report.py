@@ -21,25 +21,25 @@ HEADINGS = {
     APPLICATION: "Kill of the service's process → the service answers again",
 }
 _INTRODUCTION = """\
-# Failover beside its peers
+# Failover compared with Pacemaker and keepalived
 
 Made by `make bench WHAT=failover`, from the data in [failover.json](failover.json); do not edit.
-Figures of one machine and one run; only their ratios mean something elsewhere. Seconds; medians.
+Times are medians in seconds, from one machine. Only their ratios carry over to other hardware.
 """
 _METHOD = """\
 ## How it is measured
 - A node is a set of namespaces (network, mounts, processes, shared memory, host name) with a disk
   of its own. A *power cut* drops every frame to and from it and then kills all of its processes at
   once: no connection is closed, no link goes down.
-- Everybody runs the same service, the ledger, on hosts alpha and beta with one shared journal;
+- Each product runs the same service, the ledger, on hosts alpha and beta with one shared journal;
   a third node only votes. An observer asks it every 10 ms, with a deadline of 0.2 s, from a network
   of its own. The outage lasts from just before the fault to the first answer of another process.
-- Everybody who fences does it by the same program and the same power switch, which answers at once;
-  a host whose power was cut is off for it, as it is for a hypervisor, a PDU or a blade chassis.
-- The faults are spread evenly over ten seconds, so that whoever polls is met at every point of the
-  interval. The cluster is whole before each fault: every node is back, every replica current.
-  Who leads it is left to chance; the data say when the lost host did.
-- *detect* ends when the contestant records the loss, *decide* and *fence* when it records an order
+- All fencing uses the same agent and the same power switch, which answers at once. It reports
+  a host whose power was cut as off, as a hypervisor, a PDU or a blade chassis would.
+- The faults are spread evenly over ten seconds, so that they hit every point of a polling
+  interval. The cluster is healthy before each fault: every node is back, every replica current.
+  The leader is left to chance; the notes above say how often it was the lost host.
+- *detect* ends when the product records the loss, *decide* and *fence* when it records an order
   and the proof, *start* with the first answer. A phase that comes more than once is added up.
 - Holdfast: detect ends with `node_suspected` or the failed `health_signal`, fence with
   `fence_finished` (off) or, without a device, `lease_revoked`, decide with `order_sent` or

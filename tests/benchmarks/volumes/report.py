@@ -42,7 +42,7 @@ def median(results: list[Result]) -> Result:
 
 def page(run: Measurement) -> str:
     """Markdown."""
-    parts = ["# Volumes beside their peers", *_head(run), "## Loads", *_loads(run)]
+    parts = ["# Volumes compared with nbdkit and qemu", *_head(run), "## Loads", *_loads(run)]
     parts += ["## Goals", *_goals(run), "## Resync", *_resync(run)]
     parts += [f"- {name}: not measured: {why}" for name, why in run.failures.items()]
     return "\n\n".join(parts) + "\n"
@@ -60,11 +60,11 @@ def _head(run: Measurement) -> Iterator[str]:
     if busy(run):
         yield "**The machine was busy with other work: the figures say that it works, no more.**"
     yield (
-        f"Median of {run.rounds} rounds, {run.seconds:g} s of fio a load; each round all servers "
-        "one after the other, on the same two files of one disk. `mirror`: write-blocking, to a "
-        "second daemon over NBD; it flushes its own file alone. `quorum` of the same two: every "
-        "write and flush goes to both, as with `sync`. CPU: microseconds of all processes of a "
-        "server per request."
+        f"Median of {run.rounds} rounds, {run.seconds:g} s of fio per load. Each round runs the "
+        "servers in turn on the same two files of one disk. `mirror` is write-blocking, to a "
+        "second daemon over NBD, and flushes only its own file. `quorum` sends every "
+        "write and flush to both, as `sync` does. CPU is the time per request, summed over a "
+        "server's processes."
     )
 
 
@@ -104,14 +104,14 @@ def _goals(run: Measurement) -> Iterator[str]:
 def _resync(run: Measurement) -> Iterator[str]:
     if (sent := run.sent) is not None:
         yield (
-            f"Of {sent.dirtied / GIB:g} GiB that were written while a member was away, the event "
-            f"says {sent.told:,} bytes; the kernel counted {sent.out:,} to it and {sent.back:,} "
+            f"After {sent.dirtied / GIB:g} GiB was written with a member away, the resync reported "
+            f"{sent.told:,} bytes. The kernel counted {sent.out:,} to the member and {sent.back:,} "
             f"back on the connection. It took {sent.seconds:.1f} s with no other client."
         )
     if (seen := run.latency) is not None:
         yield (
-            "The replica on a processor of its own, as on another host: "
-            f"4 KiB writes at depth 1: p99 {seen.before:,.0f} µs with both members, "
+            "With the replica on its own processor, as it would be on another host, "
+            f"4 KiB writes at depth 1 have a p99 of {seen.before:,.0f} µs with both members, "
             f"{seen.alone:,.0f} µs with one away, {seen.during:,.0f} µs during a resync of 1 GiB "
             f"({seen.writes:,} writes in {seen.seconds:.0f} s, in which "
             f"{100 * seen.share:.0f} % of it was done)."
