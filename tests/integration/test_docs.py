@@ -73,7 +73,10 @@ def test_every_page_says_why_a_block_is_not_run() -> None:
         assert set(fences[1::2]) <= {""}, page
 
 
-@pytest.mark.parametrize("page", PAGES, ids=lambda page: page.name)
+LINKED = sorted({*PAGES, *DOCS.rglob("*.md"), *ROOT.glob("shared/holdfast/kinds/*/README.md")})
+
+
+@pytest.mark.parametrize("page", LINKED, ids=lambda page: str(page.relative_to(ROOT)))
 def test_links_lead_somewhere(page: Path) -> None:
     for path, anchor in links(page):
         target = (page.parent / path).resolve() if path else page

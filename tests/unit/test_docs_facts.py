@@ -21,6 +21,7 @@ from tests.network.page import page
 from tests.network.runs import read
 from tests.support.documents import DOCS, PAGES, ROOT, blocks
 
+KINDS = ROOT / "shared/holdfast/kinds"
 SYSTEMD = DOCS / "examples/systemd"
 EXAMPLE, DATABASE = (
     tomllib.loads((DOCS / f"examples/{name}.toml").read_text("utf-8"))
@@ -47,6 +48,11 @@ def test_every_key_has_a_meaning_and_no_meaning_is_left_over() -> None:
 
 
 FRAGMENTS = [(page.name, text) for page in PAGES for text in blocks(page, "toml")]
+FRAGMENTS += [
+    (kind, text)
+    for kind in ("process", "command")
+    for text in blocks(KINDS / kind / "README.md", "toml")
+]
 
 
 @pytest.mark.parametrize(("page", "text"), [("examples/cluster.toml", ""), *FRAGMENTS])
@@ -92,6 +98,12 @@ def test_names_in_the_failure_guide_exist_in_the_code() -> None:
     names = set(re.findall(r"`([a-z]+(?:_[a-z]+)+)`", _text("failures.md")))
     assert len(names) > 30
     assert not {name for name in names if not re.search(rf"\b{name}\b", code)}
+
+
+def test_every_kind_has_a_page_that_the_list_of_resources_links_to() -> None:
+    for section in KINDS.glob("*/section.py"):
+        assert section.with_name("README.md").exists()
+        assert f"kinds/{section.parent.name}/README.md" in _text("resources.md")
 
 
 def test_the_units_start_services_that_exist_and_spare_the_workloads() -> None:

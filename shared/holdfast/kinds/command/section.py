@@ -40,7 +40,7 @@ MEANINGS = {
         "start": "exits 0 when started; the program may come up later, within `start_timeout`",
         "stop": "exits 0 when told to stop; `probe` is then asked until it has stopped",
         "probe": "exits 0 if it runs, 7 or 3 if not, 127, 126 or 5 if it cannot run on this node;"
-        " anything else is unknown. Asked every 5 s where there are no `checks`",
+        " 1 if it failed; anything else is unknown. Run every 5 s where there are no `checks`",
         **program.MEANINGS,
     },
 }
