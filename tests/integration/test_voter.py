@@ -59,7 +59,9 @@ class Votes:
         self.seen: list[LeaderSeen] = []
         self.rejected: list[tuple[str, str, str]] = []
 
-    async def start(self, name: str, timing: Timing = TIMING, voters: list[str] = VOTERS) -> Voter:
+    async def start(
+        self, name: str, timing: Timing = TIMING, voters: list[str] = VOTERS, following=()
+    ) -> Voter:
         folder = self._folder / name
         folder.mkdir(exist_ok=True)
         bus = self._buses[name] = await self._make_bus([self._server], f"voter_{name}")
@@ -68,7 +70,7 @@ class Votes:
             name,
             folder,
             timing,
-            voters,
+            electorate(voters, *filter(None, [following])),
             self.seen.append,
             lambda *why: self.rejected.append(why),
         )
@@ -267,7 +269,14 @@ class Copies:
         said = self.said.setdefault(boot, [])
         sitting = self.seats[boot] = Sitting(bus, "a", boot, TIMING.ttl, said.append)
         voter = Voter(
-            bus, "a", folder, TIMING, VOTERS, lambda _: None, lambda *_: None, sitting=sitting
+            bus,
+            "a",
+            folder,
+            TIMING,
+            electorate(VOTERS),
+            lambda _: None,
+            lambda *_: None,
+            sitting=sitting,
         )
         await voter.serve()
         self._tasks[boot] = asyncio.create_task(voter.sit())
@@ -302,3 +311,22 @@ async def test_a_copy_of_a_voter_does_not_vote_beside_it(
     assert (tmp_path / "copy" / "voter.copied").exists()
     await copies.end("copy")
     await until(lambda: copies.said["first"][-1] == "", within=10.0, what="it is alone again")
+
+
+async def test_a_new_list_takes_over_the_terms_and_outlives_a_restart(votes, make_bus, nats_server):
+    bus = await make_bus([nats_server])
+    new = ["c", "d", "e"]
+    for name in "abcde":
+        votes.remembers(name)
+    voters = [await votes.start(name, following=new) for name in "abcde"]
+    for name in "ab":
+        assert (await ask(bus, name, claim(7))).granted
+    assert not (await ask(bus, "d", claim(8, voters=new))).granted
+    async with asyncio.timeout(60):
+        await asyncio.gather(*(voter.change([]) for voter in voters))
+    for name in "ad":
+        await votes.kill(name)
+        assert (await votes.start(name)).misled, "the old file is back"
+    assert not (await ask(bus, "a", claim(9))).granted
+    assert not (await ask(bus, "d", claim(6, voters=new))).granted
+    assert (await ask(bus, "d", claim(9, voters=new))).granted

@@ -186,7 +186,7 @@ def test_a_host_is_added_and_removed(tmp_path, software):
         desk.run("""sed -i 's/"beta"]/"beta", "gamma"]/' web/cluster.toml""")
         desk.run("holdfast config apply web/cluster.toml --yes")
 
-        assert "Change the voters" in desk.run("holdfast node remove beta", code=2)
+        assert "holdfast voters set" in desk.run("holdfast node remove beta", code=2)
         assert "still heard" in desk.run("holdfast node remove gamma --gone", code=2)
         desk.run("holdfast node remove gamma")
         assert "gamma" not in desk.run("holdfast config show")
@@ -201,7 +201,25 @@ def test_the_witness_is_replaced(tmp_path, software, flag):
             old.cut_power()
             assert "give --gone" in desk.run(replace, code=2)
         else:
-            assert "Change the voters" in desk.run(replace.replace("witness=", "other="), code=2)
+            assert "holdfast voters set" in desk.run(replace.replace("witness=", "other="), code=2)
         desk.run(f"{replace} {flag}")
         assert flag or old.does("pgrep nats-server")[0]
         beta.run("grep -q 10.9.0.4 /etc/holdfast/bus/routes.conf")
+
+
+def test_a_host_takes_the_vote_of_the_witness(tmp_path, software):
+    with undisturbed(tmp_path, software) as (desk, _, beta, witness, gamma):
+        desk.run("holdfast node add gamma=10.9.0.4 wheels")
+        assert "even number" in desk.run("holdfast voters set alpha beta gamma witness", code=2)
+        desk.run("holdfast voters set alpha beta gamma")
+        assert "next_voters" not in desk.run("holdfast config show")
+        desk.run("holdfast witness remove witness")
+        assert witness.does("pgrep nats-server")[0]
+        desk.run("holdfast audit verify")
+
+        beta.cut_power()  # of the old voters only alpha is left
+        desk.status(lambda now: now["nodes"][1]["state"] != "alive")
+        desk.describe(GROUP.replace("work", "more").replace('"alpha", "beta"', '"gamma"'))
+        desk.run("holdfast config apply web/cluster.toml --yes || true")  # beta cannot take it
+        desk.status(lambda now: [one["reported"] for one in now["groups"]] == ["active"] * 2)
+        gamma.run(WORKLOAD)

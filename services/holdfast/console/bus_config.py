@@ -56,7 +56,7 @@ def render(
         'write_deadline: "2s"',
         'ping_interval: "5s"',
         "ping_max: 2",
-        *(_jetstream(store) if place in cluster.cluster.voters else []),
+        *(_jetstream(store) if place in cluster.cluster.all_voters() else []),
         *_tls(tls, ""),
         f"include {quote(ROUTES_FILE)}",
         "authorization {",

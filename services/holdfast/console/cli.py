@@ -141,8 +141,14 @@ _GROUPS = {
             "replace": (
                 "holdfast.console.deploying.membership:replace_witness",
                 "Move it to a new machine.",
-            )
+            ),
+            "add": ("holdfast.console.deploying.membership:add_witness", "Add one without a vote."),
+            "remove": ("holdfast.console.deploying.membership:remove_node", "Remove such a one."),
         },
+    ),
+    "voters": (
+        "The places that vote.",
+        {"set": ("holdfast.console.deploying.voters:set_voters", "Give the votes to others.")},
     ),
     "host": (
         "One host of a cluster on this machine.",

@@ -73,7 +73,7 @@ async def foreseen(bus: Bus, cluster: ClusterFile, text: bytes, timeout: float) 
 
 async def _snapshots(bus: Bus, cluster: ClusterFile, console: Console) -> list[SnapshotReply]:
     """What every voter's decider knows, if it answers."""
-    told = await asyncio.gather(*(_ask(bus, voter) for voter in cluster.cluster.voters))
+    told = await asyncio.gather(*(_ask(bus, voter) for voter in cluster.cluster.all_voters()))
     for reply in told:
         if isinstance(reply, Refused):
             console.print(Text(reply.reason, "yellow"))

@@ -81,7 +81,7 @@ class Effects:
             case Emit(draft):
                 self._rt.outbox.emit(draft)
             case AskVoters(request):
-                for voter in self._rt.cluster.cluster.voters:
+                for voter in self._rt.cluster.cluster.all_voters():
                     self._spawn(self._ask(voter, request), f"ask {voter}")
             case Write():
                 self._spawn(self._write(effect), f"write {effect.record.group}")

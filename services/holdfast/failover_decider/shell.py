@@ -41,6 +41,7 @@ from holdfast.failover_decider.operators.configurations import Configurations
 from holdfast.failover_decider.standings import gauges
 from holdfast.failover_decider.standings.teller import Teller
 from holdfast.failover_decider.state import initial
+from holdfast.lease import electorate
 from holdfast.local.cluster_file import Watched
 from holdfast.record.spool import SpoolError
 from holdfast.service import Runtime
@@ -91,7 +92,7 @@ class Decider:
             runtime.place,
             runtime.state,
             runtime.timing,
-            runtime.cluster.cluster.voters,
+            electorate(*runtime.cluster.cluster.voter_lists()),
             self.feed,
             runtime.rejects.reject,
             lambda: memory.known,
@@ -138,6 +139,7 @@ class Decider:
         await bus.serve(subjects.admin("decider"), AdminRequest, self._admin.asked)
         self._rt.spawn(self._fences.check_devices(), "check fence devices")
         self._rt.spawn(self._voter.sit(), "vote")
+        self._rt.spawn(self._voter.change(list(self._rt.cluster.nodes)), "change of voters")
         self._rt.spawn(self._buckets.remember(), "buckets")
         self._rt.spawn(self._teller.run(), "standings")
         self._rt.spawn(self._watch_cluster_file(), "cluster file")

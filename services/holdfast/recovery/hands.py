@@ -15,6 +15,7 @@ from holdfast.events.health import HealthSignal
 from holdfast.ids import uuid7
 from holdfast.kinds.base import Host
 from holdfast.kinds.volume.served import sockets
+from holdfast.lease import electorate
 from holdfast.local.stopping import end
 from holdfast.recovery.actor import Actor
 from holdfast.recovery.build import Builder
@@ -82,7 +83,7 @@ class Hands:
         self._lease = LeaseHolder(
             node=rt.place,
             boot=rt.boot,
-            voters=list(rt.cluster.cluster.voters),
+            electorate=electorate(*rt.cluster.cluster.voter_lists()),
             timing=rt.timing,
             paths=rt.paths,
             reject=lambda subject, why: rt.rejects.reject(subject, "forged", why),

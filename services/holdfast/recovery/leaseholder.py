@@ -12,7 +12,8 @@ from holdfast import clock
 from holdfast.bus import subjects
 from holdfast.bus.bus import BusError
 from holdfast.bus.paths import Paths
-from holdfast.lease import HolderState, electorate, node_lease
+from holdfast.lease import HolderState, node_lease
+from holdfast.lease.quorum import members
 from holdfast.local.stopping import end
 from holdfast.recovery.deadman import DeadMan
 from holdfast.recovery.journal import Journal, JournalError, StoredLease
@@ -38,7 +39,7 @@ class LeaseHolder:
         *,
         node: str,
         boot: str,
-        voters: list[str],
+        electorate: str,
         timing: Timing,
         paths: Paths,
         reject: Callable[[str, str], None],
@@ -48,6 +49,7 @@ class LeaseHolder:
         changed: Callable[[Literal["acquired", "lost"]], None],
         suspended: Suspended,
     ) -> None:
+        voters = members(electorate)
         self._voters, self._timing, self._paths, self._reject = voters, timing, paths, reject
         self._journal, self._dead_man, self._changed = journal, dead_man, changed
         self._looked, self._suspended = looked, suspended
@@ -58,7 +60,7 @@ class LeaseHolder:
             voters=len(voters),
             ttl=timing.ttl,
             margin=timing.margin,
-            electorate=electorate(voters),
+            electorate=electorate,
             # Above those of earlier processes of this boot, whose requests may still arrive.
             next_round=int(clock.monotonic() * 1000) + 1,
         )

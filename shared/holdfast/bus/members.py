@@ -35,7 +35,7 @@ async def leave_to_voters(cluster: ClusterFile, servers: list[str], secrets: Pat
     Their streams go to voters, whole, and stay the same streams. Does nothing while a voter is
     missing, for then there may be no place to go to. Raises BusUnavailable.
     """
-    voters = set(cluster.cluster.voters)
+    voters = set(cluster.cluster.all_voters())
     if voters == set(cluster.places()):
         return True
     client = await _connect(servers, secrets)
@@ -69,6 +69,19 @@ async def leave_to_voters(cluster: ClusterFile, servers: list[str], secrets: Pat
         raise _unavailable(error) from error
     finally:
         await client.close()
+
+
+async def keepers(servers: list[str], secrets: Path) -> set[str]:
+    """JetStream's members; none while it has no leader. Takes seconds; raises BusUnavailable."""
+    client = await _connect(servers, secrets)
+    try:
+        async with asyncio.timeout(CONNECT_WITHIN * 2):
+            members, _ = await _members(client)
+    except (TimeoutError, nats.errors.Error) as error:
+        raise _unavailable(error) from error
+    finally:
+        await client.close()
+    return set(members)
 
 
 async def _connect(servers: list[str], secrets: Path) -> Client:

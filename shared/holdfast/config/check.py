@@ -96,8 +96,16 @@ def _ports(key: str, place: Node | Witness, taken: dict[tuple[str, int], str]) -
 
 
 def _voters(cluster: ClusterFile) -> Iterator[Problem]:
-    voters = cluster.cluster.voters
-    key = "cluster.voters"
+    voters, following = cluster.cluster.voters, cluster.cluster.next_voters
+    yield from _list_of_voters(cluster, "cluster.voters", voters)
+    if following:
+        yield from _list_of_voters(cluster, "cluster.next_voters", following)
+        if set(following) == set(voters):
+            problem = "names the same places as `voters`"
+            yield Problem(key="cluster.next_voters", problem=problem, cure="remove it")
+
+
+def _list_of_voters(cluster: ClusterFile, key: str, voters: list[str]) -> Iterator[Problem]:
     places = cluster.places()
     for index, voter in enumerate(voters):
         if voter not in places:

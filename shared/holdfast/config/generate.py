@@ -112,7 +112,7 @@ def _refer(name: str, definition: Schema) -> Cells:
 
 
 def _default(field: Schema) -> str:
-    value = field["default"]
+    value = field.get("default")
     if value is None:
         return "none"
     if field.get("format") == "duration":

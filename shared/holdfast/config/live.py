@@ -18,6 +18,7 @@ _ELSEWHERE = "copy the file to every place and restart the services one place at
 _WAYS = {
     "cluster.name": "a cluster keeps its name: set a new one up with docs/install.md",
     "cluster.voters": "follow `Change the voters` in docs/operate.md",
+    "cluster.next_voters": "follow `Change the voters` in docs/operate.md",
     "cluster.profile": "follow `Change the profile` in docs/operate.md",
     "nodes": "follow `Add a host` or `Remove a node` in docs/operate.md",
     "witnesses": "follow `Replace the witness` or `Change the voters` in docs/operate.md",

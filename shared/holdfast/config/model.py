@@ -3,7 +3,7 @@
 from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated, Literal, Union
 
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from holdfast.config.policy import GroupPolicy, Load, Period
 from holdfast.config.volumes import Volume
@@ -78,6 +78,16 @@ class Cluster(Section, frozen=True, kw_only=True):
     fence_window: Positive = 60.0
     admission: Literal["warn", "enforce"] = "warn"
     group_port: Port | None = None
+    # Left out when unset, so that an earlier version reads this one's snapshots.
+    next_voters: Annotated[list[Name], Meta(min_length=3, max_length=15)] | UnsetType = UNSET
+
+    def voter_lists(self) -> list[list[str]]:
+        """A lease needs a majority of each: one list, or two while the voters change."""
+        return [self.voters] if self.next_voters is UNSET else [self.voters, self.next_voters]
+
+    def all_voters(self) -> list[str]:
+        """Every place that is asked for its vote."""
+        return list(dict.fromkeys(name for names in self.voter_lists() for name in names))
 
 
 class FenceDevice(Section, frozen=True, kw_only=True):

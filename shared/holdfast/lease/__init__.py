@@ -17,9 +17,9 @@ A ttl need not be everybody's: a promise lasts as long as its request asked. A v
 with a shorter one knows from its disk how long those before may last. It abstains for that, and
 grants nothing that would last longer.
 "Any two majorities" are majorities of one set of voters, its electorate. Requests name theirs, and
-a voter votes in one electorate only, as long as it remembers anything. Two of them may have
-majorities without a common voter; but the second begins only with voters that have no memory, and
-these wait for all others of theirs, or for enough that remember.
+a voter grants only those that need a majority of its own. Two of them may have majorities without a
+common voter; but the second begins only when the first has ended (`changing`), or with voters that
+have no memory, and these wait for all others of theirs, or for enough that remember.
 
 While work on the network is announced, a holder asks for a promise until its end, and counts on it
 once a majority gave it within a ttl (`lasting`). It is durable, and binds against every boot but
@@ -38,7 +38,7 @@ in seconds of one machine's own monotonic clock, and times of two machines are n
 
 from holdfast.lease.holder import HolderState
 from holdfast.lease.lasting import inherited, outstanding, pledged
-from holdfast.lease.learning import learn
+from holdfast.lease.learning import learn, teach
 from holdfast.lease.quorum import LEADER_LEASE, electorate, majority, node_lease
 from holdfast.lease.seat import Seat
 from holdfast.lease.voter import (
@@ -67,4 +67,5 @@ __all__ = [
     "outstanding",
     "pledged",
     "settled",
+    "teach",
 ]

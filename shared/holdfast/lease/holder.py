@@ -2,7 +2,7 @@
 
 import msgspec
 
-from holdfast.lease.quorum import majority
+from holdfast.lease.quorum import carries, lists, majority
 from holdfast.structs import replace
 from holdfast.wire import Claim, FencedOff, Release, Renew, Vote
 
@@ -169,12 +169,18 @@ class HolderState(msgspec.Struct, frozen=True):
         )
         return released, request
 
+    def _enough(self, voters: frozenset[str]) -> bool:
+        """A majority; while the list of voters changes, of the old list and of the new one."""
+        if len(lists(self.electorate)) > 1:
+            return carries(self.electorate, voters)
+        return len(voters) >= majority(self.voters)
+
     def _count(self, vote: Vote, round_: Round) -> "HolderState":
         round_ = replace(round_, granted=round_.granted | {vote.voter})
         if 0 < round_.lasts <= vote.promised:
             round_ = replace(round_, promised=round_.promised | {vote.voter})
         rounds = {**self.rounds, vote.round: round_}
-        if len(round_.granted) < majority(self.voters) or round_.term < self.term:
+        if not self._enough(round_.granted) or round_.term < self.term:
             return replace(self, rounds=rounds)
         return replace(
             self,
@@ -192,7 +198,7 @@ class HolderState(msgspec.Struct, frozen=True):
         in_time = now < round_.asked_at + self.ttl - self.margin
         if not (round_.lasts and in_time and round_.term == self.term):
             return self
-        if len(round_.promised) < majority(self.voters):
+        if not self._enough(round_.promised):
             return self
         until = round_.asked_at + round_.lasts * self._counted
         return replace(self, valid_until=max(self.valid_until, until))
@@ -210,7 +216,7 @@ class HolderState(msgspec.Struct, frozen=True):
             return state
         round_ = replace(round_, overruled=round_.overruled | {vote.voter})
         state = replace(state, rounds={**self.rounds, vote.round: round_})
-        if len(round_.overruled) < majority(self.voters):
+        if not self._enough(round_.overruled):
             return state
         # A majority agreed to somebody else: what is left of our time is not worth a doubt.
         return replace(state, term=0, valid_until=0.0)

@@ -1,11 +1,27 @@
 """How a voter without memory gets one: from enough of the others."""
 
 from holdfast.lease import lasting
-from holdfast.lease.quorum import majority
+from holdfast.lease.changing import drained
+from holdfast.lease.quorum import covers, lists, majority, members
 from holdfast.lease.voter import VoterState
 from holdfast.structs import replace
 from holdfast.timing import LONGEST_TTL
 from holdfast.wire import LeaseTerm, Terms
+
+
+def teach(state: VoterState, now: float) -> Terms:
+    """What a voter tells another one that asks."""
+    return Terms(
+        voter=state.name,
+        blank=state.blank,
+        terms=list(state.terms.values()),
+        electorate=state.electorate,
+        longest_ttl=state.bound,
+        promised=lasting.outstanding(state.lasting, now),
+        filed=state.wanted,
+        step=state.step,
+        drained=drained(state, now),
+    )
 
 
 def learn(
@@ -30,13 +46,14 @@ def learn(
     after it started can only grant later. Whatever round it took part in before was asked before
     it started, and makes nobody believe any more. So no holder has a majority, or can get one with
     the forgotten vote, and the cluster is as good as new.
+
+    While the list of voters changes it needs enough of each list, and takes the furthest step that
+    it hears of: it may have taken that step before.
     """
     assert state.blank
     assert state.name not in replies
-    replies = {k: v for k, v in replies.items() if v.electorate == state.electorate}
-    heard_all = len(replies) == voters - 1
-    remembering = sum(not reply.blank for reply in replies.values())
-    if not heard_all and remembering < voters - majority(voters) + 1:
+    replies = {k: v for k, v in replies.items() if covers(state.wanted, v.electorate)}
+    if not _heard_enough(state, replies, voters):
         return state
     others = max((reply.longest_ttl or LONGEST_TTL for reply in replies.values()), default=0.0)
     if asked_at < max(state.ready_at, state.started + others):
@@ -51,4 +68,24 @@ def learn(
             elif told.term == known.term and told != known:
                 # We may have voted for either. This keeps us from voting for the other as well.
                 terms[told.lease] = LeaseTerm(lease=told.lease, term=told.term + 1)
+    steps = [(reply.step, reply.electorate) for reply in replies.values() if not reply.blank]
+    step, electorate = max(steps, default=(state.step, state.electorate))
+    state = replace(state, step=step, electorate=electorate, stepped_at=now)
     return replace(state, blank=False, terms=terms, lasting=promises)
+
+
+def _heard_enough(state: VoterState, replies: dict[str, Terms], voters: int) -> bool:
+    if len(lists(state.wanted)) == 1:
+        return _meets(list(replies.values()), voters - 1, voters)
+    return all(
+        _meets(
+            [replies[n] for n in names if n in replies], len({*names} - {state.name}), len(names)
+        )
+        for names in map(members, lists(state.wanted))
+    )
+
+
+def _meets(replies: list[Terms], others: int, voters: int) -> bool:
+    """Whether they meet every majority of one list."""
+    remembering = sum(not reply.blank for reply in replies)
+    return len(replies) == others or remembering >= voters - majority(voters) + 1

@@ -4,6 +4,7 @@ import msgspec
 
 from holdfast.lease import lasting
 from holdfast.lease.lasting import Promises
+from holdfast.lease.quorum import covers
 from holdfast.structs import replace
 from holdfast.wire import Claim, LeaseTerm, Release, Renew, Vote
 
@@ -24,8 +25,15 @@ class VoterState(msgspec.Struct, frozen=True):
     longest_ttl: float = 0.0
     """Durable: what an earlier process with another profile may have promised (`settled`)."""
     electorate: str = ""
-    """Durable: the voters among whom it voted first, and among no others as long as it remembers
-    anything. Another cluster file does not change it."""
+    """Durable: the voters among whom it votes. Another cluster file alone does not change it: it
+    takes the steps of `changing`."""
+    step: int = 0
+    """Durable: how many such steps led to `electorate`."""
+    stepped_at: float = 0.0
+    filed: str = ""
+    """The electorate that its cluster file names."""
+    renewed_among: dict[str, str] = msgspec.field(default_factory=dict)
+    """By lease, the electorate that the last granted renewal named."""
     unnamed: bool = False
     """Its memory is of a version whose requests named no electorate: such requests count."""
     blank: bool = False
@@ -35,6 +43,11 @@ class VoterState(msgspec.Struct, frozen=True):
     """The latest round granted per lease, by which a release that was overtaken is known."""
     lasting: Promises = msgspec.field(default_factory=dict)
     """What is promised beyond `promised_until`, for announced work on the network."""
+
+    @property
+    def wanted(self) -> str:
+        """The electorate that it is meant to have, or to pass through."""
+        return self.filed or self.electorate
 
     @property
     def bound(self) -> float:
@@ -103,7 +116,7 @@ def forgotten(state: VoterState, now: float) -> VoterState:
 
 def another_electorate(state: VoterState, named: str) -> str:
     """Why a message that names these voters does not count here; empty if it does."""
-    if named == state.electorate or (not named and state.unnamed):
+    if covers(named, state.electorate) or (not named and state.unnamed and not state.step):
         return ""
     return f"asked as one of the voters {named or '(none named)'}; votes among {state.electorate}"
 
@@ -214,7 +227,9 @@ def _promise(state: VoterState, request: Renew | Claim, now: float) -> VoterStat
     latest = state.promised_round.get(request.lease, 0)
     # Nobody else counts on it any more: who claims it was let, who renews it has a majority.
     promises = lasting.handed_over(state.lasting, request.lease, request.boot)
+    among = state.renewed_among
     if isinstance(request, Renew) and request.round >= latest:
+        among = {**among, request.lease: request.electorate}
         if request.lasts > request.ttl:
             promises = lasting.promised(promises, request, now)
         elif request.gives_back:
@@ -222,6 +237,7 @@ def _promise(state: VoterState, request: Renew | Claim, now: float) -> VoterStat
     return replace(
         state,
         lasting=promises,
+        renewed_among=among,
         promised_until={**state.promised_until, request.lease: until},
         promised_round={**state.promised_round, request.lease: max(request.round, latest)},
     )

@@ -15,7 +15,7 @@ LONGEST_PROMISE = 1.1 * LONGEST_WORK
 """What is asked of voters for it: their clocks may be faster than the holder's."""
 
 Electorate = Annotated[
-    str, Meta(max_length=1000, description="all voters that the cluster file names, sorted")
+    str, Meta(max_length=2000, description="all voters, sorted; `old>new` while they change")
 ]
 """Empty: the sender is of a version that did not name them."""
 
@@ -131,6 +131,10 @@ class Terms(Message, frozen=True, kw_only=True, tag="terms"):
     ] = {}
     boot: Boot = ""
     settled: bool = False
+    filed: Electorate = ""
+    """What its cluster file names. This and the rest is for `lease.changing`."""
+    step: Annotated[int, Meta(ge=0)] = 0
+    drained: bool = False
 
 
 LeaseReply = Vote | Terms

@@ -38,13 +38,14 @@ from holdfast.lease import (
     LEADER_LEASE,
     VoterState,
     answer,
+    changing,
     electorate,
     forgotten,
     inherited,
     learn,
-    outstanding,
     pledged,
     settled,
+    teach,
 )
 from holdfast.ownership import OwnershipRecord
 from holdfast.standing import Standing
@@ -84,16 +85,21 @@ class DeciderService(Service):
         terms = (
             None if place.votes is None else msgspec.json.decode(place.votes, type=list[LeaseTerm])
         )
+        file = world.files[place.name]
+        self._voters = file.cluster.all_voters()
+        step, among = (0, electorate(file.cluster.voters)) if terms is None else place.among
         self.voter = VoterState(
             name=place.name,
             started=self.clock(),
             max_ttl=world.timing.ttl,
-            electorate=electorate(world.voters),
+            electorate=among,
+            step=step,
+            filed=electorate(*file.cluster.voter_lists()),
             blank=terms is None,
             terms={term.lease: term for term in terms or ()},
             lasting=inherited(place.lasting, self.clock()),
         )
-        self.state: State = initial(world.file, world.timing, place.name, place.boot, self.clock())
+        self.state: State = initial(file, world.timing, place.name, place.boot, self.clock())
         self.tick = world.chance.uniform(0.1, world.slowest_tick)
         self.disk_full = False
         self._seen = 0
@@ -141,7 +147,7 @@ class DeciderService(Service):
                 world.emitted(self.place, self.slot, draft)
             case AskVoters(request):
                 for voter in world.places:
-                    if voter in world.voters:
+                    if voter in self._voters:
                         world.network.send(
                             here, voter, "decider", "vote", request, self, self.voted
                         )
@@ -243,14 +249,7 @@ class DeciderService(Service):
 
     def teach(self, asker: "DeciderService") -> None:
         """A voter without memory asks for ours."""
-        terms = Terms(
-            voter=self.place.name,
-            blank=self.voter.blank,
-            terms=list(self.voter.terms.values()),
-            electorate=self.voter.electorate,
-            longest_ttl=self.voter.bound,
-            promised=outstanding(self.voter.lasting, self.clock()),
-        )
+        terms = teach(self.voter, self.clock())
         self.world.network.reply(self.place.name, asker, asker.taught, asker._taught[0], terms)
 
     def taught(self, asked_at: float, terms: Terms) -> None:
@@ -259,11 +258,16 @@ class DeciderService(Service):
             self._taught[1][terms.voter] = terms
 
     def _learn(self) -> None:
-        if not self.voter.blank:
+        if not self.voter.blank and changing.arrived(self.voter):
             return
-        voters = self.world.voters
+        voters = self._voters
         asked_at, replies = self._taught
-        if asked_at:
+        if asked_at and not self.voter.blank:
+            now, nodes = self.clock(), self.world.file.nodes
+            voter = settled(self.voter, now)
+            self.voter = changing.advance(voter, replies, nodes, asked_at=asked_at, now=now)
+            self._store()
+        elif asked_at:
             now = self.clock()
             learnt = learn(self.voter, replies, len(voters), asked_at=asked_at, now=now)
             if not learnt.blank:
@@ -271,7 +275,8 @@ class DeciderService(Service):
                 self.voter = learnt
                 self._store()
                 self.world.on_learnt(self.place)
-                return
+                if changing.arrived(learnt):
+                    return
         self._taught = (self.clock(), {})
         for other in voters:
             if other != self.place.name:
@@ -280,6 +285,7 @@ class DeciderService(Service):
 
     def _store(self) -> None:
         self.place.votes = msgspec.json.encode(list(self.voter.terms.values()))
+        self.place.among = self.voter.step, self.voter.electorate
         self.place.votes_lost = False
         self.voter = replace(self.voter, blank=False)
 

@@ -83,14 +83,16 @@ class HandsService(Service):
         timing = world.timing
         self.dead_man = DeadMan(self)
         self.suspended = Suspended(place.name, place.boot, self.clock())
+        cluster = world.files[place.name].cluster
+        self._voters = cluster.all_voters()
         self.holder = HolderState(
             lease=node_lease(place.name),
             holder=place.name,
             boot=place.boot,
-            voters=len(world.voters),
+            voters=len(self._voters),
             ttl=timing.ttl,
             margin=timing.margin,
-            electorate=electorate(world.voters),
+            electorate=electorate(*cluster.voter_lists()),
             next_round=int(self.clock() * 1000) + 1,
         )
         device = world.machines[place.name].timer
@@ -291,7 +293,7 @@ class HandsService(Service):
             self._felt()
         lasts = max(0.0, (work_until or 0.0) - now)
         self.holder, request = self.holder.request(now, lasts=lasts, vouched=self.suspended.off)
-        for voter in self.world.voters:
+        for voter in self._voters:
             self.world.network.send(
                 self.place.name, voter, "decider", "vote", request, self, self.voted
             )

@@ -87,8 +87,9 @@ class Invariants:
         """Whether a majority's promise to this boot of a place cannot have run out yet."""
         ballots = self._ballots.get(lease, {}).get((place.name, place.boot), {})
         since = self._world.engine.now - ttl * 1.05
-        fresh = sum(at >= since for at in ballots.values())
-        return fresh >= len(self._world.voters) // 2 + 1
+        fresh = {voter for voter, at in ballots.items() if at >= since}
+        lists = filter(None, [self._world.file.cluster.voters, self._world.next_voters])
+        return any(2 * len(fresh & {*voters}) > len(voters) for voters in lists)
 
     def _must_lead(self, decider: "DeciderService", what: str) -> None:
         if not self._supported(LEADER_LEASE, decider.place, self._world.timing.leader_ttl):

@@ -99,6 +99,8 @@ class Place:
         self.services: dict[str, Service] = {}
         # What a power loss leaves behind.
         self.votes: bytes | None = None
+        self.among = (0, "")
+        """Its voter's step and electorate, beside the votes."""
         self.lasting: Seconds = {}
         """Its voter's longest promises for announced work."""
         self.votes_lost = False

@@ -18,6 +18,7 @@ from tests.simulation.simulator.machine import Machine
 from tests.simulation.simulator.notifying.scene import notified, tell
 from tests.simulation.simulator.people.clones import Clones
 from tests.simulation.simulator.people.late_kills import LateKills
+from tests.simulation.simulator.people.voters import VoterChange
 from tests.simulation.simulator.seen import done
 from tests.simulation.simulator.storage.rest import unserved, untrue
 from tests.simulation.simulator.timeline import introduce
@@ -57,7 +58,9 @@ def run(seed: int, tape: "Tape | None" = None) -> Result:
     world = World(seed, tape)
     faults = Faults(world)
     faults.plan()
-    Clones(world).plan()
+    VoterChange(world).plan()
+    if not world.next_voters:
+        Clones(world).plan()
     LateKills(world, faults).plan()
     if world.programs is not None:
         world.programs.plan()

@@ -32,6 +32,7 @@ from tests.simulation.simulator.invariants import Invariants
 from tests.simulation.simulator.machine import Machine, MonitorService
 from tests.simulation.simulator.network import Network
 from tests.simulation.simulator.people.programs import Programs, has_programs, with_programs
+from tests.simulation.simulator.people.voters import with_next_voters
 from tests.simulation.simulator.places import Place, Service
 from tests.simulation.simulator.policies import has_policies, with_policies
 from tests.simulation.simulator.storage.drawn import with_volumes
@@ -79,7 +80,10 @@ class World:
         drawn = _draw_fencing(_draw_cluster(chance), Random(seed + FENCING_SEED))
         self.file = with_programs(with_volumes(with_policies(drawn, seed), seed), seed)
         self.policies = has_policies(seed)
-        self.voters = self.file.cluster.voters
+        self.file, self.next_voters = with_next_voters(self.file, seed)
+        self.files = dict.fromkeys(self.file.places(), self.file)
+        """What a service that starts at each place reads."""
+        self.voters = list(dict.fromkeys([*self.file.cluster.voters, *(self.next_voters or ())]))
         quotient = self.timing.ttl / (self.timing.ttl - self.timing.margin)
         drift = 0.98 * (quotient - 1) / (quotient + 1)
         names = [*self.file.nodes, *self.file.witnesses]

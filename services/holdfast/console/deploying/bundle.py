@@ -58,7 +58,7 @@ def make(text: str, place: str, secrets: Files, image: str | None) -> Files:
         format=FORMAT,
         place=place,
         addresses=here.all_addresses(),
-        voter=place in cluster.cluster.voters,
+        voter=place in cluster.cluster.all_voters(),
         watchdog=node.watchdog.device if node and node.watchdog else None,
         services=wanted,
         bus_health=f"{monitor_host(here.address)}:{here.bus.monitor_port}",

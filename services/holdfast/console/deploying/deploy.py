@@ -58,10 +58,7 @@ async def upgrade(package: Path, /, *, options: Options = USUAL) -> int:
         rollout.text = await rollout.in_use()
         await rollout.survey()
         _require_one_file(rollout)
-        for place in rollout.places:
-            if not place.runs:
-                cure = "start it first: `holdfast deploy`"
-                raise HoldfastError("Holdfast does not run there", place=place.name, cure=cure)
+        rollout.need_all()
         await rollout.prepare(software, upgrade=True)
         await rollout.permit()
         await rollout.change()

@@ -51,9 +51,9 @@ def owned(status: StatusReply, node: str) -> list[str]:
 
 
 def heard(status: StatusReply, cluster: ClusterFile, place: str) -> bool:
-    """Whether some machine lives as that place."""
+    """Whether some machine lives as that place. A witness is heard by its votes alone."""
     if place in cluster.witnesses:
-        return place not in status.silent_voters
+        return place in cluster.cluster.all_voters() and place not in status.silent_voters
     return any(one.node == place and one.state == "alive" for one in status.nodes)
 
 

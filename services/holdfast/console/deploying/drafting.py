@@ -66,9 +66,10 @@ def with_node(text: str, name: str, address: str, fencing: Fencing) -> str:
 
 
 def without_node(text: str, name: str) -> str:
-    """Without a host, also in the groups. Raises HoldfastError if something needs it."""
+    """Without a host or witness, also in groups. Raises HoldfastError if something needs it."""
     tree = _document(text)
     tree["nodes"].pop(name, None)
+    tree.get("witnesses", {}).pop(name, None)
     for group in tree.get("groups", {}).values():
         if name in group["nodes"]:
             group["nodes"].remove(name)
@@ -76,9 +77,23 @@ def without_node(text: str, name: str) -> str:
 
 
 def with_witness_at(text: str, name: str, address: str) -> str:
-    """With another address for a witness. Raises HoldfastError."""
+    """With a witness at that address, new or not. Raises HoldfastError."""
     tree = _document(text)
+    if "witnesses" not in tree:
+        tree["witnesses"] = {name: {"address": address}}
+    elif name not in tree["witnesses"]:
+        tree["witnesses"][name] = {"address": address}
     tree["witnesses"][name]["address"] = address
+    return _checked(tree)
+
+
+def with_voters(text: str, voters: list[str], next_voters: Sequence[str] = ()) -> str:
+    """With that list, and the one that it changes to. Raises HoldfastError."""
+    tree = _document(text)
+    tree["cluster"]["voters"] = voters
+    tree["cluster"].pop("next_voters", None)
+    if next_voters:
+        tree["cluster"]["next_voters"] = list(next_voters)
     return _checked(tree)
 
 

@@ -1,4 +1,4 @@
-"""`holdfast node add`, `node remove`, `witness replace`. The list of voters stays as it is."""
+"""Adding, removing and replacing hosts and witnesses. The list of voters stays as it is."""
 
 from pathlib import Path
 
@@ -16,8 +16,6 @@ from holdfast.errors import HoldfastError
 
 UNFENCED_FOR = 86_400.0
 """Seconds in which a removal that was cut short can be finished."""
-_VOTERS = "the list of voters cannot change while the cluster runs"
-_CHANGE_VOTERS = "follow `Exchange a voter` or `Change the voters` in docs/operate.md"
 
 
 async def add_node(
@@ -37,45 +35,75 @@ async def add_node(
     async with begin(options, f"node add {name}") as rollout:
         rollout.need_systemd()
         rollout.text = drafting.with_node(await rollout.in_use(), name, address, fencing)
-        await rollout.survey()
-        _certify(rollout, name)  # an earlier attempt may have had another address
-        await rollout.prepare(software)
-        await rollout.permit()
-        await rollout.change()
-        await rollout.finish()
+        await _add(rollout, name, software)
     say(f"To let a group run on {name}, add it to the group's `nodes`: holdfast config edit")
     return 0
 
 
+async def add_witness(witness: str, package: Path, /, *, options: Options = USUAL) -> int:
+    """Add a witness. It has no vote until `holdfast voters set` gives it one.
+
+    Parameters
+    ----------
+    witness
+        The new witness, as arbiter=10.0.0.9.
+    package
+        The wheel, or folder of wheels, of the cluster's version.
+    """
+    name, address = drafting.pair(witness, "WITNESS", "arbiter=10.0.0.9")
+    software = read_package(package)
+    async with begin(options, f"witness add {name}") as rollout:
+        rollout.need_systemd()
+        in_use = await rollout.in_use()
+        known = parsed(in_use).witnesses.get(name)
+        if known is not None and known.address != address:
+            cure = "choose another name, or move it with `holdfast witness replace`"
+            raise HoldfastError("the cluster has such a witness", place=name, cure=cure)
+        rollout.text = drafting.with_witness_at(in_use, name, address)
+        await _add(rollout, name, software)
+    return 0
+
+
+async def _add(rollout: Rollout, name: str, software: installer.Package) -> None:
+    await rollout.survey()
+    _certify(rollout, name)  # an earlier attempt may have had another address
+    await rollout.prepare(software)
+    await rollout.permit()
+    await rollout.change()
+    await rollout.finish()
+
+
 async def remove_node(node: str, /, *, gone: bool = False, options: Options = USUAL) -> int:
-    """Remove an empty host without a vote: stop its services and delete its keys, not its data.
+    """Remove an empty place without a vote: stop its services and delete its keys, not its data.
 
     Parameters
     ----------
     node
-        The host.
+        The host or witness.
     gone
         The machine is off for good: do not try to reach it.
     """
     async with begin(options, f"node remove {node}") as rollout:
         rollout.need_systemd()
         in_use, cluster = await rollout.in_use(), await rollout.cluster()
-        if node in parsed(in_use).cluster.voters:
-            raise HoldfastError(f"has a vote, and {_VOTERS}", place=node, cure=_CHANGE_VOTERS)
+        if node in parsed(in_use).cluster.all_voters():
+            cure = "give its vote to another place first: `holdfast voters set`"
+            raise HoldfastError("has a vote", place=node, cure=cure)
         # The folder's file has it until a removal is complete.
-        if node not in parsed(in_use).nodes | parsed(rollout.text).nodes:
-            cure = f"one of: {', '.join(parsed(in_use).nodes)}"
-            raise HoldfastError("there is no such host", place=node, cure=cure)
+        if node not in parsed(in_use).places() | parsed(rollout.text).places():
+            cure = f"one of: {', '.join(parsed(in_use).places())}"
+            raise HoldfastError("there is no such place", place=node, cure=cure)
         await _require_empty(rollout, node)
         rollout.text = drafting.without_node(in_use, node)
         cluster.absent.add(node)
         await rollout.survey()
         await rollout.prepare(None)
         await rollout.permit()
-        if node in parsed(in_use).nodes:
+        if node in parsed(in_use).places():
             await _require_reached(rollout, in_use, node, gone=gone)
             await cluster.settled()
-            await cluster.spare(node, UNFENCED_FOR)
+            if node in parsed(in_use).nodes:
+                await cluster.spare(node, UNFENCED_FOR)
             await _require_empty(rollout, node)
             await _retire(rollout, in_use, node, options, gone=gone)
         await rollout.change()
@@ -105,8 +133,8 @@ async def replace_witness(
         rollout.need_systemd()
         in_use, cluster = await rollout.in_use(), await rollout.cluster()
         if name not in parsed(in_use).witnesses:
-            cure = f"keep the old witness's name, or {_CHANGE_VOTERS}"
-            raise HoldfastError(f"is no witness, and {_VOTERS}", place=name, cure=cure)
+            cure = "keep the old witness's name, or use `witness add` and `holdfast voters set`"
+            raise HoldfastError("is no witness", place=name, cure=cure)
         rollout.text = drafting.with_witness_at(in_use, name, address)
         await rollout.survey()
         _certify(rollout, name)

@@ -96,6 +96,13 @@ class Rollout:
             cure = "follow `Change or upgrade a place` in docs/containers.md"
             raise HoldfastError("the places run in containers", place=self._reason, cure=cure)
 
+    def need_all(self) -> None:
+        """Every place must run."""
+        for place in self.places:
+            if not place.runs:
+                cure = "start it first: `holdfast deploy`"
+                raise HoldfastError("Holdfast does not run there", place=place.name, cure=cure)
+
     async def in_use(self) -> str:
         """The cluster file in use, which may have groups that the folder's lacks."""
         cluster = await self.cluster()
@@ -193,7 +200,7 @@ class Rollout:
         missing = [one for one in self.places if not one.runs]
         await self._no_twins(missing)
         # Voters first: a restart must leave a majority. Other hosts last, when all know them.
-        late = [one for one in missing if one.name not in wanted.cluster.voters]
+        late = [one for one in missing if one.name not in wanted.cluster.all_voters()]
         cluster.absent |= {one.name for one in late}
         await self.start(one for one in missing if one not in late)
         if self.home.settings().image is None:
@@ -233,10 +240,14 @@ class Rollout:
             return
         status = await cluster.settled()
         stale.sort(key=lambda one: (one.name in wanted.nodes, len(owned(status, one.name))))
-        for place in stale:
+        # Who gains a vote comes first, who loses it last: a restart must leave every majority.
+        gains = {one.name: _votes(one, self.text) - _votes(one, one.found["text"]) for one in stale}
+        for place in sorted(stale, key=lambda one: -gains[one.name]):
             others = [one for one in places if one is not place]
             await _all(one.remote.run(installer.ready, one.files) for one in others)
             await self._turn(place)
+            if gains[place.name] < 0:
+                await cluster.streams_left(place.name, self.home.path / place.name)
 
     async def relieve(self, name: str) -> None:
         """If this place leads, let another one."""
@@ -302,6 +313,10 @@ async def begin(options: Options, reason: str) -> AsyncIterator[Rollout]:
     """`reason` is for the record. Raises HoldfastError."""
     async with AsyncExitStack() as stack:
         yield Rollout(stack.enter_context(locked(options.state)), options, reason, stack)
+
+
+def _votes(place: Place, text: str) -> bool:
+    return place.name in parsed(text).cluster.all_voters()
 
 
 async def _install(place: Place, package: Package, *, host: bool) -> None:

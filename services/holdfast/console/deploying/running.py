@@ -3,10 +3,12 @@
 import getpass
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
+from pathlib import Path
 
 from rich.console import Console
 
 from holdfast.bus.bus import Bus
+from holdfast.bus.members import keepers
 from holdfast.clock import monotonic
 from holdfast.console import maintenance
 from holdfast.console.ask import ASK_TIMEOUT, status_where
@@ -69,6 +71,16 @@ class Running:
             problem = f"is not healthy: {'; '.join(wrong)}"
             raise HoldfastError(problem, place=self._cluster.name, cure=AGAIN)
         return status
+
+    async def streams_left(self, place: str, secrets: Path) -> None:
+        """Wait until the leader has moved the records of a former voter to the others."""
+        say(f"{place}: handing its records over")
+        deadline = monotonic() + self._timeout
+        while place in (found := await keepers(self.bus.servers, secrets)) or not found:
+            if monotonic() > deadline:
+                cure = "the leading decider's log tells why; correct that, and run this again"
+                raise HoldfastError("still counts as a keeper of records", place=place, cure=cure)
+        await self.settled()
 
     async def empty(self, node: str) -> None:
         """Move its groups away, in order."""

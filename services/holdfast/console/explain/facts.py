@@ -112,7 +112,7 @@ def _place(cluster: ClusterFile, name: str) -> Place:
         kind="host" if is_host else "witness",
         addresses={network: described.address_in(network) for network in cluster.network_names()},
         ports=[described.bus.client_port, described.bus.route_port],
-        votes=name in cluster.cluster.voters,
+        votes=name in cluster.cluster.all_voters(),
         proof=_proof(cluster, described) if isinstance(described, Node) else [],
     )
 

@@ -28,7 +28,7 @@ PROBE = "fence"
 def on_tick(turn: Turn) -> None:
     """Ask about the next node that is due; judge what was answered about one."""
     state = turn.state
-    if not state.recording or state.place not in state.cluster.cluster.voters:
+    if not state.recording or state.place not in state.cluster.cluster.all_voters():
         return
     for number, view in enumerate(state.nodes.values()):
         if not state.cluster.nodes[view.node].fence:
@@ -84,7 +84,7 @@ def shown(state: State, view: NodeView) -> list[SignalSummary]:
 
 
 def _first(state: State, number: int) -> float:
-    rank = state.cluster.cluster.voters.index(state.place)
+    rank = state.cluster.cluster.all_voters().index(state.place)
     return state.started + FIRST + APART * (number + rank * len(state.nodes))
 
 

@@ -28,13 +28,15 @@ RENEWALS_PER_TTL = 6
 
 def votes(state: State) -> bool:
     """Whether this place has a vote. One without never leads, and looks into nothing by itself."""
-    return state.place in state.cluster.cluster.voters
+    return state.place in state.cluster.cluster.all_voters()
 
 
 def rank(state: State) -> int:
     """This candidate's place in the order of standing, the leader that is gone not counted."""
     gone = state.leader if state.leader != state.place else ""
-    return [voter for voter in state.cluster.cluster.voters if voter != gone].index(state.place)
+    return [voter for voter in state.cluster.cluster.all_voters() if voter != gone].index(
+        state.place
+    )
 
 
 def on_leader_seen(turn: Turn, seen: LeaderSeen) -> None:

@@ -18,7 +18,7 @@ from holdfast.wire import Vote
 def on_vote(turn: Turn, vote: Vote) -> None:
     """A voter answered, whatever it answered."""
     state = turn.state
-    if vote.stored.lease != LEADER_LEASE or vote.voter not in state.cluster.cluster.voters:
+    if vote.stored.lease != LEADER_LEASE or vote.voter not in state.cluster.cluster.all_voters():
         return
     silent = {voter: trail for voter, trail in state.silent_voters.items() if voter != vote.voter}
     turn.state = replace(
@@ -36,7 +36,7 @@ def on_vote(turn: Turn, vote: Vote) -> None:
 def on_tick(turn: Turn) -> None:
     """Say, once, which voter has fallen silent. Leaders only: nobody else asks them often."""
     state = turn.state
-    for voter in state.cluster.cluster.voters:
+    for voter in state.cluster.cluster.all_voters():
         since = max(state.voters_heard.get(voter, 0.0), state.leading_since)
         silent = turn.now - since
         if voter in state.silent_voters or silent < 2 * state.timing.suspect_after:

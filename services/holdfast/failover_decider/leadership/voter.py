@@ -19,14 +19,15 @@ from holdfast.lease import (
     VoterState,
     another_electorate,
     answer,
-    electorate,
+    changing,
     forgotten,
     inherited,
     learn,
-    outstanding,
     pledged,
     settled,
+    teach,
 )
+from holdfast.lease.quorum import covers, lists, members
 from holdfast.local.stopping import end
 from holdfast.structs import replace
 from holdfast.timing import Timing
@@ -49,7 +50,7 @@ _log = logging.getLogger("holdfast.voter")
 
 
 class Voter:
-    """One voter of those in `voters`. `seen` hears whatever happens to the leadership lease,
+    """One voter of those in `filed`. `seen` hears whatever happens to the leadership lease,
     `reject` of messages that do not count: subject, kind and reason. `buckets` is told to who asks.
     `sitting` says whether it may vote, or another machine of this name does.
 
@@ -62,21 +63,22 @@ class Voter:
         place: str,
         folder: Path,
         timing: Timing,
-        voters: list[str],
+        filed: str,
         seen: Callable[[LeaderSeen], None],
         reject: Callable[[str, str, str], None],
         buckets: Callable[[], dict[str, str]] = dict,
         sitting: Sitting | None = None,
     ) -> None:
-        self._bus, self._place, self._voters, self._seen = bus, place, voters, seen
+        self._bus, self._place, self._voters, self._seen = bus, place, members(filed), seen
         self._reject, self._buckets, self._sitting = reject, buckets, sitting
         self._path = folder / "voter.json"
         self._lock = asyncio.Lock()
         self._lost = asyncio.Event()
         self.notice = ""
         """What the leader is to know of this place, told with every vote for it."""
+        self._progress = ""
         terms, self._pledge = voter_store.load_all(
-            self._path, max_ttl=timing.ttl, electorate=electorate(voters)
+            self._path, max_ttl=timing.ttl, electorate=lists(filed)[0]
         )
         voter_store.store_pledge(self._path, self._pledge)
         if sitting is not None:
@@ -89,6 +91,8 @@ class Voter:
             max_ttl=timing.ttl,
             longest_ttl=self._pledge.longest_ttl,
             electorate=self._pledge.electorate,
+            step=self._pledge.step,
+            filed=filed,
             unnamed=self._pledge.unnamed,
             blank=terms is None,
             terms=terms or {},
@@ -106,10 +110,10 @@ class Voter:
 
         It goes on voting among those: what runs, runs on, until the file is right again.
         """
-        if self._state.electorate == electorate(self._voters):
+        if covers(self._state.filed, self._state.electorate):
             return ""
         return (
-            f"the cluster file names the voters {electorate(self._voters)}, but this one votes "
+            f"the cluster file names the voters {self._state.filed}, but this one votes "
             f"among {self._state.electorate}: {CHANGED}"
         )
 
@@ -148,10 +152,46 @@ class Voter:
             if not learnt.blank:
                 async with self._lock:
                     await self._pledge_lasting(learnt)
+                    await self._pledge_step(learnt)
                     await self._store_and_adopt(learnt)
                 _log.info("this voter has its memory: %d leases", len(learnt.terms))
                 return
             await asyncio.sleep(LEARN_AGAIN)
+
+    async def change(self, nodes: list[str]) -> None:
+        """Follow a change of the voters that the cluster file names, or that this place missed."""
+        while self._state.blank or not changing.arrived(self._state):
+            await asyncio.sleep(LEARN_AGAIN)
+            if self._state.blank:
+                continue
+            asked_at = clock.monotonic()
+            replies = {reply.voter: reply for reply in await self.ask_others()}
+            try:
+                await self._step(replies, nodes, asked_at)
+                self._progress = changing.progress(self._state, replies, nodes)[:1000]
+            except voter_store.VoterStoreError as error:
+                self._progress = f"the list of voters cannot change: {error}"[:1000]
+        self._progress = changing.progress(self._state, {}, nodes)
+
+    async def _step(self, replies: dict[str, Terms], nodes: list[str], asked_at: float) -> None:
+        async with self._lock:
+            await self._settle()
+            now = clock.monotonic()
+            state = changing.advance(self._state, replies, nodes, asked_at=asked_at, now=now)
+            if state is self._state:
+                return
+            # The terms first: under the new list it must never vote without them.
+            await self._store_and_adopt(replace(self._state, terms=state.terms))
+            await self._pledge_step(state)
+            if not self._state.blank:  # a copy of this machine may have turned up meanwhile
+                self._state = state
+        _log.info("this voter now votes among %s", state.electorate)
+
+    async def _pledge_step(self, state: VoterState) -> None:
+        pledge = replace(self._pledge, electorate=state.electorate, step=state.step)
+        if pledge != self._pledge:
+            await asyncio.to_thread(voter_store.store_pledge, self._path, pledge)
+            self._pledge = pledge
 
     async def ask_others(self) -> list[Terms]:
         """What each of the others tells; fewer when not all answer."""
@@ -160,7 +200,8 @@ class Voter:
         return [reply for reply in asked if reply is not None]
 
     async def _ask(self, other: str) -> Terms | None:
-        question = Learn(voter=self._place, electorate=self._state.electorate)
+        among = self._state.electorate if self.misled else self._state.filed
+        question = Learn(voter=self._place, electorate=among)
         try:
             reply = await self._bus.request(
                 subjects.lease(other), question, LeaseReply, timeout=1.0
@@ -180,7 +221,7 @@ class Voter:
             self._reject(subjects.lease(self._place), "electorate", f"{stranger}: {CHANGED}")
         async with self._lock:
             if isinstance(request, Learn):
-                return self._told()
+                return replace(teach(self._state, clock.monotonic()), buckets=self._buckets())
             await self._settle()
             result = await self._answer(request)
             if result.store is not None:
@@ -188,8 +229,8 @@ class Voter:
             self._state = result.state
         if request.lease == LEADER_LEASE and result.vote.granted:
             self._report(request.successor if isinstance(request, Release) else "")
-            if self.notice:
-                return msgspec.structs.replace(result.vote, reason=self.notice)
+            if notice := self._progress or self.notice:
+                return msgspec.structs.replace(result.vote, reason=notice)
         return result.vote
 
     async def _answer(self, request: Renew | Claim | Release) -> Answer:
@@ -230,17 +271,6 @@ class Voter:
         voter_store.set_aside(self._path)
         self._state = forgotten(self._state, clock.monotonic())
         self._lost.set()
-
-    def _told(self) -> Terms:
-        return Terms(
-            voter=self._place,
-            blank=self._state.blank,
-            terms=list(self._state.terms.values()),
-            electorate=self._state.electorate,
-            longest_ttl=self._state.bound,
-            promised=outstanding(self._state.lasting, clock.monotonic()),
-            buckets=self._buckets(),
-        )
 
     async def _settle(self) -> None:
         """Let longer promises be over, on disk, too, if they are."""

@@ -28,6 +28,7 @@ class Pledge(msgspec.Struct, frozen=True, kw_only=True):
     longest_ttl: float
     electorate: str
     unnamed: bool = False
+    step: int = 0
     lasting: Seconds = {}
     """The longest promises that were given for announced work on the network."""
     without_work: float = 0.0
@@ -77,7 +78,7 @@ def load_all(
         longest = LONGEST_TTL if older else max_ttl
         return terms, Pledge(longest_ttl=longest, electorate=electorate, unnamed=older)
     if terms is None:
-        pledge = replace(pledge, electorate=electorate, unnamed=False)
+        pledge = replace(pledge, electorate=electorate, unnamed=False, step=0)
     return terms, replace(pledge, longest_ttl=max(max_ttl, pledge.longest_ttl))
 
 

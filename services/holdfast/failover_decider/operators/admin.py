@@ -115,7 +115,7 @@ class Admin:
                 return await self._configurations.apply(request)
             case ConfigurationRequest():
                 return await self._configurations.tell(request)
-            case LeadRequest(place=place) if place not in self._rt.cluster.cluster.voters:
+            case LeadRequest(place=place) if place not in self._rt.cluster.cluster.all_voters():
                 return Refused(reason=f"{place} is not a voter of this cluster")
             case LeadRequest():
                 reply = status(self._state(), clock.monotonic())

@@ -134,7 +134,7 @@ def predict(
         unserved=[end.group for end in groups if not end.served],
         at_rest_after=round(world.changed_at, 3) if rested else None,
         removed={name: before.get(name) for name in cluster.groups if name not in kept},
-        missing=[place for place in cluster.cluster.voters if place not in snapshots],
+        missing=[place for place in cluster.cluster.all_voters() if place not in snapshots],
     )
 
 
