@@ -7,7 +7,7 @@ from holdfast.checks import probe
 from holdfast.failover_decider.moves import moves, orders
 from holdfast.failover_decider.placement import placement
 from holdfast.failover_decider.rules import again
-from holdfast.recovery.kinds import command
+from holdfast.kinds.command import running as command
 from tests.simulation.planted import Bug, _both
 
 

@@ -7,11 +7,11 @@ from pathlib import Path
 
 from holdfast import clock, ids
 from holdfast.config.model import ProcessResource
-from holdfast.recovery.deadman import DeadMan
+from holdfast.kinds.process.running import ProcessKind
 from holdfast.recovery.following import Follower
-from holdfast.recovery.kinds.process import ProcessKind
 from holdfast.recovery.messages import RunAction
 from holdfast.recovery.state import ResourceState
+from holdfast.workloads.deadman import DeadMan
 from tests.support.waiting import until
 
 

@@ -10,14 +10,14 @@ import pytest
 
 from holdfast import clock, ids
 from holdfast.config.model import CommandResource
+from holdfast.kinds.command.running import CommandKind
 from holdfast.local import cgroup
 from holdfast.local.cgroup import Cgroup
-from holdfast.recovery import processes
-from holdfast.recovery.deadman import DeadMan
-from holdfast.recovery.kinds.command import CommandKind
 from holdfast.recovery.messages import RunAction
-from holdfast.recovery.processes import Workload
 from holdfast.recovery.state import ResourceState
+from holdfast.workloads import processes
+from holdfast.workloads.deadman import DeadMan
+from holdfast.workloads.processes import Workload
 from tests.support.program import Resource, open_folder
 from tests.support.waiting import gone, until
 

@@ -11,11 +11,11 @@ import pytest
 from holdfast import clock, ids
 from holdfast.config.model import CommandResource, ProcessResource
 from holdfast.kinds.base import ActionFailed
-from holdfast.recovery.deadman import DeadMan
-from holdfast.recovery.kinds.command import CommandKind
-from holdfast.recovery.kinds.process import ProcessKind
+from holdfast.kinds.command.running import CommandKind
+from holdfast.kinds.process.running import ProcessKind
 from holdfast.recovery.messages import RunAction, Spawned
 from holdfast.recovery.state import ResourceState, Verb
+from holdfast.workloads.deadman import DeadMan
 from tests.support.hands_hung import hung_log, hung_program
 from tests.support.waiting import until
 

@@ -14,14 +14,14 @@ import pytest
 from holdfast import clock, ids
 from holdfast.config.model import ProcessResource
 from holdfast.kinds.base import ActionFailed
+from holdfast.kinds.process.running import ProcessKind
 from holdfast.local.child_log import MAX_BYTES, last_line
-from holdfast.recovery import children, gate, gated, processes
-from holdfast.recovery.deadman import DeadMan
-from holdfast.recovery.kinds.process import ProcessKind
-from holdfast.recovery.launcher import Launcher
 from holdfast.recovery.messages import RunAction, Spawned
-from holdfast.recovery.processes import Process, Workload
 from holdfast.recovery.state import ResourceState
+from holdfast.workloads import children, gate, gated, processes
+from holdfast.workloads.deadman import DeadMan
+from holdfast.workloads.launcher import Launcher
+from holdfast.workloads.processes import Process, Workload
 from tests.support.waiting import until
 
 Spawn = Callable[..., Process]

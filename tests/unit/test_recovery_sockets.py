@@ -24,7 +24,7 @@ async def test_a_new_volumes_socket_is_known(
 
         def hold(self, _known: object) -> None: ...
 
-    monkeypatch.setattr(build, "CommandKind", Kind)
+    monkeypatch.setattr("holdfast.kinds.command.kind.CommandKind", Kind)
     served: dict[str, str] = {}
     nobody: Any = None
     builder = build.Builder(

@@ -4,28 +4,25 @@ import asyncio
 from collections.abc import Awaitable, Callable
 
 from holdfast.bus.bus import Bus
-from holdfast.config.model import ProcessResource, Resource, VolumeResource
+from holdfast.config.model import Resource
 from holdfast.kinds import registry
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.adoptable import Adoptable, unmanaged
-from holdfast.kinds.base import Host, Kind, Severable
-from holdfast.kinds.filesystem.section import FilesystemResource
+from holdfast.kinds.base import Kind, Severable
+from holdfast.kinds.site import Site
 from holdfast.recovery.actor import Actor, Inputs
-from holdfast.recovery.deadman import DeadMan
 from holdfast.recovery.executor import Executor
 from holdfast.recovery.journal import Journal
 from holdfast.recovery.kinds.changed import ChangedKind
-from holdfast.recovery.kinds.command import CommandKind
 from holdfast.recovery.kinds.leased import LeasedKind
-from holdfast.recovery.kinds.process import ProcessKind
 from holdfast.recovery.kinds.unmanaged import UnmanagedKind
-from holdfast.recovery.kinds.volume import VolumeKind
 from holdfast.recovery.messages import Resumed, Spawned
 from holdfast.recovery.plan import GroupPlan
 from holdfast.recovery.recorder import Recorder
 from holdfast.recovery.state import GroupState, blank
 from holdfast.recovery.suspended import Suspended
 from holdfast.structs import replace
+from holdfast.workloads.deadman import DeadMan
 
 
 class Builder:
@@ -101,43 +98,32 @@ class Builder:
     def _kind(
         self, plan: GroupPlan, name: str, config: Resource, spawned: Callable[[Spawned], None]
     ) -> Kind:
-        log = self._journal.logs / f"{plan.group}.{name}.log"
-        commands = config.commands()
-        if isinstance(config, FilesystemResource):
-            commands = config.commands(self._sockets().get(config.volume or "", ""))
-        if commands is not None:
-            return CommandKind(
-                commands, node=plan.node, log=log, dead_man=self._dead_man, spawned=spawned
-            )
-        match config:
-            case ProcessResource():
-                return ProcessKind(
-                    config, node=plan.node, log=log, dead_man=self._dead_man, spawned=spawned
-                )
-            case VolumeResource():
-                return VolumeKind(config, node=plan.node, boot=plan.boot, bus=self._bus)
-            case AddressResource():
-                return self._address(plan, name, config)
-            case _:
-                return self._registered(plan, name, config)
+        site = Site(
+            node=plan.node,
+            boot=plan.boot,
+            log=self._journal.logs / f"{plan.group}.{name}.log",
+            dead_man=self._dead_man,
+            spawned=spawned,
+            bus=self._bus,
+            volumes=self._sockets(),
+        )
+        kind = registry.make(config, site)
+        if unmanaged(config) and isinstance(kind, Adoptable):
+            return UnmanagedKind(kind, self._dead_man, f"{plan.group}/{name}")
+        if isinstance(kind, Severable):
+            kind = LeasedKind(kind, self._dead_man, f"{plan.group}/{name}")
+        if isinstance(config, AddressResource):
+            return self._address(plan, name, config, kind)
+        return kind
 
-    def _address(self, plan: GroupPlan, name: str, config: AddressResource) -> Kind:
+    def _address(self, plan: GroupPlan, name: str, config: AddressResource, kind: Kind) -> Kind:
         """The object that started an address keeps putting it back until it is told to stop, so
         it must outlive its actor when the cluster file changes."""
         key = (plan.group, name, config.ending())
-        kind = self._registered(plan, name, config)
         if key in self._addresses:
             was, keeper = self._addresses[key]
             kind = keeper if was == config else ChangedKind(keeper, kind, _nothing_to_forget)
         self._addresses[key] = config, kind
-        return kind
-
-    def _registered(self, plan: GroupPlan, name: str, config: Resource) -> Kind:
-        kind = registry.make(config, Host(plan.node, plan.boot))
-        if unmanaged(config) and isinstance(kind, Adoptable):
-            return UnmanagedKind(kind, self._dead_man, f"{plan.group}/{name}")
-        if isinstance(kind, Severable):
-            return LeasedKind(kind, self._dead_man, f"{plan.group}/{name}")
         return kind
 
 

@@ -11,10 +11,10 @@ from pathlib import Path
 
 from holdfast import clock
 from holdfast.local import cgroup
-from holdfast.recovery import log_keeping, processes, proctable
-from holdfast.recovery.deadman import DeadMan
-from holdfast.recovery.processes import Process, Workload
-from holdfast.recovery.proctable import Table
+from holdfast.workloads import log_keeping, processes, proctable
+from holdfast.workloads.deadman import DeadMan
+from holdfast.workloads.processes import Process, Workload
+from holdfast.workloads.proctable import Table
 
 EVERY = 1.0
 SHARE = 0.01

@@ -19,7 +19,6 @@ from holdfast.lease import electorate
 from holdfast.local.stopping import end
 from holdfast.recovery.actor import Actor
 from holdfast.recovery.build import Builder
-from holdfast.recovery.deadman import DeadMan
 from holdfast.recovery.following import Follower
 from holdfast.recovery.groups import Groups
 from holdfast.recovery.journal import Journal
@@ -38,6 +37,7 @@ from holdfast.service import Runtime
 from holdfast.structs import replace
 from holdfast.wire import Look, Looked, MonitorPulse, Order, OrderReply, Pulse, Suspend
 from holdfast.wire.surveys import Survey, Surveyed
+from holdfast.workloads.deadman import DeadMan
 
 LOST = "no majority of voters renewed the lease in time, or it was taken away"
 _log = logging.getLogger("holdfast.recovery")

@@ -15,7 +15,6 @@ from holdfast.bus.paths import Paths
 from holdfast.lease import HolderState, node_lease
 from holdfast.lease.quorum import members
 from holdfast.local.stopping import end
-from holdfast.recovery.deadman import DeadMan
 from holdfast.recovery.journal import Journal, JournalError, StoredLease
 from holdfast.recovery.suspended import Suspended
 from holdfast.recovery.tenure import Tenure
@@ -23,6 +22,7 @@ from holdfast.structs import replace
 from holdfast.timing import Timing
 from holdfast.wire import Claim, Renew, Vote
 from holdfast.wire.leases import LONGEST_WORK
+from holdfast.workloads.deadman import DeadMan
 
 ANSWER_WITHIN_ROUNDS = 2.0
 _log = logging.getLogger("holdfast.recovery")

@@ -4,6 +4,7 @@ import msgspec
 
 from holdfast.events import Draft
 from holdfast.kinds.base import RunAction
+from holdfast.kinds.base import Spawned as Spawned
 from holdfast.recovery.state import GroupState
 from holdfast.wire import Order, OrderReply, SignalSummary
 
@@ -44,18 +45,6 @@ class SignalHeard(msgspec.Struct, frozen=True):
     """A signal from a pulse of this node; it is repeated with every pulse until it is ok."""
 
     signal: SignalSummary
-
-
-class Spawned(msgspec.Struct, frozen=True):
-    """A start has brought a process to life; whether it works is not known yet.
-
-    `token` tells whether it is the newest start's: an action given up may still have spawned one.
-    """
-
-    resource: str
-    token: str
-    instance: str
-    pid: int
 
 
 class ActionDone(msgspec.Struct, frozen=True):

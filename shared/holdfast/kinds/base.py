@@ -4,7 +4,8 @@ A kind is a package. Its modules:
 
 - `section`: a `ResourceSection`, its section of the cluster file, and the `MEANINGS` of its keys;
 - `kind`: `make(config, host) -> Kind`, for recovery, and `missing(config)`: why this node could not
-  run it, as far as is certain, "" if nothing speaks against it;
+  run it, as far as is certain, "" if nothing speaks against it. The host is a `site.Site`. A kind
+  whose section has `commands` needs no `make`;
 - `watch`: `make(config, known) -> Watcher`, for the monitor; without it only checks are run.
 """
 
@@ -61,6 +62,18 @@ class RunAction(msgspec.Struct, frozen=True):
     """Seconds that a start may take beyond its time-out, as long as it lives."""
     handover: bool = False
     """Of a stop: the group is well, and is to start on another node within this incident."""
+
+
+class Spawned(msgspec.Struct, frozen=True):
+    """A start has brought a process to life; whether it works is not known yet.
+
+    `token` tells whether it is the newest start's: an action given up may still have spawned one.
+    """
+
+    resource: str
+    token: str
+    instance: str
+    pid: int
 
 
 class ActionFailed(Exception):

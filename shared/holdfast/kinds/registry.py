@@ -19,6 +19,7 @@ from holdfast.kinds.base import Host, Kind, ResourceState, Watcher
 from holdfast.kinds.section import ResourceSection
 
 GROUP = "holdfast.kinds"
+_BY_COMMANDS = "holdfast.kinds.command.kind"
 _log = logging.getLogger("holdfast.kinds")
 
 
@@ -55,7 +56,8 @@ def complete(config: ResourceSection) -> bool:
 def make(config: ResourceSection, host: Host) -> Kind:
     """What starts and stops a resource."""
     try:
-        kind: Kind = _module(config, "kind").make(config, host)
+        maker = _offered(config, "make") or importlib.import_module(_BY_COMMANDS).make
+        kind: Kind = maker(config, host)
     except ImportError as error:
         return AbsentKind(explain(error))
     return kind
@@ -63,10 +65,9 @@ def make(config: ResourceSection, host: Host) -> Kind:
 
 async def missing(config: ResourceSection) -> str:
     """Why this node could not run a resource, as far as is certain; "" if nothing is."""
-    if importlib.util.find_spec(f"{_package(config)}.kind") is None:
-        return ""
     try:
-        said: str = await _module(config, "kind").missing(config)
+        ask = _offered(config, "missing")
+        said: str = await ask(config) if ask else ""
     except ImportError as error:
         return explain(error)
     return said
@@ -98,6 +99,13 @@ def _modules() -> Iterator[tuple[str, Any]]:
             _log.error("kind %s of the package %s cannot be used: %r", name, package, error)
             continue
         yield name, module
+
+
+def _offered(config: ResourceSection, function: str) -> Any:
+    """That function of its module `kind`; None if there is none. Raises ImportError."""
+    if importlib.util.find_spec(f"{_package(config)}.kind") is None:
+        return None
+    return getattr(_module(config, "kind"), function, None)
 
 
 def _module(config: ResourceSection, name: str) -> Any:

@@ -1,4 +1,4 @@
-"""The dead man's switch as `recovery/deadman.py` has it: SIGKILL at the end, whatever hangs."""
+"""The dead man's switch as `workloads/deadman.py` has it: SIGKILL at the end, whatever hangs."""
 
 from typing import TYPE_CHECKING
 

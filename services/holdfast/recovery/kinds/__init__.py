@@ -1,1 +1,1 @@
-"""Resource kinds: how something is started and stopped, and how it is known to be stopped."""
+"""What recovery wraps around a kind: the lease, a changed section, `managed = false`."""

@@ -6,8 +6,8 @@ Until its next start two configurations may be what runs: stopped is what both s
 from collections.abc import Awaitable, Callable
 
 from holdfast.kinds.base import ActionFailed, Kind, Running, Stopped
+from holdfast.kinds.command.running import CommandKind
 from holdfast.recovery.journal import JournalError
-from holdfast.recovery.kinds.command import CommandKind
 from holdfast.recovery.messages import RunAction
 from holdfast.recovery.state import ResourceState
 

@@ -9,8 +9,8 @@ from holdfast.kinds.base import (
     Severable,
     Stopped,
 )
-from holdfast.recovery.deadman import DeadMan
-from holdfast.recovery.launcher import LATE
+from holdfast.workloads.deadman import DeadMan
+from holdfast.workloads.launcher import LATE
 
 
 class LeasedKind:

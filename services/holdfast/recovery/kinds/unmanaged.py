@@ -5,7 +5,7 @@ Its stop proves nothing, which is why the cluster file allows such a group only 
 
 from holdfast.kinds.adoptable import Adoptable
 from holdfast.kinds.base import ResourceState, RunAction, Running, Stopped, Unable, epoch_instance
-from holdfast.recovery.deadman import DeadMan
+from holdfast.workloads.deadman import DeadMan
 
 
 class UnmanagedKind:

@@ -1,11 +1,23 @@
-"""Whether this node has the user that a resource's programs run as."""
+"""Commands, for recovery; and whether this node has the user that they run as."""
 
 from holdfast.checks import command
+from holdfast.kinds.command.running import CommandKind
 from holdfast.kinds.program import ProgramSection
-from holdfast.kinds.section import CommandCheck
+from holdfast.kinds.section import CommandCheck, ResourceSection
+from holdfast.kinds.site import Site
 
 NO_SUCH_USER = 2
 """Exit code of getent."""
+
+
+def make(config: ResourceSection, site: Site) -> CommandKind:
+    """For this kind, and for every other one that consists of commands."""
+    commands = config.commands()
+    if commands is None:
+        raise TypeError(f"{type(config).__name__} has no commands, and its kind no `make`")
+    return CommandKind(
+        commands, node=site.node, log=site.log, dead_man=site.dead_man, spawned=site.spawned
+    )
 
 
 async def missing(config: ProgramSection) -> str:

@@ -1,16 +1,24 @@
-"""Whether this node could mount it, as far as is certain. Only looking."""
+"""A file system, for recovery; and whether this node could mount it."""
 
 import asyncio
 import os
 from pathlib import Path
 
+from holdfast.kinds.base import Kind
+from holdfast.kinds.command import kind as by_commands
 from holdfast.kinds.filesystem.section import FilesystemResource
+from holdfast.kinds.site import Site
 from holdfast.kinds.volume.attaching import device, file
 
 KERNEL = Path("/proc/filesystems")
 MODULES = Path("/lib/modules")
 FSTAB = Path("/etc/fstab")
 HELPERS = ("/sbin", "/usr/sbin")
+
+
+def make(config: FilesystemResource, site: Site) -> Kind:
+    """For recovery."""
+    return by_commands.make(config.commands(site.volumes.get(config.volume or "", "")), site)
 
 
 async def missing(config: FilesystemResource) -> str:

@@ -8,8 +8,8 @@ from typing import TYPE_CHECKING, Any
 
 from holdfast.config.model import CommandResource
 from holdfast.kinds.base import ActionFailed, RunAction, Stopped, epoch_instance
+from holdfast.kinds.command.running import CommandKind
 from holdfast.recovery.executor import Executor
-from holdfast.recovery.kinds.command import CommandKind
 from holdfast.recovery.messages import ActionDone
 from holdfast.structs import replace
 from tests.simulation.simulator.machine import Process

@@ -4,8 +4,8 @@ import asyncio
 from typing import TYPE_CHECKING, Any
 
 from holdfast.config.model import VolumeResource
+from holdfast.kinds.volume.kind import VolumeKind
 from holdfast.recovery.executor import Executor
-from holdfast.recovery.kinds.volume import VolumeKind
 from holdfast.recovery.messages import ActionDone, RunAction
 from holdfast.structs import replace
 from tests.simulation.simulator.actions import Action

@@ -5,18 +5,16 @@ from collections.abc import Callable
 from pathlib import Path
 
 from holdfast import clock
-from holdfast.config.model import ProcessResource
-from holdfast.kinds.base import ActionFailed, Running, Stopped
+from holdfast.kinds.base import ActionFailed, ResourceState, RunAction, Running, Spawned, Stopped
+from holdfast.kinds.process.section import ProcessResource
 from holdfast.local import cgroup
 from holdfast.local.cgroup import Cgroup
 from holdfast.local.child_log import last_line
-from holdfast.recovery import children, processes
-from holdfast.recovery.deadman import DeadMan
-from holdfast.recovery.launcher import HANGS, Launcher
-from holdfast.recovery.messages import RunAction, Spawned
-from holdfast.recovery.processes import Process, Workload
-from holdfast.recovery.state import ResourceState
-from holdfast.recovery.termination import NotEnded, terminate
+from holdfast.workloads import children, processes
+from holdfast.workloads.deadman import DeadMan
+from holdfast.workloads.launcher import HANGS, Launcher
+from holdfast.workloads.processes import Process, Workload
+from holdfast.workloads.termination import NotEnded, terminate
 
 
 class ProcessKind:

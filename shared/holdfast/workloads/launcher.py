@@ -17,10 +17,10 @@ from pathlib import Path
 from holdfast import clock
 from holdfast.kinds.base import ActionFailed
 from holdfast.local.cgroup import Cgroup
-from holdfast.recovery import gate, gated, processes
-from holdfast.recovery.children import Child
-from holdfast.recovery.gated import Gated
-from holdfast.recovery.processes import Process, Workload
+from holdfast.workloads import gate, gated, processes
+from holdfast.workloads.children import Child
+from holdfast.workloads.gated import Gated
+from holdfast.workloads.processes import Process, Workload
 
 HANGS = "an earlier action of it hangs while it opens its log or forks"
 LATE = "the lease is about to end: nothing is started any more"

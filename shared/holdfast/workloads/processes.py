@@ -16,8 +16,8 @@ from dataclasses import dataclass
 
 from holdfast import clock
 from holdfast.local.cgroup import Cgroup
-from holdfast.recovery import proctable
-from holdfast.recovery.proctable import Process, Table
+from holdfast.workloads import proctable
+from holdfast.workloads.proctable import Process, Table
 
 __all__ = ["Process", "Workload"]
 

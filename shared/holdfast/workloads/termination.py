@@ -4,9 +4,9 @@ import asyncio
 import signal
 
 from holdfast import clock
-from holdfast.recovery import processes, proctable
-from holdfast.recovery.processes import Process, Workload
-from holdfast.recovery.proctable import Stat
+from holdfast.workloads import processes, proctable
+from holdfast.workloads.processes import Process, Workload
+from holdfast.workloads.proctable import Stat
 
 KILL_GRACE = 3.0
 _CHANGE_USER = frozenset({"su", "sudo", "runuser"})

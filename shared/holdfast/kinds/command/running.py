@@ -8,27 +8,28 @@ from pathlib import Path
 from holdfast import clock
 from holdfast.checks import probe
 from holdfast.checks.probe import Answer
-from holdfast.config.model import CommandResource
 from holdfast.kinds.base import (
     ActionFailed,
+    ResourceState,
+    RunAction,
     Running,
     RunsOn,
+    Spawned,
     Stopped,
     Unable,
     epoch_instance,
 )
+from holdfast.kinds.command.section import CommandResource
 from holdfast.local import cgroup
 from holdfast.local.cgroup import Cgroup
 from holdfast.local.child_log import last_line, size
 from holdfast.local.environment import of_resource
-from holdfast.recovery import processes
-from holdfast.recovery.children import Child
-from holdfast.recovery.deadman import DeadMan
-from holdfast.recovery.launcher import HANGS, Launcher
-from holdfast.recovery.messages import RunAction, Spawned
-from holdfast.recovery.processes import Process, Workload
-from holdfast.recovery.state import ResourceState
-from holdfast.recovery.termination import NotEnded, terminate
+from holdfast.workloads import processes
+from holdfast.workloads.children import Child
+from holdfast.workloads.deadman import DeadMan
+from holdfast.workloads.launcher import HANGS, Launcher
+from holdfast.workloads.processes import Process, Workload
+from holdfast.workloads.termination import NotEnded, terminate
 
 KILL_GRACE = 2.0
 LAST_LOOK = 1.5

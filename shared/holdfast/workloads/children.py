@@ -9,7 +9,7 @@ import os
 import subprocess
 
 from holdfast.local.environment import clean_environment
-from holdfast.recovery.processes import Process
+from holdfast.workloads.processes import Process
 
 __all__ = ["Child", "clean_environment"]
 

@@ -10,7 +10,7 @@ import threading
 from pathlib import Path
 
 from holdfast.local import cgroup
-from holdfast.recovery import log_keeper
+from holdfast.workloads import log_keeper
 
 _log = logging.getLogger("holdfast.recovery")
 _one_at_a_time = threading.Lock()

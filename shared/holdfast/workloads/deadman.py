@@ -13,8 +13,8 @@ from dataclasses import replace
 
 from holdfast import clock
 from holdfast.local.cgroup import Cgroup
-from holdfast.recovery import processes, proctable
-from holdfast.recovery.processes import Process, Workload
+from holdfast.workloads import processes, proctable
+from holdfast.workloads.processes import Process, Workload
 
 # Waiting does not count the time a machine was suspended, so it never waits long.
 LONGEST_WAIT = 0.1

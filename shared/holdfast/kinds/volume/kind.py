@@ -6,14 +6,25 @@ from typing import Literal
 from holdfast import clock
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
-from holdfast.config.model import VolumeResource
-from holdfast.kinds.base import ActionFailed, Running, Stopped, epoch_instance
-from holdfast.recovery.messages import RunAction
-from holdfast.recovery.state import ResourceState
+from holdfast.kinds.base import (
+    ActionFailed,
+    ResourceState,
+    RunAction,
+    Running,
+    Stopped,
+    epoch_instance,
+)
+from holdfast.kinds.site import Site
+from holdfast.kinds.volume.section import VolumeResource
 from holdfast.wire import Acknowledged, VolumeOrder
 
 LONGEST_REQUEST = 5.0
 RETRY_AFTER = 0.2
+
+
+def make(config: VolumeResource, site: Site) -> "VolumeKind":
+    """For recovery."""
+    return VolumeKind(config, node=site.node, boot=site.boot, bus=site.bus)
 
 
 class VolumeKind:

@@ -12,8 +12,8 @@ from pathlib import Path
 
 from holdfast.local.cgroup import Cgroup
 from holdfast.local.child_log import open_log
-from holdfast.recovery import gate, log_keeping, processes
-from holdfast.recovery.processes import Process
+from holdfast.workloads import gate, log_keeping, processes
+from holdfast.workloads.processes import Process
 
 # With vfork the interpreter stands still, all its threads with it, until the program is executed;
 # from storage that hangs, for ever. The thread that must kill when the lease ends cannot allow it.

@@ -1,0 +1,23 @@
+"""What recovery lends to a kind that runs programs, or needs another service of its node."""
+
+from collections.abc import Callable, Mapping
+from dataclasses import dataclass
+from pathlib import Path
+
+from holdfast.bus.bus import Bus
+from holdfast.kinds.base import Host, Spawned
+from holdfast.workloads.deadman import DeadMan
+
+
+@dataclass(frozen=True, slots=True)
+class Site(Host):
+    """The host as one resource has it."""
+
+    log: Path
+    """For its output. Its control group is named after this file."""
+    dead_man: DeadMan
+    spawned: Callable[[Spawned], None]
+    """Tells the journal of a new process."""
+    bus: Bus
+    volumes: Mapping[str, str]
+    """The socket or device of each volume that this node has."""

@@ -1,0 +1,1 @@
+"""The processes of resources: started behind a gate, found again, ended, and bound to the lease."""
