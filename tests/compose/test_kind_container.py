@@ -15,10 +15,9 @@ from holdfast.kinds.container import watch
 from holdfast.kinds.container.kind import ContainerKind, make, missing
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.local.stopping import end
-from tests.support.buses import MakeBus
+from tests.integration import test_kinds
 from tests.support.container_engine import IMAGE, OwnEngine, own_engine, possible
-from tests.support.hands_host import PATIENCE, host
-from tests.support.nats import NatsServer
+from tests.support.kind_parts import Part
 from tests.support.waiting import gone, until
 
 pytestmark = [
@@ -268,33 +267,24 @@ async def test_a_project_starts_in_its_order_and_stops_as_a_whole(engine: OwnEng
     assert not engine.runs("shop-worker-1")
 
 
-GROUP = """
-[groups.web]
-nodes = ["alpha", "beta"]
-[groups.web.resources.server]
-kind = "container"
-name = "leased"
-image = "{image}"
-command = ["sh", "-c", "trap : TERM; while :; do sleep 0.1; done"]
-stop_timeout = 1
-engine = "{socket}"
-"""
+class TestLikeEveryKind:
+    test_a_life = staticmethod(test_kinds.test_a_life)
+    test_killed = staticmethod(test_kinds.test_recovery_is_killed_in_the_middle_of_a_start)
+    test_absent = staticmethod(test_kinds.test_what_the_node_lacks_is_named_and_is_no_failed_stop)
 
+    @pytest.fixture
+    def kind(self):
+        return "container"
 
-async def test_recovery_adopts_it_after_a_restart_and_ends_it_with_the_lease(
-    engine: OwnEngine, nats_server: NatsServer, make_bus: MakeBus, tmp_path: Path
-) -> None:
-    groups = GROUP.format(image=IMAGE, socket=engine.socket)
-    bus = await make_bus([nats_server])
-    async with host(bus, nats_server, tmp_path, groups, profile="tolerant") as alpha:
-        assert (await alpha.done("start", 1, "a")).error == ""
-        pid = engine.state("leased")["Pid"]
-        alpha.kill()
-        assert not gone(pid), "it outlives recovery"
-        alpha.start()
-        await alpha.group("active")
-        assert engine.state("leased")["Pid"] == pid
-        alpha.voters.silent = set(alpha.voters.states)
-        await until(lambda: gone(pid), within=2 * PATIENCE)
-        await asyncio.to_thread(engine.act, "start", "leased")
-        await until(lambda: not engine.runs("leased"), within=PATIENCE, what="nobody starts it now")
+    @pytest.fixture
+    def part(self, engine, request):
+        name = request.node.name
+        engine.make(name, DEAF)
+        section = f'name = "{name}"\nstop_timeout = 3\nengine = "{engine.socket}"'
+        return Part(
+            section,
+            lambda: str(engine.state(name)["Pid"] or ""),
+            lambda: engine.act("kill", name),
+            lambda: engine.act("start", name),
+            section.replace(name, "nothing"),
+        )

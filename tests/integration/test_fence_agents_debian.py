@@ -132,6 +132,7 @@ def test_config_check_names_file_key_and_cure(tmp_path: Path) -> None:
     told = json.loads(done.stdout)
     assert (done.returncode, told["file"], told["unchecked"]) == (2, str(path), [])
     (problem,) = told["problems"]
+    assert "lanpluss" in path.read_text().splitlines()[problem.pop("line") - 1]
     assert problem == {
         "key": "nodes.alpha.fence[0].options.lanpluss",
         "problem": "fence_ipmilan does not know `lanpluss`",

@@ -14,12 +14,13 @@ from pyroute2 import AsyncIPRoute
 
 from holdfast.events.fields import Health
 from holdfast.kinds.address.changes import changes
-from holdfast.kinds.address.kind import AddressKind
+from holdfast.kinds.address.kind import AddressKind, obstacle
 from holdfast.kinds.address.network import Link, Network, present
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.address.watch import make
-from holdfast.kinds.base import ActionFailed, ResourceState, RunAction, Unable
+from holdfast.kinds.base import ActionFailed, ResourceState, RunAction, Trial, Unable
 from holdfast.local.stopping import end
+from holdfast.recovery.returns import Returns
 from tests.support.buses import MakeBus
 from tests.support.hands_host import PATIENCE, host
 from tests.support.nats import NatsServer
@@ -80,6 +81,13 @@ async def test_an_address_that_another_machine_has_is_not_taken(other: str, take
     assert present(taken) == []
 
 
+async def test_it_must_be_free_only_while_its_group_runs_nowhere(other):
+    free, taken = AddressResource(address=SERVICE), AddressResource(address="10.77.0.2")
+    assert "is not free, the machine with" in await obstacle(taken, Trial("alpha", True, True))
+    assert await obstacle(taken, Trial("alpha", False, True)) == ""
+    assert await obstacle(free, Trial("alpha", True, True)) == ""
+
+
 async def test_what_somebody_removes_is_put_back_at_once(other: str) -> None:
     service = kind()
     await service.start(action())
@@ -106,13 +114,23 @@ async def test_with_the_lease_it_goes_and_stays_away(other: str) -> None:
     await service.stop(action("stop"))
 
 
-async def test_the_neighbours_learn_where_it_is_now(other: str) -> None:
+@pytest.mark.parametrize("when", ["it starts", "a lost place returns"])
+async def test_the_neighbours_learn_where_it_is_now(other, when, monkeypatch) -> None:
     """The other machine has talked to it elsewhere: an old entry in its table."""
+    monkeypatch.setattr("holdfast.kinds.address.kind.ANNOUNCE_AT", (600.0,))
+    service = kind()
+    returns = Returns(1.5, service.announce)
+    returns.voted("witness", 10.0)
     async with AsyncIPRoute(netns=other) as there:
+        if when != "it starts":
+            await service.start(action())
+            await until(lambda: service.kept is not None)
         (lan,) = await there.link_lookup(ifname="lan0")
-        await there.neigh("add", dst=SERVICE, ifindex=lan, lladdr="02:00:00:00:00:99", state=4)
-        service = kind()
-        await service.start(action())
+        await there.neigh("replace", dst=SERVICE, ifindex=lan, lladdr="02:00:00:00:00:99", state=4)
+        if when == "it starts":
+            await service.start(action())
+        else:
+            returns.voted("witness", 12.0)
         async with Network() as network:
             mine = next(link.mac for link in await network.links() if link.name == "lan0")
         known = ""

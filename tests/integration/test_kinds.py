@@ -5,8 +5,10 @@ from pathlib import Path
 
 import pytest
 
+from holdfast.bus import subjects
+from holdfast.wire import Look, Looked
 from tests.support.buses import MakeBus
-from tests.support.hands_host import PATIENCE, Host, host
+from tests.support.hands_host import BOOT, PATIENCE, Host, host
 from tests.support.kind_parts import PARTS, Part
 from tests.support.nats import NatsServer
 from tests.support.waiting import until
@@ -91,5 +93,22 @@ async def test_recovery_is_killed_in_the_middle_of_a_start(
             part.begin()
             assert part.runs()
         alpha.start(boot="boot-2")
+        if kind == "volume":
+            alpha.start_storage("boot-2")
         await alpha.group("stopped")
         assert part.runs() == ""
+
+
+@pytest.mark.chaos
+async def test_what_the_node_lacks_is_named_and_is_no_failed_stop(
+    kind, part, nats_server, make_bus, tmp_path
+):
+    if not part.absent:
+        pytest.skip("the storage service tells of a volume that is not there")
+    bus, groups = await make_bus([nats_server]), GROUP.format(kind=kind, section=part.absent)
+    async with host(bus, nats_server, tmp_path, groups, profile="tolerant") as alpha:
+        look = Look(group="web", node="alpha", boot=BOOT, thorough=True, idle=True)
+        found = await bus.request(subjects.command("alpha", "recovery"), look, Looked, timeout=30)
+        assert "nothing" in found.unable + "".join(found.obstacles)
+        assert (await alpha.done("start", 1, "a")).error
+        assert (await alpha.done("stop", 1, "b")).error == ""

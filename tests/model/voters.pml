@@ -2,7 +2,8 @@
 
    Holders ask for any of the three electorates at any time, and voters take their first step at
    any time: nothing rests on the order in which places get their files. Terms, drift and lost
-   disks are left to lease.pml. Lists are bit masks of voters. */
+   disks are left to lease.pml. Lists are bit masks of voters. A tick is a ttl, within which steps
+   happen in any order. */
 
 #ifndef VOTERS
 #define VOTERS 4
@@ -13,9 +14,7 @@
 #ifndef NEW_LIST
 #define NEW_LIST 14
 #endif
-#ifndef TTL
 #define TTL 1
-#endif
 
 /* An electorate is the majorities that it needs. */
 #define OLD 1
@@ -45,7 +44,8 @@ byte asks[2], left[2], granted[2], believes[2];
 hidden byte i;
 
 active [VOTERS] proctype voter() {
-#define may(h) (left[h] && covers(asks[h], among[_pid]) && (!promised[_pid] || to[_pid] == h))
+#define asked(h) (((asks[h] & OLD -> OLD_LIST : 0) | (asks[h] & NEW -> NEW_LIST : 0)) >> _pid & 1)
+#define may(h) (asked(h) && covers(asks[h], among[_pid]) && (!promised[_pid] || to[_pid] == h))
 #define grant(h) promised[_pid] = TTL; to[_pid] = h; granted[h] = granted[h] | 1 << _pid
 end:
     do
@@ -65,7 +65,7 @@ end:
 
 active [2] proctype holder() {
 #define me (_pid - VOTERS)
-#define ask(e) d_step { asks[me] = e; left[me] = TTL; granted[me] = 0 }
+#define ask(e) d_step { !left[me] -> asks[me] = e; left[me] = TTL; granted[me] = 0 }
     do
     :: ask(OLD)
     :: ask(BOTH)
@@ -76,7 +76,6 @@ active [2] proctype holder() {
 #ifdef GOAL_NEW_LIST
         assert(asks[me] != NEW);
 #endif
-        asks[me] = 0; left[me] = 0; granted[me] = 0
     }
     od
 }
@@ -95,7 +94,7 @@ active proctype time() {
             down(believes[i]); down(left[i]);
             asks[i] = (left[i] -> asks[i] : 0); granted[i] = (left[i] -> granted[i] : 0)
         }
-        skip
+        drained = (ended -> OLD_LIST : drained) /* which ones does not matter any more */
     }
     od
 }

@@ -114,6 +114,7 @@ class Host:
         self.watches: list[Watch] = []
         self.follower = Follower(bus)
         self._process: subprocess.Popen[bytes] | None = None
+        self._storage: subprocess.Popen[bytes] | None = None
         folder.mkdir(exist_ok=True)
         config = folder / "cluster.toml"
         text = _CLUSTER.format(port=server.port, ports=free_ports(8), rest=groups)
@@ -151,6 +152,16 @@ class Host:
             self._process = process
             self.forget()
         return process
+
+    def start_storage(self, boot: str = BOOT) -> None:
+        """The node's storage service, in place of the one before."""
+        self.kill_storage()
+        self._storage = self.start(boot, "storage_replication")
+
+    def kill_storage(self) -> None:
+        if self._storage is not None:
+            self._storage.kill()
+            self._storage.wait(PATIENCE)
 
     @property
     def service_pid(self) -> int:
@@ -303,6 +314,8 @@ async def host(
     made = Host(bus, server, folder, groups, profile)
     await made.listen()
     made.start()
+    if "[volumes." in groups:
+        made.start_storage()
     try:
         await made.group("stopped")
         await made.leased()
@@ -310,6 +323,7 @@ async def host(
     finally:
         await made.follower.close()
         made.kill()
+        made.kill_storage()
         kill_workloads(folder)
 
 

@@ -27,7 +27,12 @@ VICTIMS = (*DRIVERS, "monitor", "nats-server")
 _WORDS = ("probe", "state", "rule", "resource", "action", "outcome", "step", "phase", "proof")
 _PROBES = {"process", "http", "pulse", "lease"}
 """Those whose signals are steps. Any other tells of this machine's load."""
-_ASIDE = {"notification_sent", "notification_failed", "service_started", "service_stopped"}
+_ASIDE = {
+    *("notification_sent", "notification_failed", "service_started", "service_stopped"),
+    # These sum steps up for subscribers.
+    *("group_state", "group_failed", "node_state", "volume_state"),
+    *("incident_opened", "incident_updated", "incident_resolved"),
+}
 
 
 @dataclass(frozen=True)

@@ -1,6 +1,7 @@
 """For each kind the real thing that its resource is, as seen and touched beside Holdfast."""
 
 import contextlib
+import json
 import os
 import signal
 from collections.abc import Callable, Iterator
@@ -27,6 +28,8 @@ class Part:
     kill: Callable[[], object]
     begin: Callable[[], object] | None = None
     """By hand; None for what nobody but Holdfast can start."""
+    absent: str = ""
+    """A section that names something which this node does not have."""
 
 
 def _program(pid: Path) -> str:
@@ -46,7 +49,7 @@ def process(folder: Path) -> Iterator[Part]:
     """A program in the foreground."""
     pid = folder / "pid"
     section = f"""command = ["/bin/sh", "-c", "echo $$ > {pid}; exec sleep 1000"]"""
-    yield Part(section, lambda: _program(pid), lambda: _kill(pid))
+    yield Part(section, lambda: _program(pid), lambda: _kill(pid), absent='command = "nothing"')
 
 
 @contextlib.contextmanager
@@ -63,7 +66,13 @@ probe = ["/bin/sh", "-c", "{alive} || exit 7"]
 """
     by_hand = ["/bin/sh", "-c", start]
     try:
-        yield Part(section, lambda: _program(pid), lambda: _kill(pid), lambda: run(*by_hand))
+        yield Part(
+            section,
+            lambda: _program(pid),
+            lambda: _kill(pid),
+            lambda: run(*by_hand),
+            section.replace("/bin/sh", "nothing"),
+        )
     finally:
         if _program(pid):
             _kill(pid)
@@ -79,6 +88,7 @@ def ocf(folder: Path) -> Iterator[Part]:
         lambda: str(state.stat().st_ino) if state.exists() else "",
         state.unlink,
         state.touch,
+        'agent = "Dummy"\nparameters = { nothing = 1 }',
     )
 
 
@@ -93,6 +103,7 @@ def address(folder: Path) -> Iterator[Part]:
             lambda: "here" if present(ADDRESS) else "",
             lambda: run("ip", "address", "del", *put),
             lambda: run("ip", "address", "add", *put),
+            f'address = "{ADDRESS}"\ninterface = "nothing"',
         )
 
 
@@ -116,7 +127,22 @@ def filesystem(folder: Path) -> Iterator[Part]:
             mounted,
             lambda: run("umount", point),
             lambda: run("mount", device, point),
+            f'device = "/dev/nothing"\nmountpoint = "{point}"',
         )
 
 
-PARTS = {part.__name__: part for part in (process, command, ocf, address, filesystem)}
+@contextlib.contextmanager
+def volume(folder: Path) -> Iterator[Part]:
+    """A shared folder. It runs while the node's storage service has it active."""
+    data, memory = folder / "data", folder / "state/storage_replication/volumes.json"
+    data.mkdir()
+
+    def active() -> str:
+        known = json.loads(memory.read_bytes()).get("data") if memory.exists() else None
+        return str(known["mark"]) if known and known["active"] else ""
+
+    section = f'volume = "data"\n[volumes.data]\ndriver = "directory"\npath = "{data}"'
+    yield Part(section, active, lambda: (data / ".holdfast-epoch").write_text(""))
+
+
+PARTS = {part.__name__: part for part in (process, command, ocf, address, filesystem, volume)}

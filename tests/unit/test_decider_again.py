@@ -194,3 +194,13 @@ def test_a_node_that_cannot_run_it_is_no_choice_and_says_why() -> None:
     assert world.record().owner == "beta"
     (decision,) = world.emitted(DecisionMade)
     assert decision.alternatives[0].rejected_because == "it cannot run there: no such program"
+
+
+@pytest.mark.parametrize(("unready", "owner"), [(["alpha"], "beta"), (["alpha", "beta"], "alpha")])
+def test_a_node_that_is_not_ready_is_the_last_choice(unready, owner):
+    world = World(cluster())
+    for name in unready:
+        report = GroupReport(group="g0", epoch=0, state="stopped", obstacle="port 80 is taken")
+        world.hosts[name].groups["g0"] = report
+    world.run(20.0)
+    assert world.record().owner == owner

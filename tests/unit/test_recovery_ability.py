@@ -41,7 +41,7 @@ def stopped(of: GroupPlan) -> GroupState:
 
 async def unable(**resources: Resource) -> str:
     made = plan(**resources)
-    return await ability.unable(made, stopped(made))
+    return await ability.unable(made, stopped(made), 30)
 
 
 async def test_what_is_there_can_run(tmp_path: Path) -> None:
@@ -76,14 +76,14 @@ async def test_a_disk_of_this_node_needs_no_nbd(monkeypatch: pytest.MonkeyPatch)
         monkeypatch.setattr(way, "possible", lambda: False)
     monkeypatch.setattr(kind.os, "geteuid", lambda: 0)
     made = plan(files=FilesystemResource(volume="data", mountpoint="/srv/data"))
-    assert "it can make no device of a volume" in await ability.unable(made, stopped(made))
+    assert "it can make no device of a volume" in await ability.unable(made, stopped(made), 30)
     made = dataclasses.replace(made, disks={"data": "/dev/disk/by-id/wwn-1"})
-    assert await ability.unable(made, stopped(made)) == ""
+    assert await ability.unable(made, stopped(made), 30) == ""
 
 
-async def test_a_slow_probe_says_nothing(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(ability, "WITHIN", 0.3)
-    assert await unable(one=commanded(script(tmp_path, "sleep 5; exit 127"))) == ""
+async def test_a_slow_probe_says_nothing(tmp_path: Path) -> None:
+    made = plan(one=commanded(script(tmp_path, "sleep 5; exit 127")))
+    assert await ability.unable(made, stopped(made), 0.3) is None
 
 
 @pytest.mark.parametrize(
@@ -92,7 +92,7 @@ async def test_a_slow_probe_says_nothing(tmp_path: Path, monkeypatch: pytest.Mon
 async def test_who_could_not_stop_it_says_so(tmp_path: Path, code: int, objects: bool) -> None:
     made = plan(one=commanded(script(tmp_path, f"exit {code}")))
     state = replace(blank("web", made.names), phase="active")
-    assert bool(await ability.unable(made, state)) is objects
+    assert bool(await ability.unable(made, state, 30)) is objects
 
 
 @pytest.mark.parametrize(

@@ -74,7 +74,8 @@ async def _ask(bus: Bus, group: str) -> TryReply | Refused:
 def _show(console: Console, tried: list[Tried]) -> None:
     table = Table("node", "could run it", "")
     for one in tried:
-        able = "[red]no[/]" if one.unable else "[green]runs it[/]" if one.runs else "[green]yes[/]"
+        yes = "[yellow]yes, but[/]" if one.obstacles else "[green]yes[/]"
+        able = "[red]no[/]" if one.unable else "[green]runs it[/]" if one.runs else yes
         table.add_row(one.node, able, escape("\n".join(filter(None, [one.unable, *one.obstacles]))))
     console.print(table)
     for text in differing(tried):

@@ -179,6 +179,8 @@ def _busy(signal: SignalSummary) -> bool:
 
 def _group(group: GroupStatus) -> Iterator[Finding]:
     why = f": {group.reason}" if group.reason else ""
+    for node, obstacle in group.unready.items():
+        yield Finding(f"{node} is not ready for group {group.group}: {obstacle}", wrong=False)
     for name in group.unmanaged:
         yield Finding(f"{name} of group {group.group} is not protected: `managed = false`")
     if group.stopped_by_operator and group.phase == "held" and group.owner is None:

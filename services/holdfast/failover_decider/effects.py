@@ -45,7 +45,7 @@ VOTE_TIMEOUT = 1.0
 ORDER_TIMEOUT = 1.0
 LOOK_TIMEOUT = 2.0
 """Less than an operator's command waits for its answer."""
-THOROUGH_TIMEOUT = 15.0
+THOROUGH_TIMEOUT = 18.0
 WRITE_TIMEOUT = 3.0
 STREAMS_AGAIN = 0.5
 BUCKETS_AGAIN = 5.0
@@ -166,10 +166,12 @@ class Effects:
     ) -> Looked | None:
         """The same, and what they said; None: nothing."""
         looked: Looked | None = None
+        view = self._state().groups.get(group)
+        idle = view is not None and view.record.owner is None
         with contextlib.suppress(BusError):
             looked = await self._rt.bus.request(
                 subjects.command(node, "recovery"),
-                Look(group=group, node=node, boot=boot, thorough=thorough),
+                Look(group=group, node=node, boot=boot, thorough=thorough, idle=idle),
                 Looked,
                 timeout=THOROUGH_TIMEOUT if thorough else LOOK_TIMEOUT,
             )

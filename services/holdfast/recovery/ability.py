@@ -25,7 +25,9 @@ from holdfast.recovery.state import GroupState
 from holdfast.structs import replace
 
 WITHIN = 1.5
-"""Seconds: an operator waits for the answer."""
+"""Seconds: a move waits for the answer."""
+_PROBE_WITHIN = 60.0
+"""Longer than any look: it is the look that must run out of time."""
 _INSTALLED = ("/bin/", "/sbin/", "/usr/", "/lib/")
 """What lies here is on no volume of a group."""
 _LOOK = """cd "$1" 2>/dev/null; shift
@@ -37,15 +39,15 @@ for program; do
 done"""
 
 
-async def unable(plan: GroupPlan, state: GroupState) -> str:
-    """Why the node could not, as far as is certain; empty if nothing speaks against it."""
+async def unable(plan: GroupPlan, state: GroupState, within: float = WITHIN) -> str | None:
+    """Why the node could not, as far as is certain; empty if nothing is. None: out of time."""
     try:
-        async with asyncio.timeout(WITHIN):
+        async with asyncio.timeout(within):
             if state.phase == "active":
-                return await _unstoppable(plan, state)
-            return await _missing(plan) or await _refused(plan, state)
+                return (await _unstoppable(plan, state))[:1000]
+            return (await _missing(plan) or await _refused(plan, state))[:1000]
     except TimeoutError:
-        return ""
+        return None
 
 
 async def _missing(plan: GroupPlan) -> str:
@@ -122,4 +124,4 @@ async def _ask(
     plan: GroupPlan, state: GroupState, name: str, config: CommandResource
 ) -> tuple[Answer, int | None, str]:
     environment = of_resource(plan.group, name, state.epoch, plan.node) | config.environment
-    return await probe.ask(config.probe, environment, WITHIN)
+    return await probe.ask(config.probe, environment, _PROBE_WITHIN)

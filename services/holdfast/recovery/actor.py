@@ -9,7 +9,7 @@ import msgspec
 
 from holdfast import clock, ids
 from holdfast.local.stopping import end
-from holdfast.recovery import ability, inspection
+from holdfast.recovery import ability
 from holdfast.recovery.core import decide
 from holdfast.recovery.executor import Executor
 from holdfast.recovery.journal import Journal, JournalError
@@ -27,16 +27,15 @@ from holdfast.recovery.messages import (
 )
 from holdfast.recovery.messages import Journal as StoreState
 from holdfast.recovery.plan import GroupPlan
+from holdfast.recovery.readiness import LOOK_EVERY, Readiness
 from holdfast.recovery.recorder import Recorder
 from holdfast.recovery.state import GroupState
 from holdfast.structs import replace
-from holdfast.wire import GroupReport, Looked, OrderReply, WatchedResource
+from holdfast.wire import GroupReport, Look, Looked, OrderReply, WatchedResource
 
 MAX_WAITING = 64
 GIVE_UP_WITHIN = 5.0
 STORE_AGAIN_AFTER = 1.0
-LOOK_EVERY = 60.0
-"""Seconds between two looks whether what is stopped here could run here."""
 MAX_LEFT = 64
 """Names in a report."""
 _log = logging.getLogger("holdfast.recovery")
@@ -102,8 +101,7 @@ class Actor:
         self._action: asyncio.Task[None] | None = None
         self._problem = ""
         """Why the newest state is not on disk."""
-        self._unable = ""
-        """Why this node cannot run the group, which is stopped here."""
+        self.readiness = Readiness(plan, lambda: self.state, changed)
         self._changes = asyncio.Event()
         """Set at the end of the next turn."""
         self._waits = False
@@ -146,36 +144,29 @@ class Actor:
             event=state.event,
             incident=state.incident,
             left=self._left(),
-            unable=self._unable if state.phase == "stopped" else "",
+            unable=self.readiness.unable,
+            obstacle=self.readiness.obstacle,
             resumable=state.phase == "stopped" and state.resumable,
             unmanaged=list(state.unmanaged),
         )
 
-    async def look(self, *, thorough: bool = False) -> Looked:
+    async def look(self, asked: Look) -> Looked:
         """Whether this node could run the group, or stop what it runs of it; seen just now."""
         if self.state.phase == "unknown" and self.state.action == 0:
             self.tell(LookAgain())
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(ability.WITHIN):
                     await self._changed_phase()
-        looked = Looked(unable=await self._look(), report=self.report())
-        if not thorough:
-            return looked
-        obstacles = await inspection.obstacles(self.plan, self.state)
-        return replace(looked, obstacles=obstacles, versions=await inspection.versions(self.plan))
-
-    async def _look(self) -> str:
-        found = (await ability.unable(self.plan, self.state))[:1000]
-        if self.state.phase == "stopped" and found != self._unable:
-            self._unable = found
-            self._changed()
-        return found
+        if asked.thorough:
+            looked = await self.readiness.inspect(idle=asked.idle)
+        else:
+            looked = await self.readiness.glance()
+        return replace(looked, report=self.report())
 
     async def _keep_looking(self) -> None:
         """Now and then, so that what was repaired or removed meanwhile is known."""
         while True:
-            if self.state.phase == "stopped":
-                await self._look()
+            await self.readiness.refresh()
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(LOOK_EVERY):
                     await self._changed_phase()

@@ -2,13 +2,14 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from weakref import WeakSet
 
 from holdfast.bus.bus import Bus
 from holdfast.config.model import Resource
 from holdfast.kinds import registry
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.adoptable import Adoptable, unmanaged
-from holdfast.kinds.base import Kind, Severable
+from holdfast.kinds.base import Announcing, Kind, Severable
 from holdfast.kinds.site import Site
 from holdfast.recovery.actor import Actor, Inputs
 from holdfast.recovery.executor import Executor
@@ -44,6 +45,12 @@ class Builder:
         self._recorder, self._changed, self._suspended = recorder, changed, suspended
         self._sockets = sockets
         self._addresses: dict[object, tuple[AddressResource, Kind]] = {}
+        self._announcing: WeakSet[Announcing] = WeakSet()
+
+    def announce(self) -> None:
+        """Tell the network again what runs here."""
+        for kind in self._announcing:
+            kind.announce()
 
     def actor(self, plan: GroupPlan, *, lease_lasts: bool, known: bool = False) -> Actor:
         """A group as the journal left it. What it may have left running is held at once.
@@ -108,6 +115,8 @@ class Builder:
             volumes=self._sockets(),
         )
         kind = registry.make(config, site)
+        if isinstance(kind, Announcing):
+            self._announcing.add(kind)
         if unmanaged(config) and isinstance(kind, Adoptable):
             return UnmanagedKind(kind, self._dead_man, f"{plan.group}/{name}")
         if isinstance(kind, Severable):

@@ -28,6 +28,7 @@ from holdfast.recovery.messages import LeaseEnded, OrderReceived, SignalHeard
 from holdfast.recovery.orders import NOT_ARMED, begins, refuse
 from holdfast.recovery.recorder import Recorder
 from holdfast.recovery.reporter import Reporter
+from holdfast.recovery.returns import Returns
 from holdfast.recovery.roles import Roles
 from holdfast.recovery.survey import Surveyor
 from holdfast.recovery.suspended import Suspended
@@ -111,6 +112,8 @@ class Hands:
             suspended=self._suspended,
             sockets=lambda: sockets(rt.cluster, rt.place, rt.state.parent),
         )
+        self._returns = Returns(rt.timing.suspect_after, builder.announce)
+        self._lease.voted = self._returns.voted
         self._groups = Groups(rt, journal, builder, lambda: self._lease.tenure.held)
         self._actors = self._reporter.actors = self._groups.actors
         self._leaving = Leaving(rt, self._actors, self._recorder.record, self._reporter.changed.set)
@@ -164,7 +167,7 @@ class Hands:
             return None
         if isinstance(order, Look):
             asked = self._actors.get(order.group) if order.boot == self._rt.boot else None
-            return await asked.look(thorough=order.thorough) if asked is not None else None
+            return await asked.look(order) if asked is not None else None
         if order.group not in self._actors:
             await self._rt.catch_up()  # who leads has a new cluster file a moment before
         current = self._groups.renewed(order.group)
@@ -235,6 +238,7 @@ class Hands:
             reason = f"a pulse of {pulse.node}, boot {pulse.boot}"
             self._rt.rejects.reject(subjects.pulse(self._rt.place), "stale", reason)
             return
+        self._returns.monitored(pulse)
         now, lease_until = monotonic(), self._lease.valid_until
         for signal in pulse.signals:
             kind, _, rest = signal.entity.partition("/")

@@ -1,22 +1,27 @@
-"""A closer look at a group for `holdfast try`: what may be in the way, and which versions are here.
+"""A closer look at a group: what may be in the way, and which versions are here.
 
 Nothing of it keeps a node from running the group: that is `ability`'s, which says only what is
 certain.
 """
 
+import asyncio
 import shutil
 from urllib.parse import urlsplit
 
 from holdfast import checks
 from holdfast.checks import command
 from holdfast.config.model import Check, CommandCheck, HttpCheck, Resource, TcpCheck
+from holdfast.kinds import registry
+from holdfast.kinds.address.section import AddressResource
+from holdfast.kinds.adoptable import unmanaged
+from holdfast.kinds.base import Trial
 from holdfast.recovery.plan import GroupPlan
-from holdfast.recovery.state import GroupState
-from holdfast.structs import replace
 
-WITHIN = 3.0
+WITHIN = 4.0
 """Seconds, for each of the two questions."""
 _HERE = ("127.", "localhost", "::1")
+_ANY = "127.80.0.1"
+"""Only a program that listens on every address answers here."""
 _PACKAGES = """for file; do
     case $file in /usr/*) also=${file#/usr} ;; *) also=/usr$file ;; esac
     if command -v dpkg-query >/dev/null; then
@@ -29,22 +34,46 @@ done
 :"""
 
 
-async def obstacles(plan: GroupPlan, state: GroupState) -> list[str]:
-    """What answers here in the place of a resource that is stopped: its port is taken."""
-    if state.phase != "stopped":
-        return []
-    return [
-        f"{name}: something else answers at {where}"
-        for name, config in plan.resources.items()
-        for check in config.checks
-        if (where := _local(check)) and (await _run(check)).ok
-    ]
+async def obstacles(plan: GroupPlan, *, idle: bool) -> list[str]:
+    """What is likely to be in the way of a start here. `idle`: the group runs on no node."""
+    found = await asyncio.gather(*(_obstacle(plan, name, idle) for name in plan.startable))
+    return [f"{name}: {why}"[:1000] for name, why in zip(plan.startable, found, strict=True) if why]
+
+
+def too_slow(seconds: float) -> str:
+    """No answer is not a yes."""
+    return f"could not be checked within {seconds:g} s: the node is busy, or something hangs"
+
+
+async def _obstacle(plan: GroupPlan, name: str, idle: bool) -> str:
+    config, before = plan.resources[name], plan.startable[: plan.startable.index(name)]
+    alone = all(isinstance(plan.resources[other], AddressResource) for other in before)
+    if unmanaged(config) or (plan.shares_machine and not idle):
+        return ""  # what is found would be the resource itself
+    try:
+        async with asyncio.timeout(WITHIN):
+            found = await registry.obstacle(config, Trial(plan.node, idle, alone))
+            return found or await _taken_port(plan, config)
+    except TimeoutError:
+        return too_slow(WITHIN)
+
+
+async def _taken_port(plan: GroupPlan, config: Resource) -> str:
+    moving = {one.ending() for one in plan.resources.values() if isinstance(one, AddressResource)}
+    for host, port in [*config.listens(), *filter(None, map(_endpoint, config.checks))]:
+        local = host.startswith(_HERE)
+        if local or host in (*moving, "", "0.0.0.0", "::"):
+            check = TcpCheck(host=host if local else _ANY, port=port, deadline=1.0)
+            if (await checks.run(check)).ok:
+                where = f"{host}:{port}" if local else f"port {port}"
+                return f"something else answers at {where}: `ss -lntp 'sport = :{port}'` shows what"
+    return ""
 
 
 async def versions(plan: GroupPlan) -> dict[str, str]:
     """The installed package that each resource is of, where a package manager knows it."""
-    found = {name: await package_of(config) for name, config in plan.resources.items()}
-    return {name: package for name, package in found.items() if package}
+    found = await asyncio.gather(*map(package_of, plan.resources.values()))
+    return {name: package for name, package in zip(plan.names, found, strict=True) if package}
 
 
 async def package_of(config: Resource) -> str:
@@ -57,17 +86,12 @@ async def package_of(config: Resource) -> str:
     return looked.reason.partition(": ")[2].rstrip("|").replace("|", ", ")
 
 
-def _local(check: Check) -> str:
+def _endpoint(check: Check) -> tuple[str, int] | None:
     match check:
         case TcpCheck(host=host, port=port):
-            where = f"{host}:{port}"
+            return host, port
         case HttpCheck(url=url):
-            host, where = urlsplit(url).hostname or "", url.split("@")[-1]
+            parts = urlsplit(url)
+            return parts.hostname or "", parts.port or (443 if parts.scheme == "https" else 80)
         case _:
-            return ""
-    return where if host.startswith(_HERE) else ""
-
-
-async def _run(check: Check) -> checks.CheckResult:
-    assert isinstance(check, checks.ActiveCheck)
-    return await checks.run(replace(check, deadline=min(check.deadline, WITHIN)))
+            return None

@@ -65,6 +65,8 @@ class LeaseHolder:
             next_round=int(clock.monotonic() * 1000) + 1,
         )
         self.tenure = Tenure(stop_before=timing.stop_before)
+        self.voted: Callable[[str, float], None] = lambda _voter, _now: None
+        """Told who answered, and when."""
         self._asking: set[asyncio.Task[None]] = set()
         self._alarm: asyncio.TimerHandle | None = None
         self._stored = StoredLease(boot=boot)
@@ -176,6 +178,7 @@ class LeaseHolder:
         now = clock.monotonic()
         self._holder = self._holder.on_vote(vote, now)
         self._felt(now)
+        self.voted(voter, now)
 
     def _felt(self, now: float) -> None:
         """Compare the lease with the clock: first the switches, then the file, then the groups."""

@@ -35,6 +35,8 @@ class GroupPlan:
     is another way to stop them."""
     disks: Mapping[str, str] = field(default_factory=dict)
     """By name, volumes that every node has as a disk."""
+    shares_machine: bool = False
+    """The node has a loopback address: the others run on the same machine."""
 
     @property
     def startable(self) -> tuple[str, ...]:
@@ -75,6 +77,7 @@ def plans(cluster: ClusterFile, node: str, boot: str) -> dict[str, GroupPlan]:
             boot=boot,
             resources=_ordered({key: _timed(cluster, one) for key, one in group.resources.items()}),
             disks=disks,
+            shares_machine=cluster.nodes[node].address.startswith(("127.", "localhost", "::1")),
         )
         for name, group in cluster.groups.items()
         if node in group.nodes
@@ -96,6 +99,7 @@ def with_retired(plan: GroupPlan, left: Mapping[str, Resource]) -> GroupPlan:
             if name in plan.resources and config.ending() != plan.resources[name].ending()
         },
         disks=plan.disks,
+        shares_machine=plan.shares_machine,
     )
 
 

@@ -13,6 +13,7 @@ from holdfast.events import Draft
 from holdfast.local import machine
 from holdfast.recovery.actor import Actor
 from holdfast.recovery.leaseholder import LeaseHolder
+from holdfast.recovery.readiness_signals import ReadinessSignals
 from holdfast.recovery.watchdog import Watchdog
 from holdfast.recovery.watchdog_signals import WatchdogSignals
 from holdfast.service import Runtime
@@ -40,6 +41,7 @@ class Reporter:
     ) -> None:
         self._rt, self._lease, self._watchdog = rt, lease, watchdog
         self._watchdog_signals = WatchdogSignals(rt.place, rt.boot, record)
+        self._readiness_signals = ReadinessSignals(rt.place, record)
         self.actors: Mapping[str, Actor] = {}
         self.leaving: Callable[[], str] = str
         """Why nothing is started here any more; empty: all is as ever."""
@@ -58,6 +60,7 @@ class Reporter:
             self.changed.clear()
             self._compare_watched()
             self._watchdog_signals.see(self._watchdog.report())
+            self._readiness_signals.see({n: one.readiness for n, one in self.actors.items()})
             await self._rt.paths.beat(self._pulse(), within=self._rt.timing.pulse_every)
             await asyncio.sleep(MIN_PULSE_GAP)
             await _set_within(self.changed, self._rt.timing.pulse_every)

@@ -71,14 +71,7 @@ class Surveyor:
 
 
 async def _in_use(config: AddressResource) -> str:
-    """Who has the address. Raises Unable if this node has no interface for it."""
     # Recovery also runs without the extra `host`.
-    from holdfast.kinds.address import neighbours
-    from holdfast.kinds.address.network import Network, choose
+    from holdfast.kinds.address.kind import in_use
 
-    async with Network() as network:
-        if await network.where(config.address):
-            return "this node has it"
-        links, held = await network.links(), await network.held()
-    other = await neighbours.duplicate(*choose(links, held, config.address, config.interface))
-    return other and f"the machine with {other} has it"
+    return await in_use(config)

@@ -6,6 +6,8 @@ from typing import Annotated
 from msgspec import Meta
 
 PATH_PROBE = "path-"
+READINESS_PROBE = "readiness"
+"""Whether a node could run a group that is stopped there."""
 CERTIFICATES_PROBE = "certificates"
 
 Name = Annotated[str, Meta(max_length=64, pattern=r"^[A-Za-z0-9][A-Za-z0-9_-]*$")]

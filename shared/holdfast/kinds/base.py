@@ -5,7 +5,8 @@ A kind is a package. Its modules:
 - `section`: a `ResourceSection`, its section of the cluster file, and the `MEANINGS` of its keys;
 - `kind`: `make(config, host) -> Kind`, for recovery, and `missing(config)`: why this node could not
   run it, as far as is certain, "" if nothing speaks against it. The host is a `site.Site`. A kind
-  whose section has `commands` needs no `make`;
+  whose section has `commands` needs no `make`. Optional: `obstacle(config, trial)`, what is
+  likely to be in the way of a start, "" if nothing is;
 - `watch`: `make(config, known) -> Watcher`, for the monitor; without it only checks are run.
 """
 
@@ -145,12 +146,32 @@ class Severable(Kind, Protocol):
         ...
 
 
+@runtime_checkable
+class Announcing(Protocol):
+    """A kind whose whereabouts the network must know."""
+
+    def announce(self) -> None:
+        """A lost place is back: say again that it is here, if it is. Never waits."""
+        ...
+
+
 @dataclass(frozen=True, slots=True)
 class Host:
     """Where a resource runs, as recovery tells its kind."""
 
     node: str
     boot: str
+
+
+@dataclass(frozen=True, slots=True)
+class Trial:
+    """What is known while a node looks for obstacles to a resource that is stopped there."""
+
+    node: str
+    idle: bool
+    """The group runs on no node."""
+    alone: bool
+    """Nothing that starts before it could bring a device or files."""
 
 
 UNHEALTHY = "the health check of"

@@ -15,7 +15,7 @@ from typing import Any
 from holdfast import kinds
 from holdfast.kinds import section
 from holdfast.kinds.absent import AbsentKind, AbsentWatcher, explain
-from holdfast.kinds.base import Host, Kind, ResourceState, Watcher
+from holdfast.kinds.base import Host, Kind, ResourceState, Trial, Watcher
 from holdfast.kinds.section import ResourceSection
 
 GROUP = "holdfast.kinds"
@@ -70,6 +70,16 @@ async def missing(config: ResourceSection) -> str:
         said: str = await ask(config) if ask else ""
     except ImportError as error:
         return explain(error)
+    return said
+
+
+async def obstacle(config: ResourceSection, trial: Trial) -> str:
+    """What is likely to be in the way of its start here, and the cure; "" if nothing is."""
+    try:
+        ask = _offered(config, "obstacle")
+    except ImportError:
+        return ""  # `missing` says so
+    said: str = await ask(config, trial) if ask else ""
     return said
 
 

@@ -89,6 +89,10 @@ class ResourceSection(KindSection, frozen=True, kw_only=True):
         """What it runs, as names or paths: the packages of these are compared between nodes."""
         return []
 
+    def listens(self) -> list[tuple[str, int]]:
+        """Addresses and TCP ports of the node that it needs for itself; "" is every address."""
+        return []
+
     def commands(self) -> "CommandResource | None":
         """The commands that start, stop and probe it, if it is of a kind that consists of them."""
         return None

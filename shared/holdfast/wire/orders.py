@@ -53,6 +53,8 @@ class Look(Message, frozen=True, kw_only=True, tag="look"):
     boot: BootId
     thorough: bool = False
     """For people: also what does not keep it from running."""
+    idle: bool = False
+    """The group runs on no node, so its address should be free."""
 
 
 class Looked(Message, frozen=True, kw_only=True, tag="looked"):

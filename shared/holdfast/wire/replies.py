@@ -54,6 +54,8 @@ class GroupStatus(msgspec.Struct, frozen=True, kw_only=True):
     """An operator stopped it, or wants it stopped."""
     unmanaged: list[Name] = []
     """Resources that its owner neither starts nor stops."""
+    unready: dict[Name, str] = {}
+    """By node, why a start there would or might fail."""
 
 
 class PathStatus(msgspec.Struct, frozen=True, kw_only=True):

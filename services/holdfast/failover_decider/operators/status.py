@@ -181,7 +181,14 @@ def _group(state: State, view: GroupView, now: float) -> GroupStatus:
         since=_since(record),
         stopped_by_operator=disabled.stays_down(state, view),
         unmanaged=report.unmanaged if report else [],
+        unready=_unready(state, view.group, now),
     )
+
+
+def _unready(state: State, group: str, now: float) -> dict[str, str]:
+    reports = {n: view.report(group) for n, view in state.nodes.items() if alive(state, view, now)}
+    said = {name: one.unable or one.obstacle for name, one in reports.items() if one is not None}
+    return {name: why[:300] for name, why in said.items() if why}
 
 
 def _since(record: OwnershipRecord) -> str:

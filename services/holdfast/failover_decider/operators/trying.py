@@ -9,6 +9,7 @@ from holdfast.failover_decider.state import NodeView, State
 from holdfast.ownership import Phase
 from holdfast.wire import Looked, Refused, Tried, TryReply, TryRequest
 
+UNANSWERED = Looked(obstacles=["nothing was checked: recovery there did not answer"])
 Ask = Callable[[str, str, str], Awaitable[Looked | None]]
 """The hands of a node, thoroughly: group, node, boot."""
 
@@ -23,7 +24,7 @@ async def try_group(
     nodes = [state().nodes[name] for name in group.nodes]
     looked = await asyncio.gather(*(_look(state(), request.group, node, ask) for node in nodes))
     found = zip(group.nodes, looked, strict=True)
-    tried = [_tried(state(), request.group, name, said or Looked()) for name, said in found]
+    tried = [_tried(state(), request.group, name, said or UNANSWERED) for name, said in found]
     return TryReply(group=request.group, nodes=tried)
 
 

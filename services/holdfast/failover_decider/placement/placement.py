@@ -42,8 +42,8 @@ def choose(
 ) -> Choice:
     """The wanted node if it may run the group, else the first of the group's preference that may.
 
-    Nodes whose copy of a volume lacks something come last, before them those in quarantine, then
-    degraded ones, then those that leave a wish open.
+    Nodes whose copy of a volume lacks something come last, before them those that are not ready,
+    those in quarantine, degraded ones, then those that leave a wish open.
     `tried` are boots on which the group already failed in this move. `home` is where it ran before
     the move: it may go back there although somebody works on that node. `orderly`: it is stopped
     where it runs before it starts elsewhere.
@@ -165,8 +165,10 @@ def _drawbacks(state: State, group: str, view: NodeView) -> list[list[str]]:
     """What speaks against a node that may run the group, the weightiest first."""
     mark = marked(state, "quarantine", Scope.NODE, view.node)
     quarantine = [f"it is in quarantine: {mark.reason}"] if mark else []
+    report = view.report(group)
     return [
         copies.misgivings(state, group, view),
+        [f"it is not ready: {report.obstacle}"] if report and report.obstacle else [],
         quarantine,
         _complaints(view),
         constraints.misgivings(state, group, view.node),

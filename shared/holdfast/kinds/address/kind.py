@@ -27,6 +27,7 @@ from holdfast.kinds.base import (
     RunAction,
     Running,
     Stopped,
+    Trial,
     Unable,
     epoch_instance,
 )
@@ -55,6 +56,24 @@ async def missing(config: AddressResource) -> str:
     return ""
 
 
+async def obstacle(config: AddressResource, trial: Trial) -> str:
+    """That it is taken although its group runs nowhere."""
+    with contextlib.suppress(Unable):  # `missing` says so
+        if trial.idle and (who := await in_use(config)):
+            return f"{config.address} is not free, {who}: free it there, or choose another"
+    return ""
+
+
+async def in_use(config: AddressResource) -> str:
+    """Who has the address. Raises Unable if this node has no interface for it."""
+    async with Network() as network:
+        if await network.where(config.address):
+            return "this node has it"
+        links, held = await network.links(), await network.held()
+    other = await neighbours.duplicate(*choose(links, held, config.address, config.interface))
+    return other and f"the machine with {other} has it"
+
+
 class AddressKind:
     """While it runs a keeper puts back what somebody removes, and announces it again."""
 
@@ -62,6 +81,8 @@ class AddressKind:
         self._config = config
         self._keeper: asyncio.Task[None] | None = None
         self._severed = False
+        self.kept: tuple[Link, Interface] | None = None
+        """Where its keeper has it."""
 
     async def start(self, action: RunAction) -> Running:
         """Take it, unless another machine has it."""
@@ -104,6 +125,11 @@ class AddressKind:
         if known.state == "running" and self._keeper is None:
             self._keeper = asyncio.create_task(_adopt(self, self._config), name="keep an address")
 
+    def announce(self) -> None:
+        """Once more, if it is here."""
+        if self.kept is not None and not self._severed:
+            neighbours.announce(*self.kept)
+
     def sever(self) -> None:
         """Remove it from a thread that waits for nobody."""
         self._severed = True
@@ -118,7 +144,7 @@ class AddressKind:
     async def _let_go(self) -> None:
         if self._keeper is not None:
             await end(self._keeper)
-            self._keeper = None
+            self._keeper = self.kept = None
 
 
 async def _adopt(kind: AddressKind, config: AddressResource) -> None:
@@ -136,7 +162,7 @@ async def _adopt(kind: AddressKind, config: AddressResource) -> None:
 async def _keep(kind: AddressKind, link: Link, address: Interface) -> None:
     """Announce it now and then, at once when the link is back; put it back when it is removed."""
     due = _schedule()
-    carrier = True
+    carrier, kind.kept = True, (link, address)
     async with changes() as news, Network() as network:
         while True:
             left = due[0] - time.monotonic()

@@ -68,6 +68,11 @@ class ContainerResource(
         folder = PurePosixPath(self.compose or "/").parent.name
         return self.project or re.sub(r"[^a-z0-9_-]", "", folder.lower()).lstrip("_-")
 
+    def listens(self) -> list[tuple[str, int]]:
+        """Those that it publishes."""
+        published = map(port, self.ports)
+        return [(one.address, one.outside) for one in published if one.protocol == "tcp"]
+
     def ending(self) -> object:
         """What is stopped, and who is asked to."""
         return self.engine, self.name, self.compose and self.project_name

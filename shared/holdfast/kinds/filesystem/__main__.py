@@ -7,7 +7,7 @@ the reason that recovery and the monitor tell.
 import os
 import sys
 
-from holdfast.kinds.filesystem import looking, mounting, mounts, namespace, unmounting
+from holdfast.kinds.filesystem import looking, mounting, mounts, namespace, trying, unmounting
 from holdfast.kinds.filesystem.programs import PATH, say
 from holdfast.kinds.filesystem.task import Problem, given
 from holdfast.structs import replace
@@ -25,6 +25,8 @@ def main(verb: str) -> int:
                 mounting.start(task)
             case "stop":
                 unmounting.stop(task)
+            case "try":
+                trying.check(task, sys.argv[2:])
             case _:
                 answer, why = (looking.look if verb == "look" else looking.probe)(task)
                 say(why)

@@ -4,11 +4,15 @@ import asyncio
 import os
 from pathlib import Path
 
-from holdfast.kinds.base import Kind
+from holdfast.checks import command
+from holdfast.kinds.base import Kind, Trial
 from holdfast.kinds.command import kind as by_commands
 from holdfast.kinds.filesystem.section import FilesystemResource
+from holdfast.kinds.filesystem.task import ALONE, FIRST
+from holdfast.kinds.section import CommandCheck
 from holdfast.kinds.site import Site
 from holdfast.kinds.volume.attaching import device, file
+from holdfast.local.environment import of_resource
 
 KERNEL = Path("/proc/filesystems")
 MODULES = Path("/lib/modules")
@@ -35,6 +39,18 @@ async def missing(config: FilesystemResource) -> str:
             "nbdfuse and fusermount3 (Debian: libnbd-bin, fuse3)"
         )
     return ""
+
+
+async def obstacle(config: FilesystemResource, trial: Trial) -> str:
+    """Of its device and its mount point. A process looks, because either may hang."""
+    commands = config.commands()
+    known = [word for word, holds in ((FIRST, trial.idle), (ALONE, trial.alone)) if holds]
+    # The mount point keeps a run that hangs from being taken for another file system's.
+    look = CommandCheck(
+        command=[*commands.probe[:-1], "try", config.mountpoint, *known], deadline=60
+    )
+    looked = await command.run(look, of_resource("", "", 0, trial.node) | commands.environment)
+    return "" if looked.ok else looked.reason.split(": ", 1)[-1]
 
 
 def supported(type: str) -> bool:

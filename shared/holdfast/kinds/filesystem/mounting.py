@@ -51,10 +51,18 @@ def _keep(task: Task, there: mounts.Mount) -> None:
 
 def _make_room(point: str) -> str:
     """Make the mount point; what is in it already, in words."""
+    hidden = content_of(point)
+    os.makedirs(point, exist_ok=True)
+    return hidden
+
+
+def content_of(point: str) -> str:
+    """What a mount there would hide, in words. Raises Problem."""
     try:
-        os.makedirs(point, exist_ok=True)
         names = sorted(os.listdir(point))
-    except (FileExistsError, NotADirectoryError) as error:
+    except FileNotFoundError:
+        return ""
+    except NotADirectoryError as error:
         raise Problem(f"the mount point {point} is no folder: move that file away") from error
     shown = ", ".join(names[:_MOST_NAMES])
     return f"{shown} and {len(names) - _MOST_NAMES} more" if len(names) > _MOST_NAMES else shown

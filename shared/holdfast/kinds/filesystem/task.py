@@ -7,6 +7,8 @@ import msgspec
 
 TASK, SOCKET = "HOLDFAST_FILESYSTEM", "HOLDFAST_VOLUME_SOCKET"
 """SOCKET: where this node's data path serves the volume."""
+FIRST, ALONE = "first", "alone"
+"""Arguments of `try`: the group runs nowhere; no earlier resource could bring its device."""
 BIND = "bind"
 
 

@@ -1,9 +1,43 @@
-"""Whether an agent could be used here: it is there, and takes the parameters."""
+"""An agent, for recovery; and whether it could be used: it is there, and takes the parameters."""
+
+import asyncio
 
 from holdfast.config.problem import did_you_mean
-from holdfast.kinds.base import Unable
+from holdfast.kinds.base import RunAction, Running, Unable
+from holdfast.kinds.command.running import CommandKind
 from holdfast.kinds.ocf.metadata import Agent, describe
 from holdfast.kinds.ocf.section import OcfResource
+from holdfast.kinds.site import Site
+
+
+class OcfKind(CommandKind):
+    """Agents ignore a parameter that is mistyped, and would start with its default."""
+
+    def __init__(self, config: OcfResource, site: Site) -> None:
+        super().__init__(
+            config.commands(),
+            node=site.node,
+            log=site.log,
+            dead_man=site.dead_man,
+            spawned=site.spawned,
+        )
+        self._section = config
+
+    async def start(self, action: RunAction) -> Running:
+        """Unless its metadata says that the parameters are wrong."""
+        try:
+            async with asyncio.timeout(action.timeout / 4):
+                wrong = unfit(await describe(self._section.program), self._section.parameters)
+        except (Unable, TimeoutError):
+            wrong = ""  # its probe has the say
+        if wrong:
+            raise Unable(wrong)
+        return await super().start(action)
+
+
+def make(config: OcfResource, site: Site) -> OcfKind:
+    """For recovery."""
+    return OcfKind(config, site)
 
 
 async def missing(config: OcfResource) -> str:
