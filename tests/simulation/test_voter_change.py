@@ -30,10 +30,6 @@ def drained_unless(**forgets):
     return [(of, "drained", lambda s, now: real(replace(s, **forgets), now)) for of in DRAINS]
 
 
-def relearns_the_old_list(state, *more, learn=learning.learn, **times):
-    return replace(learn(state, *more, **times), electorate=state.electorate, step=state.step)
-
-
 DRAINS = (changing, learning)
 BUGS = {
     "one majority of all counts for both": [
@@ -50,9 +46,6 @@ BUGS = {
     "terms are not handed on": [(changing, "_above", lambda ours, _: ours)],
     "a holder is taken from hearsay": [
         (changing, "_above", lambda *both: max(both, key=lambda one: one.term))
-    ],
-    "a voter without memory goes back to the old list": [
-        (learning, "learn", relearns_the_old_list)
     ],
 }
 

@@ -63,6 +63,7 @@ class Invariants:
         self._starts: dict[tuple[str, int], tuple[str | None, str | None]] = {}
         self._started: dict[str, tuple[int, str]] = {}
         self._epochs: dict[tuple[str, str], int] = {}
+        self._taken: set[tuple[str, str, int]] = set()
         self._offs: dict[DeciderService, dict[str, float]] = {}
         """When each decider's process ordered which host off."""
         self._workloads = Workloads(world, self._steps)
@@ -195,6 +196,8 @@ class Invariants:
             self._policy(self._policies.on_stored, old, new)
         if new.intent is not None:
             self._steps[new.intent.step] = new
+        if new.phase == Phase.ACTIVE and (new.owner, new.group, new.epoch) not in self._taken:
+            raise Violation("I9", f"{new.group} is active on {new.owner}, which never started it")
         if new.phase == Phase.STARTING:
             self._starts[new.group, new.epoch] = (new.owner, new.boot)
             for machine in self._world.machines.values():
@@ -302,6 +305,7 @@ class Invariants:
     def on_journal(self, place: Place, group: str, epoch: int) -> None:
         """What is on disk is not forgotten."""
         self._epochs[place.name, group] = epoch
+        self._taken.add((place.name, group, epoch))
 
     def forget(self, place: Place) -> None:
         """A lost disk takes the highest epochs with it."""
