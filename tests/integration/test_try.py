@@ -58,6 +58,9 @@ async def test_each_node_says_whether_it_could_run_a_group_that_is_not_enabled(t
             assert (later.owner, later.stopped_by_operator) == (None, True)
             assert "not installed" in later.unready["beta"]
             told = await cluster.seen_where(
-                lambda seen: seen.data.get("probe") == "readiness", what="readiness", since="", timeout=60
+                lambda seen: seen.data.get("probe") == "readiness",
+                what="readiness",
+                since="",
+                timeout=60,
             )
             assert (told.data["node"], told.data["state"]) == ("beta", "failed")

@@ -57,16 +57,19 @@ _GROUPS = {
             ),
             "apply": (
                 "holdfast.console.configuring.apply:apply",
-                "Make it the cluster's: every place takes it over.",
+                "Apply a cluster file: every place takes it over.",
             ),
             "edit": (
                 "holdfast.console.configuring.edit:edit",
-                "Change the one in use, then apply it.",
+                "Edit the configuration, then apply it.",
             ),
-            "show": ("holdfast.console.configuring.history:show", "Print the one in use."),
+            "show": (
+                "holdfast.console.configuring.history:show",
+                "Print the configuration in use.",
+            ),
             "diff": (
                 "holdfast.console.configuring.history:diff",
-                "Compare it with a file, or with the one before.",
+                "Compare the configuration with a file, or with the previous one.",
             ),
             "history": (
                 "holdfast.console.configuring.history:history",
@@ -74,7 +77,7 @@ _GROUPS = {
             ),
             "rollback": (
                 "holdfast.console.configuring.apply:rollback",
-                "Apply an earlier one again.",
+                "Apply an earlier configuration again.",
             ),
         },
     ),
@@ -82,13 +85,22 @@ _GROUPS = {
         "Replicated volumes.",
         {
             "list": ("holdfast.console.volume:show", "Show every copy of every volume."),
-            "status": ("holdfast.console.volume:show", "The same, of one volume if it is named."),
+            "status": ("holdfast.console.volume:show", "Show the copies of one volume, or of all."),
             "create": ("holdfast.console.volume:create", "Make a volume of the cluster file."),
-            "attach": ("holdfast.console.volume_attach:attach", "Make it a disk of this host."),
-            "detach": ("holdfast.console.volume_attach:detach", "Undo that."),
+            "attach": (
+                "holdfast.console.volume_attach:attach",
+                "Make a volume a disk of this host.",
+            ),
+            "detach": (
+                "holdfast.console.volume_attach:detach",
+                "Remove a volume's disk from this host.",
+            ),
             "members": ("holdfast.console.volume:members", "Add or remove a copy."),
             "verify": ("holdfast.console.volume:verify", "Compare a copy with the primary's."),
-            "resize": ("holdfast.console.volume:resize", "Grow it to the cluster file's size."),
+            "resize": (
+                "holdfast.console.volume:resize",
+                "Grow a volume to the size in the cluster file.",
+            ),
             "resolve": ("holdfast.console.volume:resolve", "End a split brain of DRBD."),
             "fallback": ("holdfast.console.volume:fallback", "Undo an unfinished resync."),
         },
@@ -116,23 +128,29 @@ _GROUPS = {
     "maintenance": (
         "Work on the cluster, a node or a group without the decider's interference.",
         {
-            "on": ("holdfast.console.maintenance:on", "Begin it, for a time and with a reason."),
-            "off": ("holdfast.console.maintenance:off", "End it."),
+            "on": (
+                "holdfast.console.maintenance:on",
+                "Begin a maintenance, for a time and with a reason.",
+            ),
+            "off": ("holdfast.console.maintenance:off", "End a maintenance."),
             "list": ("holdfast.console.maintenance:list_", "Show maintenance and quarantine."),
         },
     ),
     "group": (
         "One group.",
-        {"clear": ("holdfast.console.maintenance:clear_group", "Forget what failed in it.")},
+        {"clear": ("holdfast.console.maintenance:clear_group", "Forget a group's failures.")},
     ),
     "node": (
         "One node.",
         {
             "add": ("holdfast.console.deploying.membership:add_node", "Add a host without a vote."),
-            "remove": ("holdfast.console.deploying.membership:remove_node", "Remove such a host."),
-            "drain": ("holdfast.console.draining:drain", "Empty it in order, and keep it empty."),
-            "ready": ("holdfast.console.draining:ready", "Let groups run there again."),
-            "clear": ("holdfast.console.maintenance:clear_node", "Forget what failed on it."),
+            "remove": (
+                "holdfast.console.deploying.membership:remove_node",
+                "Remove a host without a vote.",
+            ),
+            "drain": ("holdfast.console.draining:drain", "Empty a node, and keep it empty."),
+            "ready": ("holdfast.console.draining:ready", "Let groups run on a node again."),
+            "clear": ("holdfast.console.maintenance:clear_node", "Forget a node's failures."),
         },
     ),
     "witness": (
@@ -140,15 +158,21 @@ _GROUPS = {
         {
             "replace": (
                 "holdfast.console.deploying.membership:replace_witness",
-                "Move it to a new machine.",
+                "Move a witness to a new machine.",
             ),
-            "add": ("holdfast.console.deploying.membership:add_witness", "Add one without a vote."),
-            "remove": ("holdfast.console.deploying.membership:remove_node", "Remove such a one."),
+            "add": (
+                "holdfast.console.deploying.membership:add_witness",
+                "Add a witness without a vote.",
+            ),
+            "remove": (
+                "holdfast.console.deploying.membership:remove_node",
+                "Remove a witness without a vote.",
+            ),
         },
     ),
     "voters": (
         "The places that vote.",
-        {"set": ("holdfast.console.deploying.voters:set_voters", "Give the votes to others.")},
+        {"set": ("holdfast.console.deploying.voters:set_voters", "Change the list of voters.")},
     ),
     "host": (
         "One host of a cluster on this machine.",

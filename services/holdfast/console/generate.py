@@ -15,7 +15,7 @@ _HEAD = """# Commands
 it is not or the request was refused, and 2 if the command could not do its work.
 
 Commands find the cluster by `--config` and `--secrets`, or by `HOLDFAST_CONFIG` and
-`HOLDFAST_SECRETS`.
+`HOLDFAST_SECRETS`, or else in the folder that `HOLDFAST_HOME` names.
 
 | `holdfast` | does |
 |---|---|

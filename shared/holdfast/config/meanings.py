@@ -25,6 +25,7 @@ MEANINGS: dict[str, dict[str, str]] = {
     "Cluster": {
         "name": "used in the source of every event, and as nats-server's cluster name",
         "voters": "places whose failover_decider has a vote; an odd number",
+        "next_voters": "the list that `voters` is [changing to](voters.md)",
         "profile": "[how long leases last](tuning.md)",
         "time_zone": "time zone of failback windows: `Europe/Berlin`, `UTC`",
         "fencing": "whether every node must have a fence device or a watchdog; "
