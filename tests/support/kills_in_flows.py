@@ -126,7 +126,9 @@ async def killed_in(flow: Flow, cluster: FlowCluster, step: str, victim: str) ->
             pid = await _kill(cluster, place, service)
         finally:
             await going
-        if victim != "leader" or step not in flow.unstored:
+        # After that step a leader may die between storing the end and saying so.
+        unsaid = step in flow.unstored or step.startswith("group_verified")
+        if victim != "leader" or not unsaid:
             await cluster.seen("move_completed", since=began, timeout=ENDED_WITHIN)
         await cluster.wait_active(timeout=ENDED_WITHIN)
         assert await asyncio.to_thread(ledger.wait_acknowledged, WRITES, ANSWERS_WITHIN)

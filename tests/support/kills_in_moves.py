@@ -91,7 +91,12 @@ async def killed_in(move: Move, cluster: RunningCluster, case: tuple[str, str, s
         finally:
             await asking
         await cluster.restarted(place, victim, pid)
-        if victim != "failover_decider" or step not in move.unstored:
+        if (victim, step) == ("failover_decider", "group_verified"):
+            # It may die between storing the end and saying so.
+            await cluster.seen(
+                "group_state", state="active", node=target, since=began, timeout=MOVED_WITHIN
+            )
+        elif victim != "failover_decider" or step not in move.unstored:
             await cluster.seen(move.last, "move_failed", since=began, timeout=MOVED_WITHIN)
         await _runs_again(cluster)
         assert await asyncio.to_thread(ledger.wait_acknowledged, WRITES, ANSWERS_WITHIN)

@@ -164,7 +164,10 @@ class OrderSent(EventData, frozen=True, kw_only=True):
 
 @event("move_completed")
 class MoveCompleted(EventData, frozen=True, kw_only=True):
-    """The group is running on its target node, and its checks have passed."""
+    """The group is running on its target node, and its checks have passed.
+
+    It is missing if the leader dies just after it stored that. `group_state` is sent in any case.
+    """
 
     group: GroupName
     kind: MoveKind
