@@ -8,9 +8,11 @@ import pytest
 
 from holdfast.console.deploying.installer import RELEASES
 from holdfast.console.deploying.package import read_package
+from holdfast.ledger.client import LedgerClient
 from tests.lab.machines import machines, need
 from tests.lab.software import Software
 from tests.lab.system_container import SystemContainer
+from tests.support import lab
 from tests.support.documents import DOCS, blocks
 from tests.support.workstation import Workstation
 
@@ -24,6 +26,24 @@ GROUP = """
 [groups.work]  # the author's comment
 nodes = ["alpha", "beta"]
 resources.program = { kind = "process", command = ["/bin/sleep", "86400"] }
+"""
+LEDGER = """
+[volumes.ledger]
+driver = "replicated"
+size = "256MiB"
+members.alpha = { path = "/var/lib/holdfast/ledger.raw", port = 7100 }
+members.beta = { path = "/var/lib/holdfast/ledger.raw", port = 7100 }
+[groups.ledger]
+nodes = ["alpha", "beta"]
+max_moves = 20
+[groups.ledger.resources.store]
+kind = "volume"
+volume = "ledger"
+[groups.ledger.resources.web]
+kind = "process"
+after = ["store"]
+command = ["RELEASE/bin/python", "-m", "holdfast.ledger", "--listen", "0.0.0.0:8080", "--epoch",
+  "{epoch}", "--nbd", "unix:/var/lib/holdfast/storage_replication/ledger/nbd.sock?export=ledger"]
 """
 WORKLOAD = "pgrep -xf '/bin/sleep 86400'"
 SERVICES = "systemctl show --value -p MainPID holdfast-bus 'holdfast@*' | grep . | sort"
@@ -45,7 +65,7 @@ def site(folder, software, *names):
             one.boot()
             one.run(f"mkdir {RELEASES} && mount --bind {software.releases} {RELEASES}")
             # Only what its role needs, or some would be pruned. As a host, gamma runs pip itself.
-            unneeded = "*[!t]" if one.name in PLACES[:2] else "*-host"
+            unneeded = "*[!t]" if one.name in (*PLACES[:2], "delta") else "*-host"
             one.run(f"rm {RELEASES}/{unneeded}/complete && {desk.sshd}")
 
         with ThreadPoolExecutor() as pool:
@@ -141,41 +161,61 @@ def test_an_upgrade_spares_the_workload_though_recovery_fails_or_is_slow(tmp_pat
         desk.active_on("beta")
 
 
-@pytest.mark.parametrize("way", ["up", "back"])
-def test_between_the_released_version_and_this_one(tmp_path, software, way):
-    versions = [software.preinstalled(one) for one in (software.released(), software.present())]
-    old, new = versions if way == "up" else reversed(versions)
+@contextlib.contextmanager
+def written_to(namespace):
+    """A client writes to the ledger all the time, and finds every acknowledged entry in the end."""
+    client = LedgerClient([f"http://10.9.0.{octet}:8080" for octet in (1, 2)], request_timeout=5)
+    with lab.inside(namespace):
+        client.start()
+    try:
+        assert client.wait_acknowledged(10, 120)
+        yield
+        assert client.wait_acknowledged(10, 120)
+    finally:
+        with lab.inside(namespace):
+            report = client.finish()
+    assert report.ok, report
+
+
+def test_from_the_released_version_to_this_one_and_back_under_load(tmp_path, software):
+    old, new = (software.preinstalled(one) for one in (software.released(), software.present()))
     with site(tmp_path, software, *PLACES) as (desk, *places):
         desk.run(INIT)
-        if way == "up":
-            desk.describe(GROUP)
-        desk.run(f"holdfast deploy {old}")
-        if way == "back":  # the released version knows nothing of applied configurations
-            desk.describe(GROUP)
+        desk.describe(LEDGER.replace("RELEASE", f"{RELEASES}/{read_package(old)['release']}-host"))
+        desk.run(f"holdfast deploy {old} --timeout 1", code=None)  # that version makes no volume
+        desk.status(lambda now: len(now["volumes"]) == 2)
+        desk.run("holdfast volume create ledger")
+        desk.run("holdfast start ledger", code=None)
+        desk.status()
+        with written_to(places[0].namespace):
+            assert "give --move" in desk.run(f"holdfast upgrade {new}", code=2)
+            assert all(runs_from(one, old) for one in places)
+            desk.run(f"holdfast upgrade {new} --move")
+            assert all(runs_from(one, new) for one in places)
+
+            desk.describe(GROUP)  # the released version knows nothing of applied configurations
             desk.run("holdfast config apply web/cluster.toml --yes")
-        desk.status(lambda now: now["groups"] and not now["wrong"])
-        assert "give --move" in desk.run(f"holdfast upgrade {new}", code=2)
-        assert all(runs_from(one, old) for one in places)
-        desk.run(f"holdfast upgrade {new} --move")
-        assert all(runs_from(one, new) for one in places)
-        [group] = desk.status()["groups"]
-        assert [one.name for one in places if not one.does(WORKLOAD)[0]] == [group["owner"]]
+            desk.status()
+            desk.run(f"holdfast upgrade {old} --move")
+            assert all(runs_from(one, old) for one in places)
+        owners = [one["owner"] for one in desk.status()["groups"] if one["group"] == "work"]
+        assert [one.name for one in places if not one.does(WORKLOAD)[0]] == owners != []
         desk.run("holdfast audit verify")
 
 
 @contextlib.contextmanager
-def undisturbed(folder, software):
+def undisturbed(folder, software, fourth="gamma", flags=""):
     """A cluster and a fourth machine. Its workload and the author's comment must last."""
     wheels = software.preinstalled(software.present())
-    with site(folder, software, *PLACES, "gamma") as (desk, *places):
-        desk.run(f"ln -s {wheels} wheels; {INIT}; holdfast deploy wheels")
+    with site(folder, software, *PLACES, fourth) as (desk, *places):
+        desk.run(f"ln -s {wheels} wheels; {INIT} {flags}; holdfast deploy wheels")
         desk.describe(GROUP)
         desk.run("holdfast config apply web/cluster.toml --yes")
         desk.active_on("alpha")
         workload = places[0].run(WORKLOAD)
         yield desk, *places
         assert places[0].run(WORKLOAD) == workload
-        assert not desk.status()["marks"]
+        assert not desk.status(bool)["marks"]
         assert "the author's comment" in desk.run("holdfast config show")
 
 
@@ -208,10 +248,15 @@ def test_the_witness_is_replaced(tmp_path, software, flag):
 
 
 def test_a_host_takes_the_vote_of_the_witness(tmp_path, software):
-    with undisturbed(tmp_path, software) as (desk, _, beta, witness, gamma):
-        desk.run("holdfast node add gamma=10.9.0.4 wheels")
-        assert "even number" in desk.run("holdfast voters set alpha beta gamma witness", code=2)
-        desk.run("holdfast voters set alpha beta gamma")
+    with undisturbed(tmp_path, software, "delta", "--node delta=10.9.0.4") as (
+        desk,
+        _,
+        beta,
+        witness,
+        delta,
+    ):
+        assert "even number" in desk.run("holdfast voters set alpha beta delta witness", code=2)
+        desk.run("holdfast voters set alpha beta delta")
         assert "next_voters" not in desk.run("holdfast config show")
         desk.run("holdfast witness remove witness")
         assert witness.does("pgrep nats-server")[0]
@@ -219,7 +264,16 @@ def test_a_host_takes_the_vote_of_the_witness(tmp_path, software):
 
         beta.cut_power()  # of the old voters only alpha is left
         desk.status(lambda now: now["nodes"][1]["state"] != "alive")
-        desk.describe(GROUP.replace("work", "more").replace('"alpha", "beta"', '"gamma"'))
-        desk.run("holdfast config apply web/cluster.toml --yes || true")  # beta cannot take it
+        desk.describe(GROUP.replace("work", "more").replace('"alpha", "beta"', '"delta"'))
+        desk.run("holdfast config apply web/cluster.toml --yes", code=None)  # beta is away
         desk.status(lambda now: [one["reported"] for one in now["groups"]] == ["active"] * 2)
-        gamma.run(WORKLOAD)
+        delta.run(WORKLOAD)
+
+
+def test_a_new_witness_takes_a_vote(tmp_path, software):
+    with undisturbed(tmp_path, software) as (desk, *_, old, _):
+        desk.run("holdfast witness add gamma=10.9.0.4 wheels")
+        desk.run("holdfast voters set alpha,beta,gamma")
+        old.cut_power()
+        desk.run("holdfast lead gamma")
+        desk.status()

@@ -53,6 +53,8 @@ def _reordered(key: str, old: Any, new: Any) -> bool:
 def _said(value: Any) -> str:
     if value is None:
         return ABSENT
+    if isinstance(value, dict) and isinstance(value.get("nodes"), list):  # a group
+        return _shortened(f"{', '.join(value['resources'])} on {', '.join(value['nodes'])}")
     if isinstance(value, dict):
         return _shortened(", ".join(value) or "an empty table")
     return _shortened(msgspec.json.encode(value).decode())

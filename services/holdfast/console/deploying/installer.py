@@ -263,11 +263,11 @@ def _install_units(files: Files, environment: str) -> None:
         COMMAND.symlink_to(f"{environment}/bin/holdfast")
 
 
-def ready(files: Files) -> None:
-    """Wait until the bus has caught up with the others, and every service is connected."""
+def ready(files: Files, only: list[str] | None = None) -> None:
+    """Wait until the bus has caught up with the others, and these services, or all, connect."""
     manifest, began = _manifest(files), time.time()
     deadline = time.monotonic() + STEP_WITHIN
-    for one in manifest["services"]:
+    for one in (one for one in manifest["services"] if not only or one in only):
         while not (_bus_is_well(manifest) if one == "bus" else _beat_since(one, began)):
             if time.monotonic() > deadline:
                 problem = f"{_unit(one)} is not ready after {STEP_WITHIN:.0f} s"

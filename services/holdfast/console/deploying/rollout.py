@@ -244,7 +244,10 @@ class Rollout:
         gains = {one.name: _votes(one, self.text) - _votes(one, one.found["text"]) for one in stale}
         for place in sorted(stale, key=lambda one: -gains[one.name]):
             others = [one for one in places if one is not place]
-            await _all(one.remote.run(installer.ready, one.files) for one in others)
+            # A place whose turn is still to come may not have all of its new services yet.
+            await _all(
+                one.remote.run(installer.ready, one.files, one.found["running"]) for one in others
+            )
             await self._turn(place)
             if gains[place.name] < 0:
                 await cluster.streams_left(place.name, self.home.path / place.name)
