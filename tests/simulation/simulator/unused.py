@@ -26,6 +26,8 @@ def unused(world: "World", state: State, record: OwnershipRecord, rule: str) -> 
         return ""
     if owner is not None and (record.phase == Phase.HELD or not _whole(world, owner)):
         return ""  # nobody can tell what became of it there
+    if record.phase == Phase.FENCING and (record.boot or "").endswith("-copy"):
+        return ""  # that the original is whole proves nothing of a copy that was given the group
     if any(machine.of(group) for machine in world.machines.values()):
         return ""
     # With broken programs, too, what failed is tried again until it runs.

@@ -46,7 +46,8 @@ class Record:
         self._deliveries = 0
         self._at_work: tuple[BusOf | None, float] = (None, 0.0)
         """Who alone is given events, and until when, if he does not ask again."""
-        self.acknowledged: set[str] = set()
+        self.acknowledged: dict[str, str] = {}
+        """By event, the place whose notifier did."""
 
     def append(self, envelope: Envelope) -> None:
         """An event is stored."""
@@ -92,10 +93,10 @@ class Record:
         """How many events nobody was given yet."""
         return len(self.events) - self._next
 
-    def acknowledge(self, number: int) -> None:
+    def acknowledge(self, number: int, place: str) -> None:
         """It is done with, for everybody."""
         if self._pending.pop(number, None) is not None:
-            self.acknowledged.add(self.events[number].id)
+            self.acknowledged[self.events[number].id] = place
 
     def in_progress(self, number: int) -> None:
         """Somebody still works on it."""
@@ -140,7 +141,8 @@ class Message:
         self._require_bus()
         if self._scene.calm or self._scene.chance.random() >= LOST:
             later = 0.001 + 0.01 * self._scene.chance.random()
-            self._scene.engine.after(later, self._scene.record.acknowledge, self._number)
+            place = self._notifier.place.name
+            self._scene.engine.after(later, self._scene.record.acknowledge, self._number, place)
         else:
             self._scene.seen["acknowledgement lost"] += 1
 

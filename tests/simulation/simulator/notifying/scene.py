@@ -54,7 +54,8 @@ class Told:
             raise Violation("notifier", f"{event} is told in other words")
         if not notable(decode_data(envelope), None):
             raise Violation("notifier", f"{words.event} is nobody's business")
-        if event in self._scene.record.acknowledged:
+        # One that was cut off cannot know that the other has told it meanwhile.
+        if self._scene.record.acknowledged.get(event) == notifier.place.name:
             raise Violation("notifier", f"{event} is told again after it was acknowledged")
         if event in self._scene.remembered[notifier.place.name, channel]:
             raise Violation("notifier", f"{notifier.place.name} tells {event} a second time")
