@@ -56,6 +56,8 @@ async def _obstacle(plan: GroupPlan, name: str, idle: bool) -> str:
             return found or await _taken_port(plan, config)
     except TimeoutError:
         return too_slow(WITHIN)
+    except Exception as error:  # a question must not end the service that holds the lease
+        return f"could not be checked: {error!r}"
 
 
 async def _taken_port(plan: GroupPlan, config: Resource) -> str:

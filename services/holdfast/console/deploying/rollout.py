@@ -301,6 +301,8 @@ class Rollout:
             raise HoldfastError(problem, place=", ".join(groups), cure=cure)
 
     async def _go_back(self, place: Place, services: list[str], error: HoldfastError) -> None:
+        if parsed(self.text).cluster.next_voters:
+            return  # the voters may have left the old list by now, and grant it no lease
         say(f"{place.name}: going back to what it had")
         files = self.home.bundle(place.found["text"], place.name)
         if not fixed(parsed(place.found["text"]), parsed(self.text)):

@@ -34,9 +34,8 @@ def votes(state: State) -> bool:
 def rank(state: State) -> int:
     """This candidate's place in the order of standing, the leader that is gone not counted."""
     gone = state.leader if state.leader != state.place else ""
-    return [voter for voter in state.cluster.cluster.all_voters() if voter != gone].index(
-        state.place
-    )
+    voters = state.cluster.cluster.all_voters()
+    return [voter for voter in voters if voter != gone].index(state.place)
 
 
 def on_leader_seen(turn: Turn, seen: LeaderSeen) -> None:
