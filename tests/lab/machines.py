@@ -122,6 +122,15 @@ class Machine:
             self._guest.end()
             self._guest = None
 
+    def panic(self) -> None:
+        """Its kernel does, because process 1 ends."""
+        with contextlib.suppress(OSError, ValueError):  # the answer may never come
+            self.does("kill -INT 1", within=1)
+        assert self._process is not None
+        self._process.wait(BOOTS_WITHIN)
+        assert b"Kernel panic" in (self._folder / f"{self.name}.console").read_bytes()
+        self.cut_power()
+
     def freeze(self) -> None:
         """It stands still, as a virtual machine whose host is overloaded, until `thaw`."""
         self._signal(signal.SIGSTOP)

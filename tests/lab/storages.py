@@ -67,10 +67,24 @@ def local_disk(host, _=None):
         dmsetup mknodes""")
 
 
-def set_disk(host, *, works):
-    """Every read and write of BACKING fails, or works again."""
-    target = "linear /dev/loop0 0" if works else "error"
+def _disk_and_nbd(host, _):
+    local_disk(host)
+    host.run("modprobe nbd")
+
+
+REPLICATED_DISKS = Storage(
+    f'driver = "replicated"\nsize = "{MIB}MiB"\n{_members(BACKING)}',
+    ("dmsetup", *REPLICATED.tools),
+    reach=_disk_and_nbd,
+)
+WELL, BROKEN = "linear /dev/loop0 0", "error"
+SLOW, FLAKY = "delay /dev/loop0 0 100", "flakey /dev/loop0 0 1 2"
+
+
+def set_disk(host, target):
+    """Put this target of the device mapper under BACKING."""
     host.run(f"""set -e
+        modprobe -a dm-delay dm-flakey
         dmsetup load orders --table "0 {MIB << 11} {target}"
         dmsetup resume --noudevsync --nolockfs orders""")
 

@@ -74,8 +74,8 @@ def test_a_typo_in_the_files_of_drbd_stops_nothing(shop):
 
 def test_the_disk_of_the_owner_fails_and_is_replaced(shop):
     with shop.moving() as (owner, other):
-        storages.set_disk(owner, works=False)
-    storages.set_disk(owner, works=True)
+        storages.set_disk(owner, storages.BROKEN)
+    storages.set_disk(owner, storages.WELL)
     owner.run(f"blkdiscard --force --zeroout {storages.BACKING} && mkswap {storages.BACKING}")
     code, said = shop.cluster.holdfast(f"volume members add orders {owner.name}")
     assert (code, "holds data" in said) == (1, True), said

@@ -144,7 +144,8 @@ def serving(software, folder, profile):
                 if first != whole:
                     group = software.added_later.split(".")[1]
                     scenario.holdfast(f"config apply {folder}/whole.toml --yes --restart {group}")
-                software.connect(client)
+                with lab.inside(client.namespace):
+                    software.connect(client)
                 scenario.client.start()
                 scenario.client.served()
                 yield scenario

@@ -84,6 +84,31 @@ class Container(Redis):
     on_volume, added_later = "true", None
 
 
+class Postgres(Software):
+    file, tools = "postgresql.toml", ("pg_ctlcluster", "psql")
+    on_hosts = f"""
+        rm -rf /var/lib/postgresql /etc/postgresql
+        pg_createcluster 15 main --locale C -o ssl=off -o listen_addresses='*' \\
+            -o shared_buffers=16MB -- --no-sync --wal-segsize 1
+        echo 'host all all {NETWORK}.0/24 trust' >>/etc/postgresql/15/main/pg_hba.conf
+        mv /var/lib/postgresql /var/lib/postgresql.before
+    """
+    on_volume = "cp -a /var/lib/postgresql.before/. /var/lib/postgresql; sync"
+    added_later = "[groups.database.resources.postgresql]"
+
+    def _ask(self, sql, within):
+        return _output("psql", "-XAt", "-h", ADDRESS, "-U", "postgres", "-c", sql, within=within)
+
+    def connect(self, machine):
+        self._ask("create table numbers (n int)", PATIENCE)
+
+    def request(self, number):
+        self._ask(f"insert into numbers values ({number})", TRY_FOR)
+
+    def stored(self, owner):
+        return self._ask("select n from numbers", PATIENCE).split()
+
+
 class Nfs(Software):
     file, tools = "nfs-server.toml", ("rpc.nfsd", "nfsdcld", "mount.nfs")
     on_hosts = f"""
@@ -118,4 +143,4 @@ class Nfs(Software):
         return owner.run(f"cat {self.NUMBERS}").split()
 
 
-ALL = {kind.file: kind for kind in (Nginx, Redis, Container, Nfs)}
+ALL = {kind.file: kind for kind in (Nginx, Postgres, Redis, Container, Nfs)}

@@ -3,19 +3,20 @@
 import pytest
 
 from tests.lab.examples.scenario import serving
-from tests.lab.examples.software import Container, Nfs, Nginx, Redis
+from tests.lab.examples.software import Container, Nfs, Nginx, Postgres, Redis
 from tests.lab.machines import need
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 PROFILE = "tolerant"  # three kernels may share two processors
 
 
-@pytest.mark.parametrize("software", [Nginx, Redis, Container])
-def test_the_service_outlives_its_host(software, tmp_path):
+@pytest.mark.parametrize("software", [Nginx, Postgres, Redis, Container])
+def test_the_service_outlives_its_host(software, tmp_path, record_property):
     need(*software.tools)
     with serving(software(), tmp_path, PROFILE) as scenario:
         scenario.switch_over()
-        assert not scenario.cut_power().lost
+        record_property("outcome", outcome := scenario.cut_power())
+        assert not outcome.lost
 
 
 def locked(host):
@@ -24,12 +25,13 @@ def locked(host):
     return "BlockingIOError" in host.does(f'python3 -I -c "{rival}"')[1]
 
 
-def test_an_nfs_client_keeps_its_lock_and_its_writes(tmp_path):
+def test_an_nfs_client_keeps_its_lock_and_its_writes(tmp_path, record_property):
     need(*Nfs.tools)
     with serving(Nfs(), tmp_path, PROFILE) as scenario:
         scenario.switch_over()
         assert locked(scenario.owner())
-        assert scenario.cut_power().lost == 0
+        record_property("outcome", outcome := scenario.cut_power())
+        assert outcome.lost == 0
         owner = scenario.owner()
         assert locked(owner)
         shown = owner.run("cd /proc/fs/nfsd; cat nfsv4leasetime nfsv4gracetime v4_end_grace")

@@ -34,7 +34,7 @@ def test_try_names_what_the_other_host_lacks(office):
     _, other = office.settled()
     other.run("ip link set br0 down; ip link set br0 name spare")
     try:
-        # A node that is slow to look finds nothing.
+        # A node that is slow to look says that it could not.
         deadline = time.monotonic() + WITHIN
         while "no bridge br0" not in (said := office.cluster.holdfast("try erp")[1]):
             assert time.monotonic() < deadline, said
@@ -69,5 +69,6 @@ def test_a_switchover_shuts_it_down_in_order(office, record_property):
 def test_it_survives_its_host(office, record_property):
     owner, other = office.settled()
     owner.cut_power()
+    record_property("acknowledged", office.console.told[-1].number)
     office.boots_with_every_write(other)
     record_property("outage", office.outage(owner, other))
