@@ -1,7 +1,6 @@
 """Measures the examples again, and writes their rows into the table of docs/examples/README.md."""
 
 import argparse
-import os
 import re
 import statistics
 import tempfile
@@ -32,7 +31,7 @@ def record(file, profile, outcomes):
         lost = f"{sum(one.lost for one in outcomes)} of {sum(one.acknowledged for one in outcomes)}"
     row = (
         f"| `{file}` | {profile} | {len(outcomes)} | {statistics.median(outages):.1f} s "
-        f"| {max(outages):.1f} s | {lost} | {os.getloadavg()[0]:.1f} |"
+        f"| {max(outages):.1f} s | {lost} |"
     )
     print(row, flush=True)  # noqa: T201
     machine = "Machine: {processor}, {cores} cores, {memory}, {system}.".format(**facts())

@@ -179,5 +179,7 @@ def _astray(world: World, group: str, owner: str | None) -> str:
     policy = world.file.groups[group]
     there = {g for g, (r, _) in world.store.current.items() if r.owner == owner}
     elsewhere = {g for g, (r, _) in world.store.current.items() if r.owner not in (owner, None)}
+    # Nothing follows a group to a node that waits to be fenced.
+    elsewhere -= {g for g, (r, _) in world.store.current.items() if r.phase == Phase.FENCING}
     wrong = (there & set(policy.apart_from)) | (elsewhere & set(policy.together_with))
     return ", ".join(sorted(wrong))
