@@ -90,7 +90,8 @@ FAILBACK = Flow(
     causes.may_move_back,
     prepare=causes.kept_on_its_second_host,
     made=causes.returning,
-    beside=BESIDE | {"operator_request", "maintenance_ended"},
+    beside=BESIDE
+    | {"operator_request", "maintenance_ended", "decision_refused-in_maintenance-source"},
 )
 ROLL_BACK = Flow(
     {

@@ -1,6 +1,7 @@
 """`command`: commands start, stop and probe it. Only the probe says whether it runs."""
 
 import asyncio
+import errno
 import math
 from collections.abc import Callable
 from pathlib import Path
@@ -37,6 +38,8 @@ LAST_LOOK = 1.5
 ASK_AGAIN = 0.1
 ASK_AT_LEAST = 1.0
 """Seconds between two looks of the probe at what is on its way; the pause grows."""
+_AS_A_SHELL = {errno.ENOENT: 127, errno.ENOTDIR: 127, errno.EACCES: 126, errno.ENOEXEC: 126}
+"""A script that is missing means the same whether a shell was to run it or we were."""
 
 
 class CommandKind:
@@ -246,7 +249,8 @@ class CommandKind:
             pass
         except OSError as error:
             self._unended.difference_update(begun)
-            return None, f"cannot be run: {error.strerror or error}"
+            code = _AS_A_SHELL.get(error.errno or 0) if error.filename == command[0] else None
+            return code, f"cannot be run: {command[0]}: {error.strerror or error}"
         finally:
             # Given up or too slow: the whole group goes. What a finished command left runs on.
             if child is not None and child.code is not None:
