@@ -9,10 +9,15 @@ from tests.guest.systemd_units import UNIT, install, state, systemctl
 from tests.integration.test_kinds import (
     test_a_life,
     test_recovery_is_killed_in_the_middle_of_a_start,
+    test_what_the_node_lacks_is_named_and_is_no_failed_stop,
 )
 from tests.support.kind_parts import Part
 
-__all__ = ["test_a_life", "test_recovery_is_killed_in_the_middle_of_a_start"]
+__all__ = [
+    "test_a_life",
+    "test_recovery_is_killed_in_the_middle_of_a_start",
+    "test_what_the_node_lacks_is_named_and_is_no_failed_stop",
+]
 
 
 def invocation() -> str:
@@ -30,5 +35,10 @@ def kind() -> str:
 @pytest.fixture
 def part() -> Iterator[Part]:
     install("ExecStart=/bin/sleep 1000")
-    yield Part(f'unit = "{UNIT}"', invocation, lambda: systemctl("kill", "--signal=KILL", UNIT))
+    yield Part(
+        f'unit = "{UNIT}"',
+        invocation,
+        lambda: systemctl("kill", "--signal=KILL", UNIT),
+        absent='unit = "nothing"',
+    )
     systemctl("stop", UNIT)

@@ -1,7 +1,6 @@
 """Every nats-server loses its disk while the ledger runs: nothing starts a second time."""
 
 import asyncio
-import shutil
 import signal
 from pathlib import Path
 
@@ -18,8 +17,9 @@ pytestmark = [pytest.mark.chaos]
 
 def lose_every_stream(cluster: RunningCluster) -> None:
     """As if JetStream's folders were gone at all places at once."""
-    for place in cluster.local.places.values():
-        shutil.rmtree(place.state / "nats" / "jetstream")
+    for name, place in cluster.local.places.items():
+        cluster.send(name, "nats-server", signal.SIGSTOP)  # or it writes on meanwhile
+        (place.state / "nats" / "jetstream").rename(place.state / "lost")
     for name in cluster.local.places:
         cluster.send(name, "nats-server", signal.SIGKILL)
 
