@@ -154,3 +154,20 @@ def test_a_host_that_boots_again_and_again_does_not_keep_its_groups_for_ever() -
     world.run(30.0)
     assert (world.record().owner, world.record().phase) == ("beta", Phase.ACTIVE)
     assert world.active_overlaps == []
+
+
+def test_the_one_that_is_left_waits_for_an_operator_who_is_told_so():
+    world = world_with("lease-only", device=False)
+    world.clone("alpha")
+    world.run(5.0)
+    world.kill("alpha")
+    world.run(60.0)
+
+    def alpha():
+        return status(world.deciders[world.leader()], world.now).nodes[0]
+
+    assert alpha().boot == "boot-alpha-1"
+    assert any("holdfast fence confirm alpha" in one.reason for one in alpha().signals)
+    world.vouch("confirm", "alpha")
+    world.run(20.0)
+    assert (alpha().boot, alpha().state) == ("boot-alpha-1-copy", "alive")

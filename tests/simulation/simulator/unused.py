@@ -8,6 +8,7 @@ from typing import TYPE_CHECKING
 
 from holdfast.events.hands import RecoveryExhausted, ResourceFailed
 from holdfast.events.ownership import MoveFailed
+from holdfast.failover_decider.liveness import twins
 from holdfast.failover_decider.placement import constraints
 from holdfast.failover_decider.state import State
 from holdfast.ownership import OwnershipRecord, Phase
@@ -36,10 +37,16 @@ def unused(world: "World", state: State, record: OwnershipRecord, rule: str) -> 
         if (
             node not in failed
             and _whole(world, node)
+            and not _waits_for_a_word(state, node)
             and not constraints.forbids(state, group, node)
         ):
             return node
     return ""
+
+
+def _waits_for_a_word(state: State, node: str) -> bool:
+    """A copy was taken for the node: the original stays out until that is confirmed to be off."""
+    return any("holdfast fence confirm" in one.reason for one in twins.shown(state.nodes[node]))
 
 
 def _whole(world: "World", node: str) -> bool:

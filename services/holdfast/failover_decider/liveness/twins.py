@@ -49,7 +49,7 @@ def shown(view: NodeView) -> list[SignalSummary]:
             layer=Layer.HARDWARE,
             probe=PROBE,
             state=Health.FAILED,
-            reason=_reason(view, newcomer),
+            reason=(_left_alone if view.suspicion else _reason)(view, newcomer),
             event=newcomer.said.cause,
             incident=newcomer.said.incident,
             since=newcomer.since,
@@ -72,6 +72,16 @@ def _reason(view: NodeView, newcomer: Newcomer) -> str:
         f"two machines live as {view.node}: {first}, which goes on, and {second}, which gets no "
         "lease and no orders. Was a copy of this host booted? Shut that one down, or stop Holdfast "
         "there and give it a name of its own"
+    )[:1000]
+
+
+def _left_alone(view: NodeView, newcomer: Newcomer) -> str:
+    """The one that is left may be the copy, with old data: only an operator can tell."""
+    first, second = _named(view.boot or "", view.machine), _named(newcomer.boot, newcomer.machine)
+    return (
+        f"two machines lived as {view.node}: {first} is silent now, and {second} gets no orders. "
+        f"If the first is off for good and the second is the real host: `holdfast fence confirm "
+        f"{view.node}`"
     )[:1000]
 
 
