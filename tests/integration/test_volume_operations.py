@@ -75,8 +75,11 @@ async def test_a_host_restored_from_a_snapshot_gets_its_copy_anew(cluster: Volum
     await cluster.kill_host(other)
     data, files = disk.read_bytes(), cluster.folder / "files"
     shutil.copytree(state, files, ignore=shutil.ignore_patterns("*.sock"))
+    began = wall_time()
     await cluster.local.place(other).start()
     async with cluster.observed() as ledger:
+        # For a moment the status still shows what the last boot said.
+        await cluster.seen("volume_set_changed", since=began, change="taken_in", timeout=90)
         await cluster.in_sync()
         assert await asyncio.to_thread(ledger.wait_acknowledged, 40, 40)
         await cluster.kill_host(other)
@@ -103,7 +106,8 @@ def alone(status: StatusReply, owner: str, other: str) -> bool:
     complaints = [
         one for node in status.nodes for one in node.signals if one.probe == f"replica-{other}"
     ]
-    return copies[other].standing == "none" and not copies[owner].members and not complaints
+    out = other in copies and copies[other].standing == "none"
+    return out and not copies[owner].members and not complaints
 
 
 async def test_a_volume_grows_while_it_is_used(cluster: VolumeCluster) -> None:
