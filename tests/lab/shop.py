@@ -124,6 +124,7 @@ class Shop(NamedTuple):
         self.kind.mend(owner)
         assert self.settled()[0] is other
         assert self.ear.last(owner.name) == last, "two writers"
+        owner.run("while grep -q /srv/orders /proc/mounts; do sleep 1; done", within=MOVED_WITHIN)
 
     def settled(self) -> tuple[Machine, Machine]:
         """The owner, which writes, and the other one."""

@@ -2,6 +2,7 @@
 
 import os
 import re
+import signal
 import subprocess
 from pathlib import Path
 
@@ -54,6 +55,22 @@ def main() -> None:
     assert os.path.exists(done.path)
     device.detach(done)
     assert not device.alive(done), "also of a data path that is gone"
+    a_write_in_flight_fails_with_its_server(done, folder)
+
+
+def a_write_in_flight_fails_with_its_server(wanted: Attachment, folder: Path) -> None:
+    path = DataPath(folder, size=64 * MIB)
+    with running(path):
+        done = device.attach(wanted, str(path.socket))
+        disk = os.open(done.path, os.O_WRONLY | os.O_DIRECT)
+        os.kill(path.pid, signal.SIGSTOP)
+        writer = subprocess.Popen(["dd", "if=/dev/zero", "bs=4k", "count=1"], stdout=disk)
+        os.close(disk)
+        while (device.BLOCKS / Path(done.path).name / "inflight").read_text().split()[1] == "0":
+            assert writer.poll() is None
+        path.kill()
+        assert writer.wait(20) != 0
+    device.detach(done)
 
 
 if __name__ == "__main__":

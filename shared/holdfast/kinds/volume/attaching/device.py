@@ -5,6 +5,8 @@ import os
 import re
 import shutil
 import subprocess
+import time
+from collections.abc import Callable
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -14,6 +16,7 @@ from holdfast.kinds.volume.attaching.record import AttachError, Attachment
 
 WITHIN = 20.0
 """Seconds for one run of nbd-client."""
+LOOK_AGAIN = 0.02
 BLOCKS = Path("/sys/block")
 
 
@@ -51,7 +54,11 @@ def alive(attachment: Attachment) -> bool:
 def attach(attachment: Attachment, socket: str) -> Attachment:
     """Connect the device. Raises AttachError."""
     path = Path(attachment.path)
-    _run(["nbd-client", "-unix", socket, str(path), "-name", attachment.volume], path)
+    # Without netlink nbd-client stays, and fails the requests in flight when the connection ends.
+    # The kernel alone lets them wait for ever, and whoever made them cannot be killed.
+    command = ["nbd-client", "-nonetlink", "-unix", socket, str(path), "-name", attachment.volume]
+    _run(command, path)
+    _wait(lambda: taken(path), path, "connected")
     return replace(attachment, pid=_client(path.name))
 
 
@@ -61,7 +68,7 @@ def detach(attachment: Attachment) -> None:
     client = _client(path.name)
     if not client or client != attachment.pid:
         return  # others disconnected it, and may have given it away again
-    if found := users(path):
+    if found := [one for one in users(path) if not one.startswith("open in nbd-client ")]:
         raise in_use(path, "; ".join(found))
     try:
         # Held while it is disconnected: nobody mounts it meanwhile.
@@ -75,6 +82,17 @@ def detach(attachment: Attachment) -> None:
     finally:
         if held >= 0:
             os.close(held)
+    _wait(lambda: not alive(attachment), path, "disconnected")
+
+
+def _wait(done: Callable[[], bool], path: Path, what: str) -> None:
+    """nbd-client finishes in the background."""
+    deadline = time.monotonic() + WITHIN
+    while not done():
+        if time.monotonic() > deadline:
+            problem = f"it is not {what} after {WITHIN:g} s"
+            raise AttachError(problem, place=str(path), cure="see the kernel's log")
+        time.sleep(LOOK_AGAIN)
 
 
 def _devices() -> list[str]:
