@@ -11,7 +11,7 @@ import pytest_asyncio
 
 from holdfast.clock import wall_time
 from holdfast.wire import StatusReply
-from tests.support.cluster import HOSTS
+from tests.support.cluster import HOSTS, eventually
 from tests.support.cluster_fixture import running
 from tests.support.documents import DOCS, blocks, run_session
 from tests.support.nbd_client import Client
@@ -66,40 +66,6 @@ async def test_a_member_is_removed_and_added_again(cluster: VolumeCluster) -> No
     await cluster.healthy()
 
 
-async def test_a_host_restored_from_a_snapshot_gets_its_copy_anew(cluster: VolumeCluster) -> None:
-    """Nobody can tell that it went back in time; so its copy is taken out before it starts."""
-    owner, other = await both(cluster)
-    disk = cluster.device(other)
-    state = cluster.local.place(other).state / "storage_replication"
-    await cluster.lead_from("witness")
-    await cluster.kill_host(other)
-    data, files = disk.read_bytes(), cluster.folder / "files"
-    shutil.copytree(state, files, ignore=shutil.ignore_patterns("*.sock"))
-    began = wall_time()
-    await cluster.local.place(other).start()
-    async with cluster.observed() as ledger:
-        # For a moment the status still shows what the last boot said.
-        await cluster.seen("volume_set_changed", since=began, change="taken_in", timeout=90)
-        await cluster.in_sync()
-        assert await asyncio.to_thread(ledger.wait_acknowledged, 40, 40)
-        await cluster.kill_host(other)
-        assert disk.read_bytes() != data
-        disk.write_bytes(data)
-        shutil.rmtree(state)
-        shutil.copytree(files, state)
-        code, said = await cluster.command("volume", "members", "remove", VOLUME, other)
-        assert code == 0, said
-        began = wall_time()
-        await cluster.local.place(other).start()
-        await cluster.status_where(lambda now: alone(now, owner, other), "its copy does not count")
-        code, said = await cluster.command("volume", "members", "add", VOLUME, other)
-        assert code == 0, said
-        await cluster.seen("volume_set_changed", since=began, change="taken_in", member=other)
-        await cluster.in_sync()
-    assert await cluster.verified(other) == []
-    await cluster.healthy()
-
-
 def alone(status: StatusReply, owner: str, other: str) -> bool:
     """The primary neither names the removed member nor complains about it."""
     copies = {one.node: one.pulse for one in status.volumes}
@@ -122,8 +88,14 @@ async def test_a_volume_grows_while_it_is_used(cluster: VolumeCluster) -> None:
             old = cluster.send(host, "storage_replication", signal.SIGTERM)
             await cluster.restarted(host, "storage_replication", old)
         await cluster.in_sync()
-        code, said = await cluster.command("volume", "resize", VOLUME)
-        assert code == 0, said
+
+        async def resized() -> bool:
+            # A service that has just started does not know its role yet.
+            code, said = await cluster.command("volume", "resize", VOLUME)
+            assert code == 0 or "no node serves it now" in said, said
+            return code == 0
+
+        await eventually(resized, "it is resized")
         await cluster.seen("volume_set_changed", since=began, change="resized", size=LARGE)
         assert {cluster.device(host).stat().st_size for host in HOSTS} == {LARGE}
         assert await asyncio.to_thread(ledger.wait_acknowledged, 20, 20)
@@ -210,6 +182,41 @@ async def test_a_resync_that_is_cut_short_is_undone(cluster: VolumeCluster) -> N
     await cluster.in_sync()
     assert await cluster.verified(owner) == []
     await cluster.audit()
+
+
+# Last: its chain of events goes back in time, too, which the audit rightly calls a fork.
+async def test_a_host_restored_from_a_snapshot_gets_its_copy_anew(cluster: VolumeCluster) -> None:
+    """Nobody can tell that it went back in time; so its copy is taken out before it starts."""
+    owner, other = await both(cluster)
+    disk = cluster.device(other)
+    state = cluster.local.place(other).state / "storage_replication"
+    await cluster.lead_from("witness")
+    await cluster.kill_host(other)
+    data, files = disk.read_bytes(), cluster.folder / "files"
+    shutil.copytree(state, files, ignore=shutil.ignore_patterns("*.sock"))
+    began = wall_time()
+    await cluster.local.place(other).start()
+    async with cluster.observed() as ledger:
+        # For a moment the status still shows what the last boot said.
+        await cluster.seen("volume_set_changed", since=began, change="taken_in", timeout=90)
+        await cluster.in_sync()
+        assert await asyncio.to_thread(ledger.wait_acknowledged, 40, 40)
+        await cluster.kill_host(other)
+        assert disk.read_bytes() != data
+        disk.write_bytes(data)
+        shutil.rmtree(state)
+        shutil.copytree(files, state)
+        code, said = await cluster.command("volume", "members", "remove", VOLUME, other)
+        assert code == 0, said
+        began = wall_time()
+        await cluster.local.place(other).start()
+        await cluster.status_where(lambda now: alone(now, owner, other), "its copy does not count")
+        code, said = await cluster.command("volume", "members", "add", VOLUME, other)
+        assert code == 0, said
+        await cluster.seen("volume_set_changed", since=began, change="taken_in", member=other)
+        await cluster.in_sync()
+    assert await cluster.verified(other) == []
+    await cluster.healthy()
 
 
 def pattern(word: bytes, offset: int) -> bytes:
