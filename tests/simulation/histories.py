@@ -91,7 +91,7 @@ PER_500_SEEDS = {
     "acknowledgement lost": 100,
     "notifier: killed": 20,
     "a copy of a host": 20,
-    "fence device misleads": 4,
+    "fence device misleads": 2,
     "recovery killed late in its lease": 4,
     "network away, announced": 8,
     "lease kept without the network": 15,

@@ -98,6 +98,12 @@ def workload() -> dict[int, str]:
     return found
 
 
+async def renewed(alpha: Host) -> None:
+    """A guest is slow: the rest of a stored lease does not last through the next restart."""
+    alpha.forget()
+    await until(lambda: len({one.lease_until for one in alpha.pulses}) > 1, within=PATIENCE)
+
+
 async def scene(alpha: Host) -> None:
     """All that must not touch it, then what must end it."""
     await alpha.group("stopped")
@@ -112,10 +118,8 @@ async def scene(alpha: Host) -> None:
         await asyncio.to_thread(systemctl, *words.split())  # the voters answer meanwhile
         assert workload().keys() == before.keys(), f"{words}: {workload()}"
         say(f"after `systemctl {words}` it runs")
-        if "recovery" in words and not words.startswith("stop"):
-            # Its lease goes on before the next blow: a guest is slow, and hands may be away once.
-            alpha.forget()
-            await alpha.leased()
+        if words != "stop holdfast@recovery":
+            await renewed(alpha)
     alpha.forget()
     await alpha.group("active")
     say("adopted")
