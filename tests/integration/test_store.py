@@ -1,12 +1,13 @@
 """Streams and ownership records on a real cluster of three."""
 
 import asyncio
+import contextlib
 
 import msgspec
 import pytest
 
 from holdfast.bus import jetstream
-from holdfast.bus.bus import Bus, BusTimeout, BusUnavailable
+from holdfast.bus.bus import Bus, BusError, BusTimeout, BusUnavailable
 from holdfast.bus.bus_errors import Conflict, StoreRefused
 from holdfast.bus.store import OWNERSHIP_STREAM, OwnershipStore, ensure_streams, move_stream_leaders
 from holdfast.bus.streams import stream_settings
@@ -173,11 +174,13 @@ async def test_stream_leaders_move_away_from_owners(bus: Bus) -> None:
             at = await elected(bus, stream)
             away = {at, "alpha"} if at != "alpha" else {at, "beta"}
             (wanted,) = {"alpha", "beta", "witness"} - away
-            await move_stream_leaders(bus, away)
             loop = asyncio.get_running_loop()
-            deadline = loop.time() + 5
-            while await leader(bus, stream) != wanted:
+            deadline = loop.time() + 30
+            while await elected(bus, stream) != wanted:
                 assert loop.time() < deadline, f"{stream} is not led by {wanted}"
+                # Just after an election no replica is current, and nothing is moved.
+                with contextlib.suppress(BusError):
+                    await move_stream_leaders(bus, away)
 
 
 async def test_a_single_server_is_enough(make_nats: MakeServers, make_bus: MakeBus) -> None:
