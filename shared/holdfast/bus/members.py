@@ -9,6 +9,8 @@ only user may do this and nothing else, and proves itself with the secret of the
 import asyncio
 import json
 import logging
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
 from pathlib import Path
 from typing import Any
 
@@ -38,50 +40,51 @@ async def leave_to_voters(cluster: ClusterFile, servers: list[str], secrets: Pat
     voters = set(cluster.cluster.all_voters())
     if voters == set(cluster.places()):
         return True
-    client = await _connect(servers, secrets)
-    try:
-        async with asyncio.timeout(CONNECT_WITHIN * 2):
-            members, storing = await _members(client)
-            strangers = sorted(set(members) - voters)
-            if not strangers:
-                return bool(members)
-            if not all(members.get(voter) for voter in voters):
-                raise BusUnavailable(
-                    "they keep streams until every voter does, and is up to date",
-                    place=", ".join(strangers),
-                    cure="bring the nats-servers of all voters up",
-                )
-            for name in strangers:
-                if name not in storing:
-                    # At once, whatever the others do: a majority of members must live.
-                    body = json.dumps({"peer": name}).encode()
-                    answer = await client.request(REMOVE, body, timeout=ANSWER_WITHIN)
-                    said = answer.data.decode()
-                    _log.warning("%s has no vote and keeps no streams: %s", name, said)
-            if waiting := [name for name in strangers if name in storing]:
-                raise BusUnavailable(
-                    "the nats-server has no vote and keeps streams",
-                    place=", ".join(waiting),
-                    cure="write its configuration anew with `holdfast bus-config`, and restart it",
-                )
-        return False  # looked at once more, when the streams have moved
-    except (TimeoutError, nats.errors.Error) as error:
-        raise _unavailable(error) from error
-    finally:
-        await client.close()
+    async with _system_account(servers, secrets) as client:
+        members, storing = await _members(client)
+        strangers = sorted(set(members) - voters)
+        if not strangers:
+            return bool(members)
+        if not all(members.get(voter) for voter in voters):
+            raise BusUnavailable(
+                "they keep streams until every voter does, and is up to date",
+                place=", ".join(strangers),
+                cure="bring the nats-servers of all voters up",
+            )
+        for name in strangers:
+            if name not in storing:
+                # At once, whatever the others do: a majority of members must live.
+                body = json.dumps({"peer": name}).encode()
+                answer = await client.request(REMOVE, body, timeout=ANSWER_WITHIN)
+                said = answer.data.decode()
+                _log.warning("%s has no vote and keeps no streams: %s", name, said)
+        if waiting := [name for name in strangers if name in storing]:
+            raise BusUnavailable(
+                "the nats-server has no vote and keeps streams",
+                place=", ".join(waiting),
+                cure="write its configuration anew with `holdfast bus-config`, and restart it",
+            )
+    return False  # looked at once more, when the streams have moved
 
 
 async def keepers(servers: list[str], secrets: Path) -> set[str]:
     """JetStream's members; none while it has no leader. Takes seconds; raises BusUnavailable."""
+    async with _system_account(servers, secrets) as client:
+        members, _ = await _members(client)
+    return set(members)
+
+
+@asynccontextmanager
+async def _system_account(servers: list[str], secrets: Path) -> AsyncIterator[Client]:
+    """A connection for a limited time. Raises BusUnavailable."""
     client = await _connect(servers, secrets)
     try:
         async with asyncio.timeout(CONNECT_WITHIN * 2):
-            members, _ = await _members(client)
+            yield client
     except (TimeoutError, nats.errors.Error) as error:
         raise _unavailable(error) from error
     finally:
         await client.close()
-    return set(members)
 
 
 async def _connect(servers: list[str], secrets: Path) -> Client:
