@@ -93,6 +93,15 @@ def test_what_was_asked_for_is_no_incident(
     assert world.standings()[-1][0] in ("active", "stopped")
 
 
+def test_a_pulse_from_before_the_end_of_the_start_is_no_incident(world: Telling) -> None:
+    world.report("alpha", "starting")
+    world.run(1.0)
+    world.report("alpha", "active")
+    world.run(1.0)
+    assert world.standings() == [("starting", "alpha"), ("active", "alpha")]
+    assert world.of(*INCIDENTS) == []
+
+
 def test_an_operator_who_repairs_it_ends_the_same_incident(world: Telling) -> None:
     for host in world.hosts.values():
         host.start_fails = True

@@ -144,6 +144,8 @@ def _owned(state: State, view: GroupView) -> SeenGroup | None:
     match report.state:
         case "active":
             return _of_owner(view, "active", "", unwanted=False, after=view.changed or after)
+        case "starting":  # the confirmation of the start has overtaken the owner's next pulse
+            return _of_owner(view, "starting", "", unwanted=False, after=after)
         case "unknown":
             return _of_owner(view, "unknown", report.reason, unwanted=False, after=after)
         case "stopped" | "stopping" if leaves(owner):
