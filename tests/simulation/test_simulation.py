@@ -32,6 +32,11 @@ def test_a_seed_is_the_whole_history(seed: int) -> None:
     assert texts[0].count(b"\n") > 50
 
 
+def test_the_two_voters_that_are_left_do_not_split_the_vote_for_ever() -> None:
+    """In this seed their ticks make them stand in equal periods."""
+    assert run(2447).violation == ""
+
+
 def test_other_seeds_are_other_histories() -> None:
     tapes = [Tape(), Tape()]
     for seed, tape in enumerate(tapes):

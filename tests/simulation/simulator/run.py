@@ -69,7 +69,7 @@ def run(seed: int, tape: "Tape | None" = None) -> Result:
     result = Result(seed, faults=faults.counts)
     try:
         world.engine.run_until(TROUBLE)
-        world.note("", f"all faults end; groups have {REST_WITHIN:.0f} s to come to rest")
+        world.note("", f"all faults end; groups have {_rest_within(world):.0f} s to come to rest")
         faults.end()
         result.rest_after = _come_to_rest(world)
         world.invariants.check_record()
@@ -97,12 +97,16 @@ def run(seed: int, tape: "Tape | None" = None) -> Result:
     return result
 
 
+def _rest_within(world: World) -> float:
+    return REST_WITHIN + (world.programs.slowness() if world.programs else 0.0)
+
+
 def _come_to_rest(world: World) -> float:
     """Seconds until nothing was left to do, and stayed so for a while."""
     ended = world.engine.now
     rested: float | None = None
     restless: list[str] = []
-    while world.engine.now - ended < REST_WITHIN:
+    while world.engine.now - ended < _rest_within(world):
         world.engine.run_until(world.engine.now + 1.0)
         restless = [group for group in world.file.groups if not _standing(world, group)[0]]
         if any(mark.kind == "maintenance" for mark in world.store.standing[0].marks):
@@ -117,7 +121,7 @@ def _come_to_rest(world: World) -> float:
     why = "; ".join(
         f"{group}: {_standing(world, group)[1]}" for group in restless or world.file.groups
     )
-    raise Violation("rest", f"{REST_WITHIN:.0f} s after the last fault: {why}")
+    raise Violation("rest", f"{_rest_within(world):.0f} s after the last fault: {why}")
 
 
 def _standing(world: World, group: str) -> tuple[str, str]:

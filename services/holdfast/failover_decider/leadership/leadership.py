@@ -4,6 +4,8 @@ Candidates stand in the order of the configured voters, a moment apart, so that 
 the vote. Nobody waits for a leader whose host is proven dead: the proof opens the lease.
 """
 
+import random
+
 from holdfast.events.fields import service_entity
 from holdfast.events.ownership import LeaderElected, LeaderLost
 from holdfast.events.system import OperatorRequest
@@ -238,11 +240,14 @@ def _withdraw(turn: Turn) -> None:
     """No majority: free the votes we got, or two candidates could block each other for ever."""
     leadership, release = turn.state.leadership.release()
     turn.do(AskVoters(release))
+    # Ticks can round different pauses to equal periods, and then the vote splits every time.
+    # The jitter is seeded by the state, so that a replay draws the same.
+    jitter = random.Random(f"{turn.state.place} {release.round}").uniform(0.0, STAND_APART)
     turn.state = replace(
         turn.state,
         leadership=leadership,
         standing_since=0.0,
-        next_renewal=turn.now + STAND_APART * (1 + rank(turn.state)),
+        next_renewal=turn.now + STAND_APART * (1 + rank(turn.state)) + jitter,
     )
 
 

@@ -153,6 +153,11 @@ class Programs:
         """The hosts on which its program is missing."""
         return {host for host, of in self._missing if of == group}
 
+    def slowness(self) -> float:
+        """Seconds that the slow ones take to start, one after the other."""
+        groups = self._world.file.groups
+        return sum(takes * len(groups[group].resources) for group, takes in self._slow.items())
+
     def started(self, process: Process) -> None:
         """A program runs, and works after a while."""
         self._ran.add((process.group, process.boot))
