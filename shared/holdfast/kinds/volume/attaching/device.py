@@ -68,7 +68,7 @@ def detach(attachment: Attachment) -> None:
     client = _client(path.name)
     if not client or client != attachment.pid:
         return  # others disconnected it, and may have given it away again
-    if found := [one for one in users(path) if not one.startswith("open in nbd-client ")]:
+    if found := users(path, but="nbd-client"):
         raise in_use(path, "; ".join(found))
     try:
         # Held while it is disconnected: nobody mounts it meanwhile.

@@ -18,9 +18,12 @@ def in_use(path: Path, reason: str) -> AttachError:
     )
 
 
-def users(path: Path) -> list[str]:
-    """Whoever has it open or mounted, as far as this user may see; empty: nobody is seen."""
-    found = [*_mounts(str(path)), *_loops(path), *_processes(path)]
+def users(path: Path, *, but: str | None = None) -> list[str]:
+    """Whoever has it open or mounted, as far as this user may see; empty: nobody is seen.
+
+    `but`: the name of a program that does not count.
+    """
+    found = [*_mounts(str(path)), *_loops(path), *_processes(path, but)]
     return found[:SHOWN]
 
 
@@ -58,7 +61,7 @@ def _loops(path: Path) -> list[str]:
     return found
 
 
-def _processes(path: Path) -> list[str]:
+def _processes(path: Path, but: str | None) -> list[str]:
     """A device by its number, since it may have several names; a file by its name."""
     try:
         about = path.stat()
@@ -72,7 +75,8 @@ def _processes(path: Path) -> list[str]:
             opened = [f"{folder}/{number}" for number in os.listdir(folder)]
             if int(process) != os.getpid() and any(_same(one, path, device) for one in opened):
                 name = Path(f"/proc/{process}/comm").read_text(errors="replace").strip()
-                found.append(f"open in {name} ({process})")
+                if name != but:
+                    found.append(f"open in {name} ({process})")
         except OSError:
             continue  # it ended just now, or is another user's
     return found
