@@ -67,7 +67,7 @@ class Profile(StrEnum):
 
 
 class Cluster(Section, frozen=True, kw_only=True):
-    """`[cluster]`: identity, voters, timing and the fencing the operator insists on."""
+    """`[cluster]`: identity, voters, timing and fencing policy."""
 
     name: Name
     voters: Annotated[list[Name], Meta(min_length=3, max_length=15)]
@@ -177,7 +177,7 @@ else:
 
 
 class Group(GroupPolicy, Section, frozen=True, kw_only=True):
-    """`[groups.<g>]`: resources that live together on one node, in order of preference."""
+    """`[groups.<g>]`: resources that run on one node and move together."""
 
     nodes: Annotated[list[Name], Meta(min_length=1, max_length=15)]
     resources: Annotated[dict[Name, Resource], Meta(min_length=1, max_length=32)]
@@ -185,7 +185,7 @@ class Group(GroupPolicy, Section, frozen=True, kw_only=True):
 
 
 class Thresholds(Section, frozen=True, kw_only=True):
-    """`[monitor]`: when the host's own layers count as degraded, in percent."""
+    """`[monitor]`: when a host counts as degraded. Thresholds are in percent."""
 
     interval: Positive = 2.0
     pressure_degraded: Percent = 40.0
@@ -212,7 +212,7 @@ Channel = LogChannel | WebhookChannel
 
 
 class Notifications(Section, frozen=True, kw_only=True):
-    """`[notifications]`: which events go where. `events` are event names; empty: the notable."""
+    """`[notifications]`: which events go where. Without `events`, the notable ones are sent."""
 
     channels: Annotated[dict[Name, Channel], Meta(max_length=16)] = {}
     events: Annotated[list[Name], Meta(max_length=64)] = []
@@ -231,7 +231,7 @@ class Audit(Section, frozen=True, kw_only=True):
 
 
 class ClusterFile(Section, frozen=True, kw_only=True):
-    """The whole file."""
+    """The top-level tables of the cluster file."""
 
     cluster: Cluster
     networks: Annotated[dict[Name, Network], Meta(max_length=3)] = {}

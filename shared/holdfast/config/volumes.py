@@ -106,7 +106,7 @@ class ReplicatedVolume(Section, frozen=True, kw_only=True, tag_field="driver", t
 
 
 class DrbdMember(Section, frozen=True, kw_only=True):
-    """`members.<node> = {...}` of a drbd volume: one node's copy; empty with `resource`."""
+    """`members.<node> = {...}` of a drbd volume: one node's copy; empty if `resource` is set."""
 
     path: StoragePath | None = None
     port: Port | None = None

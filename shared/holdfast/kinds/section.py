@@ -27,7 +27,7 @@ class Fault:
 
 
 class ProcessCheck(KindSection, frozen=True, kw_only=True, tag="process"):
-    """The process lives; seen through its pidfd at the moment it ends, never polled."""
+    """The process is running. Its exit is noticed at once, through a pidfd."""
 
 
 class TcpCheck(KindSection, frozen=True, kw_only=True, tag="tcp"):
@@ -62,7 +62,7 @@ Check = ProcessCheck | TcpCheck | HttpCheck | CommandCheck
 
 
 class LocalRecovery(Section, frozen=True, kw_only=True):
-    """`recovery = {...}` of a resource: restarts here before the group moves. 0 attempts: none."""
+    """`recovery = {...}` of a resource: restarts on the same node, before the group moves."""
 
     attempts: Annotated[int, Meta(ge=0, le=100)] = 3
     window: Positive = 300.0

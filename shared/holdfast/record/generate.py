@@ -16,16 +16,16 @@ _TAIL = """
 The third column is the name that Prometheus shows after OpenTelemetry's exporters. All have the
 resource attributes `service.name`, `host.name` and `holdfast.cluster`.
 
-In [examples](examples): a [dashboard](examples/grafana.json) for Grafana, and four
-[alert rules](examples/alerts.yaml) for Prometheus. Both want the resource attributes as labels
+The [examples](examples) include a [dashboard](examples/grafana.json) for Grafana and four
+[alert rules](examples/alerts.yaml) for Prometheus. Both need the resource attributes as labels
 (`resource_to_telemetry_conversion` of the collector's exporter). Set its `metric_expiration` to
-`1m`, too: what a lost host said last counts until then.
+`1m` as well, because the exporter repeats a lost host's last values for that long.
 """
 
 
 def page() -> str:
     """The page as Markdown."""
-    rows = [row("metric", "kind", "in Prometheus", "attributes", "told by", "means")]
+    rows = [row("metric", "kind", "in Prometheus", "attributes", "sent by", "meaning")]
     rows.append("|---|---|---|---|---|---|")
     for one in METRICS:
         attributes = ", ".join(f"`{name}`" for name in one.attributes)

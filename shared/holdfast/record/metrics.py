@@ -32,7 +32,7 @@ METRICS = (
         "s",
         (GROUP, KIND),
         "the leading decider",
-        "of each completed move, from the last sign of life until a verified answer is on record",
+        "duration of a move, from the last sign of life until the group is recorded as active",
     ),
     Metric(
         "holdfast.moves",
@@ -40,7 +40,7 @@ METRICS = (
         "{move}",
         (GROUP, KIND, OUTCOME),
         "the leading decider",
-        "moves and starts that were `completed`, and steps of them that `failed`",
+        "`completed` moves and starts, and their `failed` steps",
     ),
     Metric(
         "holdfast.restarts",
@@ -64,7 +64,7 @@ METRICS = (
         "{group}",
         (GROUP, NODE),
         "the leading decider",
-        "1 where the group serves; 0, without a node, if it does nowhere",
+        "1 for the node where the group is active; 0, with no node, if it is down",
     ),
     Metric(
         "holdfast.node.up",
@@ -72,7 +72,7 @@ METRICS = (
         "{node}",
         (NODE,),
         "the leading decider",
-        "1 if the host is heard, else 0",
+        "1 if the node's heartbeat arrives, else 0",
     ),
     Metric(
         "holdfast.leader",
@@ -88,7 +88,7 @@ METRICS = (
         "s",
         (),
         "recovery",
-        "until the node's lease ends, unless it is renewed; 0: it holds none",
+        "time left on the node's lease; 0 without a lease",
     ),
     Metric(
         "holdfast.spool.depth",
@@ -96,7 +96,7 @@ METRICS = (
         "{event}",
         (),
         "each service",
-        "events on its disk that the record does not have yet",
+        "events spooled on its disk, waiting for the record",
     ),
     Metric(
         "holdfast.volume.lag",
@@ -104,7 +104,7 @@ METRICS = (
         "By",
         (VOLUME, MEMBER),
         "storage_replication",
-        "asynchronous: acknowledged, not there yet",
+        "acknowledged writes that an asynchronous member lacks",
     ),
     Metric(
         "holdfast.volume.lag.age",
@@ -120,7 +120,7 @@ METRICS = (
         "By",
         (VOLUME, MEMBER),
         "storage_replication",
-        "at most so much is left to compare; 0: in step",
+        "upper bound of the data left to compare; 0 without a resync",
     ),
     Metric(
         "holdfast.volume.in_sync",

@@ -17,7 +17,7 @@ class AddressResource(
     tag_field="kind",
     tag="address",
 ):
-    """An IPv4 or IPv6 address that moves with the group; clients need to know no other."""
+    """An IPv4 or IPv6 address that moves with the group, for clients to connect to."""
 
     address: Annotated[str, Meta(min_length=2, max_length=64)]
     interface: Annotated[str, Meta(min_length=1, max_length=15)] | None = None

@@ -14,7 +14,7 @@ class CommandResource(
     tag_field="kind",
     tag="command",
 ):
-    """A resource that commands start, stop and probe: `probe` says whether it runs."""
+    """A resource with your own start, stop and probe commands."""
 
     start: Command
     stop: Command

@@ -28,7 +28,7 @@ class FilesystemResource(
     tag_field="kind",
     tag="filesystem",
 ):
-    """A file system, mounted where its group runs: of a volume, a device, a server or a folder."""
+    """A volume, a device, an NFS export or a folder, mounted where its group runs."""
 
     brings_data: ClassVar[bool] = True
     mountpoint: Annotated[str, Meta(min_length=1, max_length=400)]
