@@ -187,3 +187,23 @@ def test_a_stop_that_an_operator_ordered_goes_on_when_the_host_is_back() -> None
     assert said(world, "owner_came_back")
     assert stopped_as_ordered(world)
     assert "start" not in {order.action for _, order in world.sent if order.epoch > 1}
+
+
+def test_a_leader_that_cannot_switch_off_its_own_host_leaves_that_to_another() -> None:
+    world = World(cluster())
+    world.run(10.0)
+    assert world.leader() == world.record().owner == "alpha"
+
+    def device(action: str) -> tuple[str, str]:
+        if world.leader() == "alpha":
+            return "failed", "no route to its own BMC"
+        if action == "off":
+            world.kill("alpha")
+        return "on" if world.hosts["alpha"].alive else "off", ""
+
+    world.fence_says["alpha"] = device
+    world.hosts["alpha"].stop_fails = True
+    world.report("alpha", "failed")
+    world.run(15.0)
+    assert (world.record().phase, world.record().owner) == (Phase.ACTIVE, "beta")
+    assert world.active_overlaps == []

@@ -117,6 +117,7 @@ def _take_in(turn: Turn, happened: Input) -> None:
             writing.on_write_done(turn, happened)
         case FenceDone():
             fencing.on_fence_done(turn, happened)
+            leadership.on_fence_done(turn, happened)
         case DevicesChecked():
             checkups.on_checked(turn, happened)
         case OrderAnswered():

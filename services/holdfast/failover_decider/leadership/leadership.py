@@ -11,7 +11,7 @@ from holdfast.events.ownership import LeaderElected, LeaderLost
 from holdfast.events.system import OperatorRequest
 from holdfast.failover_decider.liveness import twins
 from holdfast.failover_decider.liveness.leaving import explains_silence, leaves
-from holdfast.failover_decider.messages import AskVoters, LeaderSeen, PrepareStreams
+from holdfast.failover_decider.messages import AskVoters, FenceDone, LeaderSeen, PrepareStreams
 from holdfast.failover_decider.operators import standing
 from holdfast.failover_decider.state import GroupView, Redundancy, State, Suspicion, Trail
 from holdfast.failover_decider.turn import Turn
@@ -81,6 +81,14 @@ def on_tick(turn: Turn) -> None:
         _withdraw(turn)
     elif turn.state.leading or turn.state.standing_since or _may_stand(turn):
         _ask(turn)
+
+
+def on_fence_done(turn: Turn, done: FenceDone) -> None:
+    """A host often cannot reach its own fence device, while the other places can."""
+    own = done.node == turn.state.place and done.action == "off"
+    if turn.state.leading and own and done.outcome != "off":
+        _make_room(turn, "it cannot switch off its own host")
+        turn.state = replace(turn.state, next_renewal=turn.now + SUCCESSOR_HEADSTART)
 
 
 def check(turn: Turn) -> None:
