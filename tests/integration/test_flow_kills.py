@@ -44,13 +44,15 @@ async def test_these_are_all_the_steps(proven: FlowCluster, flow: Flow) -> None:
     assert await unkilled(flow, proven) == set(flow.steps)
 
 
+# One value for each case: pytest would group by a step or victim that flows have in common.
 CASES = [
-    pytest.param(name, step, victim, id=f"{name}-{victim}-{step}")
+    pytest.param(name, (name, step, victim), id=f"{name}-{victim}-{step}")
     for name, each in FLOWS.items()
     for step, victim in each.cases()
 ]
 
 
-@pytest.mark.parametrize(("flow", "step", "victim"), CASES, indirect=["flow"])
-async def test_a_flow_ends(proven: FlowCluster, flow: Flow, step: str, victim: str) -> None:
+@pytest.mark.parametrize(("flow", "case"), CASES, indirect=["flow"], scope="module")
+async def test_a_flow_ends(proven: FlowCluster, flow: Flow, case: tuple[str, str, str]) -> None:
+    _, step, victim = case
     await killed_in(flow, proven, step, victim)
