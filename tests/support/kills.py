@@ -8,7 +8,7 @@ from collections.abc import Callable
 
 from holdfast.clock import wall_time
 from tests.support.cluster import HOSTS, RunningCluster
-from tests.support.follower import Wanted, event
+from tests.support.follower import Seen, Wanted, event
 
 FAILOVER_WITHIN = 60.0
 STEP_WITHIN = 45.0
@@ -125,6 +125,11 @@ def assert_one_owner_at_a_time(cluster: RunningCluster) -> None:
         assert "another ledger holds" not in log.read_text(), f"two ledgers at once: {log}"
 
 
+def _in_order(cluster: RunningCluster) -> list[Seen]:
+    """What the follower missed while its nats-server was dead arrives after later events."""
+    return sorted(cluster.follower.seen, key=lambda seen: seen.envelope.time)
+
+
 def _stopped_twice(cluster: RunningCluster) -> list[str]:
     """Stops of a resource by one run of recovery, with no start of it in between.
 
@@ -132,7 +137,7 @@ def _stopped_twice(cluster: RunningCluster) -> list[str]:
     """
     stopped: set[tuple[str, str]] = set()
     twice: list[str] = []
-    for seen in cluster.follower.seen:
+    for seen in _in_order(cluster):
         by, name = seen.service, seen.data.get("resource", "")
         if seen.name == "service_started":
             stopped = {key for key in stopped if key[0] != by}
@@ -152,7 +157,7 @@ def _fenced_twice(cluster: RunningCluster) -> list[str]:
     """
     off: set[tuple[str, str]] = set()
     twice: list[str] = []
-    for seen in cluster.follower.seen:
+    for seen in _in_order(cluster):
         key = (seen.service, str(seen.data.get("boot", "")))
         if seen.name == "service_started":
             off = {one for one in off if one[0] != seen.service}
@@ -166,7 +171,7 @@ def _fenced_twice(cluster: RunningCluster) -> list[str]:
 def _started_twice(cluster: RunningCluster) -> list[str]:
     """Starts of a resource at an epoch beyond the first that nothing had undone before."""
     starts: Counter[tuple[int, str]] = Counter()
-    for seen in cluster.follower.seen:
+    for seen in _in_order(cluster):
         key = (seen.data.get("epoch", 0), seen.data.get("resource", ""))
         if seen.name == "resource_started" and not seen.data["adopted"]:
             starts[key] += 1
