@@ -6,6 +6,7 @@ import msgspec
 import pytest
 
 from holdfast.config.model import ClusterFile
+from holdfast.failover_decider.operators.status import status
 from holdfast.failover_decider.placement.placement import choose
 from holdfast.failover_decider.state import NodeView, State, initial
 from holdfast.timing import PROFILES
@@ -68,6 +69,14 @@ def test_a_copy_in_sync_comes_before_an_earlier_node_and_one_behind_is_refused()
     choice = choose(state(cluster(), behind, copy("in_sync")), "g", NOW, [])
     assert choice.target == "beta"
     assert "lacks acknowledged writes; beta has all" in choice.reasons("alpha")
+
+
+@pytest.mark.parametrize(("read", "shown"), [(3, "behind"), (4, "behind"), (5, "in_sync")])
+def test_status_believes_the_primary_over_a_copy_with_an_old_record(read: int, shown: str) -> None:
+    alpha = copy("in_sync", role="primary", in_sync=["alpha"], record=4)
+    beta = copy("in_sync", in_sync=["alpha", "beta"], record=read)
+    told = status(state(cluster(), alpha, beta), NOW).volumes
+    assert [one.pulse.standing for one in told] == ["in_sync", shown]
 
 
 def test_a_record_of_the_past_counts_on_nobody_but_the_newest_copy() -> None:

@@ -45,7 +45,7 @@ def status(state: State, now: float) -> StatusReply:
         marks=[_mark(state, mark, now) for mark in state.standing.stored.marks],
         scheduled=[_scheduled(state, one, now) for one in state.standing.stored.switchovers],
         volumes=[
-            _copy(view.node, pulse, heard=alive(state, view, now))
+            _copy(state, view.node, pulse, heard=alive(state, view, now))
             for view in state.nodes.values()
             for pulse in view.volumes
         ],
@@ -81,12 +81,24 @@ def _scheduled(state: State, one: Switchover, now: float) -> ScheduledStatus:
     )
 
 
-def _copy(node: str, pulse: VolumePulse, *, heard: bool) -> VolumeStatus:
+def _copy(state: State, node: str, pulse: VolumePulse, *, heard: bool) -> VolumeStatus:
     """What a node that is silent said of its copy is over: it misses what is written since."""
     if not heard and pulse.standing in ("in_sync", "following"):
         problem = pulse.problem or "not heard: what it lacks is not known"
         pulse = replace(pulse, standing="behind", problem=problem)
+    elif pulse.standing in ("in_sync", "following") and _taken_out(state, node, pulse):
+        pulse = replace(pulse, standing="behind")
     return VolumeStatus(node=node, heard=heard, pulse=pulse)
+
+
+def _taken_out(state: State, node: str, copy: VolumePulse) -> bool:
+    """A node that was cut off is heard again before it has read that it counts no more."""
+    return any(
+        node not in (*other.in_sync, *other.following)
+        for view in state.nodes.values()
+        if view.node != node and view.suspicion is None and (other := view.copy(copy.volume))
+        if other.role == "primary" and other.in_sync and other.record >= copy.record
+    )
 
 
 def _node(state: State, view: NodeView, now: float) -> NodeStatus:
