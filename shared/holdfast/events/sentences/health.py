@@ -18,4 +18,4 @@ def _(data: health.NodeSuspected) -> str:
 
 @say.register
 def _(data: health.NodeCleared) -> str:
-    return f"{data.node} is heard again after {seconds(data.silent_for)}; nothing was done to it"
+    return f"{data.node} is heard again after {seconds(data.silent_for)}"

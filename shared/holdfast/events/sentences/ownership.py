@@ -30,6 +30,8 @@ def _(data: ownership.DecisionMade) -> str:
     if data.kind == "stop":
         where = f"stop {data.group} on {data.source}" if data.source else f"keep {data.group} down"
         return f"Decided to {where}"
+    if data.target is None:
+        return f"Decided to take {data.group} from {data.source}; no other node can run it now"
     where = f"on {data.target}" if data.source is None else f"from {data.source} to {data.target}"
     return f"Decided to {verb} {data.group} {where} (epoch {data.epoch})"
 
