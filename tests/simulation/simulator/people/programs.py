@@ -72,6 +72,7 @@ class Programs:
         self._up_at: dict[Process, float] = {}
         self._ran: set[tuple[str, str]] = set()
         """Groups, with the boot in which something of them was started."""
+        self._stopping: set[str] = set()
         self._slow = {
             group: self.chance.choice([0.0, 0.0, self.chance.uniform(4.0, 30.0)])
             for group in world.file.groups
@@ -207,6 +208,9 @@ class Programs:
         intent = record.intent
         if record.phase != Phase.STOPPING or intent is None or intent.kind not in ORDERLY:
             return
+        if intent.id in self._stopping:
+            return  # a new leader stores it again
+        self._stopping.add(intent.id)
         since = self._missing.get((intent.target or "", record.group))
         if since is not None and self._world.engine.now - since > KNOWN_FOR and not intent.tried:
             text = f"{record.group} is stopped for {intent.target}, where its program is missing"
