@@ -311,6 +311,10 @@ class State(msgspec.Struct, frozen=True):
     election: Trail | None = None
     next_renewal: float = 0.0
     standing_since: float = 0.0
+    has_rival: bool = False
+    """In this attempt, another voter has voted for its own place."""
+    split_votes: int = 0
+    """Attempts that were given up with a rival, since we were last elected."""
     leader: str = ""
     """Who leads according to this place's own voter."""
     leader_boot: str = ""

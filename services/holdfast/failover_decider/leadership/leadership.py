@@ -25,6 +25,8 @@ SUCCESSOR_HEADSTART = 2.0
 """Seconds for which everybody else leaves a hand-over to the successor."""
 GIVE_UP = 1.0
 """Seconds after which a candidate without a majority frees the votes it has."""
+JITTER_AFTER = 3
+"""Split votes after which the order of standing has not helped."""
 RENEWALS_PER_TTL = 6
 
 
@@ -60,6 +62,9 @@ def on_vote(turn: Turn, vote: Vote) -> None:
     """Count a vote for our leadership. One that teaches a higher term is heeded at once."""
     before = turn.state.leadership
     turn.state = replace(turn.state, leadership=before.on_vote(vote))
+    rival = vote.stored.holder == vote.voter != turn.state.place
+    if turn.state.standing_since and rival:
+        turn.state = replace(turn.state, has_rival=True)
     if turn.state.leadership.highest_seen > before.highest_seen:
         turn.state = replace(turn.state, next_renewal=turn.now)
     if not turn.state.leading and turn.state.leadership.valid(turn.now):
@@ -188,7 +193,13 @@ def _take_up(turn: Turn) -> None:
     )
     turn.do(PrepareStreams())
     turn.state = replace(
-        state, leading=True, leading_since=turn.now, standing_since=0.0, election=elected
+        state,
+        leading=True,
+        leading_since=turn.now,
+        standing_since=0.0,
+        has_rival=False,
+        split_votes=0,
+        election=elected,
     )
 
 
@@ -248,15 +259,24 @@ def _withdraw(turn: Turn) -> None:
     """No majority: free the votes we got, or two candidates could block each other for ever."""
     leadership, release = turn.state.leadership.release()
     turn.do(AskVoters(release))
-    # Ticks can round different pauses to equal periods, and then the vote splits every time.
-    # The jitter is seeded by the state, so that a replay draws the same.
-    jitter = random.Random(f"{turn.state.place} {release.round}").uniform(0.0, STAND_APART)
     turn.state = replace(
         turn.state,
         leadership=leadership,
         standing_since=0.0,
-        next_renewal=turn.now + STAND_APART * (1 + rank(turn.state)) + jitter,
+        has_rival=False,
+        split_votes=turn.state.split_votes + turn.state.has_rival,
+        next_renewal=turn.now + STAND_APART * (1 + rank(turn.state)) + _jitter(turn.state),
     )
+
+
+def _jitter(state: State) -> float:
+    """Ticks can round different pauses to equal periods, and then the vote splits every time.
+
+    Seeded by the state, so that a replay draws the same.
+    """
+    if state.split_votes < JITTER_AFTER:
+        return 0.0
+    return random.Random(f"{state.place} {state.split_votes}").uniform(0.0, GIVE_UP)
 
 
 def _ask(turn: Turn) -> None:
