@@ -62,3 +62,4 @@ def test_a_planted_bug_is_found(bug: planted.Bug) -> None:
     with bug():
         found = next((s for s in (*before, *seeds) if run(s).violation), None)
     assert found is not None, f"{SEEDS} seeds do not notice: {bug.__doc__}"
+    assert run(found).violation == "", f"seed {found} fails without the bug, too"
