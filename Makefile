@@ -8,7 +8,7 @@ STAMP := $(VENV)/.installed
 # compiles some hundred files, while its lease runs out.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo compose-demo test test-newest test-oldest constraints check soak-part soak-all compose chaos drills fencing network network-soak volumes postgres lab traces simulation simulate crash crash-replay soak model bench generate clean
+.PHONY: demo compose-demo test test-newest test-oldest constraints check soak-part soak-all compose chaos drills fencing network network-soak volumes postgres lab lab-all traces simulation simulate crash crash-replay soak model bench generate clean
 
 $(STAMP): pyproject.toml constraints.txt
 	$(PYTHON) -m venv $(VENV)
@@ -64,13 +64,13 @@ PART := tests/network/test_lease_only.py::test_isolated_owner_stops_before_its_l
 	tests/volumes/test_clients.py::test_nbdcopy_there_and_back
 soak-part: $(STAMP)
 	VOLUME_RUNS=1 POSTGRES_ROUNDS=2 DRILLS=1 $(BIN)/pytest -n 2 --dist loadfile --no-loadscope-reorder $(PART)
-	$(BIN)/pytest tests/lab/test_drbd.py -k "loses_power or afterwards"
+	$(BIN)/pytest tests/lab/test_takeover.py -k "drbd and loses_power"
 	$(BIN)/python -m tests.simulation.volumes soak 200
 	tests/model/run network3 minority
 
 # Every long suite in full, one after the other, some hours; or those named by SUITES. One that fails
 # stops no other; at the end it says how each went, and where its output is.
-SUITES ?= simulation crash model compose fencing network volumes postgres lab drills chaos traces
+SUITES ?= simulation crash model compose fencing network volumes postgres lab-all drills chaos traces
 soak-all: $(STAMP)
 	tests/soak-all $(SUITES)
 
@@ -130,7 +130,11 @@ traces: $(STAMP) $(BACKEND)/bin/jaeger-all-in-one
 # A scenario is skipped if it lacks its programs; tests/lab/packages names them for Debian.
 lab: N = 1
 lab: $(STAMP)
-	LAB_ROUNDS=$(N) $(BIN)/pytest -m lab tests/lab
+	LAB_ROUNDS=$(N) $(BIN)/pytest -rP -n 2 --dist loadgroup tests/lab/test_takeover.py
+
+# Every scenario there: also failing disks, NTFS, the examples, installations and upgrades; two hours.
+lab-all: $(STAMP)
+	$(BIN)/pytest -m lab tests/lab
 
 # The safety core on virtual time: planted bugs and more seeds than `make test` has (0 to 399); one
 # seed as a timeline; N seeds from FIRST on in figures, also kept in a file FIGURES (.md or .json).

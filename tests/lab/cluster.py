@@ -4,6 +4,7 @@ The witness, and who looks at the cluster, are processes of this machine on the 
 third machine would only slow down the two that matter.
 """
 
+import asyncio
 import contextlib
 import os
 import subprocess
@@ -12,8 +13,9 @@ import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
-import msgspec
-
+from holdfast.config.load import load
+from holdfast.console.connection import Unreachable, connect
+from holdfast.console.status import ask
 from holdfast.wire import StatusReply
 from tests.lab.machines import Machine
 from tests.support import lab
@@ -88,17 +90,23 @@ class Cluster:
 
     def until(self, wanted: Callable[[StatusReply], bool], what: str) -> StatusReply:
         """The first status that is as wanted."""
-        deadline, said = time.monotonic() + READY_WITHIN, ""
-        while time.monotonic() < deadline:
-            _, said = self.holdfast("status --json")
-            try:
-                status = msgspec.json.decode(said, type=StatusReply)
-            except msgspec.DecodeError:
-                status = None
-            if status is not None and wanted(status):
-                return status
-            time.sleep(ASK_AGAIN)
-        raise AssertionError(f"not {what} within {READY_WITHIN:.0f} s: {said}\n{self.logs()}")
+        with lab.inside(self._namespace):
+            return asyncio.run(self._until(wanted, what))
+
+    async def _until(self, wanted: Callable[[StatusReply], bool], what: str) -> StatusReply:
+        """Over one connection: `holdfast status` in a loop takes a processor from the hosts."""
+        deadline, status = time.monotonic() + READY_WITHIN, None
+        file, secrets = load(self._folder / "cluster.toml"), self._folder / "secrets"
+        bus = await connect(file, secrets, "operator", timeout=READY_WITHIN)
+        try:
+            while time.monotonic() < deadline:
+                with contextlib.suppress(Unreachable):
+                    if wanted(status := await ask(bus)):
+                        return status
+                await asyncio.sleep(ASK_AGAIN)
+        finally:
+            await bus.close()
+        raise AssertionError(f"not {what} within {READY_WITHIN:.0f} s: {status}\n{self.logs()}")
 
     def logs(self) -> str:
         """The last lines of all services of hosts that run."""

@@ -126,6 +126,10 @@ class Machine:
         """Its kernel does, because process 1 ends."""
         with contextlib.suppress(OSError, ValueError):  # the answer may never come
             self.does("kill -INT 1", within=1)
+        self.panics()
+
+    def panics(self) -> None:
+        """Wait for that. It is off afterwards."""
         assert self._process is not None
         self._process.wait(BOOTS_WITHIN)
         assert b"Kernel panic" in (self._folder / f"{self.name}.console").read_bytes()

@@ -11,7 +11,7 @@ NETWORKS = (SAN, OTHER_SAN)
 NAME = "iqn.2026-12.org.example:lun0"
 DISK = "/dev/disk/by-id/wwn-lab"
 """udev would make such a link of its own."""
-MIB = 256
+MIB = 32
 _TARGET = f"""
 set -e
 mkdir -p /etc/target/pr

@@ -2,8 +2,8 @@
 
 import contextlib
 import json
-import os
 import time
+from collections import Counter
 from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
@@ -13,11 +13,10 @@ from holdfast.wire import StatusReply
 from tests.lab import ear
 from tests.lab.cluster import Cluster
 from tests.lab.ear import Ear
-from tests.lab.machines import HERE_OCTET, LAN, OBSERVER, OTHER_SAN, SAN, Machine, machines, need
+from tests.lab.machines import HERE_OCTET, LAN, OBSERVER, Machine, machines, need
 from tests.lab.storages import Storage
 
 WRITER = Path(__file__).with_name("writer.py")
-ROUNDS = range(int(os.environ.get("LAB_ROUNDS", "1")))
 MOVED_WITHIN = 180.0
 EXT4 = """
 files = { kind = "filesystem", volume = "orders", mountpoint = "/srv/orders", type = "ext4" }
@@ -60,6 +59,7 @@ class Shop(NamedTuple):
     cluster: Cluster
     ear: Ear
     kind: Storage
+    tally: Counter[str]
 
     def do(self, arguments: str) -> str:
         """What a `holdfast` command says. It must succeed."""
@@ -108,24 +108,6 @@ class Shop(NamedTuple):
             began = self.ear.first(other.name, "began", after=told, within=MOVED_WITHIN)
         assert began.number >= self.ear.last(owner.name), "an acknowledged write is lost"
 
-    def survives_a_power_cut(self) -> None:
-        """Of the owner, which then returns."""
-        with self.moving() as (owner, other):
-            owner.cut_power()
-        self.reboot(owner)
-        assert self.settled()[0] is other
-
-    def survives_a_partition(self) -> None:
-        """The owner is cut off from everything, and acknowledges nothing once it is replaced."""
-        with self.moving() as (owner, other):
-            owner.unplug(LAN, SAN, OTHER_SAN)
-        last = self.ear.last(owner.name)
-        owner.plug_in(LAN, SAN, OTHER_SAN)
-        self.kind.mend(owner)
-        assert self.settled()[0] is other
-        assert self.ear.last(owner.name) == last, "two writers"
-        owner.run("while grep -q /srv/orders /proc/mounts; do sleep 1; done", within=MOVED_WITHIN)
-
     def settled(self) -> tuple[Machine, Machine]:
         """The owner, which writes, and the other one."""
         with self._explained():
@@ -150,10 +132,12 @@ def all_well(status: StatusReply) -> bool:
 
 
 @contextlib.contextmanager
-def opened(folder: Path, kind: Storage, files: str = EXT4) -> Iterator[Shop]:
+def opened(
+    folder: Path, kind: Storage, files: str | None = None, cluster_file: str = CLUSTER
+) -> Iterator[Shop]:
     """On this kind of storage, with these lines for its file system."""
     need(*kind.tools)
-    text = CLUSTER.format(volume=kind.volume, more=files if kind.disk else "")
+    text = cluster_file.format(volume=kind.volume, more=files or (EXT4 if kind.disk else ""))
     with machines(folder, "alpha", "beta", "storage") as (alpha, beta, storage):
         if kind.share:
             storage.boot()
@@ -166,8 +150,10 @@ def opened(folder: Path, kind: Storage, files: str = EXT4) -> Iterator[Shop]:
             ear.listening(alpha.namespace, OBSERVER) as heard,
             Cluster.running(folder, text, [alpha, beta]) as cluster,
         ):
-            shop = Shop(alpha, beta, storage, cluster, heard, kind)
+            shop = Shop(alpha, beta, storage, cluster, heard, kind, Counter())
             if kind.create:
                 cluster.until(lambda status: len(status.volumes) == 2, "told by both hosts")
                 shop.do("volume create orders")
             yield shop
+            shop.tally["acknowledged writes"] = max(map(heard.last, ("alpha", "beta")))
+            print(dict(shop.tally))  # noqa: T201

@@ -5,10 +5,11 @@ from typing import NamedTuple
 
 from tests.lab import shared_disk
 from tests.lab.cluster import KEPT
-from tests.lab.machines import SAN, Machine
+from tests.lab.machines import HERE, SAN, Machine
 
 PROBES = "probe_interval = 2\nprobe_deadline = 4\n"
-MIB = 96
+MIB = 24
+"""Small: after a power cut most of it is compared, slowly while a writer has the one processor."""
 BACKING = "/dev/mapper/orders"
 EXPORT = f"{KEPT}/orders"
 SERVER = f"10.9.{SAN}.3"
@@ -21,6 +22,8 @@ def _nothing(*machines):
 class Storage(NamedTuple):
     volume: str
     tools: tuple[str, ...]
+    stray: str = ""
+    """One harmless write to it by a program that Holdfast does not know."""
     disk: bool = True
     share: Callable[[Machine], None] | None = None
     """Offer it, on a third machine."""
@@ -34,9 +37,15 @@ class Storage(NamedTuple):
     """It waits for `holdfast volume create`."""
 
 
+def _stray(device):
+    """To a block that ext4 uses for nothing: the padding before its superblock."""
+    return f"dd if=/dev/zero of={device} bs=512 count=1 oflag=direct conv=nocreat,fsync"
+
+
 ISCSI = Storage(
     f'{PROBES}driver = "san"\ndevice = "{shared_disk.DISK}"',
     shared_disk.TOOLS,
+    _stray(shared_disk.DISK),
     share=shared_disk.share,
     reach=shared_disk.log_in,
     mend=shared_disk.mend,
@@ -53,6 +62,7 @@ def _members(path):
 REPLICATED = Storage(
     f'driver = "replicated"\nsize = "{MIB}MiB"\n{_members(f"{KEPT}/orders.raw")}',
     ("nbd-client", "modprobe"),
+    _stray("/dev/nbd0"),
     reach=lambda host, _: host.run("modprobe nbd"),
 )
 
@@ -75,6 +85,7 @@ def _disk_and_nbd(host, _):
 REPLICATED_DISKS = Storage(
     f'driver = "replicated"\nsize = "{MIB}MiB"\n{_members(BACKING)}',
     ("dmsetup", *REPLICATED.tools),
+    REPLICATED.stray,
     reach=_disk_and_nbd,
 )
 WELL, BROKEN = "linear /dev/loop0 0", "error"
@@ -99,11 +110,12 @@ def drbd(protocol="C"):
         host.run(f"echo '{common} resync-rate 500M; }} }}' >/etc/drbd.d/global_common.conf")
 
     lines = f'driver = "drbd"\ndevice = "/dev/drbd0"\nprotocol = "{protocol}"\n{_members(BACKING)}'
-    return Storage(lines, ("drbdadm", "dmsetup", "modprobe"), reach=reach, create=True)
+    tools = ("drbdadm", "dmsetup", "modprobe")
+    return Storage(lines, tools, _stray("/dev/drbd0"), reach=reach, create=True)
 
 
-def nfs(version, more=""):
-    """An export of the kernel's server, to both hosts."""
+def nfs(version):
+    """An export of the kernel's server, which only its owner may write."""
 
     def share(server):
         server.run(f"""set -e
@@ -117,5 +129,9 @@ def nfs(version, more=""):
 
     export = EXPORT if version == 3 else EXPORT.removeprefix(KEPT)
     lines = f'{PROBES}driver = "nas"\nexport = "{SERVER}:{export}"\npath = "/srv/orders"\n'
-    lines += f"version = {version}\ntimeout = 9\n{more}"
-    return Storage(lines, ("mount.nfs", "rpc.nfsd", "modprobe"), disk=False, share=share)
+    lines += f"version = {version}\ntimeout = 9\n"
+    lines += f'grant = "python3 -I {HERE}/grant.py {SERVER} {EXPORT}"'
+    options = f"vers={version},soft,timeo=20,retrans=1,retry=0,nolock,nosharecache"
+    stray = f"mount -t nfs -o {options} {SERVER}:{export} /mnt && date | dd of=/mnt/x conv=fsync"
+    stray = f"unshare --mount sh -c '{stray}'"
+    return Storage(lines, ("mount.nfs", "rpc.nfsd", "modprobe"), stray, disk=False, share=share)

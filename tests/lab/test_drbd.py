@@ -4,7 +4,7 @@ import pytest
 
 from tests.lab import storages
 from tests.lab.machines import SAN
-from tests.lab.shop import ROUNDS, opened
+from tests.lab.shop import opened
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 WRITE = "dd if=/dev/zero of=/dev/drbd0 bs=4k count=16 oflag=direct"
@@ -23,16 +23,6 @@ def without_peer(shop):
     shop.shows("│ behind")
     shop.writes(owner)
     return owner, other
-
-
-@pytest.mark.parametrize("round", ROUNDS)
-def test_the_owner_loses_power(shop, round):
-    shop.survives_a_power_cut()
-
-
-@pytest.mark.parametrize("round", ROUNDS)
-def test_the_owner_is_cut_off(shop, round):
-    shop.survives_a_partition()
 
 
 def test_a_switchover_leaves_a_secondary_that_takes_no_writes(shop):

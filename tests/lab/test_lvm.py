@@ -34,7 +34,7 @@ def reach(host, storage):
 def prepare(host):
     host.run("""set -e
         vgcreate --setautoactivation n shop /dev/mapper/lab
-        lvcreate --name orders --size 64M shop
+        lvcreate --name orders --size 16M shop
         mkfs.ext4 -q /dev/shop/orders
         vgchange --activate n shop""")
 

@@ -3,27 +3,16 @@
 import pytest
 
 from tests.lab import storages
-from tests.lab.machines import HERE, SAN
-from tests.lab.shop import ROUNDS, opened
+from tests.lab.machines import SAN
+from tests.lab.shop import opened
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 
 
 @pytest.fixture(scope="module", params=[4.1, 3])
 def shop(request, tmp_path_factory):
-    grant = f'grant = "python3 -I {HERE}/grant.py {storages.SERVER} {storages.EXPORT}"'
-    with opened(tmp_path_factory.mktemp("lab"), storages.nfs(request.param, grant)) as made:
+    with opened(tmp_path_factory.mktemp("lab"), storages.nfs(request.param)) as made:
         yield made
-
-
-@pytest.mark.parametrize("round", ROUNDS)
-def test_the_owner_loses_power(shop, round):
-    shop.survives_a_power_cut()
-
-
-@pytest.mark.parametrize("round", ROUNDS)
-def test_the_owner_is_cut_off(shop, round):
-    shop.survives_a_partition()
 
 
 def test_an_owner_that_alone_loses_the_server_hands_over(shop):

@@ -3,7 +3,7 @@
 import pytest
 
 from tests.lab import storages
-from tests.lab.shop import ROUNDS, opened
+from tests.lab.shop import opened
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 
@@ -12,16 +12,6 @@ pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 def shop(tmp_path_factory):
     with opened(tmp_path_factory.mktemp("lab"), storages.REPLICATED_DISKS) as made:
         yield made
-
-
-@pytest.mark.parametrize("round", ROUNDS)
-def test_the_owner_loses_power(shop, round):
-    shop.survives_a_power_cut()
-
-
-@pytest.mark.parametrize("round", ROUNDS)
-def test_the_owner_is_cut_off(shop, round):
-    shop.survives_a_partition()
 
 
 def test_a_slow_disk_moves_nothing_and_loses_nothing_when_the_kernel_panics(shop):

@@ -6,7 +6,7 @@ from collections.abc import Iterator
 import pytest
 
 from tests.lab import shared_disk, storages
-from tests.lab.shop import ROUNDS, Shop, all_well, opened
+from tests.lab.shop import Shop, all_well, opened
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 TOLD_WITHIN = 60.0
@@ -20,10 +20,7 @@ def shop(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Shop]:
         yield made
 
 
-@pytest.mark.parametrize("round", ROUNDS)
-def test_power_is_cut_and_the_old_owner_may_not_write_when_it_is_back(
-    shop: Shop, round: int
-) -> None:
+def test_power_is_cut_and_the_old_owner_may_not_write_when_it_is_back(shop: Shop) -> None:
     with shop.moving() as (owner, _):
         owner.cut_power()
 
@@ -62,8 +59,3 @@ def test_a_storage_that_nobody_reaches_moves_nothing_and_is_told_once(shop: Shop
         shop.storage.plug_in(*shared_disk.NETWORKS)
     assert shop.settled()[0] is owner
     assert shop.refusals() == refused + 1
-
-
-@pytest.mark.parametrize("round", ROUNDS)
-def test_the_owner_is_cut_off(shop, round):
-    shop.survives_a_partition()
