@@ -31,7 +31,7 @@ PER_500_SEEDS = {
     "fence device fails": 9,
     "fence device says on": 8,
     "fence device slow": 2,
-    "fence device stays on": 12,
+    "fence device stays on": 6,
     "fence order overtaken": 50,
     "fence run: off": 60,
     "fence run: on": 300,

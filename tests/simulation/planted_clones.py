@@ -31,7 +31,7 @@ def exit_code_of_off_is_believed() -> Any:
 FOUND_AT: dict[str, tuple[int, ...]] = {
     "newcomer_is_believed_at_once": (38,),
     "votes_of_a_copy_count": (444,),
-    "exit_code_of_off_is_believed": (73,),
+    "exit_code_of_off_is_believed": (241,),
 }
 """Seeds at which they were found when this was written."""
 BUGS: list[Bug] = [

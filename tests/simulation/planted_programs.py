@@ -67,8 +67,8 @@ BUGS: list[Bug] = [
 FOUND_AT: dict[str, tuple[int, ...]] = {
     "missing_counts_as_a_failed_stop": (8,),
     "early_return_counts_as_a_failed_stop": (26,),
-    "coming_up_counts_as_stopped": (53,),
-    "held_for_ever": (35,),
+    "coming_up_counts_as_stopped": (161,),
+    "held_for_ever": (8,),
     "slow_start_given_up": (35,),
     "target_not_asked": (242,),
 }

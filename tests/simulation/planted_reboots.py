@@ -54,7 +54,7 @@ BUGS: list[Bug] = [
 ]
 FOUND_AT: dict[str, tuple[int, ...]] = {
     "goodbye_counts_as_stopped": (41, 107),
-    "starts_while_the_machine_goes_down": (329, 486),
+    "starts_while_the_machine_goes_down": (837,),
     "silence_after_a_goodbye_is_never_questioned": (263, 639),
     "goodbye_unheard": (13, 19),
 }

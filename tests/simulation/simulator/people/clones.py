@@ -229,9 +229,14 @@ class CopiedHands(Service):
 
     def _beat(self) -> None:
         name, boot, now = self.place.name, self.place.boot, self.clock()
-        records = self.world.store.current
+        records, programs = self.world.store.current, self.world.programs
         groups = [
-            GroupReport(group=group, epoch=record.epoch, state="stopped")
+            GroupReport(
+                group=group,
+                epoch=record.epoch,
+                state="stopped",
+                unable=programs.unable(name, group) if programs else "",
+            )
             for group, (record, _) in records.items()
         ]
         pulse = HandsPulse(
