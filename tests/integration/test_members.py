@@ -1,6 +1,7 @@
 """Streams live with the voters: also those of a cluster whose other places once had them."""
 
 import asyncio
+import signal
 import subprocess
 from collections.abc import AsyncIterator
 from contextlib import AsyncExitStack, suppress
@@ -73,6 +74,17 @@ class Servers:
         if process := self._running.pop(place, None):
             process.kill()
             process.wait(10)
+
+    def send(self, place, number):
+        self._running[place].send_signal(number)
+
+    async def refused(self, bus):
+        """Whether a place without a vote is said to keep streams still."""
+        try:
+            await leave_to_voters(self.cluster, bus.servers, self.secrets / "alpha")
+        except BusUnavailable as error:
+            return "has no vote and keeps streams" in str(error)
+        return False
 
     async def left_to_voters(self, bus: Bus) -> None:
         """What the leading decider does, until it is done."""
@@ -148,8 +160,10 @@ async def test_streams_of_places_without_a_vote_move_to_the_voters_whole(
     store = OwnershipStore(bus)
     revision = await _write(store, 1, 0)
     before = [await _info(bus, name) for name in BUCKETS]
-    with pytest.raises(BusUnavailable, match=r"keeps? streams"):
-        await leave_to_voters(servers.cluster, bus.servers, servers.secrets / "alpha")
+    servers.send("gamma", signal.SIGSTOP)
+    await servers.refused(bus)
+    servers.send("gamma", signal.SIGCONT)
+    await eventually(partial(servers.refused, bus), "one that misses an answer stays a member")
     for place in servers.cluster.places():
         servers.start(place)
         await servers.well()

@@ -10,11 +10,10 @@ import asyncio
 import json
 import logging
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 from typing import Any
 
-import nats
 import nats.errors
 from nats.aio.client import Client
 
@@ -28,6 +27,8 @@ ASK = "$SYS.REQ.SERVER.PING.JSZ"
 REMOVE = "$JS.API.SERVER.REMOVE"
 CONNECT_WITHIN = 5.0
 ANSWER_WITHIN = 2.0
+GONE_AFTER = 30.0
+"""Seconds that JetStream's leader has not heard a member. One missed answer proves nothing."""
 _log = logging.getLogger("holdfast.streams")
 
 
@@ -88,10 +89,11 @@ async def _system_account(servers: list[str], secrets: Path) -> AsyncIterator[Cl
 
 
 async def _connect(servers: list[str], secrets: Path) -> Client:
+    client = Client()
     try:
         token = (secrets / ROUTE_TOKEN).read_text().strip()
         async with asyncio.timeout(CONNECT_WITHIN):
-            return await nats.connect(
+            await client.connect(
                 servers,
                 name="holdfast members",
                 user=SYSTEM_USER,
@@ -102,28 +104,36 @@ async def _connect(servers: list[str], secrets: Path) -> Client:
                 error_cb=_quiet,
             )
     except (OSError, TimeoutError, nats.errors.Error) as error:
+        # It keeps the socket of a server that did not greet; older versions fail if it has none.
+        with suppress(Exception):
+            await asyncio.wait_for(client.close(), ANSWER_WITHIN)
         raise _unavailable(error) from error
+    return client
 
 
 async def _members(client: Client) -> tuple[dict[str, bool], set[str]]:
-    """Each member of JetStream and whether it is up to date; who runs JetStream now."""
+    """Each member of JetStream and whether it is up to date; who may run JetStream now."""
     inbox = await client.subscribe(client.new_inbox())
     await client.publish(ASK, b"{}", reply=inbox.subject)
     members: dict[str, bool] = {}
-    storing = set()
+    alive, disabled = set(), set()
     try:
         while True:
             answer: dict[str, Any] = json.loads((await inbox.next_msg(timeout=ANSWER_WITHIN)).data)
             name, said = answer["server"]["name"], answer.get("data", {})
-            if not said.get("disabled"):
-                storing.add(name)
+            alive.add(name)
+            if said.get("disabled"):
+                disabled.add(name)
             meta = said.get("meta_cluster") or {}
             if meta.get("leader") == name:  # who does not lead knows less of the others
                 members = {name: True}
                 for other in meta.get("replicas") or []:
-                    members[other["name"]] = other["current"] and not other.get("offline", False)
+                    online = not other.get("offline", False)
+                    members[other["name"]] = other["current"] and online
+                    if online and other["active"] / 1e9 < GONE_AFTER:
+                        alive.add(other["name"])
     except nats.errors.TimeoutError:
-        return members, storing
+        return members, alive - disabled
 
 
 async def _quiet(_: Exception) -> None:
