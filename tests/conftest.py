@@ -30,11 +30,11 @@ LONG = (
     "test_up.py",
     "test_seeds_2.py",
     "test_seeds_3.py",
-    "test_adoption.py",
     "test_seeds_4.py",
     "test_failover_kills.py",
     "test_bad_input.py",
     "test_recovery.py",
+    "test_adoption.py",  # restarts within a lease: not beside clusters that boot
     "test_kinds.py",
     "test_recovery_retired.py",
     "test_volume_membership.py",
