@@ -20,7 +20,7 @@ def newcomer_is_believed_at_once() -> Any:
 
 def votes_of_a_copy_count() -> Any:
     """Whoever answers under a voter's name is that voter."""
-    return patch.object(Seat, "objection", lambda *_: "")
+    return patch.multiple(Seat, objection=lambda *_: "", meets=lambda seat, *_, **__: seat)
 
 
 def exit_code_of_off_is_believed() -> Any:
@@ -30,7 +30,7 @@ def exit_code_of_off_is_believed() -> Any:
 
 FOUND_AT: dict[str, tuple[int, ...]] = {
     "newcomer_is_believed_at_once": (38,),
-    "votes_of_a_copy_count": (444,),
+    "votes_of_a_copy_count": (24, 3),
     "exit_code_of_off_is_believed": (241,),
 }
 """Seeds at which they were found when this was written."""

@@ -71,11 +71,15 @@ class Clones:
 
     def _stall(self, place: Place) -> None:
         """The original stands still for less than its lease: that moves nothing."""
+        timing, hands = self._world.timing, self._world.hands(place.name)
+        stall = self._chance.uniform(0.5, 0.8) * timing.stall
+        lasts = hands is None or hands.holder.valid(hands.clock() + stall + timing.stop_before)
+        if self._world.lease_only and not lasts:
+            return  # recovery frozen at the end of its lease: the risk that docs/fencing.md states
         services = [s for s in place.services.values() if s.alive]
         self._world.note(place, "its services stand still for a moment", fault=True)
         for service in services:
             service.freeze()
-        stall = self._chance.uniform(0.5, 0.8) * self._world.timing.stall
         self._world.engine.after(stall, _thaw, services)
 
     def _misconfigure(self) -> None:
@@ -174,6 +178,8 @@ class CopiedVoter(Service):
 
     def __init__(self, world: "World", place: Place, original: Place) -> None:
         super().__init__(world, place)
+        # If it heard all that the original hears, it would always vote alike.
+        self._misses = Random(f"link of {world.seed}").choice(list(world.places))
         stored = msgspec.json.decode(original.votes or b"[]", type=list[LeaseTerm])
         self.state = VoterState(
             name=place.name,
@@ -185,11 +191,27 @@ class CopiedVoter(Service):
 
     def vote(self, request: Request, asker: Service, back: Callable[[Vote], None]) -> None:
         """A request reaches whoever answers under the name."""
+        if asker.place.name == self._misses and asker.place is not self.place:
+            return
         if self.world.sits(self):
             result = answer(self.state, request, self.clock())
             self.state = result.state
             self.world.seen["a copy votes"] += result.vote.granted
+            self._one_vote(request.lease)
             self.world.network.reply(self.place.name, asker, back, result.vote)
+
+    def _one_vote(self, lease: str) -> None:
+        """Two majorities must share a voter: that helps only if a name makes one promise."""
+        original = self.world.decider(self.place.name)
+        if original is None:
+            return
+        promised = {
+            (state.terms[lease].holder, state.terms[lease].boot)
+            for state, now in ((self.state, self.clock()), (original.voter, original.clock()))
+            if state.promised_until.get(lease, now) > now
+        }
+        if len(promised) > 1:
+            raise Violation("I3", f"{self.place.name} and its copy promise {lease} to two")
 
 
 class CopiedHands(Service):
