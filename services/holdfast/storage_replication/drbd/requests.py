@@ -73,7 +73,13 @@ async def _create(member: Member, trail: Trail) -> str:
         if member.status.disk not in (UP_TO_DATE, "Consistent"):
             problem = f"DRBD has the copy on {member.node} as {member.status.disk}"
             raise _refused(member, problem, f"choose `--content-of {member.peer}`")
-        await member.found(trail)
+        try:
+            await member.found(trail)
+        except ChangeRefused:
+            # A small volume is copied at once, and the peer then puts it on record by itself.
+            status = await member.look()
+            if not (status.connected and status.disk == UP_TO_DATE):
+                raise
     elif member.node not in member.record.in_sync:
         problem = f"it exists already, with the content that {member.peer} has"
         raise _refused(member, problem, "`holdfast volume status` shows it")
