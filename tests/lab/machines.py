@@ -46,11 +46,11 @@ def need(*tools: str) -> None:
 
 
 class Machine:
-    """One of them: off, until it is booted. Set `memory` and `disk`, in bytes, before that."""
+    """One of them: off, until it is booted. Set `memory`, `disk` (bytes) and `systemd` before."""
 
     def __init__(self, folder: Path, namespace: str, name: str, octet: int) -> None:
         self.name, self.octet = name, octet
-        self.memory, self.disk = MEMORY, DISK
+        self.memory, self.disk, self.systemd = MEMORY, DISK, False
         self._folder, self.namespace = folder, namespace
         self._disk = folder / f"{name}.img"
         self._guest: Guest | None = None
@@ -70,6 +70,7 @@ class Machine:
         given = {"name": self.name, "octet": self.octet, "folder": self._folder, "here": HERE}
         given["PATH"] = f"{os.environ['PATH']}:/usr/sbin:/sbin"  # what `need` found, it finds
         given["environment"] = sys.prefix
+        given["first"] = "systemd_init.py" if self.systemd else "agent.py"
         argv = ["linux.uml", f"mem={self.memory >> 20}M"]
         argv += ["root=/dev/root", "rootfstype=hostfs", "rootflags=/", "ro"]
         argv += [f"init={HERE / 'boot'}", "quiet", "con=null", "con0=fd:0,fd:1"]

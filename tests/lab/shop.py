@@ -13,6 +13,7 @@ from holdfast.wire import StatusReply
 from tests.lab import ear
 from tests.lab.cluster import Cluster
 from tests.lab.ear import Ear
+from tests.lab.installed import InstalledCluster
 from tests.lab.machines import HERE_OCTET, LAN, OBSERVER, Machine, machines, need
 from tests.lab.storages import Storage
 
@@ -133,22 +134,29 @@ def all_well(status: StatusReply) -> bool:
 
 @contextlib.contextmanager
 def opened(
-    folder: Path, kind: Storage, files: str | None = None, cluster_file: str = CLUSTER
+    folder: Path,
+    kind: Storage,
+    files: str | None = None,
+    cluster_file: str = CLUSTER,
+    *,
+    systemd: bool = False,
 ) -> Iterator[Shop]:
     """On this kind of storage, with these lines for its file system."""
     need(*kind.tools)
+    setup = InstalledCluster if systemd else Cluster
     text = cluster_file.format(volume=kind.volume, more=files or (EXT4 if kind.disk else ""))
     with machines(folder, "alpha", "beta", "storage") as (alpha, beta, storage):
         if kind.share:
             storage.boot()
             kind.share(storage)
         for one in (alpha, beta):
+            one.systemd = systemd
             one.boot()
             kind.reach(one, storage)
         kind.prepare(alpha)
         with (
             ear.listening(alpha.namespace, OBSERVER) as heard,
-            Cluster.running(folder, text, [alpha, beta]) as cluster,
+            setup.running(folder, text, [alpha, beta]) as cluster,
         ):
             shop = Shop(alpha, beta, storage, cluster, heard, kind, Counter())
             if kind.create:

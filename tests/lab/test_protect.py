@@ -7,7 +7,6 @@ import time
 import pytest
 
 from tests.lab.cluster import BIN, KEPT, Cluster
-from tests.lab.examples.scenario import SYSTEMD
 from tests.lab.light import without_a_kernel
 from tests.lab.machines import HERE_OCTET, LAN, machines, need
 
@@ -97,7 +96,7 @@ def running(folder, *, guests):
     with machines(folder, "alpha", "beta") as hosts, contextlib.ExitStack() as ending:
         for host in hosts:
             if guests:
-                host.memory = 1 << 30
+                host.memory, host.systemd = 1 << 30, True
                 host.boot()
             else:
                 ending.enter_context(without_a_kernel(host, folder))
@@ -113,7 +112,6 @@ def has_address(host):
 
 
 def test_nginx_is_taken_over_without_a_restart_whatever_fails(tmp_path, monkeypatch):
-    monkeypatch.setattr("tests.lab.machines.HERE", SYSTEMD)
     # Guests are slow, and nothing here needs the other services.
     monkeypatch.setattr("tests.lab.cluster.HOST", ("bus", "failover_decider", "recovery"))
     need("nginx", "systemctl", "dbus-daemon", "busybox")

@@ -7,9 +7,7 @@ import subprocess
 import threading
 import time
 from concurrent.futures import ThreadPoolExecutor
-from pathlib import Path
 from typing import NamedTuple
-from unittest import mock
 
 from tests.lab.cluster import BIN, KEPT
 from tests.lab.examples import outside, power
@@ -17,7 +15,6 @@ from tests.lab.examples.software import EXAMPLES, NETWORK, PATIENCE
 from tests.lab.machines import machines
 from tests.support import lab
 
-SYSTEMD = Path(__file__).with_name("systemd")
 PAUSE = 0.1
 ENOUGH = 20
 """Answers that show that a service works."""
@@ -119,7 +116,7 @@ class Scenario:
 
 
 def _prepare(host, software):
-    host.memory = 1024 << 20
+    host.memory, host.systemd = 1024 << 20, True
     host.boot()
     host.run(f"set -e; modprobe nbd\n{software.on_hosts}", within=PATIENCE)
     # A guest reads a file slowly the first time, and recovery would take that for a hang.
@@ -133,7 +130,7 @@ def serving(software, folder, profile):
     first = whole[: whole.index(software.added_later)] if software.added_later else whole
     (folder / "whole.toml").write_text(whole)
     with machines(folder, "alpha", "beta", "client") as (*hosts, client):
-        with mock.patch("tests.lab.machines.HERE", SYSTEMD), ThreadPoolExecutor() as pool:
+        with ThreadPoolExecutor() as pool:
             list(pool.map(lambda host: _prepare(host, software), hosts))
         if software.needs_machine:
             client.boot()

@@ -5,8 +5,7 @@ import subprocess
 import sys
 from pathlib import Path
 
-ROOT = Path(__file__).parents[4]
-AGENT = ROOT / "tests/lab/agent.py"
+AGENT = Path(__file__).with_name("agent.py")
 UNITS = Path("/run/systemd/system")
 MASKS = Path("/run/systemd/system-generators")
 UNIT = f"""[Unit]
@@ -21,10 +20,9 @@ Delegate=yes
 """
 
 if __name__ == "__main__":
-    if not AGENT.exists():  # a clone in /tmp
-        subprocess.run(["mount", "--bind", f"/run/below{ROOT}", ROOT], check=True)
     UNITS.mkdir(parents=True)
     MASKS.mkdir()
+    Path("/etc/hostname").write_text(os.uname().nodename)
     (UNITS / "lab.service").write_text(UNIT)
     # Nothing that is enabled on the real machine starts here.
     for folder in ("/etc/systemd/system", "/lib/systemd/system/sysinit.target.wants"):
