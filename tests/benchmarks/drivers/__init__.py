@@ -1,0 +1,1 @@
+"""All storage drivers side by side, on the kernels of the lab."""
