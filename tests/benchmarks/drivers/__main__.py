@@ -51,7 +51,8 @@ Each figure is a time, and its ratio to DRBD with protocol C: lower is better.
 - The failover has no fence device and the profile `tolerant`, so 15 s of it are the lease.
 - The hosts are user-mode Linux with one processor each. A system call costs far more there than on
   real hardware, which burdens Holdfast's data path, a process, and not the drivers in the kernel.
-  [Volumes beside their peers](volumes.md) has it on a native kernel.
+  [The profile](data-path.md) is of a native kernel.
+- Holdfast encrypts its replication with TLS. The others send plain text.
 """
 
 
