@@ -60,7 +60,9 @@ def carry_out(action: str, plug: str, switch: str) -> int:
         case "monitor" | "validate-all":
             return 0 if ask(switch, "list", "-") else 1
         case "status":
-            return {"on": 0, "off": 2}.get(ask(switch, "status", plug), 1)
+            state = ask(switch, "status", plug)
+            sys.stdout.write(f"Status: {state.upper()}\n")
+            return {"on": 0, "off": 2}.get(state, 1)
         case "off" | "on":
             return 0 if ask(switch, action, plug) == action else 1
         case "reboot":
