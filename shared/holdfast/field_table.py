@@ -57,7 +57,7 @@ def row(*texts: str) -> str:
 def _amount(field: Schema, number: float) -> str:
     """A bound; zero needs no unit."""
     is_time = field.get("format") == "duration" and number
-    return durations.spelled(number) if is_time else json.dumps(number)
+    return durations.spelled(number) if is_time else json.dumps(number).removesuffix(".0")
 
 
 def _kind(field: Schema, definitions: dict[str, Schema], refer: Refer) -> str:

@@ -266,7 +266,7 @@ def _telemetry_of(cluster: ClusterFile, place: str, service: str) -> "Telemetry 
     try:
         return Telemetry(to, cluster=named, place=place, service=service, volumes=users)
     except (ValueError, OSError) as error:
-        _log.error("nothing is sent to the collector: %s. Cure: mend the OTEL_ variables", error)
+        _log.error("nothing is sent to the collector: %s. Cure: correct the OTEL_ variables", error)
         return None
 
 

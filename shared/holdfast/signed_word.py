@@ -79,20 +79,22 @@ def verify(request: FenceRequest, *, cluster: str, secrets: Path, now: datetime)
     `secrets` is the secrets folder of this place, `now` its wall time.
     """
     place = str(secrets / REGISTER)
-    cure = "run `holdfast init` and bring the folder of this place here"
+    cure = "run `holdfast init` and copy this place's folder here"
     try:
         known = msgspec.json.decode((secrets / REGISTER).read_bytes(), type=dict[str, str])
     except (OSError, msgspec.DecodeError) as error:
-        raise WordError(f"operators cannot be known: {error}", place=place, cure=cure) from error
+        raise WordError(
+            f"the operators' keys cannot be read: {error}", place=place, cure=cure
+        ) from error
     if known.get(OPERATOR) != request.key:
         raise WordError("the key is not the operator's", place=place, cure=cure)
     if not fits(text(request, cluster), key=request.key, signature=request.signature):
         cure = "ask again with `holdfast fence`, with the operator's own key"
-        raise WordError("the signature does not fit", place=request.key, cure=cure)
+        raise WordError("the signature is invalid", place=request.key, cure=cure)
     if not lately(request.signed_at, now):
         at = f"signed at {request.signed_at or 'no time'}, heard at {now.isoformat()}"
-        cure = "say it again; if it was said just now, set the clocks of both machines"
-        raise WordError(f"it does not count any more: {at}", place=request.key, cure=cure)
+        cure = "repeat the command; if you ran it just now, check the clocks of both machines"
+        raise WordError(f"the signature has expired: {at}", place=request.key, cure=cure)
 
 
 def text(request: FenceRequest, cluster: str) -> str:

@@ -72,7 +72,7 @@ def test_a_host_that_is_stopped_hands_its_groups_over() -> None:
     docker("stop", "--time", "60", host, timeout=90)
     assert answer()["entries"] == report["acknowledged"]
     events = console("holdfast", "events", "--json", "--since", "all")
-    assert "the machine shuts down, in order" in events
+    assert "the machine is shutting down cleanly" in events
     assert "lease_revoked" not in events, "nobody had to wait for its lease"
 
 

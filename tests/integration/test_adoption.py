@@ -91,7 +91,7 @@ async def test_services_that_stand_still_are_started_again(cluster: RunningClust
         old = {name: cluster.send(place, name, signal.SIGSTOP) for name, place in places.items()}
         for name, place in places.items():
             await cluster.restarted(place, name, old[name])
-            assert f"{place}: {name} stands still: it is killed" in cluster.reports
+            assert f"{place}: {name} hangs: killing it" in cluster.reports
             if name != "nats-server":
                 await cluster.seen("service_started", since=began, service=name, place=place)
         await unmoved(cluster, owner, group.epoch, pid)

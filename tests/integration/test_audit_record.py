@@ -55,7 +55,7 @@ async def test_the_operator_reads_verifies_and_explains_the_record(
     assert seen[-1] == (len(events), len(events))
     console = Console(record=True, width=100, file=io.StringIO())
     assert await audit.verify(operator, console) == audit.SOUND
-    assert "The record proves itself" in console.export_text()
+    assert "The record is verified" in console.export_text()
     held = next(e for e in RECORD if e.type == "holdfast.group_held.v1")
     assert why.explain(events, "ledger").id == held.correlationid
 

@@ -86,7 +86,7 @@ async def test_another_one_in_its_place_is_noticed(bus: Bus, deciders: Deciders)
     info = await jetstream.api(bus, f"STREAM.INFO.{OWNERSHIP_STREAM}", {}, timeout=5)
     await lose(bus)
     await jetstream.api(bus, f"STREAM.CREATE.{OWNERSHIP_STREAM}", info["config"], timeout=5)
-    with pytest.raises(BucketsLost, match="made anew at"):
+    with pytest.raises(BucketsLost, match="recreated at"):
         await deciders.of("beta").ensure()
 
 

@@ -235,7 +235,7 @@ async def test_an_order_that_is_over_is_not_begun(tmp_path: Path) -> None:
     switch = Switch(tmp_path)
     result = await fence("alpha", "boot-1", node(switch.device()), "off", lambda: False)
     assert result.outcome == "failed"
-    assert "the order for boot boot-1 is over" in result.detail
+    assert "the order for boot boot-1 has expired" in result.detail
     assert "action=off" not in switch.told()
 
 

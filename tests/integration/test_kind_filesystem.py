@@ -124,7 +124,7 @@ def test_who_is_spared_keeps_it_mounted_and_is_named(device: Path, tmp_path: Pat
     with subprocess.Popen([program, "60"], cwd=it.root) as way_in:
         code, said = it.does("stop")
         assert code == 1
-        assert f"sshd ({way_in.pid}: works in {it.root}), which Holdfast does not end" in said
+        assert f"sshd ({way_in.pid}: works in {it.root}), which Holdfast does not kill" in said
         assert it.does("probe")[0] == 0
         way_in.kill()
     it.ok("stop")
@@ -171,7 +171,7 @@ def test_what_is_in_the_way_is_told(device: Path, tmp_path: Path) -> None:
     it = files(tmp_path, device)
     it.root.parent.mkdir()
     it.root.touch()
-    assert "is no folder" in it.refused()
+    assert "is not a folder" in it.refused()
     it.root.unlink()
     it.root.mkdir()
     run("mount", "-t", "tmpfs", "other", it.root)

@@ -86,7 +86,7 @@ def test_the_last_reason_counts() -> None:
 
 
 def test_metadata_that_is_none_is_a_finding() -> None:
-    with pytest.raises(Unable, match="agent x says of itself does not parse"):
+    with pytest.raises(Unable, match="metadata of the agent x does not parse"):
         parse("<resource-agent><parameters>", "x")
 
 

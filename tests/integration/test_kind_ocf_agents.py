@@ -99,9 +99,9 @@ async def test_the_reason_is_found_among_garbage(agent, before):
 @pytest.mark.parametrize(
     ("script", "finding"),
     [
-        ("yes", "says more than"),
+        ("yes", "exceeds"),
         ("printf '\\377\\0'", "does not parse"),
-        ("echo '<html/>'", "is no resource agent"),
+        ("echo '<html/>'", "is not a resource agent"),
     ],
 )
 async def test_bad_metadata_is_a_finding(agent, script, finding):
@@ -112,7 +112,7 @@ async def test_bad_metadata_is_a_finding(agent, script, finding):
 async def test_metadata_that_never_ends_is_a_finding(agent, monkeypatch):
     monkeypatch.setattr(metadata, "ANSWER_WITHIN", 0.3)
     config = agent(f"trap '' TERM; {FORKS_AWAY}sleep 600")
-    with pytest.raises(Unable, match="no end in"):
+    with pytest.raises(Unable, match="did not print its metadata"):
         await asyncio.wait_for(metadata.describe(config.program), PATIENCE)
 
 

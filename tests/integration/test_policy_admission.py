@@ -51,10 +51,12 @@ async def test_a_group_that_breaks_n_plus_1_waits_until_it_does_not(
     code, said = await run(argv, timeout=60)
     assert code == 2, "the file is refused before anybody starts it"
     problems = [one["problem"] for one in json.loads(said)["problems"]]
-    assert any("the loss of alpha could not be borne" in one for one in problems)
+    assert any("could not survive the loss of alpha" in one for one in problems)
 
     refused = await admitting.seen("decision_refused", group="second", rule="not_admitted")
-    assert refused.data["reason"].startswith("N+1: with it the loss of ")
+    assert refused.data["reason"].startswith(
+        "N+1: with it the cluster could not survive the loss of "
+    )
     assert "of its capacity of 64 only 24 is free, and it takes 40" in refused.data["reason"]
     code, status = await admitting.command("status")
     assert code == 1

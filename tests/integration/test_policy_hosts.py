@@ -69,7 +69,7 @@ async def test_a_lost_hosts_groups_go_where_their_policies_allow(hosts: PolicyCl
         began = await hosts.kill_host("alpha")
         await hosts.runs(ledger="beta", db="beta", app="beta", rather="beta")
         assert await asyncio.to_thread(ledger.wait_acknowledged, WRITES, WRITES_WITHIN)
-    kept_apart = await hosts.is_held("left", because="right is there, from which it is kept apart")
+    kept_apart = await hosts.is_held("left", because="it must run apart from right, which is there")
     full = await hosts.is_held("big", because="of its capacity of 64 only [0-9]+ is free")
     assert full.endswith("and it takes 32")
 

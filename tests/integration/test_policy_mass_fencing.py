@@ -101,7 +101,7 @@ async def test_two_hosts_that_fall_silent_together_are_held(three: PolicyCluster
             )
             assert refused.data["node"] == host
             assert f"2 of 3 nodes would be switched off within {WINDOW} s" in refused.data["reason"]
-            assert f"`holdfast fence allow {host}` lets it be done" in refused.data["reason"]
+            assert f"`holdfast fence allow {host}` allows it" in refused.data["reason"]
         await asyncio.sleep(HELD_FOR)
         assert not _switched_off(three, began)
         for host in VANISHED:

@@ -43,7 +43,7 @@ async def test_a_switchover_to_a_host_that_cannot_start_it_is_rolled_back(
         code, said = await moving.command("switchover", "ledger", "--to", target)
         assert code == 1
         assert (said["done"], said["phase"], said["owner"]) == (False, "active", source)
-        assert f"did not come to run on {target}" in said["reason"]
+        assert f"did not start on {target}" in said["reason"]
         assert await asyncio.to_thread(ledger.wait_acknowledged, WRITES, WRITES_WITHIN)
 
         steps = [

@@ -129,5 +129,5 @@ async def test_one_that_dies_where_the_file_has_it_run_no_more_is_left_to_the_de
     os.kill(pid, signal.SIGKILL)
     await web.failed("server")
     report = await web.group("failed")
-    assert "cluster file does not have it run here" in report.reason
+    assert "cluster file no longer runs it here" in report.reason
     assert len(web.all(RecoveryExhausted)) == 1

@@ -190,7 +190,7 @@ async def test_a_mistake_in_the_cluster_file_costs_no_restart(
         await until(lambda: is_alive(state, "echo"))
         assert await service.stop() == 0
     assert "did you mean `voters`" in service.log
-    assert "goes on with the last cluster file" in service.log
+    assert "continues with the last valid cluster file" in service.log
     record = [decode_data(envelope) for envelope in await stored(bus)]
     problems = [one.config_problem for one in record if isinstance(one, system.ServiceStarted)]
     assert problems[0] == ""

@@ -21,7 +21,7 @@ WITHIN = 350.0
 def test_a_reboot_stops_the_groups_in_order_and_says_so(tmp_path: Path) -> None:
     command = [sys.executable, "-m", "tests.support.shutdown_guest"]
     with systemd_boot.with_systemd(tmp_path, command) as guest:
-        _, line = guest.seen("guest: heard: the machine shuts down", within=WITHIN)
+        _, line = guest.seen("guest: heard: the machine is shutting down", within=WITHIN)
         assert "web is stopped, resumable: True" in line
     told = re.findall(
         "workload (.*) is told to stop", (tmp_path / "console").read_text(errors="replace")

@@ -110,7 +110,7 @@ async def test_a_data_path_that_stands_still_is_started_again(
         began = wall_time()
         os.kill(cluster.data_path(place), signal.SIGSTOP)
         ended = await cluster.seen("volume_data_path_ended", since=began, node=place, timeout=40)
-        assert ended.data["reason"] == "it stood still for 10 s and was killed"
+        assert ended.data["reason"] == "it hung for 10 s and was killed"
         assert await asyncio.to_thread(ledger.wait_acknowledged, 20, 60)
         await cluster.in_sync()
     await cluster.audit()

@@ -41,7 +41,7 @@ async def half_removed(alpha: Host, beta: Host) -> None:
     )
     await alpha.stop()
     await until(lambda: beta.agent.paths.client is None, within=WITHIN, what="beta is let go")
-    await until(lambda: "no member" in beta.agent.paths.problem, within=WITHIN, what="its end")
+    await until(lambda: "not a member" in beta.agent.paths.problem, within=WITHIN, what="its end")
 
 
 async def same(alpha: Host, beta: Host) -> None:
@@ -98,7 +98,7 @@ async def test_a_copy_that_was_added_again_is_not_taken_in_by_an_earlier_questio
     await beta.register.change(
         VOLUME, lambda now: membership.add_member(now, "alpha", 1, "beta"), within=WITHIN
     )
-    with pytest.raises(ChangeRefused, match="another copy by now"):
+    with pytest.raises(ChangeRefused, match="has been replaced"):
         await beta.register.change(
             VOLUME,
             lambda now: transitions.take_in(

@@ -164,7 +164,7 @@ async def test_a_resync_that_is_cut_short_is_undone(cluster: VolumeCluster) -> N
         lease = any(node.node == other and node.lease_valid for node in status.nodes)
         return lease and "not complete" in problems[other] and status.groups[0].phase == "held"
 
-    await cluster.status_where(between, f"{other} is between two states")
+    await cluster.status_where(between, f"{other} is inconsistent")
     code, said = await cluster.command("start", "ledger", "--on", other, "--accept-loss")
     assert (code, "fallback" in said) == (1, True), said
     code, said = await cluster.command("volume", "fallback", VOLUME, other)

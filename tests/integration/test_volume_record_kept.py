@@ -129,7 +129,7 @@ async def test_a_fallback_that_is_refused_changes_nothing_for_who_serves(
 
     await until(back, within=WITHIN, what="beta's next data path runs")
     answer = await carry_out(beta.agent, FallBackVolume(volume=VOLUME, operator="ana"))
-    assert (answer.ok, "no resync" in answer.text) == (False, True)
+    assert (answer.ok, "no unfinished resync" in answer.text) == (False, True)
     assert alpha.record == before
     await asyncio.to_thread(alpha.write, 0, b"goes on")
 

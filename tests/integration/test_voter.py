@@ -198,7 +198,7 @@ async def test_a_voter_votes_among_the_voters_of_its_memory_whatever_the_file_sa
     assert not (await ask(bus, "a", claim(1, voters=five))).granted
     assert not (await ask(bus, "a", claim(1, voters=[]))).granted
     assert [kind for _, kind, _ in votes.rejected] == ["electorate"] * 2
-    assert "docs/operate.md" in votes.rejected[0][2]
+    assert "docs/voters.md" in votes.rejected[0][2]
     assert (await ask(bus, "a", claim(1))).granted
     await votes.kill("a")
     votes.forget("a")

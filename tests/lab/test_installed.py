@@ -43,4 +43,4 @@ def test_the_owner_shuts_down(shop):
     with shop.moving() as (old, new):
         old.run("systemd-run --on-active=1 --timer-property=AccuracySec=1 systemctl poweroff")
     shop.writes(new)
-    shop.shows(f"{old.name} is off: the machine shuts down, in order", "events --since all")
+    shop.shows(f"{old.name} is off: the machine is shutting down cleanly", "events --since all")

@@ -47,7 +47,7 @@ class Target:
                 return self.first[:room]
             case 0x2A, _:
                 if self.protected:
-                    raise OSError(errno.EIO, "the storage gives this disk for reading only")
+                    raise OSError(errno.EIO, "the storage exports this disk read-only")
                 if self.holder is not None and path not in self.keys:
                     raise Conflict
                 assert out == self.first, "what was there is changed"

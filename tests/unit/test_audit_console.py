@@ -145,7 +145,7 @@ async def _verify(path: Path, *, as_json: bool = False) -> tuple[int, str]:
 async def test_a_sound_file_passes(tmp_path: Path) -> None:
     code, text = await _verify(_file(tmp_path, list(RECORD)))
     assert code == audit.SOUND
-    assert f"The record proves itself: {len(RECORD)} events" in text
+    assert f"The record is verified: {len(RECORD)} events" in text
     assert "/demo/alpha/failover_decider" in text
 
 

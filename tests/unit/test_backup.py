@@ -74,7 +74,7 @@ def test_what_is_there_is_not_written_over(file: Path, tmp_path: Path, name: str
     out = tmp_path / "out"
     out.mkdir()
     (out / name).write_text("mine")
-    with pytest.raises(HoldfastError, match="is there already"):
+    with pytest.raises(HoldfastError, match="already exists"):
         restore(file, out=out)
     assert under(out) == {name: b"mine"}
 
@@ -116,7 +116,7 @@ def test_strange_names_are_refused(tmp_path: Path, name: str, kind: bytes) -> No
     archive(file, *good)
     assert read(file).manifest == MADE
     archive(file, *good, (name, kind, b""))
-    with pytest.raises(BadBackup, match="of no backup"):
+    with pytest.raises(BadBackup, match="does not belong in a backup"):
         restore(file, out=tmp_path / "out")
     assert not (tmp_path / "out").exists()
 

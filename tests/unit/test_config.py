@@ -103,7 +103,7 @@ CASES = [
         "nodes.beta.fence",
         'fencing = "lease-only"',
     ),
-    ('"/srv/ledger"', '"srv/ledger"', "volumes.ledger.path", "whole path"),
+    ('"/srv/ledger"', '"srv/ledger"', "volumes.ledger.path", "absolute path"),
     ('["alpha", "beta"]', '["alpha", "bta"]', "groups.ledger.nodes[1]", "`beta`"),
     ('["alpha", "beta"]', '["alpha", "witness"]', "groups.ledger.nodes[1]", "one of"),
     ('["alpha", "beta"]', '["alpha", "alpha"]', "groups.ledger.nodes[1]", "once"),

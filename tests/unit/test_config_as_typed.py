@@ -67,7 +67,7 @@ def test_what_was_read_as_it_is_meant_is_told(file: Path) -> None:
     file.write_bytes(SHOP.replace("timeout =", "timeout =\u00a0").encode("utf-16"))
     assert read(file).file.notes == [
         "the file is saved as UTF-16; most tools want UTF-8",
-        "line 19: a no-break space (U+00A0) is taken for an ordinary blank, or for none",
+        "line 19: a no-break space (U+00A0) is read as an ordinary space, or ignored",
     ]
     file.write_text(SHOP.replace('"Bestellungen"', '"Bestell\u200bungen"'))
     (note,) = read(file).file.notes
@@ -132,7 +132,7 @@ def test_what_is_no_window(text: str) -> None:
 NAMED = [
     ('"shop"', "“shop”", 3, "left double quotation mark"),
     ('"shop"', "shop", 3, 'name = "..."'),
-    ('"shop"', '"shop', 3, "does not end"),
+    ('"shop"', '"shop', 3, "without a closing quote"),
     ('"shop"', '"shop"\nname = "shop"', 4, "also in line 3"),
     ('"shop"', '"C:\\shop"', 3, "single quotes"),
     ('"shop"', "", 3, "no value"),
@@ -149,7 +149,7 @@ NAMED = [
     ("Bestellungen", "Käse", 18, "Windows code page"),
     ("[nodes.beta]", "[nodes]\nbeta:", 10, "`key = value`"),
     ("[groups.orders]\n", "[groups]\n", 15, "`[groups.<name>]`"),
-    ("[cluster]\n", "", 2, "belongs into `[cluster]`"),
+    ("[cluster]\n", "", 2, "belongs in `[cluster]`"),
     ("= 30", "= 30\nrecovery = { attempts = 1,\nwindow = 3 }", 20, "on one line"),
     ("= 30", "= 30\nrecovery = { attempts = 1, }", 20, "a comma before"),
     ("[nodes.beta]", '[nodes."alpha "]', 9, "keep one of the two"),

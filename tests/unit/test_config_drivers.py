@@ -52,7 +52,7 @@ def test_an_export_is_given_the_time_to_be_unmounted_without_its_server(tmp_path
         ('"r0"', '"orders"', "old.resource", "belongs to volume `orders`"),
         ("7788", "7801", "orders.members.alpha.port", "volumes.data"),
         (", port = 7788", "", "orders.members.alpha", "give both"),
-        ("/dev/vg/orders", "/srv/orders.raw", "orders.members.alpha.path", "no block device"),
+        ("/dev/vg/orders", "/srv/orders.raw", "orders.members.alpha.path", "not a block device"),
         ("alpha = {}", "alpha = { port = 1 }", "old.members.alpha", "remove `resource`"),
         (", beta = {}", "", "old.members", "2"),
         ("beta = {}", "betta = {}", "old.members.betta", "did you mean `beta`"),

@@ -102,7 +102,7 @@ def test_groups_that_fit_but_not_without_a_node() -> None:
         of_nodes={"alpha": {"capacity": 7}, "beta": {"capacity": 4}},
     )
     assert weaknesses(file) == [
-        "the loss of alpha could not be borne: g0 would have no place: "
+        "the cluster could not survive the loss of alpha: g0 would have no place: "
         "alpha and beta are lost, full, or kept apart from it"
     ]
     assert weaknesses(cluster(groups=3)) == [], "without capacities there is no limit"
@@ -159,7 +159,9 @@ def test_status_tells_of_marks_and_of_losses() -> None:
     )
     assert list(findings(reply)) == [
         Finding("node alpha is in maintenance for 90 min more: new disk", wrong=False),
-        Finding("the loss of beta could not be borne: g1 would have no place", wrong=False),
+        Finding(
+            "the cluster could not survive the loss of beta: g1 would have no place", wrong=False
+        ),
     ]
     quiet = replace(reply, marks=[])
     assert [one.wrong for one in findings(quiet)] == [True]

@@ -65,7 +65,7 @@ WRONG = [
         "volumes.data.members.beta",
     ),
     ("port = 7801", "port = 4222", "volumes.data.members.alpha.port", "its own"),
-    ('"/srv/data.raw"', '"data.raw"', "volumes.data.members.alpha.path", "whole path"),
+    ('"/srv/data.raw"', '"data.raw"', "volumes.data.members.alpha.path", "absolute path"),
     (
         '"20GiB"',
         '"20GiB"\nmax_lag = { seconds = 5 }',

@@ -28,10 +28,7 @@ def test_a_channel_that_takes_nothing_is_bad_news_since_it_began() -> None:
     ]
     (one,) = findings([report("team", events)])
     assert one.wrong
-    assert (
-        f"team takes no notifications since {told('2026-01-31T12:10:00Z')}: status 401; 3"
-        in one.text
-    )
+    assert f"team has been failing since {told('2026-01-31T12:10:00Z')}: status 401; 3" in one.text
     assert list(findings([report("other", events)])) == []
 
 
@@ -39,4 +36,4 @@ def test_what_was_given_up_stays_told_once_the_channel_works() -> None:
     events = [said(f"2026-01-31T12:0{n}:00Z", data) for n, data in enumerate((LOST, DEAD, WELL))]
     (one,) = findings([report("team", events)])
     assert not one.wrong
-    assert "1 notification to team given up" in one.text
+    assert "1 notification to team dropped" in one.text

@@ -41,7 +41,7 @@ def test_a_new_group_with_which_a_loss_could_not_be_borne_is_refused_with_the_re
     (refused,) = not_admitted(world)
     assert refused.group == "g1"
     assert refused.reason.startswith(
-        "N+1: with it the loss of alpha could not be borne: g0 would have no place"
+        "N+1: with it the cluster could not survive the loss of alpha: g0 would have no place"
     )
     assert isinstance(world.ask("start", group="g1"), Begun), "an operator's word goes before"
     world.run(5.0)

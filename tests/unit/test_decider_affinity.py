@@ -43,7 +43,7 @@ def test_groups_kept_apart_start_apart_although_they_prefer_the_same_node() -> N
     made = next(d for d in world.emitted(DecisionMade) if d.group == "g1")
     (other,) = made.alternatives
     assert other.choice == "alpha"
-    assert other.rejected_because == "g0 is there, from which it is kept apart"
+    assert other.rejected_because == "it must run apart from g0, which is there"
 
 
 def test_an_unsatisfiable_separation_holds_the_group_with_the_reason_and_heals() -> None:
@@ -51,7 +51,7 @@ def test_an_unsatisfiable_separation_holds_the_group_with_the_reason_and_heals()
     world.kill("beta")
     world.run(20.0)
     assert world.record("g1").phase == Phase.HELD
-    assert "g0 is there, from which it is kept apart" in world.emitted(GroupHeld)[-1].reason
+    assert "it must run apart from g0, which is there" in world.emitted(GroupHeld)[-1].reason
     assert world.record("g0").owner == "alpha"
     world.boot("beta")
     world.run(10.0)

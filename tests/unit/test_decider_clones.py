@@ -49,7 +49,7 @@ def test_it_is_said_at_once_whoever_came_first_and_taken_back() -> None:
     copy = world.clone("alpha")
     world.run(2.0)
     (alarm,) = alarms(world)
-    assert "boot-alpha-1, which goes on" in alarm.reason
+    assert "boot-alpha-1, which carries on" in alarm.reason
     assert "boot-alpha-1-copy, which gets no lease" in alarm.reason
     assert "Shut that one down" in alarm.reason
     leader = world.deciders[world.leader() or ""]
@@ -110,7 +110,7 @@ def test_an_original_that_was_quiet_comes_back_to_its_copy() -> None:
     world.hosts["alpha"].cut_off = False
     world.run(5.0)
     (alarm,) = [s for s in alarms(world, since) if s.state is Health.FAILED]
-    assert "boot-alpha-1-copy, which goes on" in alarm.reason
+    assert "boot-alpha-1-copy, which carries on" in alarm.reason
     assert world.active_overlaps == []
 
 

@@ -100,7 +100,7 @@ def test_it_is_refused_when_it_changes_who_votes_or_what_a_loss_costs() -> None:
     before = msgspec.structs.replace(before, cluster=enforce)
     after = cluster(policies={**strict, "g1": {"load": 4}}, of_nodes=room)
     after = msgspec.structs.replace(after, cluster=enforce)
-    assert "could not be borne" in objection(state, before, after)
+    assert "could not survive" in objection(state, before, after)
 
 
 async def test_the_journal_has_it_and_a_replay_is_exact(tmp_path: Path) -> None:

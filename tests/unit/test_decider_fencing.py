@@ -107,7 +107,7 @@ def test_a_monitor_that_beats_on_denies_that_a_watchdog_has_acted() -> None:
     assert world.record().owner == "alpha"
     said = [r.reason for r in world.emitted(DecisionRefused) if r.rule == "hands_silent"]
     assert len(said) == 1
-    assert "its watchdog has not ended it" in said[0]
+    assert "its watchdog has not reset it" in said[0]
 
 
 def watchdog_signals(world: World) -> list[Health]:
@@ -192,7 +192,7 @@ def test_an_operators_word_is_a_proof_for_a_node_that_is_silent() -> None:
     world.run(5.0)
     assert (world.record().owner, world.record().phase) == ("beta", Phase.ACTIVE)
     (revoked,) = world.emitted(LeaseRevoked)
-    assert (revoked.proof, "ann vouches" in revoked.proof_detail) == ("operator_word", True)
+    assert (revoked.proof, "ann confirms" in revoked.proof_detail) == ("operator_word", True)
     asked = world.emitted(OperatorRequest)[-1]
     assert asked.arguments["key"] == "UKEY"
     assert asked.signature == "UKEY's"

@@ -69,7 +69,7 @@ def test_maintenance_is_stored_shown_and_ends_by_itself_with_an_event(world: Wor
     assert marks(world), "not a moment early"
     world.run(3.0)
     assert not marks(world)
-    assert world.emitted(MaintenanceEnded)[0].reason == "its time is over"
+    assert world.emitted(MaintenanceEnded)[0].reason == "it has expired"
 
 
 def test_an_operator_ends_it_and_what_is_not_there_cannot_be_ended(world: World) -> None:

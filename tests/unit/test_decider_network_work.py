@@ -69,7 +69,7 @@ def test_another_maintenance_of_the_cluster_does_not_end_it() -> None:
     world, _ = announced()
     refused = world.maintain("cluster", "w")
     assert isinstance(refused, Refused)
-    assert "the network is worked on for 10 min more (a new switch)" in refused.reason
+    assert "the network is in maintenance for 10 min more (a new switch)" in refused.reason
     world.maintain("cluster", "w", on=False)
     world.run(1.0)
     assert isinstance(world.maintain("cluster", "w"), Begun)

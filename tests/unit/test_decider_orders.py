@@ -65,4 +65,4 @@ def test_hands_that_do_not_take_a_start_are_not_waited_for() -> None:
     world.run(20.0)
     assert (world.record().owner, world.record().phase) == ("delta", Phase.ACTIVE)
     (failed,) = world.emitted(MoveFailed)
-    assert failed.reason == f"recovery on beta does not take it: {OTHER_FILE}"
+    assert failed.reason == f"recovery on beta refuses the order: {OTHER_FILE}"

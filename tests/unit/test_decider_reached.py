@@ -106,4 +106,4 @@ def test_no_group_is_started_where_its_disk_is_not_reached() -> None:
     assert choose(made, "g", NOW, []).target == "beta"
     silent = choose(state(with_disk(), None, None), "g", NOW, [])
     assert silent.target is None
-    assert "has not told whether it reaches volume v" in silent.reasons("alpha")
+    assert "has not reported whether it reaches volume v" in silent.reasons("alpha")

@@ -101,11 +101,11 @@ def test_a_damaged_bundle_is_refused(init, tmp_path):
     for at in draw.sample(range(100, len(whole) - 10), 30):
         for damaged in (whole[:at], whole[:at] + bytes(8) + whole[at + 8 :]):
             path.write_bytes(damaged)
-            with pytest.raises(HoldfastError, match="no whole bundle"):
+            with pytest.raises(HoldfastError, match="not a complete bundle"):
                 bundle.read(path)
     for wrong in ({"secrets/../other": ""}, {"bundle.json": "{}"}):
         bundle.save(path, files | wrong)
-        with pytest.raises(HoldfastError, match="no whole bundle"):
+        with pytest.raises(HoldfastError, match="not a complete bundle"):
             bundle.read(path)
 
 

@@ -60,7 +60,7 @@ def test_a_line_that_is_none_is_refused_without_its_secret(text: str) -> None:
 def test_a_code_page_and_a_size_are_refused(tmp_path: Path) -> None:
     file = tmp_path / "secret"
     file.write_bytes("username=ha\npassword=süß".encode("cp1252"))
-    with pytest.raises(FenceError, match="line 2: a letter that is not UTF-8"):
+    with pytest.raises(FenceError, match="line 2: a character that is not UTF-8"):
         read(file)
     file.write_bytes(b"#" * (MAX_BYTES + 1))
     with pytest.raises(FenceError, match="larger than"):

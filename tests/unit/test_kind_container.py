@@ -258,7 +258,7 @@ async def test_without_an_engine_only_what_was_never_started_is_stopped(tmp_path
     config = ContainerResource(name="web", engine=str(tmp_path / "none"))
     kind = ContainerKind(config, "alpha")
     assert not (await kind.stop(action(ResourceState(earlier=True, token="x")))).found
-    with pytest.raises(ActionFailed, match="may run still"):
+    with pytest.raises(ActionFailed, match="may still be running"):
         await kind.stop(action(ResourceState(state="running", instance="epoch:1.1/1")))
     with pytest.raises(ActionFailed, match="start it"):
         await kind.start(action(ResourceState()))

@@ -116,8 +116,8 @@ def test_who_is_never_ended(name: str, command: list[str], spared: bool) -> None
         ({"volume": "v", "mountpoint": "srv"}, "relative"),
         ({"volume": "v", "mountpoint": "/srv/.."}, "belongs to the system"),
         ({"volume": "v", "mountpoint": "/dev/x"}, "belongs to the system"),
-        ({"volume": "v", "locks": ["../x"]}, "does not lie in"),
-        ({"volume": "v", "locks": ["/x"]}, "does not lie in"),
+        ({"volume": "v", "locks": ["../x"]}, "is outside"),
+        ({"volume": "v", "locks": ["/x"]}, "is outside"),
     ],
 )
 def test_sections_that_cannot_be_meant_are_told(keys: dict[str, object], problem: str) -> None:

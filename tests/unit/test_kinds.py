@@ -27,7 +27,7 @@ async def test_without_its_packages_a_kind_cannot_run_here_and_says_what_to_inst
     with pytest.raises(Unable, match=r"pyroute2 is not installed: pip install 'holdfast\[host\]'"):
         await kind.start(action(never))
     assert not (await kind.stop(action(never))).found
-    with pytest.raises(ActionFailed, match="may run still"):
+    with pytest.raises(ActionFailed, match="may still be running"):
         await kind.stop(action(ResourceState(state="running", instance="epoch:1.1", starts=1)))
     assert "holdfast[host]" in await registry.missing(config)
 
@@ -46,8 +46,8 @@ def test_somebody_elses_package_that_is_broken_is_left_out(monkeypatch: pytest.M
         ("2001:db8::10/64", ""),
         ("10.0.0.300/24", "does not appear"),
         ("127.0.0.1", "cannot be reached from other hosts"),
-        ("10.0.0.255/24", "no host's address"),
-        ("10.0.0.0/24", "no host's address"),
+        ("10.0.0.255/24", "not a host address"),
+        ("10.0.0.0/24", "not a host address"),
     ],
 )
 def test_addresses_that_cannot_be_one_are_told(address: str, problem: str) -> None:

@@ -86,7 +86,7 @@ def single() -> ClusterFile:
         (
             {"beta": {"address": "beta.example", "addresses": {"san": "10.1.0.2"}}},
             "nodes.beta.address",
-            "`beta.example` is no IP address",
+            "`beta.example` is not an IP address",
             "IP address in that network",
         ),
         (

@@ -76,7 +76,7 @@ async def test_a_disk_of_this_node_needs_no_nbd(monkeypatch: pytest.MonkeyPatch)
         monkeypatch.setattr(way, "possible", lambda: False)
     monkeypatch.setattr(kind.os, "geteuid", lambda: 0)
     made = plan(files=FilesystemResource(volume="data", mountpoint="/srv/data"))
-    assert "it can make no device of a volume" in await ability.unable(made, stopped(made), 30)
+    assert "it cannot attach a volume as a device" in await ability.unable(made, stopped(made), 30)
     made = dataclasses.replace(made, disks={"data": "/dev/disk/by-id/wwn-1"})
     assert await ability.unable(made, stopped(made), 30) == ""
 

@@ -78,7 +78,7 @@ async def test_a_port_of_the_groups_address_is_taken_by_who_listens_everywhere(b
     [
         ("/dev/null", "new", True, ""),
         ("LABEL=nothing", "new", False, "by-label/nothing is not there"),
-        ("/dev/null", "file", False, "is no folder"),
+        ("/dev/null", "file", False, "is not a folder"),
         ("/dev/null", ".", True, "holds file, which the mount would hide"),
         ("/dev/null", ".", False, ""),
         ("/dev/null", "/proc", False, "is mounted at /proc"),

@@ -72,7 +72,7 @@ def test_a_recovery_of_what_was_taken_out_goes_on_with_what_depends_on_it() -> N
     restart(world, {}, web=resource())
     world.finish(ok=False, effective=False)
     assert world.phase == "failed"
-    assert "cluster file does not have it" in world.state.reason
+    assert "cluster file no longer runs it" in world.state.reason
     assert world.last(RecoveryExhausted).entity == "resource/web/db"
 
 

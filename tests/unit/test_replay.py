@@ -252,6 +252,6 @@ async def test_the_public_record_must_tell_the_same(tmp_path: Path) -> None:
 async def test_what_is_no_journal_is_refused(tmp_path: Path) -> None:
     file = tmp_path / "0000000000.inputs"
     file.write_bytes(zlib.compress(b"something else"))
-    with pytest.raises(JournalUnreadable, match="no input journal"):
+    with pytest.raises(JournalUnreadable, match="not an input journal"):
         Segment(file)
     assert Replay().same

@@ -70,12 +70,12 @@ def test_an_operators_word_counts(secrets: Path) -> None:
 )
 def test_a_word_that_was_changed_does_not_count(secrets: Path, forged: dict[str, str]) -> None:
     changed = msgspec.structs.replace(word(secrets / "ann"), **forged)
-    with pytest.raises(WordError, match="signature does not fit"):
+    with pytest.raises(WordError, match="signature is invalid"):
         verify(changed, cluster="demo", secrets=secrets, now=NOW)
 
 
 def test_a_word_counts_in_its_cluster_only(secrets: Path) -> None:
-    with pytest.raises(WordError, match="signature does not fit"):
+    with pytest.raises(WordError, match="signature is invalid"):
         verify(word(secrets / "ann"), cluster="other", secrets=secrets, now=NOW)
 
 
@@ -87,7 +87,7 @@ def test_another_key_is_not_the_operators(secrets: Path) -> None:
 
 def test_without_a_register_nobody_is_an_operator(secrets: Path) -> None:
     (secrets / REGISTER).unlink()
-    with pytest.raises(WordError, match="operators cannot be known") as refused:
+    with pytest.raises(WordError, match="the operators' keys cannot be read") as refused:
         verify(word(secrets / "ann"), cluster="demo", secrets=secrets, now=NOW)
     assert "holdfast init" in refused.value.cure
 
@@ -106,9 +106,9 @@ def test_a_word_counts_for_some_minutes(secrets: Path, seconds: float) -> None:
 @pytest.mark.parametrize("seconds", [-86_400.0, -LASTS - 1, LASTS + 1, 86_400.0])
 def test_a_word_of_another_time_does_not_count(secrets: Path, seconds: float) -> None:
     heard = NOW + timedelta(seconds=seconds)
-    with pytest.raises(WordError, match="does not count any more") as refused:
+    with pytest.raises(WordError, match="signature has expired") as refused:
         verify(word(secrets / "ann"), cluster="demo", secrets=secrets, now=heard)
-    assert "set the clocks" in refused.value.cure
+    assert "check the clocks" in refused.value.cure
 
 
 @pytest.mark.parametrize("at", ["", "yesterday", "2026-05-01T12:00:00"])
@@ -117,7 +117,7 @@ def test_a_word_without_a_time_does_not_count(
 ) -> None:
     request = msgspec.structs.replace(word(secrets / "ann"), signed_at=at)
     monkeypatch.setattr("holdfast.signed_word.fits", lambda *_, **__: True)
-    with pytest.raises(WordError, match="does not count any more"):
+    with pytest.raises(WordError, match="signature has expired"):
         verify(request, cluster="demo", secrets=secrets, now=NOW)
 
 
@@ -164,7 +164,7 @@ def test_the_audit_knows_former_operators_and_nobody_else(secrets: Path) -> None
     envelope = on_record(word(secrets / "bob"))
     audit = Audit(operators=operators(secrets / REGISTER))
     audit.add(envelope)
-    assert "no operator's key" in audit.report().findings[0].detail
+    assert "not an operator's key" in audit.report().findings[0].detail
     register = {"operator": "other", "operator-2025": former, "reader": "r"}
     (secrets / REGISTER).write_bytes(msgspec.json.encode(register))
     assert operators(secrets / REGISTER) == frozenset({"other", former})

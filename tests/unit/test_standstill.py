@@ -70,7 +70,7 @@ def test_a_service_whose_loop_hangs_ends_itself_and_says_where() -> None:
         [sys.executable, "-c", HANGS], capture_output=True, text=True, timeout=60, check=False
     )
     assert ended.returncode == 1
-    assert "CRITICAL the event loop has stood still for 1.0 s" in ended.stderr
+    assert "CRITICAL the event loop has hung for 1.0 s" in ended.stderr
     assert "in stuck" in ended.stderr
 
 

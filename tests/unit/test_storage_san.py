@@ -157,7 +157,7 @@ def test_each_activation_is_proven_by_a_write_on_every_path() -> None:
     world.take("alpha", 3)
     assert len(world.target.written) == 4, "it could undo what a user writes"
     world.target.protected = True
-    with pytest.raises(OSError, match="for reading only"):
+    with pytest.raises(OSError, match="read-only"):
         world.take("beta", 4)
 
 

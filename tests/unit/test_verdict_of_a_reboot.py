@@ -6,7 +6,7 @@ from holdfast.console.verdict import BACK_WITHIN, findings, life
 from holdfast.wire import NodeStatus, StatusReply
 
 
-def status(silent_for: float, leaving: str = "the machine shuts down, in order") -> StatusReply:
+def status(silent_for: float, leaving: str = "the machine is shutting down cleanly") -> StatusReply:
     """Alpha is silent; beta is well."""
     alpha = NodeStatus(
         node="alpha",
@@ -32,7 +32,7 @@ def status(silent_for: float, leaving: str = "the machine shuts down, in order")
 def test_a_reboot_is_told_and_wakes_nobody_unless_it_lasts(silent_for: float, wrong: bool) -> None:
     reply = status(silent_for)
     found = list(findings(reply))
-    assert any("shuts down, in order" in one.text for one in found)
+    assert any("is shutting down cleanly" in one.text for one in found)
     assert {one.wrong for one in found} == {wrong}
     assert life(reply.nodes[0]) == "shut down"
 

@@ -45,16 +45,16 @@ def test_it_may_begin_when_every_lease_lasts() -> None:
     reply = status(alpha=599.0, beta=598.0)
     assert why_not_in_force(reply, "incident") == ""
     assert [(one.text, one.wrong) for one in findings(reply)] == [
-        ("the network is worked on for 10 min more: a switch", False)
+        ("the network is in maintenance for 10 min more: a switch", False)
     ]
 
 
 @pytest.mark.parametrize(
     ("reply", "incident", "why"),
     [
-        (status(alpha=599.0, beta=6.0), "incident", "the lease of beta ends before"),
-        (status(alpha=599.0, beta=0.0), "incident", "of an older version"),  # it tells no length
-        (status(network=False, alpha=6.0), "incident", "leading decider is of an older version"),
+        (status(alpha=599.0, beta=6.0), "incident", "the lease of beta ends earlier"),
+        (status(alpha=599.0, beta=0.0), "incident", "run an older version"),  # it tells no length
+        (status(network=False, alpha=6.0), "incident", "leading decider runs an older version"),
         (status(alpha=599.0), "another", "not stored yet"),
     ],
 )

@@ -60,7 +60,7 @@ def test_what_was_not_finished_is_undone(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize(
-    ("socket", "problem"), [("", "does not say where"), ("/nonexistent/nbd.sock", "on this host")]
+    ("socket", "problem"), [("", "does not say where"), ("/nonexistent/nbd.sock", "not this host")]
 )
 def test_it_is_refused_where_the_primary_is_not(socket: str, problem: str) -> None:
     pulse = VolumePulse(

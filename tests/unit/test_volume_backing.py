@@ -38,7 +38,7 @@ async def test_another_file_in_its_place_is_refused(tmp_path: Path) -> None:
     kept = data.rename(tmp_path / "kept.raw")
     with data.open("wb") as other:
         other.truncate(SIZE)
-    assert "another disk" in refused(tmp_path)
+    assert "name the right disk" in refused(tmp_path)
     assert "holdfast volume members remove" in refused(tmp_path), "and it stays so"
     kept.rename(data)
     start(tmp_path)
@@ -49,7 +49,7 @@ async def test_a_copy_of_the_file_is_another_one_though_it_has_the_mark(tmp_path
     data = tmp_path / "data.raw"
     shutil.copy2(data, tmp_path / "restored.raw")  # with its attributes
     os.replace(tmp_path / "restored.raw", data)
-    assert "another disk" in refused(tmp_path)
+    assert "name the right disk" in refused(tmp_path)
     (tmp_path / "own" / NAME).unlink()  # the operator knows better
     start(tmp_path)
 
@@ -79,7 +79,7 @@ async def test_a_new_copy_on_a_file_that_an_earlier_one_had_is_the_only_one_on_i
     for name in ("one", "other"):
         (tmp_path / name).mkdir()
         start(tmp_path / name, tmp_path / "data.raw")
-    assert "another disk" in refused(tmp_path / "one", tmp_path / "data.raw")
+    assert "name the right disk" in refused(tmp_path / "one", tmp_path / "data.raw")
 
 
 async def test_where_no_attributes_are_kept_the_number_tells(

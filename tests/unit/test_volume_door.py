@@ -20,7 +20,7 @@ async def test_a_file_where_the_socket_should_be_stays_there(tmp_path: Path) -> 
     path = tmp_path / "data.raw"
     path.write_bytes(b"all that there is")
     refused = door(path)
-    with pytest.raises(CannotListen, match="no socket"):
+    with pytest.raises(CannotListen, match="not a socket"):
         await refused.open(MemoryVolume(SIZE))
     refused.cut()
     assert path.read_bytes() == b"all that there is"

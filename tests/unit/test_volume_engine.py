@@ -120,7 +120,7 @@ async def test_a_repair_of_many_places_lets_others_have_their_turns(gone: bool) 
         assert len(read) - before <= orders.AT_ONCE
         before = len(read)
     (repaired,) = said
-    assert repaired == Repaired("b", len(ranges), "it is no member any more" if gone else "")
+    assert repaired == Repaired("b", len(ranges), "it is no longer a member" if gone else "")
     assert read == ([] if gone else [offset for offset, _ in ranges])
 
 
@@ -376,7 +376,7 @@ async def test_clients_see_the_size_also_if_it_came_after_the_order(
         primary=leader, role=leader, growth=None, enlarge=world.machines["a"].enlarge,
         door=SimpleNamespace(resize=told.append),
     )  # fmt: skip
-    with pytest.raises(NotNow, match="it goes on"):
+    with pytest.raises(NotNow, match="the resize continues"):
         await orders.Orders(node).carry_out(Resize(id=1, size=GROWN))
     assert told == []
     for _ in range(30):
@@ -415,7 +415,7 @@ def test_a_member_that_is_not_in_sync_is_not_promoted() -> None:
     with pytest.raises(PromotionRefused, match="epoch 1 is past: a was"):
         promote(other, ports, settings, Promotion(1, True, 0, {}))
     other.change(resyncing=True)
-    with pytest.raises(PromotionRefused, match="between two states"):
+    with pytest.raises(PromotionRefused, match="inconsistent"):
         promote(other, ports, settings, Promotion(2, False, 0, {}, accept_loss=True))
 
 

@@ -272,10 +272,10 @@ def test_only_a_copy_that_does_not_count_falls_back() -> None:
     assert transitions.fall_back(undone, "beta") == undone
     transitions.still(undone, node="alpha", epoch=1)  # who serves goes on
     gamma = transitions.take_in(undone, "alpha", 1, "gamma", asynchronous=False)
-    with pytest.raises(ChangeRefused, match="beta went back"):
+    with pytest.raises(ChangeRefused, match="beta was rolled back"):
         transitions.take_in(gamma, "alpha", 1, "beta", asynchronous=False)
     resumed = transitions.promote(undone, "alpha", 1, set(), "").record
-    with pytest.raises(ChangeRefused, match="beta went back"):
+    with pytest.raises(ChangeRefused, match="beta was rolled back"):
         transitions.take_in(resumed, "alpha", 1, "beta", asynchronous=False)
     again = transitions.promote(undone, "alpha", 2, set(), "").record
     assert transitions.take_in(again, "alpha", 2, "beta", asynchronous=False).counts("beta")
@@ -284,7 +284,7 @@ def test_only_a_copy_that_does_not_count_falls_back() -> None:
     following = transitions.promote(record, "alpha", 1, set(), "").record
     following = transitions.take_in(following, "alpha", 1, "beta", asynchronous=True)
     for counts in ("alpha", "beta"):
-        with pytest.raises(ChangeRefused, match="counts"):
+        with pytest.raises(ChangeRefused, match="a counted copy"):
             transitions.fall_back(following, counts)
 
 
@@ -295,7 +295,7 @@ def test_a_copy_that_never_counted_has_no_state_to_fall_back_to() -> None:
     removed = membership.remove_member(counted, "alpha", 1, "beta")
     added = membership.add_member(removed, "alpha", 1, "beta")
     for never in (record, led, added, transitions.promote(added, "alpha", 2, set(), "").record):
-        with pytest.raises(ChangeRefused, match="never had everything"):
+        with pytest.raises(ChangeRefused, match="was never complete"):
             transitions.fall_back(never, "beta")
     for left in (
         transitions.take_out(counted, "alpha", 1, "beta"),

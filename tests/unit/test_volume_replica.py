@@ -182,7 +182,7 @@ def test_a_member_whose_resync_stands_still_is_lost(monkeypatch: pytest.MonkeyPa
     world.reports.clear()
     world.loop.run(world.loop.now + world.settings.stall + 1.0)
     lost = [event for event in world.reports if isinstance(event, MemberLost)]
-    assert [event.reason for event in lost] == ["alive, but got nothing done for 10 s"]
+    assert [event.reason for event in lost] == ["alive, but made no progress for 10 s"]
 
 
 def test_clients_wait_for_one_in_a_resync_no_longer_than_for_a_silent_one(
@@ -208,6 +208,6 @@ def test_clients_wait_for_one_in_a_resync_no_longer_than_for_a_silent_one(
     assert 0 < len(answered) < 2000
     world.loop.run(world.loop.now + world.settings.member_timeout + 0.2)
     lost = [event.reason for event in world.reports if isinstance(event, MemberLost)]
-    assert lost == [f"alive, but got nothing done for {world.settings.member_timeout:g} s"]
+    assert lost == [f"alive, but made no progress for {world.settings.member_timeout:g} s"]
     assert answered == [0] * 2000
     world.history.ended(issued, True, False)

@@ -17,7 +17,7 @@ def fresh(now: float = 100.0) -> Seat:
 
 def test_nobody_votes_before_he_has_looked() -> None:
     seat = fresh()
-    assert "has yet to look" in seat.objection(100.0)
+    assert "has yet to check" in seat.objection(100.0)
     assert seat.alone(100.0).objection(100.3) == ""
 
 
@@ -40,7 +40,7 @@ def test_of_two_that_sat_here_both_make_way() -> None:
 def test_one_that_stood_still_looks_before_it_votes_and_is_no_longer_settled() -> None:
     """A newcomer that heard nobody meanwhile may have sat down."""
     seat = settled(now=100.0)
-    assert "has yet to look" in seat.objection(100.0 + PATIENCE)
+    assert "has yet to check" in seat.objection(100.0 + PATIENCE)
     woken = seat.alone(100.0 + PATIENCE + 1.0)
     assert woken.objection(108.0) == ""
     assert not woken.settled(108.0)

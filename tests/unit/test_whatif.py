@@ -188,7 +188,7 @@ def test_a_place_that_is_down_already_counts_as_lost() -> None:
 
 
 def test_without_a_leader_there_is_no_answer() -> None:
-    with pytest.raises(NoAnswer, match="nobody leads"):
+    with pytest.raises(NoAnswer, match="there is no leader"):
         predict("node alpha lost", snapshots(World(cluster())))
     with pytest.raises(NoAnswer, match="no decider"):
         predict("node alpha lost", {})
@@ -197,13 +197,13 @@ def test_without_a_leader_there_is_no_answer() -> None:
 @pytest.mark.parametrize(
     ("text", "problem"),
     [
-        ("", "no question"),
-        ("alpha lost", "no question"),
+        ("", "not understood"),
+        ("alpha lost", "not understood"),
         ("node gamma lost", "no node gamma"),
         ("node delta silent", "no node delta"),
         ("group g9 fails", "no group g9"),
         ("switchover g0 to gamma", "no node gamma"),
-        ("start g0 to beta", "no question"),
+        ("start g0 to beta", "not understood"),
     ],
 )
 def test_what_is_no_question_is_refused_with_the_grammar(text: str, problem: str) -> None:

@@ -127,7 +127,7 @@ def test_a_member_that_does_not_count_and_takes_nothing(tmp_path: Path) -> None:
             _write(client, 2 * LIMIT, 4 * MIB)
             grown = peak.end()
             assert client.flush() == 0
-        assert "got nothing done" in volume.primary.log.read_text()
+        assert "made no progress" in volume.primary.log.read_text()
         assert grown < OVERHEAD, f"{grown / MIB:.0f} MiB"
         assert volume.record.in_sync == {"a"}
         replica.send_signal(signal.SIGCONT)

@@ -44,7 +44,7 @@ async def accepted(bus: Bus, cluster: ClusterFile, group: str, node: str | None)
             console.print(f"[bold red]refused:[/] {escape(answer.text)}")
             return False
         if not await _known(bus, name, node):
-            console.print("[bold red]the leader does not know of it in time[/]; ask again")
+            console.print("[bold red]the leader did not learn of it in time[/]; try again")
             return False
     return True
 
@@ -68,7 +68,7 @@ def _stated(statuses: list[VolumeStatus], node: str) -> str:
     ]
     # DRBD counts what it could not send, but not what is on its way.
     if not said or (said[0].connected and statuses[0].pulse.driver == "drbd"):
-        return "how much it lacks is not known"
+        return "it is unknown how much it lacks"
     seconds = max(said[0].lag_seconds if said[0].lag_bytes else 0.0, said[0].behind_seconds)
     lag = f", the last {seconds:.1f} s" if seconds else ""
     return f"when its primary was last heard, it lacked {size(_lacked(said[0]))}{lag}"

@@ -33,7 +33,8 @@ async def ask(
         raise Unreachable(
             f"no decider answered: {error.problem}",
             place=error.place,
-            cure="is there a leader? `holdfast status` tells; then look before you ask again",
+            cure="check `holdfast status` for a leader, and whether the request took effect, "
+            "before you retry",
         ) from error
     return reply
 

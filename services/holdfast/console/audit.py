@@ -84,8 +84,8 @@ def show(report: Report, console: Console) -> None:
         note = "The record was full and dropped its oldest events; what is left is verified."
         console.print(Text(note, "yellow"))
     if report.words:
-        whose = "by an operator's key" if report.operators_known else "by keys not known here"
-        console.print(f"{report.words} signed words of operators verified, {whose}")
+        whose = "by an operator's key" if report.operators_known else "by unknown keys"
+        console.print(f"{report.words} operator signatures verified, {whose}")
     console.print(_verdict(report))
 
 
@@ -121,7 +121,9 @@ def _findings(report: Report) -> Table:
 def _verdict(report: Report) -> Text:
     counted = f"{report.events} events, {report.incidents} incidents"
     if report.passed:
-        text = f"The record proves itself: {counted}, every chain whole, every action has its cause"
+        text = (
+            f"The record is verified: {counted}, every chain is complete, every action has a cause"
+        )
         return Text(text, "bold green")
     return Text(f"{len(report.findings)} findings in {counted}", "bold red")
 

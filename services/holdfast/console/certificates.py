@@ -68,8 +68,9 @@ def renew(
         raise HoldfastError(
             "the cluster's authority is not here, and only it can renew certificates",
             place=str(key_file),
-            cure="bring the `ca` folder back to where `holdfast init` runs; without it, "
-            "`holdfast init --tls` in an empty folder makes another authority, for all places",
+            cure="restore the `ca` folder on the machine where you run `holdfast init`; without "
+            "it, `holdfast init --tls` in an empty folder makes another authority, for all "
+            "places",
         )
     made: list[Path] = []
     signer = _authority(out, made)
@@ -124,7 +125,7 @@ def _authority(out: Path, made: list[Path]) -> Signer:
         raise HoldfastError(
             f"the cluster's CA cannot be read: {error}",
             place=str(key_file),
-            cure="bring the `ca` folder back to where `holdfast init` runs",
+            cure="restore the `ca` folder on the machine where you run `holdfast init`",
         ) from error
     assert isinstance(private, ec.EllipticCurvePrivateKey)
     return certificate, private

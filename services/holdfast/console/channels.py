@@ -86,11 +86,11 @@ def findings(reports: Iterable[ChannelReport]) -> Iterator[Finding]:
     """What is to be told of them. Pure."""
     for one in reports:
         if one.works is False:
-            waiting = f"; {one.waiting} or more wait for it" if one.waiting else ""
-            text = f"the channel {one.channel} takes no notifications since {times.told(one.since)}"
+            waiting = f"; {one.waiting} or more are queued" if one.waiting else ""
+            text = f"the channel {one.channel} has been failing since {times.told(one.since)}"
             yield Finding(f"{text}: {one.reason}{waiting}")
         if one.given_up:
             last = times.told(one.given_up_last)
             lost = number(one.given_up, "notification")
-            text = f"{lost} to {one.channel} given up within a day, the last at {last}"
+            text = f"{lost} to {one.channel} dropped within a day, the last at {last}"
             yield Finding(f"{text}: {one.given_up_reason}", wrong=False)

@@ -11,33 +11,45 @@ from cyclopts import App, CycloptsError, Parameter
 from holdfast.errors import HoldfastError
 
 _COMMANDS = {
-    "demo": ("holdfast.console.demo.command:demo", "See it save a service, twice, in a minute."),
+    "demo": (
+        "holdfast.console.demo.command:demo",
+        "Demonstrate a local restart and a failover on this machine.",
+    ),
     "up": ("holdfast.console.up:up", "Run a whole cluster on this machine."),
     "down": ("holdfast.console.up:down", "Stop the cluster that `up` left running."),
     "status": ("holdfast.console.status:status", "Show nodes and groups."),
-    "events": ("holdfast.console.events:events", "Show what happened, and what happens."),
+    "events": ("holdfast.console.events:events", "Show past events, or follow new ones."),
     "incidents": (
         "holdfast.console.incidents:incidents",
-        "List incidents, newest first: the way into `why`.",
+        "List incidents, newest first.",
     ),
     "why": ("holdfast.console.record_commands:explain", "Explain an incident, cause by cause."),
-    "switchover": ("holdfast.console.group:switchover", "Move a group to another node, in order."),
+    "switchover": (
+        "holdfast.console.group:switchover",
+        "Stop a group cleanly and start it on another node.",
+    ),
     "stop": ("holdfast.console.group:stop", "Stop a group and keep it stopped."),
     "start": ("holdfast.console.group:start", "Start a group that is held or stopped."),
-    "try": ("holdfast.console.trying:try_", "Could each node run a group? Nothing is started."),
+    "try": (
+        "holdfast.console.trying:try_",
+        "Check which nodes could run a group, without starting it.",
+    ),
     "protect": (
         "holdfast.console.protecting.command:protect",
         "Take over a service that runs on this host.",
     ),
     "lead": ("holdfast.console.lead:lead", "Hand the deciders' leadership to a place."),
-    "whatif": ("holdfast.console.whatif:whatif", "What would happen if? Asked of the live state."),
+    "whatif": ("holdfast.console.whatif:whatif", "Predict the outcome of a failure or a request."),
     "init": ("holdfast.console.init:init", "Make a cluster's file, keys and bundles."),
     "deploy": ("holdfast.console.deploying.deploy:deploy", "Install all places over ssh."),
     "join": ("holdfast.console.deploying.join:join", "Install a place's bundle on this machine."),
-    "upgrade": ("holdfast.console.deploying.deploy:upgrade", "Change the version, place by place."),
+    "upgrade": (
+        "holdfast.console.deploying.deploy:upgrade",
+        "Install another version, one place at a time.",
+    ),
     "backup": (
         "holdfast.console.backup.saving:backup",
-        "Save what a lost place, or cluster, needs.",
+        "Back up the configuration, the keys and the record.",
     ),
     "restore": ("holdfast.console.backup.restoring:restore", "Unpack a backup."),
     "agents": ("holdfast.console.agents:agents", "List and explain installed OCF agents."),
@@ -49,15 +61,15 @@ _GROUPS = {
         {
             "check": (
                 "holdfast.console.config_check:check",
-                "Find every problem of a cluster file.",
+                "Check a cluster file and list its problems.",
             ),
             "plan": (
                 "holdfast.console.configuring.apply:plan_",
-                "What would a cluster file change, and what would happen?",
+                "Show what applying a cluster file would do.",
             ),
             "apply": (
                 "holdfast.console.configuring.apply:apply",
-                "Apply a cluster file: every place takes it over.",
+                "Apply a cluster file on every place.",
             ),
             "edit": (
                 "holdfast.console.configuring.edit:edit",
@@ -82,14 +94,17 @@ _GROUPS = {
         },
     ),
     "volume": (
-        "Replicated volumes.",
+        "Volumes and their copies.",
         {
             "list": ("holdfast.console.volume:show", "Show every copy of every volume."),
             "status": ("holdfast.console.volume:show", "Show the copies of one volume, or of all."),
-            "create": ("holdfast.console.volume:create", "Make a volume of the cluster file."),
+            "create": (
+                "holdfast.console.volume:create",
+                "Create a volume that the cluster file defines.",
+            ),
             "attach": (
                 "holdfast.console.volume_attach:attach",
-                "Make a volume a disk of this host.",
+                "Attach a volume as a disk on this host.",
             ),
             "detach": (
                 "holdfast.console.volume_attach:detach",
@@ -106,22 +121,25 @@ _GROUPS = {
         },
     ),
     "fence": (
-        "An operator's signed word about a node.",
+        "Confirm or allow the fencing of a node.",
         {
-            "confirm": ("holdfast.console.fence:confirm", "Vouch that a silent node is off."),
-            "allow": ("holdfast.console.fence:allow", "Let a held node be switched off."),
+            "confirm": ("holdfast.console.fence:confirm", "Confirm that a silent node is off."),
+            "allow": (
+                "holdfast.console.fence:allow",
+                "Allow fencing that `fence_limit` holds back.",
+            ),
         },
     ),
     "audit": (
-        "The record as evidence.",
+        "Verify the record and past decisions.",
         {
             "verify": (
                 "holdfast.console.record_commands:audit_verify",
-                "Prove that the record is whole and every action has a cause.",
+                "Verify that the record is complete and every action has a cause.",
             ),
             "replay": (
                 "holdfast.console.replay:audit_replay",
-                "Run recorded inputs through the decider again: the same decisions?",
+                "Replay the deciders' inputs and compare the decisions.",
             ),
         },
     ),
@@ -130,7 +148,7 @@ _GROUPS = {
         {
             "on": (
                 "holdfast.console.maintenance:on",
-                "Begin a maintenance, for a time and with a reason.",
+                "Begin maintenance for a limited time.",
             ),
             "off": ("holdfast.console.maintenance:off", "End a maintenance."),
             "list": ("holdfast.console.maintenance:list_", "Show maintenance and quarantine."),
@@ -188,7 +206,7 @@ def build() -> App:
     """The command line as an application."""
     app = App(
         name="holdfast",
-        help="Keeps stateful services alive, and proves why it did what.",
+        help="Keeps services running on a few hosts, and records what it did and why.",
         default_parameter=Parameter(negative=()),
     )
     _register(app, _COMMANDS)

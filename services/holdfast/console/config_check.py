@@ -24,16 +24,16 @@ def check(file: Path, /, *, explain: bool = False, json: bool = False) -> int:
     """Check a cluster file. Exit code 0: it can be used, 2: it cannot.
 
     Options of fence devices are compared with what their agents know, if these are installed here.
-    A file that can be used may still be weak: it tells which losses could not be borne (N+1), and
-    refuses it if it says `admission = "enforce"`.
+    It also lists the node losses that the cluster could not survive (N+1). With `admission =
+    "enforce"` they are errors.
 
     Parameters
     ----------
     file
         The cluster file.
     explain
-        Also say what was understood: places, groups, the order of a start, checks, and what the
-        loss of each place would do.
+        Also explain the file: places, groups, start order, checks, and what the loss of each place
+        would do.
     json
         Print {"file", "problems": [{"key", "problem", "cure", "line"}], "weaknesses": [text],
         "notes": [text], "unchecked": [agent]}; with `--explain` "explained", too.

@@ -30,7 +30,7 @@ async def connect(cluster: ClusterFile, secrets: Path, user: str, *, timeout: fl
         await bus.close()
         _say_if_expired(bus, secrets / folder, error)
         raise Unreachable(
-            f"no nats-server let `{user}` in within {timeout:.0f} s",
+            f"no nats-server accepted `{user}` within {timeout:.0f} s",
             place=", ".join(bus.servers),
             cure="is the cluster running (`holdfast up`), and do these keys belong to it?",
         ) from error

@@ -84,8 +84,8 @@ def public_key(seed: Path) -> str:
         raise HoldfastError(
             f"not a readable nkey seed: {error}",
             place=str(seed),
-            cure="restore it from its backup; or delete it and the user's line in "
-            f"{REGISTER}, run `holdfast init` again and bring the new files to every place",
+            cure=f"restore it from its backup; or delete it and the user's line in {REGISTER}, run "
+            "`holdfast init` again and copy the new files to every place",
         ) from error
 
 
@@ -96,7 +96,7 @@ def read_register(place_secrets: Path) -> dict[str, str]:
         raise HoldfastError(
             "no public keys here",
             place=str(place_secrets / REGISTER),
-            cure="run `holdfast init` and bring the place's whole folder here",
+            cure="run `holdfast init` and copy the place's whole folder here",
         )
     return register
 
@@ -110,7 +110,7 @@ def read_route_token(place_secrets: Path) -> str:
         raise HoldfastError(
             f"cannot be read: {error.strerror}",
             place=str(path),
-            cure="run `holdfast init` and bring the place's whole folder here",
+            cure="run `holdfast init` and copy the place's whole folder here",
         ) from error
 
 

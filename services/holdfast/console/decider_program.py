@@ -32,8 +32,10 @@ async def run(
         async with asyncio.timeout(timeout):
             output, _ = await process.communicate(given)
     except TimeoutError as error:
-        cure = "give it less to do: a part of the journal, or more time with --timeout"
-        raise ProgramFailed(f"no end within {timeout:.0f} s", place=name, cure=cure) from error
+        cure = "name a part of the journal, or allow more time with --timeout"
+        raise ProgramFailed(
+            f"not finished within {timeout:.0f} s", place=name, cure=cure
+        ) from error
     finally:
         with contextlib.suppress(ProcessLookupError):
             process.kill()

@@ -48,20 +48,20 @@ async def drain(
     json: bool = False,
     which: Which = HERE,
 ) -> int:
-    """Empty a host in order, and keep it empty, so that somebody can work on it.
+    """Switch a host's groups over to other nodes, and keep it empty.
 
     Its groups are moved one after the other, as by `switchover`: both nodes are asked before
-    anything is stopped. What cannot be moved runs on, is named, and is seen to as ever.
-    `holdfast node ready` ends it. Run it again to go on where it was cut short.
+    anything is stopped. A group that cannot move is listed, keeps running and stays protected.
+    `holdfast node ready` ends the drain. If the command is interrupted, run it again.
 
-    Exit code 0: the host is empty; 1: something is left there, or runs nowhere now.
+    Exit code 0: the host is empty; 1: a group is left there, or is now down.
 
     Parameters
     ----------
     node
         The host to empty.
     lasts
-        How long nothing is placed there: 90s, 30m, 2h, 1d or "1 h 30 min", at most 31 days.
+        How long to keep groups off it: 90s, 30m, 2h, 1d or "1 h 30 min", at most 31 days.
     reason
         Why; shown by `holdfast status` and on the record.
     timeout
@@ -131,7 +131,7 @@ async def ready(node: str, /, *, json: bool = False, which: Which = HERE) -> int
     else:
         console.print(Text(f"groups may run on {node} again", "green"))
         if "quarantine" in marks:
-            console.print(f"it is in quarantine still: `holdfast node clear {node}` ends that")
+            console.print(f"it is still in quarantine: `holdfast node clear {node}` ends that")
     return 0 if outcome["done"] else 1
 
 
@@ -234,7 +234,7 @@ async def _status(bus: Bus) -> StatusReply:
         raise Unreachable(
             "no decider answered",
             place="ha.admin.decider",
-            cure="is there a leader? `holdfast status` tells",
+            cure="check `holdfast status` for a leader",
         )
     return status
 

@@ -32,19 +32,21 @@ async def events(
     Parameters
     ----------
     follow
-        Go on with events as they happen, until Ctrl-C; the past only with `--since`.
+        Follow new events until Ctrl-C. Past ones are shown only with `--since`.
     json
         One CloudEvent per line, as published.
     since
         When to begin: 10m or "2 hours ago", yesterday, "monday 14:30", a time as printed here or
         like 2026-01-31T12:00:00Z, or `all`. Without a zone it is local time.
     group
-        Only what is about this group.
+        Only events about this group.
     """
     now = datetime.now(UTC)
     start = times.since(since, now) if since else now - DEFAULT_SINCE
     if start is not None and start > now and not follow:
-        sys.stderr.write(f"--since {since}: that is still to come, so there is nothing to show\n")
+        sys.stderr.write(
+            f"--since {since}: that time is in the future, so there is nothing to show\n"
+        )
     printer = _Printer(json=json, group=group)
     bus = await which.connect()
     try:
@@ -60,7 +62,7 @@ async def events(
     finally:
         await bus.close()
     if group and not printer.found:
-        sys.stderr.write(f"--group {group}: nothing is about it in this time\n")
+        sys.stderr.write(f"--group {group}: it has no events in this period\n")
     return 0
 
 

@@ -23,32 +23,33 @@ LOOK_EVERY = 0.5
 
 
 async def confirm(node: str, /, *, boot: str | None = None, which: Which = HERE) -> int:
-    """Vouch that a silent node is off, so that its groups may run elsewhere. Signed with your key.
+    """Confirm that a silent node is off, so that its groups can fail over. Signed with your key.
 
-    Only say so when you have switched it off yourself, or seen it without power: if it still runs,
-    its groups run twice. Exit code 0: taken; 1: refused, or its leader is gone: say it again.
+    Confirm only if you have switched it off yourself, or seen it without power. If it is still
+    running, its groups run twice.
+    Exit code 0: accepted; 1: refused, or the leader changed and you must confirm again.
 
     Parameters
     ----------
     node
         The node that is off.
     boot
-        The boot that is meant: default the last that was heard.
+        The boot to confirm: default the last that was heard.
     """
     return await _say("confirm", node, boot, which)
 
 
 async def allow(node: str, /, *, boot: str | None = None, which: Which = HERE) -> int:
-    """Let a held node be switched off, although many are off already. Signed with your key.
+    """Allow a node to be fenced although `fence_limit` is reached. Signed with your key.
 
-    Exit code 0: its fence devices are told; 1: refused.
+    Exit code 0: fencing has begun; 1: refused.
 
     Parameters
     ----------
     node
         The node that may be switched off.
     boot
-        The boot that is meant: default the last that was heard.
+        The boot to confirm: default the last that was heard.
     """
     return await _say("allow", node, boot, which)
 
@@ -81,8 +82,8 @@ async def _say(
     console.print(f"taken for boot {request.boot}; [dim]incident {reply.incident}[/]")
     if lost:
         console.print(
-            "[bold red]the leader that took it leads no more, and it had no effect yet:[/] "
-            "if the node is still off, say it again"
+            "[bold red]the leader changed before this took effect:[/] if the node is still off, "
+            "confirm again"
         )
         return 1
     return 0
@@ -146,5 +147,5 @@ def _unanswered(error: BusError) -> Unreachable:
     return Unreachable(
         f"no decider answered: {error.problem}",
         place=error.place,
-        cure="without a majority of voters nobody decides: `holdfast status` tells",
+        cure="a decision needs a majority of voters: see `holdfast status`",
     )

@@ -37,12 +37,13 @@ async def switchover(
     json: bool = False,
     which: Which = HERE,
 ) -> int:
-    """Move a group to another node in order: stop it here, start it there; roll back on failure.
+    """Stop a group cleanly and start it on another node. If that fails, it moves back.
 
     Before anything is stopped, both nodes are asked whether it can succeed.
 
     Exit code 0: it runs on the new node; 1: refused, rolled back, not finished in time, or a host
-    was switched off because it did not stop there. With --at or --cancel, 0: that is stored.
+    was switched off because it did not stop there. With --at or --cancel, 0 means that the request
+    is stored.
 
     Parameters
     ----------
@@ -51,13 +52,13 @@ async def switchover(
     to
         The node to move it to: default the best other one.
     at
-        Not now, but at this local time: 02:00, "sunday 02:00", "in 2h". The cluster keeps it.
+        Schedule it for this local time: 02:00, "sunday 02:00", "in 2h".
     cancel
-        Call off the switchover that --at has scheduled.
+        Cancel the switchover that --at has scheduled.
     reason
-        Why, for the record: `status`, `why` and `events --group` tell it.
+        Why, for the record: `status`, `why` and `events --group` show it.
     timeout
-        How long to wait for the end: seconds, or a duration such as 2m.
+        How long to wait for the result: seconds, or a duration such as 2m.
     json
         Print the outcome as JSON: done, incident, phase, owner and reason.
     """
@@ -95,19 +96,19 @@ async def stop(
 ) -> int:
     """Stop a group and keep it stopped, whatever happens, until `holdfast start`.
 
-    One that is held, for want of a node say, stays down from then on; where a stop failed, it is
-    tried once more.
+    A group that is held stays down from then on. A stop that has failed is tried once more.
 
-    Exit code 0: it is stopped; 1: refused, failed or not finished in time: it may run still.
+    Exit code 0: it is stopped; 1: refused, failed or not finished in time, so it may still be
+    running.
 
     Parameters
     ----------
     group
         The group to stop.
     reason
-        Why, for the record: `status`, `why` and `events --group` tell it.
+        Why, for the record: `status`, `why` and `events --group` show it.
     timeout
-        How long to wait for the end: seconds, or a duration such as 2m.
+        How long to wait for the result: seconds, or a duration such as 2m.
     json
         Print the outcome as JSON: done, incident, phase, owner and reason.
     """
@@ -137,12 +138,12 @@ async def start(
     on
         The node to start it on: default the best one.
     accept_loss
-        With `--on`: also if its copies of the group's volumes lack acknowledged writes, which are
-        lost then. What they lack is said and recorded.
+        With `--on`: start it even if that node's copies lack acknowledged writes. The loss is shown
+        and recorded.
     reason
-        Why, for the record: `status`, `why` and `events --group` tell it.
+        Why, for the record: `status`, `why` and `events --group` show it.
     timeout
-        How long to wait for the end: seconds, or a duration such as 2m.
+        How long to wait for the result: seconds, or a duration such as 2m.
     json
         Print the outcome as JSON: done, incident, phase, owner and reason.
     """
@@ -231,7 +232,7 @@ async def see_through(
     status = await status_where(bus, settled, timeout)
     end = of(status) if status else None
     if status is None or end is None:
-        late = f"not finished within {timeout:.0f} s, it goes on; see `holdfast status`"
+        late = f"not finished within {timeout:.0f} s and still under way; see `holdfast status`"
         reason = "; ".join(filter(None, [late, waits]))
         return Outcome(done=False, incident=reply.incident, reason=reason)
     outcome = ended(request, reply, end)
@@ -262,8 +263,8 @@ def _undone(reply: Begun, end: GroupStatus) -> str:
         return "; ".join(filter(None, [end.reason, cure]))
     if end.reason or end.phase != "active":
         return end.reason
-    undone = f"it did not come to run on {reply.target}" if reply.target else "it was called off"
-    return f"{undone}; `holdfast why {reply.incident}` tells why"
+    undone = f"it did not start on {reply.target}" if reply.target else "it was cancelled"
+    return f"{undone}; see `holdfast why {reply.incident}`"
 
 
 async def _under_way(bus: Bus, request: GroupRequest) -> bool:

@@ -48,16 +48,16 @@ async def incidents(
     json: bool = False,
     which: Which = HERE,
 ) -> int:
-    """List incidents, newest first: when, group, what, outage, cured or not.
+    """List incidents, newest first: time, group, cause, outage and outcome.
 
     Parameters
     ----------
     group
         Only those of one group.
     since
-        How far back, as of `holdfast events`: default 30 days.
+        How far back, as for `holdfast events`: default 30 days.
     limit
-        At most so many.
+        The most incidents to list.
     json
         One JSON document.
     """
@@ -76,7 +76,7 @@ async def incidents(
         console.print(_table(listed))
         console.print("`holdfast why INCIDENT` explains one", style="dim")
     else:
-        console.print("nothing went wrong, and nothing was done, in this time")
+        console.print("no incidents in this period")
     return 0
 
 

@@ -47,9 +47,9 @@ def init(
     tls
         Make a certificate authority (its key stays in `ca`) and certificates too.
     renew
-        Replace all certificates by new ones, of the same authority and for the same keys and names.
+        Renew all certificates, with the same authority, keys and names.
     san
-        A further name in a place's certificate, as place=name; may be repeated.
+        An extra name in a place's certificate, as place=name; may be repeated.
     """
     if out is None and not os.environ.get("HOLDFAST_HOME"):
         cure = "give it, or set HOLDFAST_HOME, to a folder that you keep safe"
@@ -73,8 +73,8 @@ def init(
     if renew:
         console.print(
             Text(
-                f"{len(made)} made under {out}. Bring each folder to its place, then there: "
-                "systemctl reload holdfast-bus. Services take them at their next connection"
+                f"{len(made)} made under {out}. Copy each folder to its place, and run there: "
+                "systemctl reload holdfast-bus. Services load them when they next connect"
             )
         )
         return 0
@@ -95,7 +95,7 @@ def bus_config(
 ) -> int:
     """Write the nats-server configuration of one place: nats.conf and routes.conf.
 
-    Both are for you alone, and for the group of `out` if that is a folder of one group (mode 0750).
+    Only you may read them, and the group of `--out` if that folder has mode 0750.
 
     Parameters
     ----------
@@ -110,8 +110,8 @@ def bus_config(
     out
         Folder to write to.
     user
-        The user that nats-server runs as here, if it is another one: it may read these files, and
-        its certificate and key in `secrets`. Once is enough for a folder.
+        The user that nats-server runs as, if it is not you. It gets to read these files, and its
+        certificate and key. It is needed only once for a folder.
     """
     cluster, file = read(config, new=True)
     if place not in cluster.places():
@@ -133,7 +133,7 @@ def bus_config(
         proofs = [Path(one) for one in (tls.ca, tls.certificate, tls.key)] if tls else []
         admit(group, read=[out, *proofs], enter=[secrets] if tls else [])
         for closed in sorted({*closed_to(user, out), *(closed_to(user, secrets) if tls else ())}):
-            text = f"! {user} cannot enter {closed}: bring the files to a folder that it can enter"
+            text = f"! {user} cannot enter {closed}: move the files to a folder that it can enter"
             Console(highlight=False, soft_wrap=True).print(Text(text, style="yellow"))
     warn_of_ends(secrets)
     return 0

@@ -32,7 +32,7 @@ async def lead(
     Parameters
     ----------
     place
-        The host or witness that shall lead.
+        The host or witness that is to lead.
     streams
         Make it the leader of the bus's streams, too.
     json

@@ -36,7 +36,7 @@ async def on(
 ) -> int:
     """Begin, or change, a maintenance of the cluster, or of one node or group. It always expires.
 
-    Exit code 0: it is in force; 1: refused, or not stored in time; 2: nobody could be asked.
+    Exit code 0: it is in force; 1: refused, or not stored in time; 2: no decider answers.
 
     Parameters
     ----------
@@ -49,14 +49,14 @@ async def on(
     group
         The group.
     network
-        The network itself is worked on: what runs, runs on without it until the time is over, at
-        most 4 hours. Meanwhile a group starts elsewhere only when its node is proven to be off.
+        Work on the network: groups keep running without it for that time, at most 4 hours.
+        Meanwhile a group starts elsewhere only when its node is proven to be off.
     json
         Print the outcome as JSON.
     """
     if network and (node is not None or group is not None):
         raise HoldfastError(
-            "the network is no single node's or group's",
+            "network maintenance applies to the whole cluster",
             place="--network",
             cure="leave --node and --group out",
         )
@@ -87,9 +87,9 @@ async def off(
     json: bool = False,
     which: Which = HERE,
 ) -> int:
-    """End a maintenance: the decider decides again, at once, on what it finds.
+    """End maintenance. The decider acts on the current state at once.
 
-    Exit code 0: it is over; 1: refused, or not stored in time; 2: nobody could be asked.
+    Exit code 0: it is over; 1: refused, or not stored in time; 2: no decider answers.
 
     Parameters
     ----------
@@ -98,7 +98,7 @@ async def off(
     group
         The group.
     network
-        Work on the network; as without --node and --group, for it is the whole cluster's.
+        End work on the network. The same as giving neither --node nor --group.
     json
         Print the outcome as JSON.
     """
@@ -109,7 +109,7 @@ async def off(
 
 
 async def list_(*, json: bool = False, which: Which = HERE) -> int:
-    """Show what is in maintenance or in quarantine. Exit code 0, or 2: nobody could be asked.
+    """Show what is in maintenance or in quarantine. Exit code 0, or 2: no decider answers.
 
     Parameters
     ----------
@@ -132,9 +132,9 @@ async def list_(*, json: bool = False, which: Which = HERE) -> int:
 
 
 async def clear_group(group: str, /, *, json: bool = False, which: Which = HERE) -> int:
-    """Forget what failed in a group: its quarantine ends, and it may go anywhere again.
+    """Forget a group's failures. Its quarantine ends, and it may run on any of its nodes again.
 
-    Exit code 0: done; 1: refused, or not stored in time; 2: nobody could be asked.
+    Exit code 0: done; 1: refused, or not stored in time; 2: no decider answers.
 
     Parameters
     ----------
@@ -148,9 +148,9 @@ async def clear_group(group: str, /, *, json: bool = False, which: Which = HERE)
 
 
 async def clear_node(node: str, /, *, json: bool = False, which: Which = HERE) -> int:
-    """Forget what failed on a node: its quarantine ends.
+    """Forget a node's failures, and end its quarantine.
 
-    Exit code 0: done; 1: refused, or not stored in time; 2: nobody could be asked.
+    Exit code 0: done; 1: refused, or not stored in time; 2: no decider answers.
 
     Parameters
     ----------
@@ -212,7 +212,7 @@ async def stored(bus: Bus, request: MaintenanceRequest | ClearRequest) -> dict[s
         return {"done": False, "incident": None, "reason": reply.reason}
     begins = isinstance(request, MaintenanceRequest) and request.action == "on"
     network = isinstance(request, MaintenanceRequest) and request.network
-    late = f"not stored within {STORED_WITHIN:.0f} s; `holdfast maintenance list` tells what is"
+    late = f"not stored within {STORED_WITHIN:.0f} s; check `holdfast maintenance list`"
 
     def shown(status: StatusReply) -> bool:
         nonlocal late
@@ -237,5 +237,5 @@ def _nobody() -> Unreachable:
     return Unreachable(
         "no decider answered",
         place="ha.admin.decider",
-        cure="is there a leader? `holdfast status` tells",
+        cure="check `holdfast status` for a leader",
     )

@@ -20,15 +20,15 @@ async def explain(
     width: int | None = None,
     which: Which = HERE,
 ) -> int:
-    """Why something happened: an incident's events by cause, with rules and evidence.
+    """Explain an incident: its events by cause, with rules and evidence.
 
     Parameters
     ----------
     wanted
-        An incident's or event's id, the beginning of one, or a group: its last incident, and of
-        that only what concerns it. Default: the last incident; `holdfast incidents` lists them.
+        The id of an incident or event, or its first characters; or a group, for its part of its
+        last incident. Default: the last incident; `holdfast incidents` lists them.
     json
-        One JSON document instead of a picture.
+        One JSON document instead of a tree.
     width
         Columns to use: default those of the terminal.
     """
@@ -47,9 +47,9 @@ async def audit_verify(
     file: Path | None = None,
     which: Which = HERE,
 ) -> int:
-    """Prove the record: hashes, no gap, no fork, a cause for every action, and operators' words.
+    """Verify the record: hashes, gaps, forks, the cause of every action, and operators' signatures.
 
-    Their signatures are compared with `public_keys.json` in the secrets folder, if it is there.
+    Signatures are checked against `public_keys.json` in the secrets folder, if it is there.
     Exit code 0: proven, 1: something is wrong, 2: the record could not be read.
 
     Parameters

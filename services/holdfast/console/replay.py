@@ -32,7 +32,7 @@ async def audit_replay(
     timeout: Patience = 3600.0,
     which: Which = HERE,
 ) -> int:
-    """Run what the deciders were given through their core again and compare, byte for byte.
+    """Replay the deciders' recorded inputs, and compare the results byte for byte.
 
     The decisions are compared with the public record, too: that of the running cluster, or a file.
     Exit code 0: the same, 1: a difference, 2: something could not be read.
@@ -44,7 +44,7 @@ async def audit_replay(
     file
         A file that `holdfast events --json` wrote: compare with it instead of the cluster's stream.
     offline
-        Compare with no public record.
+        Do not compare with the record.
     json
         The report as one line of JSON.
     timeout

@@ -27,7 +27,7 @@ def when(text: str, now: datetime) -> float:
 def described(one: ScheduledStatus) -> str:
     """For people, in local time."""
     who = ": ".join(filter(None, [one.operator, one.reason]))
-    but = f"; it would not now: {one.obstacle}" if one.obstacle else ""
+    but = f"; it could not move now: {one.obstacle}" if one.obstacle else ""
     where = one.target or "another node"
     return f"group {one.group} moves to {where} at {times.told(one.at)} ({who}){but}"
 
@@ -49,5 +49,5 @@ async def store(bus: Bus, request: ScheduleRequest, timeout: float) -> tuple[str
     if status is None:
         return None, f"not seen to be stored within {timeout:.0f} s: see `holdfast status`"
     if request.at is None:
-        return reply.incident, f"the switchover of {request.group} is called off"
+        return reply.incident, f"the switchover of {request.group} is cancelled"
     return reply.incident, described(of_group(status)[0])

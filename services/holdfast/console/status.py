@@ -33,14 +33,14 @@ async def status(
     watch: bool = False,
     which: Which = HERE,
 ) -> int:
-    """Show nodes and groups. Exit code 0: healthy, 1: degraded, 2: nobody could be asked.
+    """Show nodes and groups. Exit code 0: healthy, 1: degraded, 2: no decider answers.
 
     Parameters
     ----------
     json
         Print the reply as JSON.
     watch
-        Show it anew every second until Ctrl-C.
+        Refresh every second until Ctrl-C.
     """
     console = Console(highlight=False)
     where = which.find()
@@ -95,7 +95,7 @@ async def _channels(
         cluster = await newest(bus, own, applied)
         reports = await channels.read(bus, cluster.notifications.channels)
     except HoldfastError as error:
-        return [], [Finding(f"whether people are told is not known: {error.problem}", wrong=False)]
+        return [], [Finding(f"the state of notifications is unknown: {error.problem}", wrong=False)]
     return reports, list(channels.findings(reports))
 
 
@@ -158,7 +158,7 @@ def _groups(reply: StatusReply) -> Table:
     for group in reply.groups:
         table.add_row(
             group.group,
-            group.owner or "nobody",
+            group.owner or "none",
             _coloured(group.phase, good=group.phase == "active"),
             _coloured(group.reported, good=group.reported == "active"),
             times.told(group.since),

@@ -66,7 +66,7 @@ async def _ask(bus: Bus, group: str) -> TryReply | Refused:
         raise Unreachable(
             f"no decider answered: {error.problem}",
             place=error.place,
-            cure="is there a leader? `holdfast status` tells",
+            cure="check `holdfast status` for a leader",
         ) from error
     return reply
 

@@ -69,7 +69,7 @@ async def down(*, state: State = None) -> int:
 
 
 async def kill_host(name: str, /, *, state: State = None) -> int:
-    """Kill a host as a loss of power would: every process of it at once.
+    """Kill a host as a loss of power would: all of its processes at once.
 
     Parameters
     ----------
@@ -84,7 +84,7 @@ async def kill_host(name: str, /, *, state: State = None) -> int:
 
 
 async def start_host(name: str, /, *, state: State = None) -> int:
-    """Start a host again that is off: a new boot.
+    """Start a host that is off, as a new boot.
 
     Parameters
     ----------

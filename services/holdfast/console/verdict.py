@@ -39,7 +39,7 @@ def findings(reply: StatusReply) -> Iterator[Finding]:
     left_alone = emptied - {mark.name for mark in work if mark.drained}
 
     for voter in reply.silent_voters:
-        text = f"the voter of {voter} is silent: fewer further losses leave a majority"
+        text = f"the voter of {voter} is silent: the cluster can survive fewer further losses"
         yield Finding(text, not everywhere and voter not in emptied)
     nodes = {node.node for node in reply.nodes}
     for place, notice in reply.notices.items():
@@ -52,7 +52,7 @@ def findings(reply: StatusReply) -> Iterator[Finding]:
     for name in unpromised(reply):
         yield Finding(f"the lease of {name} ends before the work on the network does")
     for loss in reply.unbearable:
-        text = f"the loss of {loss.node} could not be borne: {loss.reason}"
+        text = f"the cluster could not survive the loss of {loss.node}: {loss.reason}"
         yield Finding(text, not everywhere and not emptied)
     dead = {node.node for node in reply.nodes if node.state != "alive"}
     for node in reply.nodes:
@@ -89,16 +89,16 @@ def why_not_in_force(reply: StatusReply, incident: str) -> str:
     """What keeps announced work on the network from being borne; empty if it may begin."""
     mark = next((mark for mark in reply.marks if mark.incident == incident), None)
     if mark is None:
-        return "the announcement is not stored yet; `holdfast maintenance list` tells what is"
+        return "the announcement is not stored yet; check `holdfast maintenance list`"
     if not mark.network:
         return (
-            "the leading decider is of an older version, and took it for a maintenance of the "
-            "cluster: end that with `holdfast maintenance off`, and upgrade every place first"
+            "the leading decider runs an older version, and began cluster maintenance instead: "
+            "end that with `holdfast maintenance off`, and upgrade every place first"
         )
     short = ", ".join(unpromised(reply))
     return (
-        f"the lease of {short} ends before, for no majority of the voters promised more: they, or "
-        "recovery there, cannot be reached or are of an older version; `holdfast status` tells"
+        f"the lease of {short} ends earlier, because no majority of the voters extended it: they, "
+        "or recovery there, are unreachable or run an older version; see `holdfast status`"
         if short
         else ""
     )
@@ -107,7 +107,7 @@ def why_not_in_force(reply: StatusReply, incident: str) -> str:
 def _mark(mark: MarkStatus) -> str:
     ends = "" if mark.left is None else f" for {mark.left / 60:.0f} min more"
     if mark.network:
-        return f"the network is worked on{ends}: {mark.reason}"
+        return f"the network is in maintenance{ends}: {mark.reason}"
     state = "kept empty" if mark.drained else f"in {mark.kind}"
     return f"{mark.scope} {mark.name} is {state}{ends}: {mark.reason}"
 
@@ -137,7 +137,7 @@ def _configured(node: NodeStatus, leaders: int) -> str:
     uses = f"configuration {node.configuration}" if node.configuration else "its own cluster file"
     other = f"configuration {leaders}" if leaders else "the file of its place"
     why = node.configuration_problem or (
-        "that has not come there yet, or differs in what needs a restart"
+        "it has not arrived there yet, or differs in settings that need a restart"
     )
     return f"node {node.node} uses {uses}, the leader {other}: {why}"
 
@@ -188,6 +188,6 @@ def _group(group: GroupStatus) -> Iterator[Finding]:
     elif group.phase != "active":
         yield Finding(f"group {group.group} is {group.phase}{why}")
     elif group.reported != "active":
-        said = f"reports it {group.reported}" if group.reported else "says nothing of it"
+        said = f"reports it {group.reported}" if group.reported else "does not report it"
         text = f"group {group.group} is active by its record, but {group.owner} {said}{why}"
         yield Finding(text)

@@ -70,12 +70,12 @@ async def create(
     timeout: Patience = 60.0,
     which: Which = HERE,
 ) -> int:
-    """Make a volume that the cluster file describes: files where they are missing, and its record.
+    """Create a volume that the cluster file defines, with its record and any missing files.
 
-    A volume whose copies all hold nothing is made by itself; this is for all others. One copy's
-    content is the volume's; the others are made equal to it. One whose file or device holds
-    something already is not started; `holdfast volume status` says so. Exit code 0: it is on
-    record, perhaps since long, and a copy with its content is ready; 1: refused or not ready in
+    A replicated volume whose copies are all blank is created automatically. Otherwise one copy
+    supplies the content, and the others are synchronised with it. A copy whose file or device
+    already holds data does not start; `holdfast volume status` says so.
+    Exit code 0: the volume exists and a copy with its content is ready; 1: refused or not ready in
     time.
 
     Parameters
@@ -83,8 +83,8 @@ async def create(
     volume
         A name of `[volumes]`.
     content_of
-        The node whose file or device has the content: default the first member, or whoever has it
-        if the volume exists.
+        The node whose file or device has the content: default the first member, or the one that has
+        it if the volume exists.
     overwrite
         Start the others anyway: all that their files or devices hold is lost.
     timeout
@@ -118,8 +118,8 @@ async def members(
 ) -> int:
     """Add a copy on a node that the cluster file names, or remove one. Exit code 1: refused.
 
-    A copy is not started on a file or device that holds something, unless that was this volume's
-    copy there; `holdfast volume status` says so.
+    A copy does not start on a file or device that holds data, unless that was this volume's copy;
+    `holdfast volume status` says so.
 
     Parameters
     ----------
@@ -128,7 +128,7 @@ async def members(
     volume
         The volume.
     node
-        Where the copy is, or shall be.
+        The node of the copy.
     overwrite
         Start an added copy anyway: all that its file or device holds is lost.
     """
@@ -142,14 +142,14 @@ async def members(
 
 
 async def resolve(volume: str, /, *, discard: str, which: Which = HERE) -> int:
-    """End a split brain of DRBD: one copy loses what it wrote alone. Exit code 1: refused.
+    """End a split brain of DRBD: one copy loses its writes since the split. Exit code 1: refused.
 
     Parameters
     ----------
     volume
         The volume.
     discard
-        The node whose writes are given up. It must not serve the volume.
+        The node whose writes are discarded. It must not serve the volume.
     """
     config = await _configured(which, volume)
     _require_member(config, volume, discard, "--discard")
@@ -173,7 +173,7 @@ async def verify(volume: str, node: str, /, *, repair: bool = False, which: Whic
     volume
         The volume.
     node
-        Whose copy.
+        The node of the copy.
     repair
         Overwrite what differs with what the primary has.
     """
@@ -204,16 +204,16 @@ async def resize(volume: str, /, *, which: Which = HERE) -> int:
 
 
 async def fallback(volume: str, node: str, /, *, which: Which = HERE) -> int:
-    """Undo an unfinished resync: the copy is as it was before. Exit code 1: refused.
+    """Roll a copy back to its state before an unfinished resync. Exit code 1: refused.
 
-    Refused while the volume is served: who serves it has newer data, and gives it to that copy.
+    It is refused while the volume is served, because the primary resyncs that copy with newer data.
 
     Parameters
     ----------
     volume
         The volume.
     node
-        Whose copy.
+        The node of the copy.
     """
     bus = await which.connect()
     try:

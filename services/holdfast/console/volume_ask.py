@@ -66,7 +66,7 @@ def served(found: list[VolumeStatus]) -> str:
     """Of one volume: who serves it, as a reason why no copy may be set back; empty: nobody."""
     for one in _primaries(found):
         if not one.pulse.problem:  # else its disk failed, and it answers nothing
-            return f"{one.node} serves it, and has all that was acknowledged"
+            return f"{one.node} serves it, and has every acknowledged write"
     return ""
 
 

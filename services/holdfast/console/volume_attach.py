@@ -22,10 +22,11 @@ async def attach(
     json: bool = False,
     which: Which = HERE,
 ) -> int:
-    """Make a volume a disk of this host, where its group runs, and print its path.
+    """Attach a volume as a disk on the host where its group runs, and print its path.
 
-    A block device if the kernel has nbd (root, nbd-client), else a file (nbdfuse). Again: the same.
-    Exit code 0: it is there; 1: this host has neither, only the URI is said.
+    It is a block device if the kernel has nbd (root, nbd-client), else a file (nbdfuse). Repeating
+    the command prints the same path.
+    Exit code 0: attached; 1: this host has neither, and only the URI is printed.
 
     Parameters
     ----------
@@ -34,8 +35,8 @@ async def attach(
     uri
         Attach nothing; print the URI at which any NBD client on this host finds it.
     at
-        The folder for the file and what is noted: default /run/holdfast/volumes, or of a user who
-        is not root $XDG_RUNTIME_DIR/holdfast/volumes.
+        The folder for the file and its bookkeeping: default /run/holdfast/volumes, or without root
+        $XDG_RUNTIME_DIR/holdfast/volumes.
     json
         Print the outcome as JSON: volume, how (device, file, uri), path and uri.
     """
@@ -72,7 +73,7 @@ async def detach(volume: str, /, *, at: Path | None = None, json: bool = False) 
     at
         As given to `attach`.
     json
-        Print the outcome as JSON: volume, how and path of what was undone; path empty: nothing.
+        Print the outcome as JSON: volume, how and path. The path is empty if nothing was attached.
     """
     shelf = Shelf(at)
     with shelf.locked(volume):
@@ -127,7 +128,7 @@ def door_of(found: VolumeStatus) -> str:
         ) from error
     except OSError as error:
         raise AttachError(
-            f"{node} serves volume {volume}, and nobody does on this host: {error.strerror}",
+            f"{node} serves volume {volume}, not this host: {error.strerror}",
             place=path,
             cure=f"run this on {node}, or first move its group here: "
             "`holdfast switchover GROUP --to NODE`",

@@ -111,7 +111,7 @@ def complaints(statuses: list[VolumeStatus]) -> Iterator[tuple[str, str]]:
         copy, node = status.pulse, status.node
         where = f"volume {copy.volume} on {node}"
         if not status.heard:
-            yield node, f"{where} is not heard: nobody knows how that copy is"
+            yield node, f"{where} is not heard: the state of that copy is unknown"
             continue
         if copy.role == "primary":
             yield from _unknown(statuses, copy)
@@ -136,4 +136,4 @@ def _unknown(statuses: list[VolumeStatus], primary: VolumePulse) -> Iterator[tup
     for member in primary.members:
         if member.node not in told:
             where = f"volume {primary.volume} on {member.node}"
-            yield member.node, f"{where} is not heard: it has told nothing yet"
+            yield member.node, f"{where} is not heard: it has not reported yet"

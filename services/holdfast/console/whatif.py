@@ -26,10 +26,10 @@ async def whatif(
     timeout: Patience = 120.0,
     which: Which = HERE,
 ) -> int:
-    """Say what would happen: decisions with their rules, refusals, times, what stays unserved.
+    """Predict the outcome of a failure or a request: decisions, rules, refusals and times.
 
-    The deciders' own cores run ahead from their live state; nothing is changed.
-    Exit code 0: every group would be served in the end, 1: not every one, 2: no answer.
+    It simulates the deciders from their current state, and changes nothing.
+    Exit code 0: every group would end up running; 1: not every one; 2: no answer.
 
     Parameters
     ----------
@@ -39,7 +39,7 @@ async def whatif(
     json
         The answer as one line of JSON.
     timeout
-        How long it may take to work it out: seconds, or a duration such as 2m.
+        How long the prediction may take: seconds, or a duration such as 2m.
     """
     console = Console(highlight=False)
     where = which.find()
@@ -97,7 +97,7 @@ def show(answer: dict[str, Any], console: Console) -> None:
     console.print(Text.assemble(("what if: ", "dim"), (answer["question"], "bold")))
     if answer["missing"]:
         missing = ", ".join(answer["missing"])
-        console.print(Text(f"not asked, taken for lost already: {missing}", "yellow"))
+        console.print(Text(f"no answer, so assumed lost: {missing}", "yellow"))
     if answer["answer"]:
         console.print(f"the operator is told: {answer['answer']}")
     told = [(one["at"], _decision(one)) for one in answer["decisions"]]
@@ -111,7 +111,7 @@ def show(answer: dict[str, Any], console: Console) -> None:
         console.print(f"led by {answer['leader']} now, by {answer['leader_after']} then")
     console.print(_groups(answer["groups"]))
     if answer["at_rest_after"] is None:
-        console.print(Text("it does not come to rest", "yellow"))
+        console.print(Text("the cluster does not settle", "yellow"))
     console.print(Text("Taken for granted:", "dim"))
     for assumption in answer["assumptions"]:
         console.print(Text(f"- {assumption}", "dim"))
@@ -144,8 +144,8 @@ def _groups(groups: list[dict[str, Any]]) -> Table:
     for group in groups:
         table.add_row(
             group["group"],
-            group["before"] or "nobody",
-            group["owner"] or "nobody",
+            group["before"] or "none",
+            group["owner"] or "none",
             Text(group["phase"], "green" if group["served"] else "bold red"),
             Text(group["reason"]),
         )

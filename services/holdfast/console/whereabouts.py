@@ -100,7 +100,7 @@ def _usable(config: Path, folders: Iterable[Path]) -> ClusterFile:
         kept = next(filter(None, map(recall, sorted(folders))), None)
         if kept is None:
             raise
-        sys.stderr.write(f"{error}\nthe last one that a service here could use is used instead\n")
+        sys.stderr.write(f"{error}\nusing the last valid cluster file of this place instead\n")
         return kept
 
 

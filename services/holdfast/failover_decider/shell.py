@@ -133,7 +133,7 @@ class Decider:
         await self._voter.serve()
         self._say_whose_votes()
         if not votes(self._state):
-            _log.info("this place has no vote: it never leads, and nobody asks it")
+            _log.info("this place has no vote: it never leads, and only receives configurations")
         self._rt.paths.start(self._rt.spawn)
         await self._rt.paths.hear(self._on_pulse)
         await bus.serve(subjects.admin("decider"), AdminRequest, self._admin.asked)

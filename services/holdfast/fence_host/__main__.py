@@ -91,7 +91,7 @@ def _host_of(order: Order) -> Host:
         raise FenceError(
             f"order is for boot {order.boot_id}, host runs boot {host.boot_id}",
             place=order.plug,
-            cure="decide anew: the boot that was meant is gone, and this one was not accused",
+            cure="decide again: that boot is gone, and the order does not apply to this one",
         )
     return host
 

@@ -69,7 +69,7 @@ def _action(action: str | None) -> str:
     if not action:
         raise _wrong("action", "is missing", f"{known}; there is no default")
     if action in _REFUSED_ACTIONS:
-        cure = "use off; a host is started by whoever launched it, never by this agent"
+        cure = "use off; this agent never starts a host"
         raise _wrong("action", f"{action} is not supported", cure)
     if action not in ACTIONS:
         raise _wrong("action", f"unknown action {action[:40]!r}", known)

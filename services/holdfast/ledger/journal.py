@@ -132,7 +132,7 @@ class Journal:
             raise StaleEpochError(
                 f"the journal is at epoch {self.epoch}, this start is for epoch {epoch}",
                 place=self._log.place,
-                cure="do not start here; whoever ordered this start was overtaken by a later owner",
+                cure="do not start here; a later owner has superseded this start",
             )
         # Recorded before the first entry, or an overtaken owner could still start meanwhile.
         try:

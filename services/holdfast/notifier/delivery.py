@@ -140,7 +140,7 @@ class Delivery:
         again = asyncio.get_running_loop().time() - self._said_at >= SAID_AGAIN
         if self._said is not False or again:
             waiting = len(self._waiting) - given_up
-            _log.error("channel %s takes no notifications: %s", self._name, reason)
+            _log.error("channel %s is failing: %s", self._name, reason)
             state = ChannelState(
                 channel=self._name, works=False, reason=reason[:1000], waiting=waiting
             )
@@ -151,7 +151,7 @@ class Delivery:
         self._report(state, about)
 
     def _give_up(self, envelope: Envelope, attempts: int, reason: str) -> None:
-        _log.error("channel %s was not told of %s: %s", self._name, envelope.id, reason)
+        _log.error("channel %s did not get %s: %s", self._name, envelope.id, reason)
         failed = NotificationFailed(
             channel=self._name, about=envelope.id, attempts=attempts, reason=reason[:1000]
         )

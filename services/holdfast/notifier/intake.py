@@ -76,7 +76,7 @@ class Intake:
                 await self._consume()
             except nats.errors.Error as error:
                 if not said:
-                    _log.warning("the record cannot be followed yet, trying on: %r", error)
+                    _log.warning("the record cannot be followed yet, retrying: %r", error)
                 said = True
             await asyncio.sleep(TRY_AGAIN)
 

@@ -30,7 +30,7 @@ async def main(rt: Runtime) -> None:
         try:
             chosen(rt.cluster.notifications.events)
         except UnknownEvents as error:
-            _log.error("it notifies as before: %s", error)
+            _log.error("the previous notification settings stay in use: %s", error)
         else:
             changed.set()
 

@@ -16,7 +16,7 @@ from holdfast.recovery.turn import Turn
 TOLD_LOOKS = 6
 """So many vain looks are events; later ones are seen in the report alone."""
 NEW_BOOT = "a new boot: finding out whether anything still runs"
-RETIRED = "the cluster file does not have it run here any more, so it is not started again"
+RETIRED = "the cluster file no longer runs it here, so it is not started again"
 LOOK_AGAIN_AFTER, LOOK_AT_LEAST = 1.0, 60.0
 """Seconds before a stop that nobody repeats is tried again: doubled each time, but for ever, for
 whoever repairs the cause must not have to know that somebody waits for it."""

@@ -77,7 +77,7 @@ class Executor:
         except TimeoutError:
             why = f": {progress[0]}" if progress[0] else ""
             raise TooSlow(
-                f"not up within {limit:g} s{why}; does it take longer, raise `start_timeout`"
+                f"not up within {limit:g} s{why}; if it needs longer, raise `start_timeout`"
             ) from None
         finally:
             slow.cancel()
@@ -86,8 +86,8 @@ class Executor:
     def _say_slow(self, action: RunAction) -> None:
         if action.patience:
             self.slow = (
-                f"{action.resource} is not up after {action.timeout:g} s (`start_timeout`); it "
-                f"lives and no other node is better, so it has {action.patience:g} s more"
+                f"{action.resource} is not up after {action.timeout:g} s (`start_timeout`); it is "
+                f"alive and no other node is better, so it has {action.patience:g} s more"
             )
 
     async def _until_ready(self, action: RunAction, running: Running, progress: list[str]) -> None:

@@ -75,7 +75,7 @@ class Groups:
         try:
             plan = plan_of(name, filed, place, boot, self._journal)
         except JournalError as error:
-            _log.critical("group %s goes on with the old cluster file: %s", name, error)
+            _log.critical("group %s keeps the old cluster file: %s", name, error)
             return False
         self._busy.discard(name)
         lasts, known = self._lease_lasts(), old is not None

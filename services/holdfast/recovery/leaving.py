@@ -18,7 +18,7 @@ from holdfast.recovery.actor import Actor
 from holdfast.recovery.messages import MachineEnds
 from holdfast.service import Runtime
 
-GOES_DOWN = "the machine shuts down, in order"
+GOES_DOWN = "the machine is shutting down cleanly"
 SAID_FOR = 6
 """Pulses after the last group has stopped: one may get lost, and who leads begins to act."""
 SAID_WITHIN = 10.0

@@ -9,7 +9,7 @@ from holdfast.recovery.state import ResourceState, Step, Work
 from holdfast.recovery.turn import Turn
 
 LEASE_PASSED = "the lease ran out while the recovery service was away"
-ADDED = "the cluster file has more of it now: finding out whether that runs"
+ADDED = "the cluster file has new resources for it: checking whether they run"
 
 
 def resume(turn: Turn, resumed: Resumed) -> None:

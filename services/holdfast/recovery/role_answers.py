@@ -72,8 +72,8 @@ async def serve(addresses: list[str], port: int, node: str, states: States) -> N
         except OSError as error:
             if not said:
                 _log.error(
-                    "load balancers get no answer at port %d: %s. Cure: end what listens there, or "
-                    "choose another `cluster.group_port`",
+                    "load balancers get no answer at port %d: %s. Cure: stop what listens there, "
+                    "or choose another `cluster.group_port`",
                     port,
                     error.strerror or error,
                 )

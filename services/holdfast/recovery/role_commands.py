@@ -105,4 +105,4 @@ class RoleCommands:
         try:
             replace_atomically(self._file, msgspec.json.encode(self._told))
         except OSError as error:
-            _log.warning("%s: %s; a restart may tell roles again", self._file, error.strerror)
+            _log.warning("%s: %s; a restart may repeat role commands", self._file, error.strerror)

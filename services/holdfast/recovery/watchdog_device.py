@@ -93,7 +93,7 @@ class KernelWatchdog:
         try:
             fcntl.ioctl(self._file, KEEP_ALIVE, bytes(_INT.size))
         except OSError as error:
-            cure = "look at the kernel's log; this node resets itself unless it can be petted again"
+            cure = "look at the kernel's log; this node resets itself unless it can be fed again"
             raise WatchdogError(_words(error), place=self._path, cure=cure) from error
 
     def close(self) -> None:

@@ -29,7 +29,7 @@ class WatchdogSignals:
             probe="watchdog",
             state=Health.FAILED if problem else Health.OK,
             previous=Health.FAILED if before else Health.UNKNOWN,
-            reason=problem or "it does as it is told again",
+            reason=problem or "it works again",
             instance=self._boot,
         )
         draft = Draft(

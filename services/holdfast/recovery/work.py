@@ -108,7 +108,7 @@ def _found_unordered(turn: Turn, step: Step, instance: str) -> Work:
             probe="resource",
             state=Health.FAILED,
             previous=Health.UNKNOWN,
-            reason="it ran although nothing in this node's journal ordered it to; it was stopped",
+            reason="it was running here without a recorded order; it was stopped",
             instance=instance,
         ),
         incident=None,

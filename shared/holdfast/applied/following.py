@@ -52,10 +52,10 @@ class Following:
         try:
             take(newer)
         except Exception as error:
-            _log.exception("configuration %d is not taken over as a whole", newer.number)
+            _log.exception("configuration %d is not fully loaded", newer.number)
             self.problem = (
-                f"a defect kept configuration {newer.number} from being taken over as a whole "
-                f"({error!r}): go back with `holdfast config rollback`, and report it"
+                f"a defect kept configuration {newer.number} from being fully loaded ({error!r}): "
+                "go back with `holdfast config rollback`, and report it"
             )
         else:
             _log.warning("configuration %d is in use", newer.number)
@@ -75,7 +75,7 @@ class Following:
             newer = self._newer()
         except HoldfastError as error:
             self.problem = in_words(error)
-            _log.error("the cluster's configuration is not taken over: %s", error)
+            _log.error("the cluster's configuration is not loaded: %s", error)
             return None
         self.problem = ""
         if newer is not None:
@@ -94,7 +94,7 @@ class Following:
             first = differing[0]
             if self._used.number == 0:
                 # The place's own file may be the newer one: that is how such things are changed.
-                _log.warning("%s is not taken over: %s differs", named(configuration), first.key)
+                _log.warning("%s is not loaded: %s differs", named(configuration), first.key)
                 return None
             raise HoldfastError(
                 f"{first.key} {first.problem}", place=named(configuration), cure=first.cure

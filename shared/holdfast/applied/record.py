@@ -107,14 +107,14 @@ def authentic(configuration: Configuration, operators: Collection[str] | None) -
     """
     if operators is None or configuration.key not in operators:
         raise NotApplicable(
-            f"is signed with {configuration.key}, which is no operator's key here",
+            f"is signed with {configuration.key}, which is not an operator's key here",
             place=named(configuration),
-            cure="bring the folder of this place here from `holdfast init`, with the lines of "
-            "former operators in public_keys.json, and restart its services",
+            cure="copy this place's folder from `holdfast init`, with the lines of former "
+            "operators in public_keys.json, and restart its services",
         )
     said = signed(configuration)
     if not fits(said, key=configuration.key, signature=configuration.signature):
-        raise _damaged("has a signature that does not fit", named(configuration))
+        raise _damaged("has an invalid signature", named(configuration))
     text = unpack(configuration.packed)
     if digest(text) != configuration.digest:
         raise _damaged("is not the text that was signed", named(configuration))

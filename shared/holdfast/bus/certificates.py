@@ -41,7 +41,7 @@ class Validity(msgspec.Struct, frozen=True, kw_only=True):
         left, on = self.days(now), f"{self.ends:%Y-%m-%d %H:%M} UTC"
         if left <= 0:
             return f"{self.what} has expired: it ran out on {on}"
-        return f"{self.what} ends in {left:.0f} days, on {on}; then no new connection is made"
+        return f"{self.what} expires in {left:.0f} days, on {on}; new connections then fail"
 
 
 def ending(folder: Path, now: datetime, *, within: float = NOTICE_DAYS) -> list[Validity]:
@@ -85,7 +85,7 @@ class RenewedContext(ssl.SSLContext):
             raise UnusableCertificate(
                 f"certificate and key cannot be used: {error.reason or error}",
                 place=str(folder),
-                cure="bring this place's whole folder of `holdfast init` here again",
+                cure="copy this place's whole folder from `holdfast init` again",
             ) from error
         return context
 

@@ -117,9 +117,9 @@ class Connection:
             )
             return
         _log.error(
-            "no connection to the bus yet, trying on: servers %s, last error: %r. "
-            "Check that nats-server runs there, the addresses and ports in the cluster file, "
-            "and that this service's key is known to it",
+            "no connection to the bus yet, retrying: servers %s, last error: %r. Check that "
+            "nats-server runs there, the addresses and ports in the cluster file, and that this "
+            "service's key is known to it",
             ", ".join(self.servers),
             self._last_error,
         )

@@ -63,7 +63,7 @@ async def leave_to_voters(cluster: ClusterFile, servers: list[str], secrets: Pat
             raise BusUnavailable(
                 "the nats-server has no vote and keeps streams",
                 place=", ".join(waiting),
-                cure="write its configuration anew with `holdfast bus-config`, and restart it",
+                cure="regenerate its configuration with `holdfast bus-config`, and restart it",
             )
     return False  # looked at once more, when the streams have moved
 
@@ -144,5 +144,5 @@ def _unavailable(error: BaseException) -> BusUnavailable:
     return BusUnavailable(
         f"it is not known which nats-servers keep the streams: {error or type(error).__name__}",
         place="NATS' system account",
-        cure="write the bus configuration of every place anew with `holdfast bus-config`",
+        cure="regenerate the bus configuration of every place with `holdfast bus-config`",
     )

@@ -21,6 +21,6 @@ def read_seed(path: Path) -> str:
         raise SeedError(
             "holds no readable key of the bus",
             place=str(path),
-            cure="bring the file here again as `holdfast init` made it",
+            cure="copy the original file from `holdfast init` again",
         ) from error
     return seed.decode()

@@ -156,12 +156,12 @@ async def _ensure(bus: Bus, settings: dict[str, Any], remembered: str) -> str:
     name = settings["name"]
     info = await _info(bus, name)
     if remembered and (info is None or info["created"] != remembered):
-        what = "is missing" if info is None else f"was made anew at {info['created']}"
+        what = "is missing" if info is None else f"was recreated at {info['created']}"
         raise BucketsLost(
             f"the bucket that this cluster has had since {remembered} {what}",
             place=name,
-            cure="nothing is started until you have seen to it: see `The ownership records are "
-            "lost` in docs/failures.md",
+            cure="nothing is started until this is repaired: see `The ownership records are lost` "
+            "in docs/failures.md",
         )
     if info is None:
         info = await jetstream.api(bus, f"STREAM.CREATE.{name}", settings, timeout=CALL_TIMEOUT)

@@ -25,7 +25,7 @@ async def run(check: HttpCheck) -> CheckResult:
     except NoAnswer as error:
         problem = str(error)
     except TimeoutError:
-        problem = f"{to.host}:{to.port}: no whole answer within {check.deadline:g} s"
+        problem = f"{to.host}:{to.port}: no complete answer within {check.deadline:g} s"
         return CheckResult(ok=False, reason=problem)
     except OSError as error:
         return CheckResult(ok=False, reason=connection_problem(to.host, to.port, error))

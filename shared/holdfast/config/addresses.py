@@ -31,7 +31,7 @@ def problems(cluster: ClusterFile) -> Iterator[Problem]:
     if any(not ip.is_loopback for ip in ips.values()):
         for key, ip in ips.items():
             if ip.is_loopback:
-                problem = f"{ip} is each machine itself: no other place reaches it there"
+                problem = f"{ip} is a loopback address: no other place can reach it"
                 yield Problem(key=key, problem=problem, cure=_OWN)
 
 
@@ -96,10 +96,10 @@ def _wrong(address: str) -> tuple[str, str] | None:
     """Problem and cure; None if it may be an address."""
     ip = as_ip(address)
     if ip is not None:
-        return (f"{ip} is no address of one machine", _OWN) if ip.is_unspecified else None
+        return (f"{ip} is not the address of a single machine", _OWN) if ip.is_unspecified else None
     host = re.sub(r"^[a-zA-Z]+://", "", address)
     if host != address:
-        return "a URL, where an address is meant", f"write `{_bare(host)}`"
+        return "a URL, where an address is expected", f"write `{_bare(host)}`"
     if re.fullmatch(r"[0-9a-fA-F.:]+/[0-9]+", address):
         return "an address with a mask", f"write `{_bare(address)}`"
     if re.fullmatch(r"\[[^\]]*\](:[0-9]*)?|[^:]+:[0-9]*", address):

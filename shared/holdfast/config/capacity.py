@@ -19,7 +19,7 @@ def weaknesses(cluster: ClusterFile) -> list[str]:
         after = place(cluster, kept, lost)
         gone = [(group, why) for group, why in _homeless(cluster, after) if homes[group]]
         found += [
-            f"the loss of {lost} could not be borne: {group} would have no place: {why}"
+            f"the cluster could not survive the loss of {lost}: {group} would have no place: {why}"
             for group, why in gone
             if cluster.groups[group].redundant
         ]

@@ -132,7 +132,7 @@ def _paths(cluster: ClusterFile) -> Iterator[Problem]:
     ]
     for key, path in named:
         if not PurePosixPath(path).is_absolute():
-            cure = "write the whole path, beginning with /"
+            cure = "write an absolute path, beginning with /"
             yield Problem(key=key, problem=f"`{path}` is a relative path", cure=cure)
 
 

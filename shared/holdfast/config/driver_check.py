@@ -42,21 +42,21 @@ def problems(cluster: ClusterFile) -> Iterator[Problem]:
 def _drbd(volume: DrbdVolume) -> Iterator[Fault]:
     if not re.fullmatch(r"/dev/drbd(0|[1-9][0-9]{0,5})", volume.device):
         cure = "name it by its number, as in `/dev/drbd0`"
-        yield Fault("device", f"{volume.device} is no device of DRBD", cure)
+        yield Fault("device", f"{volume.device} is not a DRBD device", cure)
     if volume.accept_loss and volume.protocol != "A":
         yield Fault("accept_loss", "it is for protocol A", "remove it")
     for node, member in volume.members.items():
         key = f"members.{node}"
         if volume.resource is not None:
             if member.path or member.port or member.address:
-                problem = f"DRBD's own file says where {volume.resource} lies"
+                problem = f"DRBD's own file sets the location of {volume.resource}"
                 yield Fault(key, problem, f"write `{key} = {{}}`, or remove `resource`")
         elif member.path is None or member.port is None:
             cure = "give both, or name a `resource` that /etc/drbd.d has already"
             yield Fault(key, "`path` or `port` is missing", cure)
         elif not (member.path.startswith("/dev/") and member.path.isprintable()):
             cure = "name a disk, a partition or an LVM volume"
-            yield Fault(f"{key}.path", f"{member.path} is no block device", cure)
+            yield Fault(f"{key}.path", f"{member.path} is not a block device", cure)
 
 
 def _nas(volume: NasVolume) -> Iterator[Fault]:

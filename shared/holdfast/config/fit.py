@@ -18,7 +18,7 @@ from holdfast.config.scalars import NAME_PATTERN, Misfit, called, scalar
 from holdfast.typed.characters import plain
 
 _CURES = {
-    "cluster.voters": "name an odd number of places, at least three: two nodes and a witness do",
+    "cluster.voters": "name three places or a larger odd number, such as two nodes and a witness",
     "nodes": "describe at least two nodes, each as `[nodes.<name>]` with its `address`",
 }
 _FOR_A_SHELL = re.compile(r"[|&;<>()$`*?\[\]#~\n]")
@@ -194,7 +194,7 @@ class _Reader:
             return self._command(value, key)
         if isinstance(value, str) and getattr(item, "pattern", None) == NAME_PATTERN:
             return [word for word in re.split(r"[\s,;]+", value) if word]
-        problem = f"{called(value)}, where a list is meant"
+        problem = f"{called(value)}, where a list is expected"
         return self._say(key, problem, 'write it as `["...", "..."]`')
 
     def _command(self, value: str, key: str) -> Any:
@@ -206,14 +206,14 @@ class _Reader:
         name = key.rpartition(".")[2]
         return self._say(
             key,
-            "text that only a shell understands, where a list is meant",
+            "text that only a shell understands, where a list is expected",
             f'write `{name} = ["program", "argument"]`, or for a shell `["sh", "-c", "..."]`',
         )
 
     def _no_table(self, value: Any, key: str) -> Any:
         listed = isinstance(value, list) and all(isinstance(one, dict) for one in value)
         cure = f"write `[{key}]`, with one bracket" if listed else f"write it as table `[{key}]`"
-        return self._say(key, f"{called(value)}, where a table is meant", cure)
+        return self._say(key, f"{called(value)}, where a table is expected", cure)
 
     def _count(
         self, read: Any, kind: inspect.ListType | inspect.DictType, key: str, what: str
@@ -252,7 +252,7 @@ def _known_elsewhere(name: str, fields: dict[str, Any]) -> str:
     """The cure for an unknown key: a known one like it, or the table where it belongs."""
     tables = () if closest(name, fields) else _every_key().get(name, ())
     if tables:
-        return f"it belongs into {' or '.join(tables[:3])}: the last header above it counts"
+        return f"it belongs in {' or '.join(tables[:3])}: the last header above it counts"
     return did_you_mean(name, fields)
 
 

@@ -123,5 +123,5 @@ def _default(field: Schema) -> str:
 if __name__ == "__main__":
     folder = Path(sys.argv[1] if len(sys.argv) > 1 else "docs")
     if not folder.is_dir():
-        sys.exit(f"{folder} is no folder\n  cure: run this in the project's root, or name docs/")
+        sys.exit(f"{folder} is not a folder\n  cure: run this in the project's root, or name docs/")
     sys.stdout.write(f"{write(folder)} written\n")

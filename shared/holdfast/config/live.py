@@ -17,12 +17,12 @@ LIVE = ("groups", "notifications", "monitor", "volumes")
 _ELSEWHERE = "copy the file to every place and restart the services one place at a time"
 _WAYS = {
     "cluster.name": "a cluster keeps its name: set a new one up with docs/install.md",
-    "cluster.voters": "follow `Change the voters` in docs/operate.md",
-    "cluster.next_voters": "follow `Change the voters` in docs/operate.md",
-    "cluster.profile": "follow `Change the profile` in docs/operate.md",
+    "cluster.voters": "follow docs/voters.md",
+    "cluster.next_voters": "follow docs/voters.md",
+    "cluster.profile": "follow `Change the profile` in docs/tuning.md",
     "nodes": "follow `Add a host` or `Remove a node` in docs/operate.md",
-    "witnesses": "follow `Replace the witness` or `Change the voters` in docs/operate.md",
-    "networks": "follow `Add a second network` in docs/operate.md",
+    "witnesses": "follow `Replace the witness` in docs/operate.md, or docs/voters.md",
+    "networks": "follow `Add a second network` in docs/networks.md",
     "volumes": f"{_ELSEWHERE}; docs/volumes.md has the order",
 }
 

@@ -104,6 +104,6 @@ def _unreadable(cluster: ClusterFile) -> list[Problem]:
                 pass
         except OSError as error:
             problem = f"`{file}` cannot be read: {error.strerror}"
-            cure = "create it, readable by the user that runs failover_decider and by nobody else"
+            cure = "create it, readable by the user that runs failover_decider and no other user"
             found.append(Problem(key=key, problem=problem, cure=cure))
     return found

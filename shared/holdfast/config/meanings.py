@@ -12,7 +12,7 @@ MEANINGS: dict[str, dict[str, str]] = {
     "ClusterFile": {
         "cluster": "",
         "networks": "further networks between all places, by name; "
-        "[how to add one](operate.md#add-a-second-network)",
+        "[how to add one](networks.md#add-a-second-network)",
         "nodes": "hosts, by name",
         "witnesses": "by name; none is needed with three hosts",
         "volumes": "by name",

@@ -49,7 +49,7 @@ def _names(key: str, place: Node | Witness) -> Iterator[Problem]:
         try:
             ip_address(address)
         except ValueError:
-            problem = f"`{address}` is no IP address, which several networks need"
+            problem = f"`{address}` is not an IP address, which several networks need"
             cure = "write the place's IP address in that network"
             yield Problem(key=where, problem=problem, cure=cure)
 

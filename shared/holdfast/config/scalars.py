@@ -79,7 +79,7 @@ def _as_text(value: Any, form: str, typed: str) -> str:
     whole = isinstance(value, int) and not isinstance(value, bool)
     if form != "address" and _PLAIN_NUMBER.fullmatch(typed or (str(value) if whole else "")):
         return typed or str(value)
-    raise Misfit(f"{called(value)}, where text is meant", "put it between quotes")
+    raise Misfit(f"{called(value)}, where text is expected", "put it between quotes")
 
 
 def _size(value: str) -> None:
@@ -102,7 +102,7 @@ def _misnamed(value: str, pattern: str) -> None:
         raise Misfit("not a name", cure)
     if pattern == URL_PATTERN:
         raise Misfit("not a URL", "write it with http:// or https:// at its beginning")
-    raise Misfit("not of the form that is needed", f"it is `{pattern}`")
+    raise Misfit("not in the required form", f"it is `{pattern}`")
 
 
 def _number(value: Any, kind: Numeric, form: str) -> int | float:
@@ -147,7 +147,7 @@ def _truth(value: Any) -> bool:
 
 def _choice(value: Any, choices: list[str]) -> str:
     if not isinstance(value, str):
-        raise Misfit(f"{called(value)}, where a word is meant", f"one of: {', '.join(choices)}")
+        raise Misfit(f"{called(value)}, where a word is expected", f"one of: {', '.join(choices)}")
     for choice in choices:
         if _folded(value) == _folded(choice):
             return choice

@@ -78,7 +78,7 @@ class TomlFile:
 
 def _not_utf8(text: str) -> list[Problem]:
     """Each line that holds a letter which depends on the code page of whoever saved it."""
-    problem = "a letter that is not UTF-8: the file seems to be saved in a Windows code page"
+    problem = "a character that is not UTF-8: the file seems to be saved in a Windows code page"
     return [
         Problem(key="", problem=problem, cure=SAVE_AS, line=number)
         for number, line in enumerate(text.split("\n"), start=1)
@@ -95,6 +95,6 @@ def _other(error: Exception) -> Problem:
     problem, line = text[: found.start()], int(found[1])
     cure = f"correct the TOML at column {found[2]} of that line"
     if problem.startswith(_ESCAPE):
-        problem = r"a \ in text between double quotes begins a sign of its own"
+        problem = r"a \ in text between double quotes begins an escape sequence"
         cure = r"put the text between single quotes, or write \\ for each of them"
     return Problem(key="", problem=problem, cure=cure, line=line)

@@ -112,7 +112,7 @@ class _Reader:
         names = self._key(begin, "]")
         if names is None or not names:
             cure = "write it as `[groups.shop]`"
-            self._say(begin, "", "this is no name of a table", cure)
+            self._say(begin, "", "this is not a table name", cure)
             return
         key = ""
         for number, name in enumerate(names, 1):
@@ -164,14 +164,14 @@ class _Reader:
     def _value(self, key: str, depth: int) -> bool:
         token = self.here
         if depth > DEEPEST:
-            self._stop(token, f"lists and tables {depth} deep in each other")
+            self._stop(token, f"lists and tables nested {depth} deep")
         if token.text == "[":
             return self._several(key, depth, "]")
         if token.text == "{":
             return self._several(key, depth, "}")
         if token.kind == OPEN:
-            cure = f"end it with {token.text[0]}, like it begins"
-            self._say(token, key, "text that does not end", cure)
+            cure = f"close it with {token.text[0]}"
+            self._say(token, key, "text without a closing quote", cure)
             self._go_on()
             return False
         words = []
@@ -216,12 +216,12 @@ class _Reader:
                     self._say(comma, key, "a comma before `}`", "remove it")
             elif self.here.text != end:
                 cure = f"put commas between its parts and `{end}` at its end"
-                self._say(begin, key, f"what begins with `{begin.text}` does not end", cure)
+                self._say(begin, key, f"`{begin.text}` is never closed", cure)
                 return False
 
     def _on_one_line(self, key: str) -> None:
         if self.here.kind == LINE:
-            problem = "a table in braces goes on in another line"
+            problem = "a table in braces continues on another line"
             self._say(self.here, key, problem, f"write it on one line, or below `[{key}]`")
 
     def _scalar(self, token: Token, key: str, text: str) -> bool:

@@ -63,10 +63,10 @@ def ordinary(text: str) -> Ordinary:
         odd = next((character for character in part if character in INVISIBLE), "")
         if kind == COMMENT:
             if any("\udc80" <= character <= "\udcff" for character in part):
-                notes.append(f"line {line}: its comment holds letters that are not UTF-8")
+                notes.append(f"line {line}: its comment holds characters that are not UTF-8")
             continue
         if kind == BARE and odd:
-            notes.append(f"line {line}: a {named(odd)} is taken for an ordinary blank, or for none")
+            notes.append(f"line {line}: a {named(odd)} is read as an ordinary space, or ignored")
             part = part.translate(_ORDINARY)
         elif odd:
             notes.append(f"line {line}: its text holds a {named(odd)}, which cannot be seen")

@@ -14,6 +14,6 @@ def weaknesses(cluster: ClusterFile) -> list[str]:
     borne = MAX_REPLICAS // 2
     return [
         f"the loss of {borne + 1} of {voters} voters may stop every failover: NATS keeps the "
-        f"records at {MAX_REPLICAS} of them at most; {MAX_REPLICAS} voters bear every loss of "
+        f"records at {MAX_REPLICAS} of them at most; {MAX_REPLICAS} voters survive every loss of "
         f"{borne}, and agree sooner"
     ]

@@ -113,7 +113,7 @@ def alpha_is_repaired(record: Recorder) -> None:
     record(
         "witness",
         DECIDER,
-        MaintenanceEnded(scope=Scope.NODE, name="alpha", reason="its time is over"),
+        MaintenanceEnded(scope=Scope.NODE, name="alpha", reason="it has expired"),
         began,
     )
     quarantined = record(

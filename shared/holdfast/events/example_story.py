@@ -80,7 +80,7 @@ def _cluster_forms(record: Recorder, steps: Steps) -> None:
     record(
         "alpha",
         DECIDER,
-        LeaderElected(leader="alpha", term=1, votes=votes, proof="nobody led before"),
+        LeaderElected(leader="alpha", term=1, votes=votes, proof="there was no leader before"),
     )
     record("alpha", "recovery", LeaseAcquired(node="alpha", boot=ALPHA_1, term=1, ttl=6.0))
     record("beta", "recovery", LeaseAcquired(node="beta", boot=BETA_1, term=1, ttl=6.0))

@@ -46,5 +46,5 @@ def _json(value: object) -> str:
 if __name__ == "__main__":
     docs = Path(sys.argv[1] if len(sys.argv) > 1 else "docs")
     if not docs.is_dir():
-        sys.exit(f"{docs} is no folder\n  cure: run this in the project's root, or name docs/")
+        sys.exit(f"{docs} is not a folder\n  cure: run this in the project's root, or name docs/")
     sys.stdout.write(f"{write(docs)} files written below {docs}\n")

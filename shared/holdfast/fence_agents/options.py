@@ -95,7 +95,7 @@ def _actions(agent: Agent, key: str) -> Iterator[Problem]:
         yield Problem(
             key=f"{key}.agent",
             problem=f"{agent.name} cuts a node off from its storage or network, not from power",
-            cure="use an agent that switches it off: nothing here lets a cut off node in again",
+            cure="use an agent that switches it off: Holdfast never restores the node's access",
         )
 
 

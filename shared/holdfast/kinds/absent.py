@@ -33,7 +33,7 @@ class AbsentKind:
     async def stop(self, action: RunAction) -> Stopped:
         """It does not run, unless it was started before the package went."""
         if action.known.may_run:
-            raise ActionFailed(f"it may run still: {self._reason}")
+            raise ActionFailed(f"it may still be running: {self._reason}")
         return Stopped(found=False)
 
     def alive(self, known: ResourceState) -> bool:

@@ -35,7 +35,7 @@ class Seat(msgspec.Struct, frozen=True):
     def objection(self, now: float) -> str:
         """Why it may not vote now; empty if it may."""
         if self.looked is None or now - self.looked >= self.patience:
-            return "it has yet to look whether another voter answers under its name"
+            return "it has yet to check whether another voter answers under its name"
         if self.met is not None and now - self.met < self.patience:
             return (
                 f"another voter of this name is heard, boot {self.other or 'unknown'}: was a copy "

@@ -23,7 +23,7 @@ from holdfast.local.durable import replace_durably
 
 KEPT = "cluster.toml"
 READ_AGAIN = 3
-MEANWHILE = "until it is right, services start with the last one that could be used"
+MEANWHILE = "until it is corrected, services start with the last valid one"
 _log = logging.getLogger("holdfast.config")
 
 
@@ -99,7 +99,7 @@ def _last(folder: Path, error: HoldfastError) -> InUse | None:
     kept = recall(folder)
     if kept is None:
         return None
-    _log.critical("%s. It goes on with the last cluster file that it could use", error)
+    _log.critical("%s. It continues with the last valid cluster file", error)
     return InUse(kept, in_words(error), _bytes(folder / KEPT))
 
 
@@ -220,7 +220,7 @@ def keep(text: bytes, folder: Path) -> None:
     except OSError as error:
         _log.error(
             "%s cannot be written: %s. If the cluster file cannot be used at the next start, this "
-            "service goes on with an older one, or not at all",
+            "service uses an older one, or does not start",
             path,
             error,
         )

@@ -59,7 +59,7 @@ class Heartbeat:
     def _end(self) -> None:
         """Past every lock that a thread may hold: no logging, no buffers, no handlers at exit."""
         signal.alarm(LAST_WORDS)
-        said = f"{wall_time()} CRITICAL the event loop has stood still for {self._limit} s: ended\n"
+        said = f"{wall_time()} CRITICAL the event loop has hung for {self._limit} s: exiting\n"
         os.write(2, said.encode())
         faulthandler.dump_traceback(2)
         os._exit(1)

@@ -51,8 +51,8 @@ def collectors(configured: str | None, environment: Mapping[str, str]) -> Collec
             address = None
         if address and protocol != PROTOCOL:
             refused.append(
-                f"{signal} are not sent: the protocol {protocol} is not spoken here. Cure: name "
-                f"the collector's address for {PROTOCOL}, most often port 4318, and set "
+                f"{signal} are not sent: the protocol {protocol} is not supported. Cure: name the "
+                f"collector's address for {PROTOCOL}, most often port 4318, and set "
                 f"{_VARIABLE}{signal.upper()}_PROTOCOL={PROTOCOL}"
             )
             address = None

@@ -38,5 +38,5 @@ def page() -> str:
 if __name__ == "__main__":
     docs = Path(sys.argv[1] if len(sys.argv) > 1 else "docs")
     if not docs.is_dir():
-        sys.exit(f"{docs} is no folder\n  cure: run this in the project's root, or name docs/")
+        sys.exit(f"{docs} is not a folder\n  cure: run this in the project's root, or name docs/")
     (docs / "metrics.md").write_text(page(), encoding="utf-8")

@@ -165,7 +165,7 @@ class Outbox:
                 return
             except BusError as error:
                 if attempt in COMPLAIN_AT:
-                    _log.warning("event %s not acknowledged, trying on: %s", envelope.id, error)
+                    _log.warning("event %s not acknowledged, retrying: %s", envelope.id, error)
                 await asyncio.sleep(BACKOFF[min(attempt, len(BACKOFF) - 1)])
                 attempt += 1
 

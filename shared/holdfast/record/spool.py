@@ -164,7 +164,7 @@ def unusable(folder: Path, error: OSError) -> SpoolError:
         return SpoolFull(
             "the disk is full: the event was not recorded",
             place=str(folder),
-            cure="free space on this file system; the service goes on where it stood",
+            cure="free space on this file system; the service then continues",
         )
     return SpoolError(
         f"cannot write: {error.strerror}",

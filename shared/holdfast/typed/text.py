@@ -55,7 +55,7 @@ def decoded(raw: bytes, place: str) -> str:
         before = raw[how.mark : how.mark + error.start].decode(how.codec, errors="replace")
         line = _lines(before).count("\n") + 1
         raise TextError(
-            f"line {line}: a letter that is not {how.name}: is it saved in a Windows code page?",
+            f"line {line}: a character that is not {how.name}: is it saved in a Windows code page?",
             place=place,
             cure=SAVE_AS,
         ) from error

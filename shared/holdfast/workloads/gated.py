@@ -109,7 +109,7 @@ def _enter(cgroup: Cgroup, pid: int) -> None:
 def _say_weaker(why: str) -> None:
     """Once."""
     _log.warning(
-        "control groups cannot be used (%s): of what a resource starts, whoever leaves its process "
-        "group, clears its environment and loses its parent at once is not found when it must end",
+        "control groups cannot be used (%s): a stop may miss a process that leaves its process "
+        "group, clears its environment and loses its parent",
         why,
     )

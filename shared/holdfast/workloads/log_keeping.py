@@ -28,7 +28,7 @@ def ensure(logs: Path) -> None:
             if any(map(log_keeper.written, log_keeper.logs_in(logs))):
                 _started[logs] = _start(logs)
         except OSError as error:
-            _log.error("%s: nobody keeps the logs there within bounds: %s", logs, error)
+            _log.error("%s: the size of the logs there is not limited: %s", logs, error)
 
 
 def _kept(logs: Path) -> bool:

@@ -53,7 +53,7 @@ class Fences:
             if whose is asker and not stands(asker.state, run, asker.clock()):
                 del self._running[whose, node]
                 self._world.seen["fence order overtaken"] += 1
-                why = "the order was over before its end"
+                why = "the order expired before the agent finished"
                 self._world.engine.after(0.0, self._tell, asker, run, 0.0, "failed", why)
 
     def run(self, asker: "DeciderService", run: RunFence) -> None:

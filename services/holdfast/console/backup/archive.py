@@ -89,12 +89,12 @@ def read(path: Path) -> Backup:
                 continue
             size += entry
             if size > MOST_BYTES or len(files) >= MOST_FILES:
-                raise _bad(path, "holds more than a cluster has")
+                raise _bad(path, "is too large for the backup of a cluster")
             files[name] = content.read()
     try:
         manifest = msgspec.json.decode(files.pop(MANIFEST), type=Manifest)
     except (KeyError, msgspec.DecodeError) as error:
-        raise _bad(path, "does not say what it is of") from error
+        raise _bad(path, "does not name its cluster") from error
     if manifest.format > FORMAT:
         raise HoldfastError(
             f"was made by a newer version ({manifest.version})",
@@ -122,7 +122,7 @@ def _entries(path: Path) -> Iterator[Iterator[tuple[str, int, IO[bytes]]]]:
         for entry in tar:
             content = tar.extractfile(entry) if entry.isreg() else None
             if content is None or not _KNOWN.fullmatch(entry.name):
-                raise _bad(path, f"holds {entry.name!r}, which is of no backup")
+                raise _bad(path, f"contains {entry.name!r}, which does not belong in a backup")
             yield entry.name, entry.size, content
         while packed.read(CHUNK):  # what is cut off shows at the end only
             pass
@@ -131,7 +131,7 @@ def _entries(path: Path) -> Iterator[Iterator[tuple[str, int, IO[bytes]]]]:
         with gzip.open(path) as packed, tarfile.open(fileobj=packed, mode="r:") as tar:
             yield found(tar, packed)
     except (tarfile.TarError, EOFError, zlib.error, gzip.BadGzipFile) as error:
-        raise _bad(path, f"is no whole backup: {error}") from error
+        raise _bad(path, f"is not a complete backup: {error}") from error
     except OSError as error:
         cure = "give the path of a file that you may read"
         problem = f"cannot be read: {error.strerror or error}"
@@ -145,4 +145,4 @@ def _entry(name: str, size: int) -> tarfile.TarInfo:
 
 
 def _bad(path: Path, problem: str) -> BadBackup:
-    return BadBackup(problem, place=str(path), cure="take another one that `holdfast backup` made")
+    return BadBackup(problem, place=str(path), cure="use another file made by `holdfast backup`")

@@ -24,13 +24,12 @@ READABLE = 0o644
 
 
 def restore(file: Path, /, *, out: Path, place: str | None = None) -> int:
-    """Unpack a backup: everything, or the files that one place needs. Replaces nothing.
+    """Unpack a backup: everything, or the files that one place needs. It overwrites nothing.
 
-    It only writes files, and says what comes next. Votes, leases and the state of services are in
-    no backup: they would be old, and old votes could give a group two owners. A place that lost
-    them learns from the others.
+    It only writes files, and says what comes next. A backup has no votes, leases or service state,
+    because old votes could give a group two owners. A place that lost them learns from the others.
 
-    Exit code 0: all is there; 2: nothing was written, or not all: run it again when that is cured.
+    Exit code 0: complete; 2: files are missing. Fix the cause and run it again.
 
     Parameters
     ----------
@@ -49,7 +48,7 @@ def restore(file: Path, /, *, out: Path, place: str | None = None) -> int:
         taken.append(str(record))
     if taken:
         raise HoldfastError(
-            f"is there already, and differs: {', '.join(taken[:5])}",
+            f"already exists with other content: {', '.join(taken[:5])}",
             place=str(out),
             cure="move it away if it is not needed, or give another folder with --out",
         )
@@ -79,7 +78,7 @@ def _of_place(found: Backup, place: str, file: Path) -> dict[str, bytes]:
         raise HoldfastError(
             f"has no keys of {place}",
             place=str(file),
-            cure="take an older backup; or make new ones: `Replace a key` in docs/operate.md",
+            cure="use an older backup, or create new keys: `Replace a key` in docs/operate.md",
         )
     keys = {
         SECRETS + name.removeprefix(prefix): content
@@ -114,9 +113,9 @@ def _say(manifest: Manifest, out: Path, place: str | None) -> None:
     console.print(Text(f"{out}: {what}cluster {manifest.cluster}, as of {made}", "green"))
     if place is not None:
         console.print(
-            "If the cluster has a newer file, take that: `holdfast config show > cluster.toml`. "
-            "Then write the bus configuration, and start the services with empty state folders "
-            "(docs/manual-setup.md, from step 3 on)"
+            "If the cluster has a newer file, use that one: `holdfast config show > "
+            "cluster.toml`. Then write the bus configuration, and start the services with empty "
+            "state folders (docs/manual-setup.md, from step 3 on)"
         )
         return
     console.print("To set the cluster up again: `Back up and restore` in docs/operate.md")

@@ -37,13 +37,13 @@ LEADER_WITHIN = 15.0
 
 
 async def backup(file: Path, /, *, json: bool = False, which: Which = HERE) -> int:
-    """Save what a lost place, or a lost cluster, needs, in one file that only you may read.
+    """Save what is needed to rebuild a place or the cluster, in one file that only you may read.
 
-    The cluster file in use and those before it, the record, and all keys and certificates of the
-    folder of `holdfast init`. Not the data of your services. It holds every secret of the cluster:
-    keep it encrypted and offline. An older file of that name is replaced when the new one is whole.
+    It holds the current and earlier cluster files, the record, and all keys and certificates, but
+    not the data of your services. Keep it encrypted and offline. An older file of that name is
+    replaced once the new one is complete.
 
-    Exit code 0: all is in it; 1: it was written, but keys of places are missing; 2: it was not.
+    Exit code 0: complete; 1: written, but some places' keys are missing; 2: not written.
 
     Parameters
     ----------
@@ -72,7 +72,7 @@ async def backup(file: Path, /, *, json: bool = False, which: Which = HERE) -> i
     if manifest.without_keys:
         names = ", ".join(manifest.without_keys)
         text = f"the keys of {names} are not in {where.secrets}, so they are not in the backup"
-        cure = "run it where the whole folder of `holdfast init` is, or give that with --secrets"
+        cure = "run this on the machine with the `holdfast init` folder, or name it with --secrets"
         Console(stderr=True, soft_wrap=True).print(Text(f"{text}: {cure}", "bold red"))
     return 1 if manifest.without_keys else 0
 
@@ -84,8 +84,8 @@ async def _saved(bus: Bus, secrets: Path, file: Path, record: Path) -> Manifest:
         raise Unreachable(
             "no decider answered",
             place="ha.admin.decider",
-            cure="is there a leader? `holdfast status` tells. Without one, save the cluster file "
-            "and the folder of `holdfast init` by hand",
+            cure="check `holdfast status` for a leader. Without one, save the cluster file and the "
+            "folder of `holdfast init` by hand",
         )
     now = await asking.known(bus)
     cluster = now.cluster()

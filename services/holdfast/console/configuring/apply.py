@@ -31,7 +31,7 @@ async def plan_(
 ) -> int:
     """Say what a cluster file would change in the running cluster, and what would happen then.
 
-    The deciders' own cores run ahead from their live state; nothing is changed.
+    It simulates the deciders from their current state, and changes nothing.
     Exit code 0: it can be applied, or is in use; 1: it cannot.
 
     Parameters
@@ -41,7 +41,7 @@ async def plan_(
     json
         Print the plan as JSON.
     timeout
-        How long it may take to work it out: seconds, or a duration such as 2m.
+        How long the prediction may take: seconds, or a duration such as 2m.
     """
     where = which.find()
     new = read_new(file)
@@ -69,11 +69,11 @@ async def apply(
     timeout: Patience = 120.0,
     which: Which = HERE,
 ) -> int:
-    """Make a cluster file the cluster's configuration: every place takes it over within seconds.
+    """Make a cluster file the cluster's configuration. Every place loads it within seconds.
 
-    It shows the plan and asks. No service is restarted, and what runs goes on as it was started: a
-    changed group changes at its next start. A place that is away gets it when it is back.
-    Exit code 0: applied, and taken over by every place that lives; 1: refused, or not by each.
+    It shows the plan and asks you to confirm. No service is restarted, and a changed group changes
+    at its next start. A place that is down gets the file when it returns.
+    Exit code 0: loaded by every live place; 1: refused, or not loaded everywhere.
 
     Parameters
     ----------
@@ -82,8 +82,8 @@ async def apply(
     yes
         Do not ask.
     if_
-        Only if this is the configuration in use, by the first letters of its digest, which `config
-        plan` and `config history` show.
+        Only if this is the configuration in use, by the first characters of its digest, which
+        `config plan` and `config history` show.
     reason
         Why, for the record and for `config history`.
     restart
@@ -105,7 +105,7 @@ async def rollback(
 ) -> int:
     """Apply an earlier configuration again, as a new one.
 
-    Exit code as of `config apply`.
+    Exit codes as for `config apply`.
 
     Parameters
     ----------
@@ -185,7 +185,9 @@ def _check_options(cluster: ClusterFile, restarts: list[str], *, yes: bool) -> N
             )
     if not yes and not sys.stdin.isatty():
         raise HoldfastError(
-            "nobody can be asked", place="standard input", cure="look at `config plan`, give --yes"
+            "there is no terminal to confirm on",
+            place="standard input",
+            cure="review `holdfast config plan`, then add --yes",
         )
 
 

@@ -101,6 +101,6 @@ def _unanswered(error: BusError) -> Unreachable:
     return Unreachable(
         f"no decider answered: {error.problem}",
         place=error.place,
-        cure="is there a leader, and does it run this version? `holdfast status` tells. Then look "
-        "at `holdfast config history` before you ask again",
+        cure="check `holdfast status` for a leader of this version, and `holdfast config history` "
+        "before you retry",
     )

@@ -20,7 +20,8 @@ from holdfast.errors import HoldfastError
 async def edit(*, reason: Why = "", timeout: Patience = 120.0, which: Which = HERE) -> int:
     """Change the configuration in use with $VISUAL or $EDITOR, then apply it, as `apply` does.
 
-    What you wrote is kept in a file if it is not applied. Exit code as of `config apply`.
+    Your changes are kept in a file if they are not applied.
+    Exit codes as for `config apply`.
 
     Parameters
     ----------
@@ -51,7 +52,7 @@ async def edit(*, reason: Why = "", timeout: Patience = 120.0, which: Which = HE
         if applied:
             await asyncio.to_thread(shutil.rmtree, folder, ignore_errors=True)
         else:
-            Console(highlight=False, soft_wrap=True).print(f"what you wrote is in {file}")
+            Console(highlight=False, soft_wrap=True).print(f"your changes are saved in {file}")
 
 
 async def _edited(file: Path) -> None:

@@ -44,7 +44,7 @@ async def prepare(bus: Bus, where: Whereabouts, new: New, timeout: float) -> Pre
 def _running(group: str, owner: str) -> Problem:
     return Problem(
         key=f"groups.{group}",
-        problem=f"{owner} may run it still, and nobody would see to it",
+        problem=f"{owner} may still run it, and it would be left unmanaged",
         cure=f"`holdfast stop {group}` first",
     )
 
@@ -72,7 +72,7 @@ def show(prepared: Prepared, console: Console) -> None:
         console.print(Text(f"! {problem.key}: {problem.problem}; {problem.cure}", "red"))
     if not wanted.differences:
         same = prepared.new.text == now.text
-        console.print("nothing differs" if same else "nothing differs but comments and form")
+        console.print("nothing differs" if same else "only comments and formatting differ")
     for effect in wanted.effects:
         console.print(Text(f"- {effect}", "bold"))
     for note in prepared.new.notes:

@@ -53,7 +53,7 @@ async def send(
         took = monotonic() - began
         console.print(Text(f"in use on {names} after {took:.1f} s", "green"))
         if away := [one.node for one in status.nodes if one.state != "alive"]:
-            console.print(f"{', '.join(away)} will get it when back")
+            console.print(f"{', '.join(away)} will get it after returning")
         return True
     late = await status_where(bus, lambda _: True, 1.0)
     named = "; ".join(_late(late, number)) if late else "the leader does not answer"

@@ -29,7 +29,7 @@ async def demo(
 ) -> int:
     """Run a real cluster on this machine, kill a service, kill a host, and explain everything.
 
-    Exit code 0: everything promised happened; 1: something did not.
+    Exit code 0: every check passed; 1: one failed.
 
     Parameters
     ----------
@@ -99,6 +99,6 @@ def _stage(folder: Path, *, compose: bool, console: Console) -> Stage:
 
 
 def _say_what_next(console: Console, stage: Stage) -> None:
-    console.print("The cluster runs on. Try:")
+    console.print("The cluster is still running. Try:")
     for idea in stage.ideas:
         console.print(f"  {idea}")

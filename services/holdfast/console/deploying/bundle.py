@@ -99,7 +99,9 @@ def read(path: Path) -> Files:
         manifest = msgspec.json.decode(files[MANIFEST], type=Manifest)
     except (OSError, EOFError, ValueError, tarfile.TarError, zlib.error) as error:
         cure = "copy PLACE.tar.gz from the folder of `holdfast init` again"
-        raise HoldfastError(f"is no whole bundle: {error}", place=str(path), cure=cure) from error
+        raise HoldfastError(
+            f"is not a complete bundle: {error}", place=str(path), cure=cure
+        ) from error
     if manifest["format"] > FORMAT:
         cure = "install that version here, and join with it"
         raise HoldfastError("was made by a newer version", place=str(path), cure=cure)

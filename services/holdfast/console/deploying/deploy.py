@@ -44,8 +44,8 @@ async def deploy(package: Path | None = None, /, *, options: Options = USUAL) ->
 async def upgrade(package: Path, /, *, options: Options = USUAL) -> int:
     """Bring every place to another version, newer or older, one place at a time.
 
-    Groups run on. It stops at the first doubt, with exit code 2; run it again to go on, or with
-    the earlier package to go back.
+    Groups keep running. It stops at the first problem, with exit code 2. Run it again to resume, or
+    with the earlier package to go back.
 
     Parameters
     ----------

@@ -48,7 +48,7 @@ class Deployment:
     compose: str | None = None
     """Run the places in containers of this image, not under systemd."""
     ssh_user: str | None = None
-    """Whom `holdfast deploy` logs in as: root, or a user with sudo."""
+    """The user for `holdfast deploy` over ssh: root, or one with sudo."""
     operator: tuple[str, ...] = ()
     """A place on which root may give commands to the cluster; may be repeated."""
 

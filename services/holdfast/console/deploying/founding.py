@@ -34,7 +34,9 @@ def establish(
     cluster = parsed(text)
     if (out / CLUSTER).exists() and parsed(home.text()) != cluster:
         cure = "change that file and run `holdfast init` without flags, or take another folder"
-        raise HoldfastError("is there already, and differs", place=str(out / CLUSTER), cure=cure)
+        raise HoldfastError(
+            "already exists with other content", place=str(out / CLUSTER), cure=cure
+        )
     for place in {*deployment.operator, *names} - cluster.places().keys():
         cure = f"one of: {', '.join(cluster.places())}"
         raise HoldfastError("there is no such place", place=place, cure=cure)

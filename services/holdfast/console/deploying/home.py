@@ -34,7 +34,9 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     def check(self, cluster: ClusterFile) -> None:
         """Raises HoldfastError."""
         if not re.fullmatch(r"\w[\w.@-]*", self.ssh_user):
-            raise HoldfastError("is no user name", place="--ssh-user", cure="give one like admin")
+            raise HoldfastError(
+                "is not a user name", place="--ssh-user", cure="give one like admin"
+            )
         if self.image is None:
             return
         if not re.fullmatch(r"\w[\w./:@-]*", self.image):
@@ -75,7 +77,7 @@ class Home:
         if not all((self.path / place).is_dir() for place in cluster.places()):
             tls = (self.path / OPERATOR / "ca.pem").exists()
             if tls and not (self.path / "ca/ca.pem").exists():
-                cure = "bring the folder `ca` back"
+                cure = "restore the `ca` folder"
                 raise HoldfastError("the authority is missing", place=str(self.path), cure=cure)
             credentials.initialise(cluster, self.path, tls=tls)
 
@@ -101,7 +103,7 @@ class Home:
             found = sorted(one for one in folder.iterdir() if re.fullmatch(r"\w[\w.-]*", one.name))
             return {one.name: as_text(one.read_bytes()) for one in found if one.is_file()}
         except OSError as error:
-            cure = "bring it back as `holdfast init` made it; `holdfast restore` has it, too"
+            cure = "restore it from your copy, or with `holdfast restore`"
             raise HoldfastError(f"cannot be read: {error}", place=str(folder), cure=cure) from error
 
 
@@ -112,7 +114,7 @@ def locked(state: Path | None) -> Iterator[Home]:
     try:
         lock = credentials.seed_file(path, OPERATOR).open("rb")
     except OSError as error:
-        problem = f"is no folder of `holdfast init`: {error.strerror}"
+        problem = f"is not a folder made by `holdfast init`: {error.strerror}"
         cure = "give that with --state, or in HOLDFAST_HOME"
         raise HoldfastError(problem, place=str(path), cure=cure) from error
     with lock:
@@ -120,5 +122,7 @@ def locked(state: Path | None) -> Iterator[Home]:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
         except BlockingIOError:
             problem = "another command is changing this cluster"
-            raise HoldfastError(problem, place=str(path), cure="wait for its end") from None
+            raise HoldfastError(
+                problem, place=str(path), cure="wait until it has finished"
+            ) from None
         yield Home(path)

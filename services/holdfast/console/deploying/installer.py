@@ -408,7 +408,9 @@ def session() -> Iterator[None]:
             fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
             yield
     except BlockingIOError as error:
-        raise Failed("another installation is under way here", "wait for its end") from error
+        raise Failed(
+            "another installation is under way here", "wait until it has finished"
+        ) from error
     except (OSError, ValueError) as error:
         raise Failed(str(error), "correct that, and run the command again") from error
 

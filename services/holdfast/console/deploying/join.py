@@ -13,7 +13,7 @@ from holdfast.errors import HoldfastError
 def join(bundle: Path, /) -> int:
     """Install a place's bundle on this machine and start its services, also at every boot.
 
-    It needs root, and restarts nothing that runs. Under systemd the services run from the Python
+    It needs root, and restarts no running service. Under systemd the services run from the Python
     environment of this command.
 
     Parameters

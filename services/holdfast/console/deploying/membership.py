@@ -21,7 +21,7 @@ UNFENCED_FOR = 86_400.0
 async def add_node(
     node: str, package: Path, /, *, fencing: Fencing = NO_FENCING, options: Options = USUAL
 ) -> int:
-    """Add a host without a vote. The other places are restarted one at a time; groups run on.
+    """Add a host without a vote. The other places are restarted one at a time; groups keep running.
 
     Parameters
     ----------
@@ -116,7 +116,7 @@ async def remove_node(node: str, /, *, gone: bool = False, options: Options = US
 async def replace_witness(
     witness: str, package: Path, /, *, gone: bool = False, options: Options = USUAL
 ) -> int:
-    """Move a witness to a new machine, under the same name. Groups run on.
+    """Move a witness to a new machine, under the same name. Groups keep running.
 
     Parameters
     ----------

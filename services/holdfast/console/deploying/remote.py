@@ -71,5 +71,5 @@ class Remote:
             await ssh.wait()
 
     def _no_answer(self, why: str) -> NoAnswer:
-        cure = f"`ssh {self.user}@{self.address} {self._python} -V` must work without a question"
+        cure = f"`ssh {self.user}@{self.address} {self._python} -V` must work without a prompt"
         return NoAnswer(f"no answer over ssh: {why}", place=self.place, cure=cure)

@@ -161,7 +161,7 @@ class Rollout:
         restarted = [one.name for one in self.places if one.runs and one.stale]
         for mark in status.marks if restarted else ():
             if mark.kind == "maintenance" and mark.name not in cluster.absent:
-                cure = "end it with `holdfast maintenance off`, or wait for its end"
+                cure = "end it with `holdfast maintenance off`, or wait until it expires"
                 raise HoldfastError(f"is in maintenance: {mark.reason}", place=mark.name, cure=cure)
         if not self._options.move:
             for place in self.places:
@@ -296,8 +296,8 @@ class Rollout:
             raise
         # No going back from here: the trouble may be elsewhere, and need this place's vote.
         if groups := disturbed(before, await cluster.settled()):
-            cure = "`holdfast incidents` tells why; run this command again to go on"
-            problem = f"moved or started anew while {place.name} was restarted"
+            cure = "see `holdfast incidents` for the cause, and run this command again to resume"
+            problem = f"moved or restarted while {place.name} was restarted"
             raise HoldfastError(problem, place=", ".join(groups), cure=cure)
 
     async def _go_back(self, place: Place, services: list[str], error: HoldfastError) -> None:

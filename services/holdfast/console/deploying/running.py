@@ -78,7 +78,9 @@ class Running:
         deadline = monotonic() + self._timeout
         while place in (found := await keepers(self.bus.servers, secrets)) or not found:
             if monotonic() > deadline:
-                cure = "the leading decider's log tells why; correct that, and run this again"
+                cure = (
+                    "see the leading decider's log for the cause; correct that, and run this again"
+                )
                 raise HoldfastError("still counts as a keeper of records", place=place, cure=cure)
         await self.settled()
 

@@ -16,9 +16,9 @@ from holdfast.wire import StatusReply
 
 
 async def set_voters(*places: str, options: Options = USUAL) -> int:
-    """Give the votes to these places. All are restarted twice, one at a time; groups run on.
+    """Give the votes to these places. All are restarted twice, one at a time; groups keep running.
 
-    If it is cut short, run it again.
+    If it is interrupted, run it again.
 
     Parameters
     ----------

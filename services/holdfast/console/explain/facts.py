@@ -126,7 +126,9 @@ def _proof(cluster: ClusterFile, node: Node) -> list[str]:
     if node.watchdog is not None:
         found.append(f"its watchdog resets it, {ttl} after it was heard last")
     if not found:
-        found.append(f"nothing: {ttl} of silence must do, and two may own its groups for a moment")
+        found.append(
+            f"nothing: {ttl} of silence counts as off, so its groups may briefly run twice"
+        )
     return found
 
 
@@ -153,7 +155,7 @@ def _group(cluster: ClusterFile, name: str) -> Group:
         "together_with": "runs where this does:",
         "prefer_together_with": "rather runs with",
         "apart_from": "never shares a node with",
-        "prefer_apart_from": "rather does not share a node with",
+        "prefer_apart_from": "prefers not to share a node with",
     }
     policies = [
         f"{words} {', '.join(others)}"

@@ -10,9 +10,8 @@ def lines(facts: Facts) -> Iterator[str]:
     """The whole explanation."""
     yield (
         f"Cluster {facts.cluster}: {facts.majority} of {facts.votes} votes decide, so it goes on "
-        f"without {facts.votes - facts.majority} of them. A host that "
-        f"stands still for up to {spelled(facts.longest_stall)} is left alone "
-        f"(profile {facts.profile})."
+        f"without {facts.votes - facts.majority} of them. A host that stalls for up to "
+        f"{spelled(facts.longest_stall)} is left alone (profile {facts.profile})."
     )
     yield from ("", "Places")
     for place in facts.places:
@@ -66,10 +65,10 @@ def _resource(number: int, resource: Resource) -> Iterator[str]:
 
 def _loss(loss: Loss) -> str:
     if not loss.majority:
-        return f"{loss.votes_left} votes are left, which decide nothing: nothing moves"
+        return f"{loss.votes_left} votes are left, which is no majority: nothing moves"
     if not loss.moves:
         return "nothing moves"
     return "; ".join(
-        f"{group} has no place to go" if node is None else f"{group} moves to {node}"
+        f"{group} has no failover target" if node is None else f"{group} moves to {node}"
         for group, node in loss.moves.items()
     )

@@ -183,7 +183,7 @@ class Host:
                 self._beats.forget(pid)
                 for name, child in self._running.items():
                     if child.pid == pid:
-                        self._report(f"{name} stands still: it is killed")
+                        self._report(f"{name} hangs: killing it")
                         child.send(signal.SIGKILL)
 
     async def _pause(self, seconds: float) -> None:

@@ -74,7 +74,7 @@ def _check_port(key: str, address: str, port: int) -> None:
         if error.errno == errno.EADDRINUSE:
             problem = "the port is in use, by another cluster perhaps"
             cure = (
-                f"end what listens there (`ss -ltnp sport = :{port}` names it; `holdfast down` "
+                f"stop what listens there (`ss -ltnp sport = :{port}` names it; `holdfast down` "
                 f"stops a cluster), or change `{key}` in the cluster file"
             )
         elif error.errno == errno.EADDRNOTAVAIL or isinstance(error, socket.gaierror):

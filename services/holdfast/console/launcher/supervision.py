@@ -40,7 +40,9 @@ def after_exit(program: Program, code: int, *, ran: float, failures: int) -> Res
     `ran` in seconds; `failures` counts exits in a row, this one not included.
     """
     if code == NOT_WORTH_RESTARTING and program.is_service:
-        return GiveUp(reason="it says that restarting is useless (exit code 2): see its log")
+        return GiveUp(
+            reason="it cannot start until its configuration is corrected (exit code 2): see its log"
+        )
     if ran >= STEADY_AFTER:
         failures = 0
     delay = min(FIRST_DELAY * 2 ** min(failures, 10), LONGEST_DELAY)

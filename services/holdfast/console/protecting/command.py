@@ -43,8 +43,9 @@ async def protect(
 ) -> int:
     """Take over a service that runs on this host, without restarting it.
 
-    It finds its ports and data, tries it on the other nodes, shows the new group and asks.
-    Exit code 0: it is protected; 1: refused; 2: an error. The service runs on in each case.
+    It finds the service's ports and data, checks the other nodes, and asks you to confirm the new
+    group.
+    Exit code 0: it is protected; 1: refused; 2: an error. The service keeps running in every case.
 
     Parameters
     ----------
@@ -57,13 +58,13 @@ async def protect(
     nodes
         The nodes that may run it, with commas: default all. This one comes first.
     kind
-        What is meant, if the name fits more than one.
+        The kind of service, if the name matches several.
     engine
         The socket of the container engine: default docker's, else podman's.
     local_data
         Accept that data on a local disk does not move: each node has its own.
     dry_run
-        Find, try and show; change nothing.
+        Show the group, and change nothing.
     yes
         Do not ask.
     reason

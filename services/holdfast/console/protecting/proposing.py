@@ -54,7 +54,7 @@ async def propose(bus: Bus, now: asking.Known, found: Found, wishes: Wishes) -> 
     home = judging.home(found, answers)
     if home is None:
         said = [f"{node}: {one.unable or 'not this host'}" for node, one in answers.items()]
-        cure = "see to that, and run this on one of the group's nodes"
+        cure = "fix that, and run this on one of the group's nodes"
         raise HoldfastError("; ".join(said), place=found.title, cure=cure)
     draft = Draft(
         group=group,
@@ -94,7 +94,7 @@ async def survey(
     try:
         return (await bus.request(subject, request, SurveyReply, timeout=SURVEY_WITHIN)).nodes
     except BusError as error:
-        cure = "is there a leader, and does it run this version? `holdfast status` tells"
+        cure = "check `holdfast status` for a leader of this version"
         raise Unreachable(error.problem, place=error.place, cure=cure) from error
 
 

@@ -106,7 +106,7 @@ def _judge(turn: Turn, view: NodeView, known: Checkup) -> None:
         return
     lied = tuple(one.device for one in known.answers if one.outcome == "off")
     problem = "; ".join(
-        f"{one.device} says off of {view.node}, which beats: is it this node's plug?"
+        f"{one.device} reports {view.node} as off, but that node is alive: is it this node's plug?"
         if one.outcome == "off"
         else f"{one.device} would not fence {view.node} from {turn.state.place}: {one.detail}"
         for one in known.answers

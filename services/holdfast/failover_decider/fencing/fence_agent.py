@@ -153,7 +153,7 @@ class _Level:
             raise FenceError(problem, place=device.agent, cure=first.cure)
         if not self._stands():
             raise FenceError(
-                f"the order for boot {self._boot} is over",
+                f"the order for boot {self._boot} has expired",
                 place=device.agent,
                 cure="none is needed",
             )

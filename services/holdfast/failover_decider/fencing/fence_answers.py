@@ -40,10 +40,10 @@ def believe(turn: Turn, view: NodeView, suspicion: Suspicion) -> None:
     if off is None or turn.now - view.heard < turn.state.timing.suspect_after:
         return
     if checkups.liars(turn.state, off.proof):
-        answer = f"{off.action}: {', '.join(off.proof.devices)} said off when {view.node} lived"
-        suspicion = replace(
-            suspicion, said_off=None, last_answer=f"{answer}, so it is not believed"
+        answer = (
+            f"{off.action}: {', '.join(off.proof.devices)} said off while {view.node} was alive"
         )
+        suspicion = replace(suspicion, said_off=None, last_answer=f"{answer}, so it is not trusted")
         turn.set_suspicion(view.node, pausing(turn.state, suspicion, off.action, turn.now))
         return
     turn.set_suspicion(view.node, replace(suspicion, proof=off.proof, proof_trail=off.said))
@@ -55,7 +55,7 @@ def weighed(turn: Turn, view: NodeView, pulse: HandsPulse | MonitorPulse) -> Nod
     off = suspicion.said_off if suspicion is not None else None
     if suspicion is None or off is None or pulse.now <= off.clock + turn.state.timing.pulse_every:
         return view
-    reason = f"the device says off, but {view.node} beats: is it this node's plug?"
+    reason = f"the device says off, but {view.node} is alive: is it this node's plug?"
     if not suspicion.contradicted:
         _alarm(turn, view, off, reason)
     suspicion = replace(

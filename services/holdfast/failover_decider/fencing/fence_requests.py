@@ -26,7 +26,9 @@ def on_fence_asked(turn: Turn, asked: FenceAsked) -> None:
     view = turn.state.nodes.get(request.node)
     if not turn.state.leading or view is None:
         unknown = f"there is no node {request.node} in the cluster file"
-        reason = unknown if turn.state.leading else "this decider leads no more: ask again"
+        reason = (
+            unknown if turn.state.leading else "this decider is no longer the leader: try again"
+        )
         turn.do(Answer(asked.number, Refused(reason=reason)))
         return
     root = turn.emit(
@@ -77,9 +79,12 @@ def _against(turn: Turn, view: NodeView, request: FenceRequest) -> str:
     """Why the word does not count; empty if it does."""
     suspicion = view.suspicion
     if request.boot != view.boot:
-        return f"the word is about boot {request.boot}, known is {view.boot or 'none'}"
+        return (
+            f"the confirmation is for boot {request.boot}, but the last known boot is "
+            f"{view.boot or 'none'}"
+        )
     if suspicion is None:
-        return "nothing is held against it: it is heard"
+        return "it is alive, and no fencing is pending"
     if suspicion.proof is not None and not isinstance(suspicion.proof, LeaseExpired):
         return "it is proven off already"
     if request.action == "allow":

@@ -63,7 +63,7 @@ class FenceRuns:
             return  # a later run has taken its place, and the core waits for that one
         del self._running[run.node]
         agents = ", ".join(device.agent for device in config.fence)
-        over = FenceResult("failed", agents, "the order was over before its end")
+        over = FenceResult("failed", agents, "the order expired before the agent finished")
         result = over if task.cancelled() else task.result()
         self._done(
             FenceDone(

@@ -45,9 +45,9 @@ def detail(proof: Proof, ttl: float) -> str:
                 "passed, after which its armed watchdog has reset it, even if recovery died late"
             )
         case OperatorWord():
-            return f"{proof.operator} vouches that it is off, signed by {proof.key}"
+            return f"{proof.operator} confirms that it is off, signed by {proof.key}"
         case LeaseExpired():
             return (
-                f"lease-only: a majority has heard nothing from it for {ttl} s, "
-                "and nothing but its own self-stop says that it is down"
+                f"lease-only: a majority has heard nothing from it for {ttl} s, and assumes that "
+                "it has stopped its groups"
             )

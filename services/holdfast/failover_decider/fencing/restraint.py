@@ -31,7 +31,7 @@ def restraint(state: State, view: NodeView, now: float) -> str:
     return (
         f"{', '.join(at_once)}: {len(at_once)} of {len(state.nodes)} nodes would be switched off "
         f"within {window:g} s, and fence_limit is {allowed}; `holdfast fence allow {view.node}` "
-        "lets it be done"
+        "allows it"
     )
 
 

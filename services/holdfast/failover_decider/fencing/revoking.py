@@ -80,7 +80,10 @@ def on_vote(turn: Turn, vote: Vote) -> None:
             and not newcomer.free_at
             and boots.awaited(turn.state, view, turn.now)
         ):
-            detail = f"boot {newcomer.boot} beats, and a majority's promises to this one are over"
+            detail = (
+                f"boot {newcomer.boot} is alive, and this boot's lease has expired at a majority "
+                "of voters"
+            )
             _emit(turn, view, "new_boot", detail)
             turn.set_node(replace(view, newcomer=replace(newcomer, free_at=turn.now)))
 

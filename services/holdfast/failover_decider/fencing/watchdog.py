@@ -62,8 +62,10 @@ def counts_on_for(proof: Proof | None) -> float:
 def unproven(view: NodeView) -> str:
     """Why neither a device nor a watchdog has ended it."""
     if view.outlived:
-        return "it has no fence device, and its watchdog had not ended it when its monitor beat on"
-    return "it has no fence device, and was not heard to have armed its watchdog for what it owns"
+        return (
+            "it has no fence device, and its watchdog has not reset it: its monitor was still heard"
+        )
+    return "it has no fence device, and did not report an armed watchdog for its groups"
 
 
 def outlived(state: State, view: NodeView, pulse: MonitorPulse | HandsPulse) -> bool:
@@ -86,7 +88,7 @@ def on_tick(turn: Turn) -> None:
             silent = turn.now - suspicion.since
             reason = (
                 f"armed, and has not reset the node, whose recovery is silent for {silent:.1f} s: "
-                "what it runs may go on, and is started nowhere else"
+                "its groups may still be running, and are started nowhere else"
             )
             said = _signal(turn, view, Health.FAILED, reason, suspicion.trail)
             turn.set_suspicion(view.node, replace(suspicion, unended=said))
@@ -95,7 +97,7 @@ def on_tick(turn: Turn) -> None:
 def on_cleared(turn: Turn, view: NodeView, suspicion: Suspicion) -> None:
     """Its hands are back: what was said of their watchdog is taken back, but not into `ok`."""
     if suspicion.unended is not None:
-        reason = "recovery is heard again; whether the watchdog works was not seen"
+        reason = "recovery is heard again; it is unknown whether the watchdog works"
         _signal(turn, view, Health.UNKNOWN, reason, suspicion.unended)
 
 

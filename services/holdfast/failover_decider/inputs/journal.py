@@ -139,7 +139,7 @@ class Segment:
         try:
             with self.path.open("rb") as file:
                 if file.read(len(MAGIC)) != MAGIC:
-                    raise self._unreadable("this is no input journal")
+                    raise self._unreadable("this is not an input journal")
                 while header := file.read(_frame.size):
                     at = file.tell() - len(header)
                     if len(header) < _frame.size:

@@ -96,7 +96,7 @@ class Recorder:
             return
         self._problem = problem
         if problem:
-            _log.error("inputs are not recorded, decisions go on: %s", problem)
+            _log.error("inputs are not recorded, decisions continue: %s", problem)
         self._say(problem)
 
 

@@ -42,7 +42,7 @@ class BucketMemory:
         except FileNotFoundError:
             return {}
         except (OSError, msgspec.DecodeError) as error:
-            _log.error("%s does not read, the others are asked: %s", self._path, error)
+            _log.error("%s is unreadable, asking the other deciders: %s", self._path, error)
             return {}
 
     def store(self, known: dict[str, str]) -> None:
@@ -82,7 +82,7 @@ class Buckets:
         told = await self._others()
         if len(told) + 1 < majority(self._voters):
             raise BusUnavailable(
-                "this place remembers no bucket, and too few others tell what they remember",
+                "this place remembers no bucket, and too few other deciders have answered",
                 place="the deciders",
                 cure="bring them back: a majority must be heard",
             )

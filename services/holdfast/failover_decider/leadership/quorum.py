@@ -43,7 +43,7 @@ def on_tick(turn: Turn) -> None:
             continue
         if _on_suspected_host(state, voter):
             continue
-        reason = f"no vote for {silent:.1f} s: fewer further losses leave a majority"
+        reason = f"no vote for {silent:.1f} s: the cluster can survive fewer further losses"
         trail = _signal(turn, voter, Health.FAILED, reason, None)
         silenced = {**turn.state.silent_voters, voter: trail}
         turn.state = replace(turn.state, silent_voters=silenced)

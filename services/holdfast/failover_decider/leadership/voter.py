@@ -43,9 +43,7 @@ from holdfast.wire import (
 )
 
 LEARN_AGAIN = 0.5
-CHANGED = (
-    "to change the voters, follow `Change the voters` in docs/operate.md; else restore the file"
-)
+CHANGED = "to change the voters, follow docs/voters.md; else restore the file"
 _log = logging.getLogger("holdfast.voter")
 
 

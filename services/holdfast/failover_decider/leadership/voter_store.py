@@ -115,7 +115,7 @@ def _read(path: Path, decoder: msgspec.json.Decoder[Any]) -> Any:
     except (msgspec.DecodeError, UnicodeDecodeError) as error:
         aside = path.with_suffix(".corrupt")
         path.replace(aside)
-        _log.error("the voter's memory did not read (%s): set aside as %s", error, aside)
+        _log.error("the voter's file is unreadable (%s): set aside as %s", error, aside)
         return None
 
 

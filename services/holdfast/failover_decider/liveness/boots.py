@@ -134,7 +134,7 @@ def _paced(
 def _reject(turn: Turn, view: NodeView, pulse: MonitorPulse | HandsPulse) -> None:
     """A pulse of a boot that may be over, while the known one beats. Elsewhere it says nothing."""
     if view.clock > 0 and turn.now - view.heard < turn.state.timing.suspect_after:
-        reason = f"a pulse of boot {pulse.boot}, while boot {view.boot} of {view.node} beats"
+        reason = f"a pulse of boot {pulse.boot}, while boot {view.boot} of {view.node} is alive"
         turn.do(Reject(subjects.pulse(view.node), "stale", reason))
 
 

@@ -15,7 +15,7 @@ from holdfast.wire import MonitorPulse, SignalSummary
 PROBE = "monitor"
 SILENT_FOR = 20.0
 """Seconds: more than one that hangs needs to be ended and started again."""
-UNSEEN = "its recovery is heard, but its monitor is not: what fails there is not seen"
+UNSEEN = "its recovery is heard, but its monitor is not: failures there go undetected"
 
 
 def heard(view: NodeView, pulse: object, now: float) -> float:

@@ -69,9 +69,9 @@ def unsaid(state: State) -> State:
 def _reason(view: NodeView, newcomer: Newcomer) -> str:
     first, second = _named(view.boot or "", view.machine), _named(newcomer.boot, newcomer.machine)
     return (
-        f"two machines live as {view.node}: {first}, which goes on, and {second}, which gets no "
-        "lease and no orders. Was a copy of this host booted? Shut that one down, or stop Holdfast "
-        "there and give it a name of its own"
+        f"two machines are running as {view.node}: {first}, which carries on, and {second}, which "
+        "gets no lease and no orders. Was a copy of this host booted? Shut that one down, or stop "
+        "Holdfast there and give it a name of its own"
     )[:1000]
 
 
@@ -79,9 +79,9 @@ def _left_alone(view: NodeView, newcomer: Newcomer) -> str:
     """The one that is left may be the copy, with old data: only an operator can tell."""
     first, second = _named(view.boot or "", view.machine), _named(newcomer.boot, newcomer.machine)
     return (
-        f"two machines lived as {view.node}: {first} is silent now, and {second} gets no orders. "
-        f"If the first is off for good and the second is the real host: `holdfast fence confirm "
-        f"{view.node}`"
+        f"two machines were running as {view.node}: {first} is silent now, and {second} gets no "
+        "orders. If the first is off for good and the second is the real host: `holdfast fence "
+        f"confirm {view.node}`"
     )[:1000]
 
 

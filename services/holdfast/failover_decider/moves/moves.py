@@ -64,7 +64,7 @@ def _held(turn: Turn, view: GroupView) -> None:
     if view.record.owner is None:
         _first(turn, view, rules.start_stopped)
     elif rules.owner_runs_it_still(turn.state, view, turn.now):
-        reason = f"{view.record.owner} runs it, and well: the stop did not come to pass"
+        reason = f"it is still healthy on {view.record.owner}: the stop had no effect"
         refuse(turn, view, Refusal("owner_runs_it_still", reason, trail_of(view)))
         write(turn, turn.group(view.group), changed(view, phase=Phase.ACTIVE, intent=None))
     else:

@@ -72,7 +72,7 @@ def see_order_through(turn: Turn, view: GroupView) -> None:
     elif not view.confirmed:
         confirm(turn, view)
     elif turned_down(view, owner, turn.now):
-        step_failed(turn, view, f"recovery on {owner.node} does not take it: {view.not_taken}")
+        step_failed(turn, view, f"recovery on {owner.node} refuses the order: {view.not_taken}")
     elif outwaited(turn.state, view, turn.now):
         step_failed(turn, view, f"it is slow on {owner.node}, and another node could run it by now")
     elif overdue(turn.state, view, turn.now):

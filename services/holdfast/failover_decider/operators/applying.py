@@ -19,8 +19,8 @@ def changed_meanwhile(wanted: Configuration, in_use: str, latest: Configuration 
     if latest is not None and wanted.number <= latest.number:
         why = f": {latest.reason}" if latest.reason else ""
         return (
-            f"{latest.operator} applied configuration {latest.number} meanwhile{why}; look at "
-            "`holdfast config diff`, and apply yours again if it still is what you want"
+            f"{latest.operator} applied configuration {latest.number} meanwhile{why}; review "
+            "`holdfast config diff`, and apply yours again if you still want it"
         )
     if wanted.replaces != in_use:
         return f"it was made from {wanted.replaces[:12]}, but {in_use[:12]} is in use: try again"
@@ -33,15 +33,15 @@ def objection(state: State, own: ClusterFile, new: ClusterFile) -> str:
     `own` is the file in use, with everything in it.
     """
     found = [
-        f"{node.node} runs an earlier version, which would not take it over: upgrade it first"
+        f"{node.node} runs an earlier version, which cannot load it: upgrade it first"
         for node in state.nodes.values()
         if node.hands is not None and not node.hands.follows
     ]
     found += [f"{one.key} {one.problem}: {one.cure}" for one in fixed(own, new)]
     found += [f"{one.problem}: {one.cure}" for one in refused(new)]
     found += [
-        f"group {view.group} may run still, and nobody would see to it: `holdfast stop "
-        f"{view.group}` first"
+        f"group {view.group} may still be running, and would be left unmanaged: run `holdfast "
+        f"stop {view.group}` first"
         for view in state.groups.values()
         if view.group not in new.groups and not _down(view)
     ]

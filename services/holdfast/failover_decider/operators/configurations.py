@@ -52,7 +52,7 @@ SHOWN_WITHIN = 4.0
 TAKEN_WITHIN = 2.0
 """Seconds in which this decider itself takes over what was applied last; less than is waited for
 an answer."""
-DOUBTFUL = "whether it is stored is not known: look at `holdfast config history`"
+DOUBTFUL = "it may or may not be stored: check `holdfast config history`"
 _log = logging.getLogger("holdfast.decider")
 
 
@@ -175,7 +175,7 @@ class Configurations:
                     self._rt.rejects.reject(subject, "forged", f"{error.place} {error.problem}")
                 return Refused(reason=f"{error.place}: {error.problem}: {error.cure}"[:1000])
             if not lately(wanted.signed_at, datetime.now(UTC)):
-                reason = f"it was signed at {wanted.signed_at}: set the clocks of both machines"
+                reason = f"it was signed at {wanted.signed_at}: check the clocks of both machines"
                 return Refused(reason=reason)
             try:
                 return await self._judge(wanted, new)
@@ -250,7 +250,7 @@ class Configurations:
         except TimeoutError:
             if self.problem:
                 return f"{self.problem}; free space on {self._rt.place}, or `holdfast lead` another"
-            return "a new configuration is being taken over: ask again"
+            return "a new configuration is being loaded: try again"
         return ""
 
     def _store_here(self, latest: Configuration) -> None:

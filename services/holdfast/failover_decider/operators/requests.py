@@ -33,7 +33,9 @@ def on_group_asked(turn: Turn, asked: GroupAsked) -> None:
     request = asked.request
     if not turn.state.leading:
         # The lease may have run out between the question and this step, e.g. during a pause.
-        turn.do(Answer(asked.number, Refused(reason="this decider leads no more: ask again")))
+        turn.do(
+            Answer(asked.number, Refused(reason="this decider is no longer the leader: try again"))
+        )
         return
     view = turn.state.groups.get(request.group)
     if view is None:
@@ -134,7 +136,7 @@ def _impossible(state: State, view: GroupView, request: GroupRequest, now: float
     if request.action == "start" and not state.cluster.groups[view.group].enabled:
         return DISABLED
     if request.action == "start" and record.owner is not None:
-        return f"nobody could confirm that it stopped on {record.owner}: {record.reason}"[:1000]
+        return f"its stop is not confirmed on {record.owner}: {record.reason}"[:1000]
     if request.action == "stop":
         if record.owner is None and record.ordered_down:
             return f"it is stopped: {record.reason}"

@@ -129,7 +129,7 @@ def _needless(state: State, one: Switchover) -> str:
 def _impossible(turn: Turn, request: ScheduleRequest, known: Switchover | None, wall: float) -> str:
     state, name = turn.state, request.group
     if not standing.ready(turn):
-        return "another change is being stored, or the leader has changed: ask again"
+        return "another change is being stored, or the leader has changed: try again"
     if known is not None and _decided(state, known):
         return f"the scheduled switchover of {name} has just begun"
     if request.at is None:
@@ -143,7 +143,7 @@ def _impossible(turn: Turn, request: ScheduleRequest, known: Switchover | None, 
     if request.target is None and state.groups[name].record.phase != Phase.ACTIVE:
         return f"{name} does not run now: say where it shall move to, with --to"
     if known is None and len(state.standing.stored.switchovers) >= MAX_SWITCHOVERS:
-        return f"{MAX_SWITCHOVERS} switchovers are scheduled already: call one off"
+        return f"{MAX_SWITCHOVERS} switchovers are scheduled already: cancel one"
     return ""
 
 

@@ -26,7 +26,7 @@ from holdfast.structs import replace
 
 WRITE_AGAIN = 0.5
 STORE_LEFT_EVERY = 60.0
-EXPIRED = "its time is over"
+EXPIRED = "it has expired"
 
 
 def ready(turn: Turn) -> bool:

@@ -38,9 +38,9 @@ def on_standing_asked(turn: Turn, asked: StandingAsked) -> None:
 def _impossible(turn: Turn, request: MaintenanceRequest | ClearRequest) -> str | None:
     state = turn.state
     if not state.leading:
-        return "this decider leads no more: ask again"
+        return "this decider is no longer the leader: try again"
     if not standing.ready(turn):
-        return "another change of maintenance or quarantine is being stored: ask again"
+        return "another change of maintenance or quarantine is being stored: try again"
     match request:
         case MaintenanceRequest(drain=True, scope=scope) if scope != Scope.NODE:
             return f"only a node can be drained, not a {scope}"
@@ -48,7 +48,8 @@ def _impossible(turn: Turn, request: MaintenanceRequest | ClearRequest) -> str |
             scope != Scope.CLUSTER or not seconds or seconds > LONGEST_WORK
         ):
             return (
-                f"work on the network is the whole cluster's, for {LONGEST_WORK / 3600:g} h at most"
+                f"network maintenance applies to the whole cluster, for {LONGEST_WORK / 3600:g} h "
+                "at most"
             )
         case MaintenanceRequest(action="on", scope=scope, name=name):
             if name not in _names(state, scope):
@@ -61,7 +62,7 @@ def _impossible(turn: Turn, request: MaintenanceRequest | ClearRequest) -> str |
             if marked(state, "quarantine", Scope(scope), name):
                 return None
             view = state.groups.get(name) if scope == "group" else None
-            return None if view and _forgiven(view) else f"nothing is held against {scope} {name}"
+            return None if view and _forgiven(view) else f"{scope} {name} has no failures to clear"
 
 
 def _in_the_way(turn: Turn, request: MaintenanceRequest) -> str | None:
@@ -73,7 +74,7 @@ def _in_the_way(turn: Turn, request: MaintenanceRequest) -> str | None:
         return None
     ends = standing.left(turn.state.standing, known, turn.now)
     lasts = "until it is ended" if ends is None else f"for {ends / 60:.0f} min more"
-    what = "the network is worked on" if known.network else "the cluster is in maintenance"
+    what = "the network is in maintenance" if known.network else "the cluster is in maintenance"
     return (
         f"{what} {lasts} ({known.reason[:200]}), and this would end that: wait, or end it first "
         "with `holdfast maintenance off`"

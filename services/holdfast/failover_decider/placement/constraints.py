@@ -14,7 +14,7 @@ def forbids(state: State, group: str, node: str) -> str | None:
     """Why a required constraint keeps a group off a node; None when nothing does."""
     for other in apart(state, group):
         if node in _places(state.groups[other]):
-            return f"{other} is there, from which it is kept apart"
+            return f"it must run apart from {other}, which is there"
     for other in state.cluster.groups[group].together_with:
         heading = _heading(state.groups[other])
         if heading not in (None, node):
@@ -30,12 +30,12 @@ def misgivings(state: State, group: str, node: str) -> list[str]:
     """Wishes that the node would not fulfil."""
     policy, groups = state.cluster.groups[group], state.groups
     found = [
-        f"{other} is there, from which it is rather kept apart"
+        f"it prefers to run apart from {other}, which is there"
         for other in policy.prefer_apart_from
         if node in _places(groups[other])
     ]
     return found + [
-        f"it is rather together with {other}, which is on {heading}"
+        f"it prefers to run with {other}, which is on {heading}"
         for other in policy.prefer_together_with
         if (heading := _heading(groups[other])) not in (None, node)
     ]
@@ -49,7 +49,7 @@ def misplaced_because(state: State, view: GroupView) -> str | None:
     policy, owner = state.cluster.groups[view.group], view.record.owner
     for other in policy.apart_from:
         if _settled_on(state.groups[other]) == owner:
-            return f"{other} is also on {owner}, from which it is kept apart"
+            return f"it must run apart from {other}, which is also on {owner}"
     for other in policy.together_with:
         place = _settled_on(state.groups[other])
         if place not in (None, owner):

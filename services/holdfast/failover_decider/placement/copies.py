@@ -20,19 +20,19 @@ def forbid(state: State, group: str, view: NodeView, *, orderly: bool = False) -
     for name, volume in volumes(state, group):
         copy = view.copy(name)
         if copy is None:
-            return f"its storage service has not told how its copy of volume {name} is"
+            return f"its storage service has not reported on its copy of volume {name}"
         if copy.problem:
             return f"its copy of volume {name} cannot be used: {copy.problem}"
         if copy.standing == "none":
             return f"it has no copy of volume {name} on record"
         if newer := _newer(state, view, copy):
-            return f"its record of volume {name} is of the past (epoch {copy.record}): {newer}"
+            return f"its record of volume {name} is outdated (epoch {copy.record}): {newer}"
         if copy.standing == "behind" or _lags(state, view, volume, copy, orderly):
             return f"its copy of volume {name} {_lacks(state, view, name, copy)}{_cure(copy)}"
     for name, _ in reached(state, group):
         seen = view.copy(name)
         if seen is None:
-            return f"its storage service has not told whether it reaches volume {name}"
+            return f"its storage service has not reported whether it reaches volume {name}"
         if seen.problem:
             return f"it does not reach volume {name}: {seen.problem}"
     return None
@@ -97,7 +97,7 @@ def _lacks(state: State, view: NodeView, volume: str, copy: VolumePulse) -> str:
     member = _as_its_primary_sees_it(state, view.node, volume, copy)
     if copy.standing == "following":
         if member is None or copy.driver == "drbd":
-            return "follows, how closely nobody tells"
+            return "follows with an unknown lag"
         more = "" if copy.intact else "it lost power: more than "
         return f"follows: {more}{member.lag_bytes} bytes of {member.lag_seconds:.1f} s may be lost"
     if copy.standing == "accepted":
@@ -125,4 +125,4 @@ def _as_its_primary_sees_it(
 
 def _cure(copy: VolumePulse) -> str:
     whole = ", ".join(copy.in_sync)
-    return f"; {whole} has all; only an operator may accept that (`--accept-loss`)"
+    return f"; {whole} has them all; only an operator may accept that (`--accept-loss`)"

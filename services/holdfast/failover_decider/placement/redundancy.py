@@ -47,7 +47,7 @@ def not_admitted(state: State, group: str, target: str, now: float, after: Trail
             if name not in known and state.cluster.groups[name].redundant
         )
         if told:
-            reason = f"N+1: with it the loss of {node} could not be borne: {told}"
+            reason = f"N+1: with it the cluster could not survive the loss of {node}: {told}"
             return Refusal("not_admitted", reason[:1000], after, [after.cause])
     return None
 
@@ -98,10 +98,10 @@ def _say(turn: Turn) -> None:
     said = dict(known.said)
     for node, reason in known.losses.items():
         if node not in said:
-            told = f"its loss could not be borne: {reason}"
+            told = f"the cluster could not survive its loss: {reason}"
             said[node] = _signal(turn, node, Health.DEGRADED, told[:1000], None)
     for node in [node for node in said if node not in known.losses]:
-        _signal(turn, node, Health.OK, "its loss could be borne", said.pop(node))
+        _signal(turn, node, Health.OK, "the cluster could survive its loss", said.pop(node))
     turn.state = replace(turn.state, redundancy=replace(known, said=said))
 
 

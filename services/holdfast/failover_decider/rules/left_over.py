@@ -20,9 +20,9 @@ def left_running(state: State, view: GroupView, after: Trail) -> Refusal | None:
             names = ", ".join(name for name in report.left if name in mine)
             if names and report.group != view.group:
                 reason = (
-                    f"{node.node} runs {names} still, as part of {report.group}, by an earlier "
+                    f"{node.node} still runs {names} as part of {report.group}, from an earlier "
                     f"cluster file: stop {report.group} first, with that file if this one lacks "
-                    f"it; is it something else, `holdfast start {view.group}`"
+                    f"it. If it is unrelated, run `holdfast start {view.group}`"
                 )
                 return Refusal("left_running", reason[:1000], after, [after.cause])
     return None

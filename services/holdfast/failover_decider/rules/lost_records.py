@@ -45,7 +45,7 @@ def on_buckets_checked(turn: Turn, problem: str) -> None:
             probe="records",
             state=Health.FAILED if problem else Health.OK,
             previous=Health.OK if problem else Health.FAILED,
-            reason=problem[:1000] or "the buckets of the records are those that they were",
+            reason=problem[:1000] or "the buckets of the records are intact",
         ),
         service_entity(state.place, "failover_decider"),
         state.buckets_signal,
@@ -92,8 +92,8 @@ def see_to(turn: Turn, view: GroupView) -> bool:
         text = f"{told}: {obstacle}; {CURE}"[:1000]
         refuse(turn, view, Refusal("record_lost", text, after, [after.cause]))
         return True
-    now = f"{record.owner} runs it" if record.owner else "nobody runs it"
-    text = f"{told}. All its nodes were heard, and {now}: the record is made again from that"
+    now = f"{record.owner} runs it" if record.owner else "no node runs it"
+    text = f"{told}. All its nodes were heard, and {now}: the record is rebuilt from their reports"
     refuse(turn, view, Refusal("record_rebuilt", text[:1000], after, [after.cause]))
     write(turn, replace(turn.group(view.group), done=after), record)
     return True

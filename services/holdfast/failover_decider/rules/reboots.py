@@ -58,7 +58,7 @@ def unconfirmed(state: State, view: GroupView, now: float) -> str:
     if owner.suspicion is None and now - owner.boot_since < patience:
         return ""
     report = owner.report(view.group)
-    said = f"recovery reports it as {report.state}" if report else "recovery says nothing of it"
+    said = f"recovery reports it as {report.state}" if report else "recovery does not report it"
     silent = ", and it is silent" if owner.suspicion is not None else ""
     return (
         f"{owner.node} runs boot {owner.boot}, {said}{silent}: "

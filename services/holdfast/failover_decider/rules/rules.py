@@ -123,10 +123,12 @@ def hands_silent(state: State, owner: NodeView) -> str:
     if suspicion is None or not suspicion.hands_only or state.cluster.nodes[owner.node].fence:
         return ""
     watched = owner.outlived or watchdog.armed(state, owner)
-    means = "its watchdog has not ended it" if watched else "there is no fence device to end it"
+    means = (
+        "its watchdog has not reset it" if watched else "there is no fence device to switch it off"
+    )
     return (
-        f"recovery on {owner.node} is silent, its monitor is not: what it runs may go on, "
-        f"and {means}"
+        f"recovery on {owner.node} is silent, its monitor is not: its groups may still be "
+        f"running, and {means}"
     )
 
 
@@ -137,8 +139,8 @@ def stop_failed(state: State, view: GroupView) -> str:
     if not proofs.stop_failed(view.record) or proven or watchdog.endable(state, owner):
         return ""
     return (
-        f"a stop failed on {owner.node}, so its silence does not say that the group ended there: "
-        f"a new boot of it does, or your word that it is off, `holdfast fence confirm {owner.node}`"
+        f"a stop failed on {owner.node}, so the group may still be running there: reboot that "
+        f"node, or make sure that it is off and run `holdfast fence confirm {owner.node}`"
     )
 
 

@@ -39,7 +39,7 @@ def silent(state: State, view: GroupView) -> str:
 def because(owner: NodeView) -> str:
     """What is wrong, and the way out."""
     return (
-        f"recovery on {owner.node} says nothing of it, so it would not stop it: put "
-        f"{owner.node} back into its `nodes` and restart recovery there, or make sure that it is "
-        f"off and say so, `holdfast fence confirm {owner.node}`"
+        f"recovery on {owner.node} does not report it, so it would not stop it: put {owner.node} "
+        "back into its `nodes` and restart recovery there, or make sure that it is off and run "
+        f"`holdfast fence confirm {owner.node}`"
     )

@@ -29,7 +29,7 @@ def spared_because(state: State, view: GroupView, now: float) -> str:
         return f"no other node could run it then ({choice.reasons()})"
     lost = [why for group, why in homeless(state, owner, now).items() if group != view.group]
     lost += [
-        f"{other.group} would stay down, for {mark.scope} {mark.name} is in maintenance"
+        f"{other.group} would stay down, because {mark.scope} {mark.name} is in maintenance"
         for other in state.groups.values()
         if other.record.owner == owner and other.group != view.group
         if (mark := maintenance.over(state, other)) is not None
@@ -41,7 +41,7 @@ def held_because(state: State, view: GroupView, reason: str, spared: str) -> str
     """What is wrong, why nothing is switched off, and the way out, for who is woken by it."""
     owner = view.record.owner
     way_out = (
-        f"{owner} tries to stop it again by itself; end it there by hand, or mend its `stop` and "
-        f"`probe`; or switch {owner} off yourself and say so, `holdfast fence confirm {owner}`"
+        f"{owner} keeps trying to stop it; kill it there, or fix its `stop` and `probe`; or "
+        f"switch {owner} off yourself and run `holdfast fence confirm {owner}`"
     )
     return f"stop failed: {reason[:400]}. {owner} is not switched off: {spared[:300]}. {way_out}"

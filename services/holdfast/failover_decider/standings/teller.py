@@ -35,8 +35,8 @@ READ_WITHIN = 20.0
 """Seconds for which a new leader tries to learn what was told last: streams may lack a leader."""
 REFRESH_EVERY = 60.0
 UNKEPT = (
-    "the last values of groups and nodes cannot be kept for readers: %s. Cure, if it lasts: write "
-    "the configuration of every nats-server anew with `holdfast bus-config`, and reload it"
+    "the last values of groups and nodes cannot be kept for readers: %s. Cure, if it lasts: "
+    "regenerate the configuration of every nats-server with `holdfast bus-config`, and reload it"
 )
 _log = logging.getLogger("holdfast.decider")
 
@@ -70,7 +70,9 @@ class Teller:
             self._notice(state, now)
         except Exception:
             # Whoever decides goes on deciding, whatever is wrong with the telling.
-            _log.exception("defect: how groups and nodes stand is told no more by this decider")
+            _log.exception(
+                "defect: this decider no longer publishes the states of groups and nodes"
+            )
             self._broken = True
 
     def _notice(self, state: State, now: float) -> None:
@@ -192,5 +194,5 @@ def _data(raw: bytes, name: str) -> EventData | None:
     try:
         return decode_data(decode_envelope(raw, place=name))
     except MalformedEvent as error:
-        _log.warning("the last value of %s does not read, and is told anew: %s", name, error)
+        _log.warning("the last value of %s is unreadable, and is published again: %s", name, error)
         return None

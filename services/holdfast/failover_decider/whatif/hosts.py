@@ -21,7 +21,7 @@ ASSUMPTIONS = (
     f"a start takes {START_TAKES} s, a stop {STOP_TAKES} s",
     f"fence devices answer within {FENCE_TAKES} s: a lost host is off, a silent one is on until "
     "it is switched off",
-    "every other place, voter and nats-server answers at once; the store of ownership may in truth "
+    "every other place, voter and nats-server answers at once; the store of ownership may really "
     "stall for 4 to 9 s when the place that leads it is lost",
     "signals and copies of volumes stay as they are; nothing else fails meanwhile",
 )

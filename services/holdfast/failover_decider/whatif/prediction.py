@@ -104,7 +104,7 @@ def predict(
     """`new`: the cluster file that a question about one names. Raises BadQuestion, NoAnswer."""
     if not snapshots:
         raise NoAnswer(
-            "no decider told its state",
+            "no decider reported its state",
             place="the cluster",
             cure="are deciders running? See `holdfast status`",
         )
@@ -113,7 +113,9 @@ def predict(
     world = World(snapshots)
     leader = world.leader()
     if leader is None:
-        raise NoAnswer("nobody leads now", place="the cluster", cure="ask again in a few seconds")
+        raise NoAnswer(
+            "there is no leader now", place="the cluster", cure="ask again in a few seconds"
+        )
     before = {name: record.owner for name, (record, _) in world.records.items()}
     if new is not None:
         world.configure(new)
@@ -148,7 +150,7 @@ def _change(world: World, question: Question) -> None:
             runs = world.hosts[owner].groups if owner in world.hosts else {}
             if owner is None or question.subject not in runs:
                 raise NoAnswer(
-                    "nobody runs it, so it cannot fail",
+                    "it is not running, so it cannot fail",
                     place=f"group {question.subject}",
                     cure="see `holdfast status`",
                 )
@@ -228,6 +230,6 @@ def _answer(world: World, question: Question) -> str:
     if question.change not in ("switchover", "stop", "start"):
         return ""
     if not world.answers:
-        return "nobody answers"
+        return "no decider answers"
     reply = world.answers[0]
     return f"refused: {reply.reason}" if isinstance(reply, Refused) else "begun"

@@ -56,7 +56,7 @@ def parse(text: str, cluster: ClusterFile) -> Question:
         case ["config", *words] if words:
             return Question(change="config", subject=" ".join(words))
     raise BadQuestion(
-        "this is no question that can be answered",
+        "this question is not understood",
         place=repr(text),
         cure="ask one of: " + "; ".join(GRAMMAR),
     )

@@ -46,7 +46,7 @@ class CertificatesProbe:
                 if shown is not None:
                     report(judge(place, "nats-server", shown, now))
             await asyncio.sleep(EVERY)
-        report(self.subject.seen(Health.OK, "the bus speaks no TLS"))
+        report(self.subject.seen(Health.OK, "the bus does not use TLS"))
 
 
 def judge(place: str, what: str, certificate: Validity, now: datetime) -> Observation:

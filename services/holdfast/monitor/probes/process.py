@@ -31,7 +31,7 @@ class ProcessProbe:
             # Only now, with the pidfd pinning the process, does reading its start ticks prove
             # that it is the one meant and not a later one with the same number.
             if self._is_another(pidfd):
-                reason = f"gone: process {self._pid} is another one by now"
+                reason = f"gone: process id {self._pid} now belongs to another program"
                 report(self.subject.seen(Health.FAILED, reason))
                 return
             if not _has_ended(pidfd):

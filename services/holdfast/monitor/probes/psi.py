@@ -30,7 +30,7 @@ def probes(node: str, thresholds: Thresholds, root: Path = PROC / "pressure") ->
     except OSError as error:
         _log.warning(
             "pressure is not watched here, %s: %s. To have it watched, boot a kernel with PSI "
-            "(CONFIG_PSI=y) with psi=1; memory and load are watched all the same",
+            "(CONFIG_PSI=y) with psi=1; memory and load are still watched",
             root,
             error.strerror,
         )

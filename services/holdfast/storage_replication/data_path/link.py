@@ -128,7 +128,7 @@ class LinkConnection(asyncio.BufferedProtocol):
             self._output.append(bytes(payload))  # its memory is its owner's
         self._unsent += len(frame) + len(payload)
         if self._transport.get_write_buffer_size() + self._unsent > self._limit:
-            _log.warning("a member takes too little: its connection is closed")
+            _log.warning("a member reads too slowly: its connection is closed")
             self.close()
         elif at_once:
             self._flush()

@@ -115,7 +115,7 @@ class Listener:
                 lambda: LinkConnection(self), sock, ssl=tls, ssl_handshake_timeout=HANDSHAKE
             )
         except (OSError, TimeoutError) as error:
-            _log.info("TLS with who may be a member failed: %s", error)
+            _log.info("the TLS handshake with a possible member failed: %s", error)
 
     def up(self, link: LinkConnection) -> None:
         """Part with it, or with another one, if it is one too many."""

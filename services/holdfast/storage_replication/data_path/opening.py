@@ -97,7 +97,9 @@ def _tie(store: FolderStore, file: RawFile, place: str, new: bool) -> None:
     found = identity.identity(file.fileno())
     backing.require(store, found, place=place, file=str(file.path))
     if not found:
-        _log.warning("%s tells no serial number: if another has its name, nobody sees", file.path)
+        _log.warning(
+            "%s has no serial number: another disk under its name cannot be detected", file.path
+        )
 
 
 def _make_file(path: Path, size: int) -> None:

@@ -228,12 +228,14 @@ class Orders:
         elif node.growth.size != size:
             raise self._not_now(f"it is growing to {node.growth.size} bytes", "wait for that")
         assert self._growing is not None
-        await _in_time(self._growing, "not all members that count have grown; it goes on")
+        await _in_time(
+            self._growing, "not all counted members have grown yet; the resize continues"
+        )
 
     def _verify(self, order: Verify) -> None:
         primary = self._node.primary
         if order.member not in primary.members.peers:
-            raise self._not_now(f"{order.member} is no member", "name one of `State.members`")
+            raise self._not_now(f"{order.member} is not a member", "name one of `State.members`")
         if primary.members.peers[order.member].verify is not None:
             raise self._not_now(
                 f"{order.member} is being compared already",

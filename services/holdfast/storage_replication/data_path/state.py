@@ -57,7 +57,7 @@ def _frozen(primary: Primary, node: Node) -> str:
 
 def _why(peer: Peer) -> str:
     if peer.asked is False:
-        return f"taking it out of the record is not agreed to{peer.refusal and ' ' + peer.refusal}"
+        return f"its removal from the record is not confirmed{peer.refusal and ' ' + peer.refusal}"
     return peer.phase.value
 
 

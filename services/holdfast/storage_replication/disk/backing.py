@@ -34,10 +34,10 @@ def require(store: Store, found: str, *, place: str, file: str) -> None:
     if not same(store, found):
         known = (store.read(NAME) or b"").decode("utf-8", "replace")
         raise DiskRefused(
-            f"it is another one than this copy was on: {known or 'not known'} then, "
+            f"it is not the disk that this copy was on: {known or 'not known'} then, "
             f"{found or 'not known'} now",
             place=file,
-            cure=f"this is another disk than the copy was on. Name the right one in the cluster "
-            "file; if it is gone, `holdfast volume members remove`, then `add`; only if all was "
-            f"moved here while nothing ran, rm {place}/{NAME}",
+            cure="name the right disk in the cluster file; if it is gone, run `holdfast volume "
+            "members remove`, then `add`; only if you moved the copy here while nothing ran: "
+            f"rm {place}/{NAME}",
         )

@@ -13,7 +13,7 @@ FORMAT = 1
 _MAGIC = b"holdfast-superblock"
 _CURE = (
     "if it comes from a newer Holdfast, start that one; else take this member out of the volume, "
-    "move its folder away, and add it again with --overwrite, which copies the volume to it afresh"
+    "move its folder away, and add it again with --overwrite, which gives it a fresh copy"
 )
 
 

@@ -115,4 +115,4 @@ async def _hand_over(member: Member) -> None:
 
 def _require_current(member: Member, wanted: Mark) -> None:
     if problem := refusal(member.remembered.mark, wanted):
-        raise ChangeRefused(problem, place=f"volume {member.volume}", cure="start its group anew")
+        raise ChangeRefused(problem, place=f"volume {member.volume}", cure="restart its group")

@@ -149,7 +149,7 @@ class Resource:
         except OSError as error:
             raise self._failed(
                 f"{path} cannot be written: {error}",
-                "install drbd-utils, and see that the nodes' addresses resolve",
+                "install drbd-utils, and check that the nodes' addresses resolve",
             ) from error
 
     def _text(self) -> bytes:

@@ -44,7 +44,7 @@ def promote(
     if why := unusable(status):
         raise ChangeRefused(why, place=place, cure="see `holdfast volume status`")
     if status.peer_role == "Primary":
-        cure = f"end what uses {config.device} there, and run `drbdadm secondary`"
+        cure = f"stop what uses {config.device} there, and run `drbdadm secondary`"
         raise ChangeRefused(f"DRBD is still Primary on {peer}", place=place, cure=cure)
     promoted = transitions.promote(
         record if epoch == record.epoch else corrected(record, node, status),

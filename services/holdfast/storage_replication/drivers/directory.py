@@ -67,8 +67,8 @@ class DirectoryDriver:
             raise VolumeProblem(f"{point} is not mounted, though /etc/fstab names it: mount it")
         if marked:
             raise VolumeProblem(
-                f"{self._path} is not the folder that it was: its mark {MARK} is gone. Mount its "
-                f"file system; or, if this is the folder: `touch {self._path / MARK}`"
+                f"{self._path} is not the same folder as before: its mark {MARK} is gone. Mount "
+                f"its file system; or, if this is the folder: `touch {self._path / MARK}`"
             )
 
     def _write_probe(self) -> None:

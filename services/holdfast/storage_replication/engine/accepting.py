@@ -24,7 +24,7 @@ def refusal(disk: MemberDisk, epoch: int, told: Hello | None) -> str:
     """Why this primary is not accepted; empty if it is."""
     own = disk.superblock
     if told is None:
-        return "its HELLO makes no sense"
+        return "its HELLO is invalid"
     if told.protocol != PROTOCOL:
         return f"it speaks protocol {told.protocol}, this node {PROTOCOL}: upgrade the older one"
     if told.uuid != own.uuid:

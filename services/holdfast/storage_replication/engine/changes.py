@@ -41,7 +41,7 @@ def repair(primary: Primary, member: str, ranges: list[tuple[int, int]]) -> None
     peer = primary.members.peers.get(member)
     if peer is None or peer.phase is not Phase.STREAMING:
         raise ChangeRefused(
-            f"it is {peer.phase.value if peer else 'no member any more'}",
+            f"it is {peer.phase.value if peer else 'no longer a member'}",
             place=f"member {member}",
             cure="wait until it is in sync",
         )

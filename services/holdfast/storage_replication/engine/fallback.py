@@ -131,7 +131,7 @@ def refused(disk: MemberDisk) -> FallbackRefused:
     """Why there is nothing to go back to."""
     own = disk.superblock
     return FallbackRefused(
-        "its undo log is gone, or damaged" if own.resyncing else "it is in no resync",
+        "its undo log is gone, or damaged" if own.resyncing else "it has no unfinished resync",
         place=f"volume member {own.member}",
         cure="let the resync end; without a primary, restore the volume from a backup"
         if own.resyncing

@@ -22,7 +22,7 @@ def blank(disk: MemberDisk, size: int, enlarge: Callable[[int], None]) -> bool:
         return False
     if disk.clear_error:
         error, disk.clear_error = disk.clear_error, 0
-        raise OSError(error, "what is new cannot be zeroed")
+        raise OSError(error, "the new area cannot be zeroed")
     if size <= disk.blank:
         return True
     if disk.file.size < size:

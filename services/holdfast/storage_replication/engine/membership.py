@@ -86,7 +86,7 @@ class Membership:
         """It accepts our epoch and says what it has."""
         welcome = handshake.welcome(self._stream, peer, payload)
         if welcome is None:
-            self.lose(peer, "its WELCOME makes no sense")
+            self.lose(peer, "its WELCOME is invalid")
             return
         peer.refusal = peer.told = ""
         # In place only what is consistent in any mixture: a member that has all that was

@@ -130,7 +130,7 @@ def _require(disk: MemberDisk, order: Promotion) -> None:
         )
     if own.resyncing and not order.counted:
         raise PromotionRefused(
-            "its resync is not complete: the data is between two states",
+            "its resync is not complete: its data is inconsistent",
             place=place,
             cure="promote another member; if there is none, fall back to the last consistent state",
         )

@@ -88,7 +88,7 @@ class Upkeep:
             if now - peer.heard_at >= settings.member_timeout:
                 self._members.lose(peer, f"silent for {now - peer.heard_at:.1f} s")
             elif patience := self._stalled(peer, now):
-                self._members.lose(peer, f"alive, but got nothing done for {patience:g} s")
+                self._members.lose(peer, f"alive, but made no progress for {patience:g} s")
             elif now - peer.pinged_at >= settings.ping_interval:
                 peer.pinged_at = now
                 self._stream.send(peer, Kind.PING)

@@ -137,7 +137,7 @@ def unix_socket(path: Path) -> socket.socket:
         raise CannotListen(
             f"cannot listen: {error.strerror or error}",
             place=str(path),
-            cure="the folder must exist, and nothing be there but a socket that nobody listens at",
+            cure="the folder must exist, and the path must be free or an unused socket",
         ) from error
     return sock
 
@@ -154,7 +154,7 @@ def _clear(path: Path) -> None:
             return
         except ConnectionRefusedError:
             if not path.is_socket():
-                raise OSError(errno.EEXIST, "what is there is no socket") from None
+                raise OSError(errno.EEXIST, "the path exists and is not a socket") from None
             path.unlink()
             return
         except BlockingIOError:

@@ -83,7 +83,7 @@ class Founding:
         self._own = BlankCopy(size=size_in_bytes(place.config.size), members=members)
         self.blank: BlankCopy | None = None
         """For the pulse."""
-        self.problem = "its record is not known yet: the bus has not told it"
+        self.problem = "its record is not known yet: the bus has not delivered it"
         """Why there is no volume yet."""
 
     def hear(self, node: str, pulse: VolumePulse) -> None:

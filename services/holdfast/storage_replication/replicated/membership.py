@@ -71,7 +71,7 @@ def started(record: VolumeRecord, member: str, instance: str) -> VolumeRecord:
     known = record.members.get(member)
     if known is None or known.instance not in ("", instance):
         raise ChangeRefused(
-            f"{member} is no member any more" if known is None else lost_files(member),
+            f"{member} is no longer a member" if known is None else lost_files(member),
             place=f"volume {record.volume}",
             cure=f"`holdfast volume members remove {record.volume} {member}`, then add it again: "
             "it gets a fresh copy",
@@ -81,7 +81,7 @@ def started(record: VolumeRecord, member: str, instance: str) -> VolumeRecord:
 
 def lost_files(member: str) -> str:
     """Why a member whose files are not those of the record is not started."""
-    return f"{member} has lost the files beside its data, and with them what its data is worth"
+    return f"{member} has lost the files beside its data, so its copy cannot be trusted"
 
 
 def resize(record: VolumeRecord, node: str, epoch: int, size: int) -> VolumeRecord:

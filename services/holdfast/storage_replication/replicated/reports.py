@@ -90,7 +90,7 @@ class Reports:
                     probe=known.probe,
                     state=Health.DEGRADED,
                     about=known.node,
-                    well="it is no member any more",
+                    well="it is no longer a member",
                 )
                 self.observe(seen, "")
 

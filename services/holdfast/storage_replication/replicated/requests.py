@@ -154,7 +154,7 @@ async def _member(agent: Agent, request: ChangeMember, trail: Trail) -> str:
     )
     agent.reports.set_changed(changed, agent.place.node, "removed", member, trail)
     await agent.roster.settled(within=WITHIN)
-    return f"{member} keeps its data, but is no copy of the volume any more"
+    return f"{member} keeps its data, but is no longer a copy of the volume"
 
 
 async def _resize(agent: Agent, trail: Trail) -> str:
@@ -173,7 +173,7 @@ async def _resize(agent: Agent, trail: Trail) -> str:
         within=WITHIN,
     )
     agent.reports.set_changed(changed, agent.place.node, "resized", agent.place.node, trail)
-    return f"it has {wanted} bytes; clients see it when they connect anew"
+    return f"it has {wanted} bytes; clients see it when they reconnect"
 
 
 async def _verify(agent: Agent, request: VerifyVolume) -> str:
@@ -198,11 +198,11 @@ async def _fall_back(agent: Agent, trail: Trail) -> str:
     if not (state.resyncing and state.fallback):
         raise ChangeRefused(
             f"the copy on {agent.place.node} "
-            + ("has nothing to go back to" if state.resyncing else "is in no resync"),
+            + ("has nothing to go back to" if state.resyncing else "has no unfinished resync"),
             place=f"volume {agent.volume}",
-            cure="let the resync end; if nobody has the data, restore it from a backup"
+            cure="let the resync end; if no other copy has the data, restore it from a backup"
             if state.resyncing
-            else f"start its group with `--on {agent.place.node} --accept-loss`, if it must be",
+            else f"start its group with `--on {agent.place.node} --accept-loss`, as a last resort",
         )
     await agent.register.change(
         agent.volume, lambda now: transitions.fall_back(now, agent.place.node), within=WITHIN
@@ -223,7 +223,7 @@ async def _accept_loss(agent: Agent, request: AcceptLoss) -> str:
         raise _no_data_path(agent)
     if state.resyncing:
         raise ChangeRefused(
-            f"the copy on {node} is between two states",
+            f"the copy on {node} is inconsistent",
             place=f"volume {agent.volume}",
             cure=f"`holdfast volume fallback {agent.volume} {node}` first",
         )

@@ -83,10 +83,10 @@ class Role:
         def transition(record: VolumeRecord) -> VolumeRecord:
             if state.resyncing and place.node not in record.in_sync:
                 raise ChangeRefused(
-                    "its resync is not complete: the data is between two states",
+                    "its resync is not complete: its data is inconsistent",
                     place=f"volume {self._volume}",
                     cure=f"let it end; else `holdfast volume fallback {self._volume}` goes back to "
-                    "the last consistent state, if nobody has a newer one",
+                    "the last consistent state, if no other copy has a newer one",
                 )
             if led and not state.intact:
                 transitions.go_on(record, place.node)

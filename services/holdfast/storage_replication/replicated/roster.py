@@ -56,7 +56,7 @@ class Roster:
             raise DataPathFailed(
                 f"its data path does not know its members yet: {self._problem or 'no answer'}",
                 place=f"volume {self._place.volume}",
-                cure="it is told again and again; then repeat this",
+                cure="the service keeps trying; repeat this command in a moment",
             ) from error
 
     def _apart(self) -> bool:

@@ -132,13 +132,13 @@ class Supervisor:
             async with asyncio.timeout(START_TIMEOUT):
                 await self.ready.wait()
         except TimeoutError:
-            return f"it stood still for {START_TIMEOUT:g} s"
+            return f"it hung for {START_TIMEOUT:g} s"
         await self._resume()
         limit = self._place.frozen_after
         judge = Standstill(limit)
         while not hearing.done():
             if judge.look(self._heard, monotonic()):
-                return f"it stood still for {limit:g} s"
+                return f"it hung for {limit:g} s"
             record = self._register.record(self._place.volume)
             unfit = self._failures.due(self.state, record, self._place.node, monotonic())
             if unfit := unfit or self._elsewhere():
@@ -185,7 +185,7 @@ class Supervisor:
         if known is None:
             await self.end_unheard()  # it holds the disk, which may be about to be replaced
             await self._pages.look()
-            return f"{place.node} is no member: `holdfast volume members add` makes it one"
+            return f"{place.node} is not a member: `holdfast volume members add` makes it one"
         mine = place.instance()
         if known.instance:
             if known.instance != mine:

@@ -40,7 +40,7 @@ class Survey:
         self._slot = Slot(f"survey-{place.volume}")
         self._seen: _Seen | None = None
         self._looked = -AGAIN
-        self.problem = "it is being looked at whether it holds anything"
+        self.problem = "checking whether it is blank"
         self.unfinished = True
         """More of it is to be looked at, at once."""
 
@@ -83,15 +83,15 @@ class Survey:
         if seen.something:
             volume, node = self._place.volume, self._place.node
             return (
-                f"it holds data: `holdfast volume create {volume} --content-of {node}` takes that "
-                "for the volume's content; to begin with nothing, move it away"
+                f"it holds data: `holdfast volume create {volume} --content-of {node}` uses that "
+                "as the volume's content; for an empty volume, move it away"
             )
         if seen.size < wanted:
             return f"{self._path} has {seen.size} bytes, the volume {wanted}: enlarge or remove it"
         if seen.upto < seen.size:
             self.unfinished = True
             share = 100 * seen.upto // seen.size
-            return f"it is being looked at whether it holds anything: {share} % of {self._path}"
+            return f"checking whether it is blank: {share} % of {self._path}"
         return ""
 
 

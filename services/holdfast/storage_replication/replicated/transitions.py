@@ -195,15 +195,17 @@ def take_in(
     known = record.members.get(member)
     if known is None or (instance and known.instance != instance):
         raise ChangeRefused(
-            f"{member} is no member" if known is None else f"{member} is another copy by now",
+            f"{member} is not a member"
+            if known is None
+            else f"the copy on {member} has been replaced",
             place=f"volume {record.volume}",
             cure=f"`holdfast volume members add {record.volume} {member}`",
         )
     if member in record.went_back:
         raise ChangeRefused(
-            f"{member} went back to an earlier state: what it was found to have may be of before",
+            f"{member} was rolled back: the last comparison with it may be outdated",
             place=f"volume {record.volume}",
-            cure="it is taken in after the next start of the group",
+            cure="it rejoins after the next start of the group",
         )
     without = take_out(record, node, epoch, member)
     of_it = record.accepted is not None and record.accepted.node == member
@@ -225,7 +227,7 @@ def fall_back(record: VolumeRecord, node: str) -> VolumeRecord:
     """
     if record.counts(node):
         raise ChangeRefused(
-            f"{node} counts: what it has is what was acknowledged",
+            f"{node} is a counted copy: it holds acknowledged writes",
             place=f"volume {record.volume}",
             cure="nothing needs to be undone; start the group there",
         )
@@ -233,7 +235,7 @@ def fall_back(record: VolumeRecord, node: str) -> VolumeRecord:
     # Versions that did not note it noted when a member ceased to count.
     if known is None or not (known.counted or known.in_step):
         raise ChangeRefused(
-            f"{node} never had everything: what its disk held before is no state of the volume",
+            f"{node} was never complete: its earlier content is not a state of the volume",
             place=f"volume {record.volume}",
             cure="let its resync end; without a primary, start the group where a copy counted, "
             "or restore the volume from a backup",
@@ -263,9 +265,9 @@ def require_primary(record: VolumeRecord, node: str, epoch: int) -> None:
         raise ChangeRefused(
             f"{node} is not its primary at epoch {epoch}: at epoch {record.epoch} {_who(record)}",
             place=f"volume {record.volume}",
-            cure="ask the node that runs the group; if none does, start it anew",
+            cure="ask the node that runs the group; if none does, start the group",
         )
 
 
 def _who(record: VolumeRecord) -> str:
-    return f"{record.primary} was promoted" if record.primary else "nobody was promoted"
+    return f"{record.primary} was promoted" if record.primary else "no copy was promoted"

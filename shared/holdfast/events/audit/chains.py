@@ -88,7 +88,7 @@ def _verify(source: str, chain: dict[int, list[Link]], *, whole: bool) -> Iterat
         links = chain[number]
         for link in links:
             if not link.hash_holds:
-                yield _finding(Kind.BAD_HASH, source, link, "content does not fit its hash")
+                yield _finding(Kind.BAD_HASH, source, link, "content does not match its hash")
         if number == 0:
             yield _finding(Kind.BAD_HASH, source, links[0], "its sequence is not a number above 0")
             continue

@@ -69,14 +69,14 @@ CURES = {
     Kind.GAP: "events are missing: if the place was down, audit again once it has published its"
     " spool; else they were removed",
     Kind.FORK: "two events claim one place in the chain: find the second writer with this identity",
-    Kind.SECOND_BEGINNING: "the producer lost its state folder and began anew; explain the loss",
+    Kind.SECOND_BEGINNING: "the producer lost its state folder and began a new chain; find out why",
     Kind.UNREADABLE: "something other than a Holdfast service published it: check the permissions",
     Kind.ORPHAN: "the event it refers to is not in the record: if its producer was down, audit"
     " again once it has published its spool",
     Kind.ROOTLESS: "an action without a signal or request behind it: report this as a bug",
     Kind.CYCLE: "causes cannot form a circle: some event was forged",
-    Kind.UNPROVEN_WORD: "nobody but the decider says that an operator gave this word: ask the"
-    " operator; a key that was replaced stays in public_keys.json, under a name like operator-2026",
+    Kind.UNPROVEN_WORD: "the operator's signature cannot be verified: ask the operator; a key that "
+    "was replaced stays in public_keys.json, under a name like operator-2026",
     Kind.SAME_ID: "two different events carry one id: some event was forged",
 }
 """What an operator does about each kind."""

@@ -125,7 +125,7 @@ def find_incident(envelopes: Iterable[Envelope], wanted: str | None) -> str:
         return fits.pop()
     some = ", ".join(sorted(fits)[-MAX_CANDIDATES:])
     raise NotFound(
-        f"{len(fits)} incidents fit: {some}" if fits else "no event, incident or group fits",
+        f"{len(fits)} incidents fit: {some}" if fits else "no event, incident or group matches",
         place=wanted,
         cure="give more of the id" if fits else "`holdfast events` lists what is in the record",
     )

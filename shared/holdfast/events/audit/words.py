@@ -66,7 +66,7 @@ def _problem(data: OperatorRequest, cluster: str, operators: Collection[str] | N
     if data.signed != _said(data, cluster, key):
         return "what was signed is not what the event says"
     if operators is not None and key not in operators:
-        return f"{key} is no operator's key"
+        return f"{key} is not an operator's key"
     return ""
 
 

@@ -73,7 +73,7 @@ def _(data: ownership.LeaseRevoked) -> str:
 
 @say.register
 def _(data: ownership.OwnershipChanged) -> str:
-    return f"{data.group} is recorded: {data.phase}, {data.owner or 'nobody'}, epoch {data.epoch}"
+    return f"{data.group} is recorded: {data.phase}, {data.owner or 'no owner'}, epoch {data.epoch}"
 
 
 @say.register

@@ -36,7 +36,7 @@ def _(data: standings.NodeState) -> str:
 def _(data: standings.VolumeState) -> str:
     primary = f", written on {data.primary}" if data.primary else ""
     behind = f"; behind: {', '.join(data.behind)}" if data.behind else ""
-    copies = ", ".join(data.in_sync) or "nobody"
+    copies = ", ".join(data.in_sync) or "none"
     return f"Volume {data.volume} is {data.state}{primary} (in sync: {copies}{behind})" + _because(
         data.reason
     )

@@ -66,6 +66,6 @@ def _(data: system.NotificationFailed) -> str:
 @say.register
 def _(data: system.ChannelState) -> str:
     if data.works:
-        return f"The channel {data.channel} takes notifications"
+        return f"The channel {data.channel} accepts notifications"
     waiting = f"; {number(data.waiting, 'notification')} waiting" if data.waiting else ""
-    return f"The channel {data.channel} takes no notifications: {data.reason}{waiting}"
+    return f"The channel {data.channel} is failing: {data.reason}{waiting}"

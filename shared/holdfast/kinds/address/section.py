@@ -47,7 +47,7 @@ class AddressResource(
         ):
             yield Fault(
                 "address",
-                f"`{ip}` is no host's address in {network}: it means all of them",
+                f"`{ip}` is not a host address in {network}: it stands for the whole network",
                 "give a free address between the first and the last one",
             )
 

@@ -112,8 +112,8 @@ class CommandKind:
             if clock.monotonic() + pause > asked + 0.9 * action.timeout + more:
                 waited = clock.monotonic() - asked
                 raise ActionFailed(
-                    f"after the start command, the probe {said}, {waited:.0f} s later still; "
-                    "does it take longer, raise `start_timeout`"
+                    f"after the start command, the probe {said}, even {waited:.0f} s later; if it "
+                    "needs longer, raise `start_timeout`"
                 )
             await asyncio.sleep(pause)
             pause = min(2 * pause, ASK_AT_LEAST)
@@ -171,7 +171,7 @@ class CommandKind:
             if left <= pause:
                 raise ActionFailed(
                     f"after the stop command, the probe {said}, {action.timeout:g} s after it was "
-                    "told to stop; does it take longer, raise `stop_timeout`"
+                    "told to stop; if it needs longer, raise `stop_timeout`"
                 )
             await asyncio.sleep(pause)
             pause = min(2 * pause, ASK_AT_LEAST)

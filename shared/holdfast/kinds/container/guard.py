@@ -138,8 +138,8 @@ async def calm(engine: Engine, containers: list[Container]) -> None:
         if now is not None and now.host_config.restart_policy.name == policy:
             raise ActionFailed(fixed_policy(one))
         _log.warning(
-            "the restart policy of %s was %s and is `no` now, for Holdfast restarts it. Once "
-            "Holdfast does not protect it any more: docker update --restart=%s %s",
+            "the restart policy of %s was %s and is `no` now, because Holdfast restarts it. When "
+            "Holdfast no longer protects it: docker update --restart=%s %s",
             *(one.called, policy, policy, one.called),
         )
 
@@ -148,5 +148,5 @@ def fixed_policy(one: Container) -> str:
     """What to do about a restart policy that cannot be changed."""
     return (
         f"{one.called} has the restart policy {one.host_config.restart_policy.name}, which this "
-        "engine cannot change: make it anew with --restart=no"
+        "engine cannot change: recreate it with --restart=no"
     )

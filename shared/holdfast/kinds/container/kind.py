@@ -92,7 +92,7 @@ class ContainerKind:
             if self._guard.over:
                 return Stopped(found=True)
             if known.may_run:
-                raise ActionFailed(f"{error}. What it runs may run still") from error
+                raise ActionFailed(f"{error}. Its containers may still be running") from error
         except Unsure:
             if known.state != "stopped":
                 raise

@@ -86,7 +86,7 @@ class ContainerResource(
 
     def _of_one(self) -> Iterator[Fault]:
         if not _NAME.fullmatch(self.name or ""):
-            problem = f"`{self.name}` is no name of a container" if self.name else "it has no name"
+            problem = f"`{self.name}` is not a container name" if self.name else "it has no name"
             yield Fault("name", problem, 'give the container a name, e.g. `name = "shop-db"`')
         if self.project:
             yield Fault("project", "only a Compose project has one", "add `compose`, or remove it")
@@ -108,7 +108,7 @@ class ContainerResource(
                 cure = "write it into the Compose file, or remove `compose`"
                 yield Fault(key, "a Compose project has its own", cure)
         if not _PROJECT.fullmatch(self.project_name):
-            problem = f"`{self.project_name}` is no name of a Compose project"
+            problem = f"`{self.project_name}` is not a Compose project name"
             yield Fault("project", problem, 'give it one, e.g. `project = "shop"`')
 
 

@@ -54,10 +54,10 @@ def mount(text: str) -> Mount:
         raise BadWord(f"`{text}` is no volume", _MOUNT_CURE)
     source, target = parts[:2]
     if not (source.startswith("/") or _VOLUME.fullmatch(source)):
-        problem = f"`{source}` is neither a whole path nor the name of a volume"
+        problem = f"`{source}` is neither an absolute path nor the name of a volume"
         raise BadWord(problem, _MOUNT_CURE)
     if not target.startswith("/") or target == "/":
-        problem = f"`{target}` is no path within the container"
+        problem = f"`{target}` is not a path within the container"
         raise BadWord(problem, _MOUNT_CURE)
     read_only, propagation = False, ""
     for option in parts[2].split(",") if len(parts) == 3 else ():

@@ -30,7 +30,7 @@ def kind_of(device: str) -> str:
         raise Problem(f"{device} holds no file system, but {held}: name what is to be mounted")
     if code == _SEVERAL:
         raise Problem(f"{device} holds traces of several file systems: see `wipefs {device}`")
-    raise Problem(f"nobody can tell what {device} holds: {last(said)}")
+    raise Problem(f"the content of {device} cannot be identified: {last(said)}")
 
 
 def make(task: Task, device: str, uri: str) -> None:
@@ -40,7 +40,7 @@ def make(task: Task, device: str, uri: str) -> None:
     if used := first_byte(device, written(uri)):
         raise Problem(
             f"volume {task.volume} holds no file system that is known, but it is not blank (byte "
-            f"{used - 1}): nothing is made over it. See `Blank volumes` in the README of this kind"
+            f"{used - 1}): it is not formatted. See `Blank volumes` in the README of this kind"
         )
     if not task.type:
         raise Problem(

@@ -50,8 +50,8 @@ class Disk:
             raise Problem(f"{error.place}: {error.problem}; {error.cure}") from error
         if known is None:
             raise Problem(
-                "this node can make no device of a volume: install nbd-client for a kernel with "
-                "nbd, else nbdfuse and fusermount3 (Debian: libnbd-bin, fuse3)"
+                "this node cannot attach a volume as a device: install nbd-client for a kernel "
+                "with nbd, else nbdfuse and fusermount3 (Debian: libnbd-bin, fuse3)"
             )
         found = self._loop(known.path) if known.how == "file" else known.path
         LINKS.mkdir(exist_ok=True)
@@ -70,8 +70,8 @@ class Disk:
         try:
             door = attaching.door(Path(os.environ.get(SOCKET, "")))
         except OSError as error:
-            return f"nobody serves volume {self.volume} here: {error.strerror}"
-        return "" if door == known.door else f"volume {self.volume} was served anew since"
+            return f"volume {self.volume} is not served here: {error.strerror}"
+        return "" if door == known.door else f"volume {self.volume} has been restarted since"
 
     def numbers(self) -> set[str]:
         """`major:minor` of the device, if it is attached. Raises Problem."""
@@ -118,8 +118,8 @@ class Disk:
             except OSError as error:
                 if not path or time.monotonic() > deadline:
                     raise Problem(
-                        f"nobody serves volume {self.volume} on this node ({error.strerror}): is "
-                        "it a resource of this group that is started before?"
+                        f"volume {self.volume} is not served on this node ({error.strerror}): is "
+                        "it an earlier resource of this group?"
                     ) from error
             time.sleep(ASK_AGAIN)
 
@@ -139,7 +139,7 @@ class Disk:
         # cache of its own.
         code, said = run("losetup", "--find", "--show", "--direct-io=on", file)
         if code:
-            raise Problem(f"no loop device can be had: {last(said)}")
+            raise Problem(f"no loop device is available: {last(said)}")
         return last(said)
 
     def _release(self, file: str) -> None:
@@ -149,7 +149,7 @@ class Disk:
                 run("losetup", "--detach", one)
             if time.monotonic() > deadline:
                 who = "; ".join(users(Path(found[0]))) or "perhaps a mount in a container"
-                raise Problem(f"{found[0]} is unmounted here and in use all the same: {who}")
+                raise Problem(f"{found[0]} is unmounted here, but still in use: {who}")
             time.sleep(ASK_AGAIN)
 
 

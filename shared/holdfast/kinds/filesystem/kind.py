@@ -35,8 +35,8 @@ async def missing(config: FilesystemResource) -> str:
         return f"the kernel of this node has no file system `{config.type}`"
     if config.volume and not await asyncio.to_thread(lambda: device.possible() or file.possible()):
         return (
-            "it can make no device of a volume: install nbd-client for a kernel with nbd, else "
-            "nbdfuse and fusermount3 (Debian: libnbd-bin, fuse3)"
+            "it cannot attach a volume as a device: install nbd-client for a kernel with nbd, "
+            "else nbdfuse and fusermount3 (Debian: libnbd-bin, fuse3)"
         )
     return ""
 
@@ -70,7 +70,7 @@ def at_boot(config: FilesystemResource, fstab: str) -> str:
             continue
         if "noauto" not in fields[3].split(","):
             return (
-                f"/etc/fstab mounts {config.mountpoint} at every boot, whoever has the group: "
+                f"/etc/fstab mounts {config.mountpoint} at every boot, wherever the group runs: "
                 "remove that line, or add `noauto`"
             )
     return ""

@@ -63,7 +63,7 @@ def content_of(point: str) -> str:
     except FileNotFoundError:
         return ""
     except NotADirectoryError as error:
-        raise Problem(f"the mount point {point} is no folder: move that file away") from error
+        raise Problem(f"the mount point {point} is not a folder: move that file away") from error
     shown = ", ".join(names[:_MOST_NAMES])
     return f"{shown} and {len(names) - _MOST_NAMES} more" if len(names) > _MOST_NAMES else shown
 
@@ -117,4 +117,4 @@ def _unlock(task: Task) -> None:
         with contextlib.suppress(FileNotFoundError, NotADirectoryError):
             if not stat.S_ISDIR(os.lstat(path).st_mode):
                 os.unlink(path)
-                say(f"removed {path}, a lock of whoever had it before")
+                say(f"removed {path}, a lock left by the previous owner")

@@ -87,7 +87,7 @@ class FilesystemResource(
             yield Fault("volume", problem, cure)
         point = os.path.normpath(self.mountpoint)
         if not point.startswith("/"):
-            cure = "write the whole path, beginning with /"
+            cure = "write an absolute path, beginning with /"
             yield Fault("mountpoint", f"`{self.mountpoint}` is a relative path", cure)
         elif point == "/" or any(PurePosixPath(point).is_relative_to(own) for own in _KERNELS_OWN):
             cure = "mount it at a folder of its own, for instance below /srv"
@@ -96,7 +96,7 @@ class FilesystemResource(
             parts = PurePosixPath(lock).parts
             if lock.startswith("/") or ".." in parts or not parts:
                 cure = "write it as seen from the mount point, e.g. `15/main/postmaster.pid`"
-                yield Fault(f"locks[{index}]", f"`{lock}` does not lie in the file system", cure)
+                yield Fault(f"locks[{index}]", f"`{lock}` is outside the file system", cure)
 
 
 MEANINGS = {

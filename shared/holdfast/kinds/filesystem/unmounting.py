@@ -97,7 +97,7 @@ class _Ending:
         try:
             said, _ = process.communicate(timeout=patience)
         except subprocess.TimeoutExpired:
-            say(f"{there.source} does not answer: what it has not got yet is given up")
+            say(f"{there.source} does not answer: its unwritten data is discarded")
             run("umount", "--force", "--", there.point)
             said, _ = process.communicate()
         return process.returncode, said.decode(errors="replace").strip()
@@ -109,7 +109,7 @@ def _who(there: Mount, found: list[User]) -> str:
         return f"{inner[0].source} is mounted within, at {inner[0].point}"
     spared = [str(one) for one in found if one.spared]
     if spared:
-        return f"{', '.join(spared)}, which Holdfast does not end"
+        return f"{', '.join(spared)}, which Holdfast does not kill"
     return ", ".join(str(one) for one in found)
 
 

@@ -63,7 +63,7 @@ class FilesystemWatcher:
 
     async def _look(self, report: Report) -> CheckResult:
         """A slow one goes on: if each were cut short, a busy host would never get an answer."""
-        slow = f"its disk does not answer: a look takes more than {WITHIN:g} s"
+        slow = f"its disk does not answer: a check takes more than {WITHIN:g} s"
         late = asyncio.get_running_loop().call_later(WITHIN, report, Health.UNKNOWN, slow)
         try:
             return await command.run(self._check, self._environment)
@@ -90,7 +90,7 @@ def judge(result: CheckResult, silent: float) -> tuple[Health, str]:
     if code is not None:
         return _HEALTH.get(int(code), Health.UNKNOWN), result.reason.partition(": ")[2]
     if silent < HANGS:
-        return Health.UNKNOWN, f"its disk does not answer: a look {result.reason}"
+        return Health.UNKNOWN, f"its disk does not answer: a check {result.reason}"
     return Health.FAILED, f"its disk has not answered for {silent:.0f} s"
 
 

@@ -51,9 +51,9 @@ def parse(document: str, name: str) -> Agent:
     try:
         tree = ET.fromstring(document)
     except ET.ParseError as error:
-        raise Unable(f"what the agent {name} says of itself does not parse: {error}") from error
+        raise Unable(f"the metadata of the agent {name} does not parse: {error}") from error
     if tree.tag != "resource-agent":
-        raise Unable(f"{name} is no resource agent: its metadata lacks `<resource-agent>`")
+        raise Unable(f"{name} is not a resource agent: its metadata lacks `<resource-agent>`")
     parameters = {}
     for one in tree.iter("parameter"):
         content = one.find("content")
@@ -111,9 +111,9 @@ async def _read(program: Path, writing: io.FileIO, output: asyncio.StreamReader)
             while chunk := await output.read(64 * 1024):
                 document += chunk
                 if len(document) > MAX_BYTES:
-                    raise Unable(f"the agent {program} says more than {MAX_BYTES} bytes of itself")
+                    raise Unable(f"the metadata of the agent {program} exceeds {MAX_BYTES} bytes")
     except TimeoutError:
-        raise Unable(f"the agent {program} does not say what it is: no end in 10 s") from None
+        raise Unable(f"the agent {program} did not print its metadata within 10 s") from None
     finally:
         with contextlib.suppress(ProcessLookupError):
             os.killpg(process.pid, 9)

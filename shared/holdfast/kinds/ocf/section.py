@@ -86,7 +86,7 @@ class OcfResource(
         parts = self.agent.removeprefix("ocf:").split(":")
         if len(parts) > 2 or not all(parts) or any("/" in part or part == ".." for part in parts):
             cure = "write `ocf:heartbeat:nginx`, `heartbeat:nginx` or `nginx`"
-            yield Fault("agent", f"`{self.agent}` is no name of an agent", cure)
+            yield Fault("agent", f"`{self.agent}` is not an agent name", cure)
 
 
 MEANINGS = {

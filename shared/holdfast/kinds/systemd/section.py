@@ -43,11 +43,11 @@ class SystemdResource(
     def faults(self) -> Iterator[Fault]:
         """A name that no unit has."""
         if not _NAME.fullmatch(self.unit):
-            yield Fault("unit", f"`{self.unit}` is no name of a unit", "write e.g. `nginx.service`")
+            yield Fault("unit", f"`{self.unit}` is not a unit name", "write e.g. `nginx.service`")
         elif self.name.partition("@")[2].startswith("."):
             yield Fault(
                 "unit",
-                f"`{self.unit}` is a template, of which none runs",
+                f"`{self.unit}` is a template, not an instance",
                 "name the instance, e.g. `postgresql@15-main.service`",
             )
         elif self.name.startswith("holdfast@"):

@@ -37,7 +37,7 @@ class VmResource(ResourceSection, frozen=True, kw_only=True, tag="vm"):
         """A name that is unsafe in a path, or that virsh could take for another domain."""
         folder = self.memory_dir
         if folder is not None and not (folder.startswith("/") and folder.isprintable()):
-            cure = "write the whole path, beginning with /"
+            cure = "write an absolute path, beginning with /"
             yield Fault("memory_dir", f"{folder!r} is not an absolute path", cure)
         cure = "write the name that `virsh list --all` shows; `virsh domrename` changes it"
         if _ID_OR_UUID.fullmatch(self.domain):

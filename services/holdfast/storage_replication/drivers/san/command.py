@@ -11,7 +11,7 @@ _NONE, _TO_DEVICE, _FROM_DEVICE = -1, -2, -3
 _SENSE_ROOM = 64
 _CHECK_CONDITION, _CONFLICT = 0x02, 0x18
 _NOT_READY, _ILLEGAL_REQUEST, _UNIT_ATTENTION, _PROTECTED = 0x02, 0x05, 0x06, 0x07
-_WORDS = {_NOT_READY: "is not ready", _PROTECTED: "gives this disk for reading only"}
+_WORDS = {_NOT_READY: "is not ready", _PROTECTED: "exports this disk read-only"}
 _NEWS = 8
 """Unit attentions: each tells once what happened to the disk, and the command was not done."""
 

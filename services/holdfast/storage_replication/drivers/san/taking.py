@@ -116,13 +116,13 @@ def still(paths: Sequence[Unit], names: Names, mine: int) -> None:
     if refused:
         raise VolumeProblem(
             f"{', '.join(refused)}: this path was down when the volume was activated, and the "
-            "storage refuses writes by it until it is activated anew"
+            "storage refuses writes over it until the next activation"
         )
     holder = unit.holder()
     if holder is None and unit.reserve(mine):
         holder = unit.holder()
     if holder != _held(mine):
-        raise VolumeProblem("this node has it reserved no more: others could write to it")
+        raise VolumeProblem("this node no longer holds its reservation: others could write to it")
     _by_one(paths, lambda one: one.flush())
 
 

@@ -76,7 +76,7 @@ class LogicalUnit:
         try:
             return self._path.run(format.ask(action, room), room=room)
         except Conflict as error:
-            raise VolumeProblem("the storage does not tell who has it reserved") from error
+            raise VolumeProblem("the storage does not report who holds the reservation") from error
         except Unsupported as error:
             raise self._no_reservations() from error
 
@@ -99,4 +99,4 @@ class LogicalUnit:
         try:
             return how(data)
         except ValueError as error:
-            raise VolumeProblem(f"the storage answers with nonsense: {error}") from error
+            raise VolumeProblem(f"the storage's answer is malformed: {error}") from error

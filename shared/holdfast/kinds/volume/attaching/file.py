@@ -87,7 +87,7 @@ def _until_mounted(path: Path, process: subprocess.Popen[bytes], log: Path) -> N
         if process.poll() is not None or monotonic() > deadline:
             said = log.read_text(errors="replace").strip().splitlines()
             raise AttachError(
-                f"nbdfuse does not begin: {said[-1] if said else 'it says nothing'}",
+                f"nbdfuse does not start: {said[-1] if said else 'it says nothing'}",
                 place=str(path),
                 cure="may this user mount? else use the URI that `--uri` prints",
             )

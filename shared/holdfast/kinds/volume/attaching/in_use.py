@@ -14,7 +14,7 @@ def in_use(path: Path, reason: str) -> AttachError:
     return AttachError(
         f"it is in use: {reason}",
         place=str(path),
-        cure="unmount it, end what has it open, then detach again",
+        cure="unmount it, stop what has it open, then detach again",
     )
 
 
