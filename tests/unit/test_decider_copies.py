@@ -8,6 +8,7 @@ import pytest
 from holdfast.config.model import ClusterFile
 from holdfast.failover_decider.operators.status import status
 from holdfast.failover_decider.placement.placement import choose
+from holdfast.failover_decider.standings.seen import SeenVolume, seen
 from holdfast.failover_decider.state import NodeView, State, initial
 from holdfast.timing import PROFILES
 from holdfast.wire import HandsPulse
@@ -60,15 +61,15 @@ def copy(standing: str, **more: Any) -> VolumePulse:
 
 
 def primary(*, phase: str = "streaming", **member: Any) -> VolumePulse:
-    seen = MemberPulse(node="beta", connected=phase != "away", phase=phase, **member)
-    return copy("in_sync", role="primary", in_sync=["alpha"], members=[seen])
+    beta = MemberPulse(node="beta", connected=phase != "away", phase=phase, **member)
+    return copy("in_sync", role="primary", in_sync=["alpha"], members=[beta])
 
 
 def test_a_copy_in_sync_comes_before_an_earlier_node_and_one_behind_is_refused() -> None:
     behind = copy("behind", in_sync=["beta"])
     choice = choose(state(cluster(), behind, copy("in_sync")), "g", NOW, [])
     assert choice.target == "beta"
-    assert "lacks acknowledged writes; beta has all" in choice.reasons("alpha")
+    assert "lacks acknowledged writes; beta has them all" in choice.reasons("alpha")
 
 
 @pytest.mark.parametrize(("read", "shown"), [(3, "behind"), (4, "behind"), (5, "in_sync")])
@@ -79,12 +80,20 @@ def test_status_believes_the_primary_over_a_copy_with_an_old_record(read: int, s
     assert [one.pulse.standing for one in told] == ["in_sync", shown]
 
 
+@pytest.mark.parametrize("read", [4, 5])
+def test_subscribers_are_not_told_the_view_of_a_deposed_primary_that_returns(read: int) -> None:
+    old = copy("in_sync", role="primary", epoch=4, record=read, in_sync=["alpha", "beta"])
+    new = copy("in_sync", role="primary", epoch=5, record=5, in_sync=["beta"])
+    *_, told = seen(state(cluster(), old, new), NOW)
+    assert told == SeenVolume("v", "degraded", "beta", 5, ["beta"], ["alpha"])
+
+
 def test_a_record_of_the_past_counts_on_nobody_but_the_newest_copy() -> None:
     """The bucket was restored: by it both are in sync, and beta was taken out since."""
     alpha, beta = copy("in_sync", epoch=6, record=4), copy("in_sync", epoch=4, record=4)
     choice = choose(state(cluster(), alpha, beta), "g", NOW, [], "beta")
     assert choice.target == "alpha"
-    assert "of the past (epoch 4): the copy on alpha is of epoch 6" in choice.reasons("beta")
+    assert "outdated (epoch 4): the copy on alpha is of epoch 6" in choice.reasons("beta")
     for known in (6, 0):  # as it is, and by a service that does not tell
         beta = copy("in_sync", epoch=4, record=known)
         assert choose(state(cluster(), alpha, beta), "g", NOW, [], "beta").target == "beta"
@@ -130,7 +139,7 @@ def test_among_copies_in_sync_one_that_lost_power_comes_last() -> None:
     [
         (copy("in_sync", problem="its disk failed (errno 5)"), "disk failed"),
         (copy("none"), "no copy of volume v on record"),
-        (None, "has not told"),
+        (None, "has not reported"),
     ],
 )
 def test_what_cannot_be_used_is_refused_with_the_reason(

@@ -187,15 +187,17 @@ def _node(view: NodeView, state: Literal["alive", "suspected", "dead", "off"]) -
 
 def _volume(volume: str, members: list[str], copies: dict[str, VolumePulse]) -> SeenVolume:
     """`copies`: what the nodes that are heard say. The newest record counts."""
-    newest = max(copies.values(), key=lambda copy: copy.record, default=None)
-    primary = next((node for node, copy in copies.items() if copy.role == "primary"), None)
-    if newest is None:
+    if not copies:
         return SeenVolume(volume, "unknown", None, 0, [], members)
-    told = copies[primary] if primary else newest
+    # A deposed primary that was cut off is heard again before it learns of its successor.
+    speaker, told = max(
+        copies.items(), key=lambda one: (one[1].record, one[1].role == "primary", one[1].epoch)
+    )
+    primary = speaker if told.role == "primary" else None
     whole = {*told.in_sync, *told.following}
     in_sync = [node for node in members if node in whole and node in copies]
     behind = [node for node in members if node not in in_sync]
     state: Literal["redundant", "degraded", "frozen"] = "degraded" if behind else "redundant"
     if told.frozen:
         state = "frozen"
-    return SeenVolume(volume, state, primary, newest.record, in_sync, behind)
+    return SeenVolume(volume, state, primary, told.record, in_sync, behind)
