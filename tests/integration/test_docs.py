@@ -39,11 +39,11 @@ def folder(tmp_path: Path) -> Iterator[Path]:
 def test_getting_started_is_one_session_that_works(folder: Path) -> None:
     said = run_session(blocks(STARTED, "sh"), folder, deadline=SESSION_DEADLINE)
     shown = {_shape(line) for line in said.splitlines()}
-    excerpt = [line for block in blocks(ROOT / "README.md", "text") for line in block.splitlines()]
+    excerpt = [line for block in blocks(STARTED, "text") for line in block.splitlines()]
     promised = [line for line in excerpt if line.startswith(("✓", "    ", "│ ✓"))]
     assert len(promised) >= 8
     missing = [line for line in promised if _shape(line) not in shown]
-    assert not missing, "README.md shows what the demonstration does not print"
+    assert not missing, "the page shows what the demonstration does not print"
 
 
 def _shape(line: str) -> str:
@@ -73,7 +73,8 @@ def test_every_page_says_why_a_block_is_not_run() -> None:
         assert set(fences[1::2]) <= {""}, page
 
 
-LINKED = sorted({*PAGES, *DOCS.rglob("*.md"), *ROOT.glob("shared/holdfast/kinds/*/README.md")})
+BESIDE_THE_CODE = [*ROOT.glob("shared/**/*.md"), *ROOT.glob("services/**/*.md")]
+LINKED = sorted({*PAGES, *DOCS.rglob("*.md"), *BESIDE_THE_CODE})
 
 
 @pytest.mark.parametrize("page", LINKED, ids=lambda page: str(page.relative_to(ROOT)))

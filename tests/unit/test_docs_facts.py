@@ -1,5 +1,6 @@
 """What the documentation states as fact is what the code holds."""
 
+import ast
 import configparser
 import re
 import tomllib
@@ -98,6 +99,28 @@ def test_names_in_the_failure_guide_exist_in_the_code() -> None:
     names = set(re.findall(r"`([a-z]+(?:_[a-z]+)+)`", _text("failures.md")))
     assert len(names) > 30
     assert not {name for name in names if not re.search(rf"\b{name}\b", code)}
+
+
+def test_sections_that_messages_name_exist() -> None:
+    named = {
+        (page, heading)
+        for part in ("services", "shared")
+        for path in (ROOT / part).rglob("*.py")
+        if "docs/" in (source := path.read_text("utf-8"))
+        for node in ast.walk(ast.parse(source))
+        if isinstance(node, ast.Constant) and isinstance(node.value, str)
+        for heading, page in re.findall(r"`([A-Z][^`]+)` in docs/([\w-]+\.md)", node.value)
+    }
+    assert len(named) > 5
+    assert not {(page, heading) for page, heading in named if f"# {heading}\n" not in _text(page)}
+
+
+def test_the_figures_of_the_readme_are_those_of_the_benchmark() -> None:
+    readme = (ROOT / "README.md").read_text("utf-8").partition("## How fast it is")[2]
+    medians = re.findall(r"\*\*(\d+\.\d+)\*\*", _text("benchmarks/failover.md"))
+    shown = re.findall(r"\| (\d+\.\d+) (?=\|)", readme)
+    assert len(shown) == 5
+    assert set(shown) <= set(medians)
 
 
 def test_every_kind_has_a_page_that_the_list_of_resources_links_to() -> None:

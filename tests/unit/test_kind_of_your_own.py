@@ -19,7 +19,7 @@ KNOWN = ResourceState(state="running", instance="epoch:1.1", starts=1)
 async def test_the_example_is_found_started_watched_and_stopped(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    for block in blocks(DOCS / "resources.md", "python"):
+    for block in blocks(DOCS / "own-kind.md", "python"):
         named = re.match(r"# (flag_kind/\w+\.py)", block)
         assert named
         (tmp_path / named[1]).parent.mkdir(exist_ok=True)

@@ -1,4 +1,4 @@
-"""Measures the examples again, and writes their rows into the table of docs/examples/README.md."""
+"""Measures the examples again, and writes their rows into docs/benchmarks/examples.md."""
 
 import argparse
 import re
@@ -12,7 +12,7 @@ from tests.lab.examples.scenario import serving
 from tests.lab.examples.software import ALL, EXAMPLES
 from tests.lab.machines import need
 
-PAGE = EXAMPLES / "README.md"
+PAGE = EXAMPLES.parent / "benchmarks/examples.md"
 
 
 def measure(software, profile):
