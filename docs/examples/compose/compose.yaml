@@ -1,10 +1,10 @@
 # PostgreSQL in a container, on a replicated volume and with an address of its own: two hosts and a
-# witness. This folder lies on all three machines; `.env` says which one it is. Then, on each:
+# witness. Copy this folder to all three machines, and name each in `.env`. Then, on each:
 #
 #   docker compose up --detach
 #
-# docs/containers.md tells the rest. What the group consists of, cluster.toml says. Its containers
-# are siblings of these: they are made by the same engine, and run on when these are restarted.
+# See docs/containers.md. cluster.toml defines the group. Its containers are siblings of these: the
+# same engine runs them, and they keep running when these are restarted.
 
 x-holdfast: &holdfast
   image: holdfast:dev
@@ -89,7 +89,7 @@ services:
     profiles: [witness]
     command: ["holdfast.notifier"]
 
-  # It serves the volume. To restart it is to take the disk away from the database.
+  # It serves the volume. Restarting it takes the disk away from the database.
   storage:
     <<: *holdfast
     profiles: [host]

@@ -35,7 +35,7 @@ def stays_wrong(world: "World") -> None:
             world.on_record = partial(_stall_at_a_start, world)
     # With the lease alone, hands that stay dead are not covered: DESIGN.md of recovery.
     if kind == "hands gone" and (node.fence or node.watchdog):
-        world.seen["a host stays without hands"] += 1
+        world.seen["a host stays without recovery"] += 1
         world.without_hands.add(place.name)
         if len(node.fence) == 1 and apart.random() < 0.5:
             world.rests_from = world.engine.now + CALM_AFTER + 1.0
