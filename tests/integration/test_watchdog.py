@@ -148,7 +148,7 @@ async def test_an_operator_vouches_for_a_host_that_nothing_else_proves_dead(
     await cluster.lead_from("witness")
     alive = await run(cluster.holdfast("fence", "confirm", owner), timeout=60)
     assert alive[0] == 1
-    assert "it is heard" in alive[1]
+    assert "it is alive" in alive[1]
     began = await cluster.kill_host(other)
     await cluster.seen("node_suspected", since=began, node=other)
 

@@ -182,8 +182,9 @@ def test_a_container_and_a_compose_project_are_taken_over(tmp_path):
         # Ctrl-C undoes the first step; after a kill the next command goes on with it.
         beta.run(WALL)
         for signal, stays in (("INT", False), ("KILL", True)):
-            waits = f"set -m; {site.command} {asked} --timeout 5m >/dev/null 2>&1 & echo $!"
-            pid = beta.run(waits).strip()
+            # Started in the background, or by a test run that was, it would ignore SIGINT.
+            waits = f"env --default-signal=INT {site.command} {asked} --timeout 5m"
+            pid = beta.run(f"{waits} >/dev/null 2>&1 & echo $!").strip()
             site.until(beta, f"ip -o address | grep {ADDRESS}/")
             beta.run(f"kill -{signal} {pid}")
             site.until(beta, f"! kill -0 {pid}")
