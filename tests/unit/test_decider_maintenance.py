@@ -26,6 +26,7 @@ from holdfast.events.system import OperatorRequest
 from holdfast.failover_decider.messages import LeadAsked, StandingSeen, Windows
 from holdfast.failover_decider.operators.calendar import open_windows
 from holdfast.failover_decider.operators.status import status
+from holdfast.failover_decider.operators.suspending import CATCHES_UP
 from holdfast.ownership import Phase
 from holdfast.wire import Begun, LeadRequest, MarkStatus, Refused
 from tests.support.decider_world import World, cluster
@@ -296,6 +297,16 @@ def test_a_node_on_which_much_fails_becomes_the_last_choice() -> None:
     world.run(1.0)
     assert not marks(world)
     assert isinstance(world.clear("node", "alpha"), Refused), "nothing is held against it"
+
+
+def test_a_new_leader_does_not_deny_a_maintenance_that_it_may_not_have_seen_yet() -> None:
+    world = running()
+    early = world.maintain("node", "alpha", on=False)
+    assert isinstance(early, Refused)
+    assert early.transient
+    world.run(CATCHES_UP)
+    late = world.maintain("node", "alpha", on=False)
+    assert late == Refused(reason="node alpha is not in maintenance")
 
 
 def test_the_last_good_node_is_never_quarantined() -> None:

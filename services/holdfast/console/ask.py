@@ -39,6 +39,16 @@ async def ask(
     return reply
 
 
+async def ask_patiently(bus: Bus, request: StandingRequest, timeout: float) -> Begun | Refused:
+    """As `ask`, but a transient refusal is waited out for up to `timeout` s."""
+    deadline = monotonic() + timeout
+    while True:
+        reply = await ask(bus, request)
+        if not (isinstance(reply, Refused) and reply.transient and monotonic() < deadline):
+            return reply
+        await asyncio.sleep(POLL)
+
+
 async def status_where(
     bus: Bus, wanted: Callable[[StatusReply], bool], timeout: float
 ) -> StatusReply | None:

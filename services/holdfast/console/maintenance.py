@@ -10,7 +10,7 @@ from rich.markup import escape
 from rich.table import Table
 
 from holdfast.bus.bus import Bus
-from holdfast.console.ask import ask, status_where
+from holdfast.console.ask import ask_patiently, status_where
 from holdfast.console.connection import Unreachable
 from holdfast.console.times import duration
 from holdfast.console.verdict import why_not_in_force
@@ -207,7 +207,7 @@ async def _carry_out(
 
 async def stored(bus: Bus, request: MaintenanceRequest | ClearRequest) -> dict[str, Any]:
     """Ask, and wait until it is stored, for only then it counts."""
-    reply = await ask(bus, request)
+    reply = await ask_patiently(bus, request, STORED_WITHIN)
     if isinstance(reply, Refused):
         return {"done": False, "incident": None, "reason": reply.reason}
     begins = isinstance(request, MaintenanceRequest) and request.action == "on"

@@ -158,3 +158,5 @@ class Refused(Message, frozen=True, kw_only=True, tag="refused"):
     """A request that was not carried out, and why."""
 
     reason: Reason
+    transient: bool = False
+    """The obstacle passes by itself within seconds, so the request may be repeated."""

@@ -9,6 +9,7 @@ from holdfast.events.system import OperatorRequest
 from holdfast.failover_decider.messages import Answer, StandingAsked
 from holdfast.failover_decider.moves.writing import write
 from holdfast.failover_decider.operators import standing
+from holdfast.failover_decider.operators.suspending import CATCHES_UP
 from holdfast.failover_decider.placement.placement import marked
 from holdfast.failover_decider.state import GroupView, State, Trail
 from holdfast.failover_decider.turn import Turn
@@ -22,9 +23,10 @@ from holdfast.wire.leases import LONGEST_WORK
 def on_standing_asked(turn: Turn, asked: StandingAsked) -> None:
     """Begin what is asked, or refuse it."""
     request = asked.request
-    reason = _impossible(turn, request)
+    early = _too_early(turn, request)
+    reason = early or _impossible(turn, request)
     if reason is not None:
-        turn.do(Answer(asked.number, Refused(reason=reason)))
+        turn.do(Answer(asked.number, Refused(reason=reason, transient=early is not None)))
         return
     root = turn.emit(_said(request), standing.entity(Scope(request.scope), request.name))
     match request:
@@ -35,12 +37,25 @@ def on_standing_asked(turn: Turn, asked: StandingAsked) -> None:
     turn.do(Answer(asked.number, Begun(incident=root.incident, target=None)))
 
 
-def _impossible(turn: Turn, request: MaintenanceRequest | ClearRequest) -> str | None:
+def _too_early(turn: Turn, request: MaintenanceRequest | ClearRequest) -> str | None:
     state = turn.state
     if not state.leading:
         return "this decider is no longer the leader: try again"
     if not standing.ready(turn):
         return "another change of maintenance or quarantine is being stored: try again"
+    if (
+        isinstance(request, MaintenanceRequest)
+        and request.action == "off"
+        and not marked(state, "maintenance", request.scope, request.name)
+        and turn.now - state.leading_since < CATCHES_UP
+    ):
+        # Most often right after work on the network, which has held up the watch of the bucket.
+        return "the leader is new, and may not know of this maintenance yet: try again"
+    return None
+
+
+def _impossible(turn: Turn, request: MaintenanceRequest | ClearRequest) -> str | None:
+    state = turn.state
     match request:
         case MaintenanceRequest(drain=True, scope=scope) if scope != Scope.NODE:
             return f"only a node can be drained, not a {scope}"
