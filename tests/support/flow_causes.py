@@ -100,15 +100,15 @@ async def cannot_stop(cluster: FlowCluster, source: str, target: str) -> None:
 
 
 async def reboots(cluster: FlowCluster, source: str, target: str) -> None:
-    """It is killed, and boots once it is suspected and its fence device has been asked in vain,
-    before its silence has led to more.
+    """It is killed, and boots once it is suspected, before its silence has led to more.
 
-    How fast a machine boots is no part of this: one may be back before anybody misses it.
+    It must be back within the lease. So the leader is asked: its events can be seconds late.
     """
-    began = wall_time()
     await cluster.local.place(source).kill()
-    asked = event("fence_finished", action="status", outcome="failed")
-    await cluster.seen_where(asked, what="to be asked for", since=began, timeout=ENDED_WITHIN)
+    await cluster.status_where(
+        lambda status: any(one.node == source and one.state != "alive" for one in status.nodes),
+        f"{source} is suspected",
+    )
     await cluster.local.place(source).start()
 
 
