@@ -6,12 +6,12 @@ NAMES = {
     "device": "a fence device each (`device`)",
     "watchdog": "a watchdog each, which really kills its host (`watchdog`)",
     "lease-only": "nothing but their leases (`lease-only`)",
-    "deafen": "a host hears nobody (`deafen`)",
-    "mute": "a host is heard by nobody (`mute`)",
+    "deafen": "a host receives nothing (`deafen`)",
+    "mute": "a host can send nothing (`mute`)",
     "isolate": "a host is cut off (`isolate`)",
     "freeze": "a host is frozen (`freeze`)",
     "stall": "everything on a host stalls for 5 s (`stall`)",
-    "outage": "a switch fails for everybody (`outage`)",
+    "outage": "a switch fails for all places (`outage`)",
     "loss": "up to 30 % of all packets are lost (`loss`)",
     "path cut": "one of two networks: cut",
     "path flap": "one of two networks: flapping",
@@ -31,16 +31,18 @@ An *overlap* is two owners at once. External probes query each host every 50 ms 
 processes can run. Each host has its own journal, so a second owner would serve and be detected.
 `make network` confirms this by starting one on purpose.
 
-| hosts have | runs | moves | overlaps | longest outage, s |
-|---|---|---|---|---|
+| hosts have | runs | moves | overlaps |
+|---|---|---|---|
 {by_fencing}
 
-| fault | runs | moves | overlaps | longest outage, s |
-|---|---|---|---|---|
+| fault | runs | moves | overlaps |
+|---|---|---|---|
 {by_fault}
 
-When the whole network fails, the outage lasts as long as the fault, plus a restart if the lease
-expired. Without fencing, an owner frozen past its lease is killed when it wakes. It ran alongside
+[Fencing](../fencing.md) says how long a takeover takes. When the whole network fails, the outage
+lasts as long as the fault, plus a restart if the lease expired.
+
+Without fencing, an owner frozen past its lease is killed when it wakes. It ran alongside
 its successor for at most {awake:.2f} s, which is the [risk of
 lease-only](../fencing.md#without-fence-devices); more than one second counts as an overlap.
 [network-soak.json](network-soak.json) has all runs.

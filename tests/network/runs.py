@@ -89,14 +89,13 @@ def summary(runs: list[Run]) -> Summary:
 
 
 def table(runs: list[Run], by: Callable[[Run], str]) -> Iterator[str]:
-    """Rows of the page: what, runs, moves, overlaps, longest outage in seconds."""
+    """Rows of the page: what, runs, moves, overlaps."""
     parts: defaultdict[str, list[Run]] = defaultdict(list)
     for run in runs:
         parts[by(run)].append(run)
     for name, part in sorted(parts.items()):
         figures = summary(part)
-        counts = f"{figures.runs} | {figures.moves} | {figures.overlaps}"
-        yield f"| {name} | {counts} | {figures.longest_outage:.1f} |"
+        yield f"| {name} | {figures.runs} | {figures.moves} | {figures.overlaps} |"
 
 
 def told(runs: list[Run]) -> Iterator[str]:
