@@ -11,6 +11,7 @@ from holdfast.bus.credentials import CredentialsMissing, bus_of
 from holdfast.bus.store import OwnershipStore, ensure_streams, move_stream_leaders
 from holdfast.config.load import load
 from holdfast.console.certificates import issue_missing
+from holdfast.local.stopping import end
 from holdfast.ownership import OwnershipRecord
 from holdfast.record.outbox import Outbox
 from holdfast.wire import MonitorPulse
@@ -64,9 +65,7 @@ async def test_the_decider_can_do_its_work_with_its_own_permissions(
     publishing = asyncio.create_task(outbox.run())
     outbox.emit(draft(1))
     assert await outbox.flush(5)
-    for task in (watch, publishing):
-        task.cancel()
-    await asyncio.gather(watch, publishing, return_exceptions=True)
+    await end(watch, publishing)
     outbox.close()
     assert not any("Permissions Violation" in server.log for server in servers)
 

@@ -24,6 +24,7 @@ from holdfast.events.examples import examples, record
 from holdfast.events.health import HealthSignal
 from holdfast.events.sentences import describe
 from holdfast.events.system import ChannelState, NotificationFailed, NotificationSent
+from holdfast.local.stopping import end
 from holdfast.notifier import core
 from holdfast.notifier.channels import SendFailed, open_channel, webhook
 from holdfast.notifier.channels.webhook import Webhook
@@ -109,14 +110,8 @@ async def running(
     try:
         yield rejected
     finally:
-        left = set(tasks)
-        async with asyncio.timeout(20):
-            while left:  # a cancellation can be lost within nats-py's use of wait_for
-                for task in left:
-                    task.cancel()
-                _, left = await asyncio.wait(left, timeout=0.2)
-        ended = await asyncio.gather(*tasks, return_exceptions=True)
-        assert all(isinstance(result, asyncio.CancelledError) for result in ended), ended
+        await end(*tasks)
+        assert all(task.cancelled() for task in tasks), tasks
         if back:
             await intake.give_back()
             await bus.flush()

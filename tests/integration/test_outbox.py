@@ -4,7 +4,6 @@ import asyncio
 import signal
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable
-from contextlib import suppress
 from pathlib import Path
 
 import pytest
@@ -12,6 +11,7 @@ import pytest
 from holdfast.bus.bus import Bus
 from holdfast.bus.store import ensure_streams
 from holdfast.events import CONTENT_TYPE
+from holdfast.local.stopping import end
 from holdfast.record.outbox import Outbox
 from tests.support.buses import MakeBus
 from tests.support.events import draft
@@ -35,9 +35,8 @@ async def make_outbox(tmp_path: Path) -> AsyncIterator[MakeOutbox]:
 
     yield make
     for task, outbox in running:
-        task.cancel()
-        with suppress(asyncio.CancelledError):
-            await task
+        await end(task)
+        assert task.cancelled()
         outbox.close()
 
 

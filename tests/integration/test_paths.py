@@ -11,6 +11,7 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.bus.paths import Paths
 from holdfast.config.model import ClusterFile
+from holdfast.local.stopping import end
 from holdfast.sections import PRIMARY
 from holdfast.wire import Claim, HandsPulse, LeaseRequest, LeaseTerm, MonitorPulse, Vote
 from tests.support.buses import MakeBus
@@ -69,9 +70,7 @@ async def two(make_nats: MakeServers, make_bus: MakeBus) -> AsyncIterator[TwoPla
     await there.flush()
     await until(made.all_up, what="both paths are up")
     yield made
-    for task in tasks:
-        task.cancel()
-    await asyncio.gather(*tasks, return_exceptions=True)
+    await end(*tasks)
 
 
 def pulse() -> HandsPulse:

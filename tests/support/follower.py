@@ -12,6 +12,7 @@ from holdfast.bus.bus import Bus
 from holdfast.console.connection import Unreachable
 from holdfast.console.feed import Live, replay
 from holdfast.events import Envelope, MalformedEvent, decode_envelope
+from holdfast.local.stopping import end
 
 OVERLAP = timedelta(seconds=60)
 AGAIN_AFTER = 0.5
@@ -68,12 +69,10 @@ class Follower:
 
     async def close(self) -> None:
         """Follow no more."""
+        await end(*self._tasks)
         for task in self._tasks:
-            task.cancel()
-        results = await asyncio.gather(*self._tasks, return_exceptions=True)
-        for result in results:
-            if isinstance(result, Exception):
-                raise result
+            if not task.cancelled():
+                task.result()
 
     def since(self, began: str) -> list[Seen]:
         """Every event whose own time is `began` (RFC 3339, of this machine) or later."""

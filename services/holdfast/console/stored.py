@@ -10,6 +10,7 @@ from holdfast.bus.bus import Bus
 from holdfast.bus.subjects import EVENT_STREAM, EVENTS
 from holdfast.console.patience import Patience
 from holdfast.errors import HoldfastError
+from holdfast.local.stopping import cancellable
 
 BATCH = 500
 TIMEOUT = 10.0
@@ -69,7 +70,9 @@ async def _from(
         else:
             left = last - first + 1
         while left > 0:
-            for message in await consumer.fetch(min(BATCH, left), timeout=TIMEOUT):
+            with cancellable():
+                messages = await consumer.fetch(min(BATCH, left), timeout=TIMEOUT)
+            for message in messages:
                 at = message.metadata.sequence.stream
                 # A replica that is behind has nothing pending, but has not come to `last`.
                 left = message.metadata.num_pending if last is None else last - at

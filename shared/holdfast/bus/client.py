@@ -12,9 +12,11 @@ from typing import Any
 
 import nats.errors
 from nats.aio.client import Client
+from nats.aio.msg import Msg
 
 from holdfast.bus.transport import AbortingTransport
 from holdfast.errors import HoldfastError
+from holdfast.local.stopping import cancellable
 
 TESTED = Path(sysconfig.get_path("data")) / "share/holdfast/constraints.txt"
 """The versions that Holdfast is tested with; it is installed with them."""
@@ -55,6 +57,16 @@ class FailFastClient(Client):
                 cure="install the version that Holdfast is tested with: "
                 f"{sys.executable} -m pip install --constraint {TESTED} nats-py",
             )
+
+    async def request(self, *args: Any, **kwargs: Any) -> Msg:
+        """As nats-py's, but a cancellation that meets the answer is not lost."""
+        with cancellable():
+            return await super().request(*args, **kwargs)
+
+    async def flush(self, *args: Any, **kwargs: Any) -> None:
+        """As nats-py's, but a cancellation that meets the answer is not lost."""
+        with cancellable():
+            await super().flush(*args, **kwargs)
 
     def give_up_requests(self) -> None:
         """Whoever waits for an answer on the lost connection hears of its end now."""

@@ -98,7 +98,7 @@ class Connection:
         try:
             async with asyncio.timeout(timeout):
                 if self.connected:
-                    await self.client.flush(timeout)  # type: ignore[arg-type]
+                    await self.client.flush(timeout)
                 await self.client.close()
         except (TimeoutError, nats.errors.Error):
             _log.warning("the bus did not take everything before it was closed")

@@ -17,6 +17,7 @@ from nats.errors import TimeoutError as NoMessage
 from holdfast import ids
 from holdfast.bus import jetstream
 from holdfast.bus.bus import Bus, BusError
+from holdfast.local.stopping import cancellable
 
 CALL_TIMEOUT = 2.0
 HEARTBEAT = 1.0
@@ -97,7 +98,8 @@ class Watch:
         expected = 1
         while True:
             try:
-                message = await inbox.next_msg(timeout=SILENCE)
+                with cancellable():
+                    message = await inbox.next_msg(timeout=SILENCE)
             except NoMessage:
                 return
             if not message.reply.startswith("$JS.ACK."):

@@ -1,8 +1,9 @@
 """Work beside a wish to stop: cut short by it, or given time to finish; and the end of tasks."""
 
 import asyncio
+import contextlib
 import logging
-from collections.abc import Coroutine
+from collections.abc import Coroutine, Iterator
 from typing import Any
 
 CANCEL_AGAIN = 0.5
@@ -50,6 +51,24 @@ async def end(*tasks: asyncio.Task[Any]) -> None:
             _, pending = await asyncio.wait(pending, timeout=CANCEL_AGAIN)
     for task in pending:
         _log.error("task %s does not end", task.get_name())
+
+
+@contextlib.contextmanager
+def cancellable() -> Iterator[None]:
+    """Raise a cancellation that was lost inside: in a library's asyncio.wait_for, see `end`.
+
+    Ctrl-C, a task group and asyncio.timeout each cancel only once.
+    """
+    task = asyncio.current_task()
+    assert task is not None
+    before = task.cancelling()
+    try:
+        yield
+    except Exception:
+        if task.cancelling() <= before:
+            raise
+    if task.cancelling() > before:
+        raise asyncio.CancelledError
 
 
 async def _either(

@@ -100,7 +100,8 @@ class DrbdAgent:
                     _log.warning("volume %s: %s", self._member.volume, error.problem)
             self._changed()
             with contextlib.suppress(TimeoutError):
-                await asyncio.wait_for(self._news.wait(), self._pace(LOOK_EVERY))
+                async with asyncio.timeout(self._pace(LOOK_EVERY)):
+                    await self._news.wait()
 
     def _pace(self, seconds: float) -> float:
         member = self._member
