@@ -61,6 +61,15 @@ def test_it_moves_at_its_time_because_of_the_latest_request(world):
     assert (world.record().owner, ending(world)) == ("beta", "it has begun")
 
 
+def test_a_request_that_meets_the_write_of_another_may_be_repeated(world):
+    request = ScheduleRequest(group="g0", at=AT, target=None, operator="ann")
+    for number in (1, 2):
+        world.feed(world.leader(), ScheduleAsked(number, request, AT - 3600))
+    assert world.answers.pop(2).transient
+    world.run(0.5)
+    assert not ask(world, group="unknown").transient
+
+
 @pytest.mark.parametrize("ticks", range(5))
 def test_it_moves_once_whenever_the_leader_dies(world, ticks):
     ask(world)

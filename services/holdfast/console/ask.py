@@ -39,7 +39,9 @@ async def ask(
     return reply
 
 
-async def ask_patiently(bus: Bus, request: StandingRequest, timeout: float) -> Begun | Refused:
+async def ask_patiently(
+    bus: Bus, request: ScheduleRequest | StandingRequest, timeout: float
+) -> Begun | Refused:
     """As `ask`, but a transient refusal is waited out for up to `timeout` s."""
     deadline = monotonic() + timeout
     while True:

@@ -4,7 +4,7 @@ from datetime import datetime, timedelta
 
 from holdfast.bus.bus import Bus
 from holdfast.console import times
-from holdfast.console.ask import ask, status_where
+from holdfast.console.ask import ask_patiently, status_where
 from holdfast.errors import HoldfastError
 from holdfast.typed.moments import coming
 from holdfast.wire import Refused, ScheduledStatus, ScheduleRequest, StatusReply
@@ -34,7 +34,7 @@ def described(one: ScheduledStatus) -> str:
 
 async def store(bus: Bus, request: ScheduleRequest, timeout: float) -> tuple[str | None, str]:
     """Ask, and wait until it is stored: its incident (None if it is not), and a sentence."""
-    reply = await ask(bus, request)
+    reply = await ask_patiently(bus, request, timeout)
     if isinstance(reply, Refused):
         return None, f"refused: {reply.reason}"
     wanted = [] if request.at is None else [reply.incident]

@@ -28,6 +28,10 @@ GRACE = 600.0
 
 def on_asked(turn: Turn, asked: ScheduleAsked) -> None:
     """Schedule one, or call it off. It counts once it is stored, which `status` shows."""
+    if not standing.ready(turn):
+        reason = "another change is being stored, or the leader has changed: try again"
+        turn.do(Answer(asked.number, Refused(reason=reason, transient=True)))
+        return
     request = asked.request
     stored = turn.state.standing.stored.switchovers
     known = next((one for one in stored if one.group == request.group), None)
@@ -128,8 +132,6 @@ def _needless(state: State, one: Switchover) -> str:
 
 def _impossible(turn: Turn, request: ScheduleRequest, known: Switchover | None, wall: float) -> str:
     state, name = turn.state, request.group
-    if not standing.ready(turn):
-        return "another change is being stored, or the leader has changed: try again"
     if known is not None and _decided(state, known):
         return f"the scheduled switchover of {name} has just begun"
     if request.at is None:
