@@ -8,7 +8,7 @@ STAMP := $(VENV)/.installed
 # compiles some hundred files, while its lease runs out.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo compose-demo test test-newest test-oldest constraints check soak-part soak-all compose chaos drills fencing network network-soak volumes postgres lab lab-all traces simulation simulate crash crash-replay soak model bench generate clean
+.PHONY: demo compose-demo test test-newest test-oldest constraints check soak-part soak-all compose-part compose chaos drills fencing network network-soak volumes postgres lab lab-all traces simulation simulate crash crash-replay soak model bench generate clean
 
 $(STAMP): pyproject.toml constraints.txt
 	$(PYTHON) -m venv $(VENV)
@@ -75,8 +75,13 @@ soak-all: $(STAMP)
 	tests/soak-all $(SUITES)
 
 # The cluster in containers (docker, docker-compose): one project, and beside it what needs none.
-compose: $(STAMP)
-	$(BIN)/pytest -n 2 --dist loadgroup -m compose tests/compose
+# The rest runs alone: beside another cluster a restart of recovery can outlast its lease.
+ALONE := tests/compose/test_compose_failure.py tests/compose/test_hosts.py
+compose-part: $(STAMP)
+	$(BIN)/pytest -n 2 --dist loadgroup -m compose tests/compose $(addprefix --ignore=,$(ALONE))
+
+compose: compose-part
+	$(BIN)/pytest $(ALONE)
 
 # Any one process killed at every step of every flow; volumes and policies; some two hours.
 chaos: $(STAMP)
