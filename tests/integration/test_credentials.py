@@ -66,6 +66,7 @@ async def test_the_decider_can_do_its_work_with_its_own_permissions(
     outbox.emit(draft(1))
     assert await outbox.flush(5)
     await end(watch, publishing)
+    assert all(task.done() for task in (watch, publishing))
     outbox.close()
     assert not any("Permissions Violation" in server.log for server in servers)
 

@@ -71,6 +71,7 @@ async def two(make_nats: MakeServers, make_bus: MakeBus) -> AsyncIterator[TwoPla
     await until(made.all_up, what="both paths are up")
     yield made
     await end(*tasks)
+    assert all(task.done() for task in tasks), tasks
 
 
 def pulse() -> HandsPulse:
