@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator
 from dataclasses import dataclass
-from typing import TYPE_CHECKING, Annotated, ClassVar, Self
+from typing import TYPE_CHECKING, Annotated, ClassVar, Literal, Self
 
 from msgspec import Meta
 
@@ -24,6 +24,38 @@ class Fault:
     key: str
     problem: str
     cure: str
+
+
+ClaimType = Literal[
+    "address",
+    "container",
+    "device",
+    "domain",
+    "file",
+    "mountpoint",
+    "project",
+    "unit",
+    "volume",
+    "volume_group",
+]
+
+
+@dataclass(frozen=True, slots=True)
+class Claim:
+    """A thing that a resource starts and stops, and that no other resource may have.
+
+    `name` is in normal form (`holdfast.kinds.claiming`); `key` is the section's key that names it.
+    """
+
+    type: ClaimType
+    name: str
+    key: str
+    provides: bool = False
+    """The resource only makes the device available: another one of its group may mount it."""
+    part: str = ""
+    """The btrfs subvolume: one group may mount several of one device."""
+    shared: bool = False
+    """Several hosts may mount the device at once: read-only, or with a cluster file system."""
 
 
 class ProcessCheck(KindSection, frozen=True, kw_only=True, tag="process"):
@@ -91,6 +123,10 @@ class ResourceSection(KindSection, frozen=True, kw_only=True):
 
     def listens(self) -> list[tuple[str, int]]:
         """Addresses and TCP ports of the node that it needs for itself; "" is every address."""
+        return []
+
+    def claims(self) -> list[Claim]:
+        """What the resource needs for itself alone. Call `on_node` first."""
         return []
 
     def commands(self) -> "CommandResource | None":

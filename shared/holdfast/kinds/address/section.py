@@ -6,7 +6,8 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from holdfast.kinds.section import Fault, ResourceSection
+from holdfast.kinds import claiming
+from holdfast.kinds.section import Claim, Fault, ResourceSection
 
 
 class AddressResource(
@@ -21,6 +22,10 @@ class AddressResource(
 
     address: Annotated[str, Meta(min_length=2, max_length=64)]
     interface: Annotated[str, Meta(min_length=1, max_length=15)] | None = None
+
+    def claims(self) -> list[Claim]:
+        """The address, on whichever interface."""
+        return claiming.address(self.address, "address")
 
     def ending(self) -> object:
         """The address is removed wherever it is."""

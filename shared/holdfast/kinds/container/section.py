@@ -9,7 +9,7 @@ from msgspec import Meta
 
 from holdfast.kinds import adoptable
 from holdfast.kinds.container.words import BadWord, mount, port
-from holdfast.kinds.section import Fault
+from holdfast.kinds.section import Claim, Fault
 from holdfast.sections import Command
 
 _NAME = re.compile(r"[a-zA-Z0-9][a-zA-Z0-9_.-]+")
@@ -72,6 +72,12 @@ class ContainerResource(
         """Those that it publishes."""
         published = map(port, self.ports)
         return [(one.address, one.outside) for one in published if one.protocol == "tcp"]
+
+    def claims(self) -> list[Claim]:
+        """The container, or the Compose project."""
+        if self.compose is not None:
+            return [Claim("project", self.project_name, "project" if self.project else "compose")]
+        return [Claim("container", self.name, "name")] if self.name else []
 
     def ending(self) -> object:
         """What is stopped, and who is asked to."""

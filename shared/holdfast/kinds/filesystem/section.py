@@ -10,9 +10,10 @@ import msgspec
 from msgspec import Meta
 
 from holdfast.events.fields import Name
+from holdfast.kinds import claiming
 from holdfast.kinds.command.section import CommandResource
 from holdfast.kinds.filesystem.task import SOCKET, TASK, Task, on_node
-from holdfast.kinds.section import Fault, ResourceSection
+from holdfast.kinds.section import Claim, Fault, ResourceSection
 from holdfast.sections import Positive
 from holdfast.structs import replace
 
@@ -73,6 +74,14 @@ class FilesystemResource(
         """As it is there."""
         task = on_node(Task(mountpoint=self.mountpoint, device=self.device or ""), node)
         return replace(self, mountpoint=task.mountpoint, device=task.device or None)
+
+    def claims(self) -> list[Claim]:
+        """The mount point, and the volume or block device."""
+        how = self.type or "", self.options or ""
+        point = claiming.mountpoint(self.mountpoint, "mountpoint")
+        if self.volume:
+            return [*point, claiming.mounted(Claim("volume", self.volume, "volume"), *how)]
+        return [*point, *claiming.source(self.device or "", "device", *how)]
 
     def ending(self) -> object:
         """What is unmounted from where."""

@@ -9,7 +9,8 @@ from typing import Annotated
 from msgspec import Meta
 
 from holdfast.kinds.command.section import CommandResource
-from holdfast.kinds.section import Fault, ResourceSection
+from holdfast.kinds.ocf.claims import claims_of
+from holdfast.kinds.section import Claim, Fault, ResourceSection
 from holdfast.sections import Positive
 
 ROOT = Path("/usr/lib/ocf")
@@ -76,6 +77,10 @@ class OcfResource(
     def files(self) -> list[str]:
         """The agent."""
         return [str(self.program)]
+
+    def claims(self) -> list[Claim]:
+        """What the parameters of a well-known agent name."""
+        return claims_of(self.program.name, self.texts())
 
     def ending(self) -> object:
         """The agent, and with what it is called."""

@@ -6,8 +6,8 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from holdfast.kinds import adoptable
-from holdfast.kinds.section import Fault
+from holdfast.kinds import adoptable, claiming
+from holdfast.kinds.section import Claim, Fault
 
 SUFFIXES = ("service", "socket", "timer", "target", "mount", "path", "slice", "scope", "swap")
 _NAME = re.compile(r"[A-Za-z0-9:_.\\@-]+")
@@ -35,6 +35,10 @@ class SystemdResource(
         """The unit, where packages put it; of an instance, its template."""
         template = f"{self.name.partition('@')[0]}@.{self.name.rpartition('.')[2]}"
         return [f"/lib/systemd/system/{template if '@' in self.name else self.name}"]
+
+    def claims(self) -> list[Claim]:
+        """The unit; of a mount unit, its mount point too."""
+        return claiming.unit(self.name, "unit")
 
     def ending(self) -> object:
         """The unit that is stopped."""

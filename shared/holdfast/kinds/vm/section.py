@@ -6,7 +6,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from holdfast.kinds.section import Fault, ResourceSection
+from holdfast.kinds.section import Claim, Fault, ResourceSection
 from holdfast.sections import Positive
 
 _NAME = re.compile(r"\w[\w.+:@ -]*(?<! )", re.ASCII)
@@ -28,6 +28,10 @@ class VmResource(ResourceSection, frozen=True, kw_only=True, tag="vm"):
     def carries_state(self) -> bool:
         """Its memory, if there is a folder for it."""
         return self.memory_dir is not None
+
+    def claims(self) -> list[Claim]:
+        """The domain."""
+        return [Claim("domain", self.domain, "domain")]
 
     def ending(self) -> object:
         """The domain that is stopped."""

@@ -3,7 +3,7 @@
 from typing import ClassVar
 
 from holdfast.events.fields import Name
-from holdfast.kinds.section import ResourceSection
+from holdfast.kinds.section import Claim, ResourceSection
 
 
 class VolumeResource(ResourceSection, frozen=True, kw_only=True, tag="volume"):
@@ -11,6 +11,10 @@ class VolumeResource(ResourceSection, frozen=True, kw_only=True, tag="volume"):
 
     brings_data: ClassVar[bool] = True
     volume: Name
+
+    def claims(self) -> list[Claim]:
+        """The volume, which a file system of the same group may mount."""
+        return [Claim("volume", self.volume, "volume", provides=True)]
 
     def ending(self) -> object:
         """Which volume is released."""
