@@ -16,14 +16,13 @@ from holdfast import ids
 from holdfast.bus import jetstream, last_values, readers, subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.bus.streams import ensure_streams
-from holdfast.console.permissions import inbox
 from holdfast.events import Envelope, encode_envelope
 from holdfast.events.examples import examples, record
 from holdfast.structs import replace
 from tests.support.cluster_file import write_cluster_file
 from tests.support.nats import MakeServers, NatsServer
 from tests.support.subscriber import EXAMPLES, Subscriber
-from tests.support.users import authorization
+from tests.support.users import authorization, bus_as, relaying
 
 NODE_PACKAGE = "@nats-io/transport-node@3"
 INSTALL_WITHIN = 100.0
@@ -33,14 +32,15 @@ USERS = ["reader", "operator", "failover_decider@alpha", "monitor@alpha"]
 
 
 @pytest.fixture
-def servers(make_nats: MakeServers, tmp_path: Path) -> list[NatsServer]:
-    return make_nats(PLACES, authorization(USERS, tmp_path))
+async def servers(make_nats: MakeServers, tmp_path: Path) -> AsyncIterator[list[NatsServer]]:
+    made = make_nats(PLACES, authorization(USERS, tmp_path))
+    async with relaying(made, tmp_path):
+        yield made
 
 
 @asynccontextmanager
 async def connected(servers: list[NatsServer], user: str, folder: Path) -> AsyncIterator[Bus]:
-    urls = [server.url for server in servers]
-    bus = Bus(urls, name=user, inbox=inbox(user), seed=folder / f"{user}.nk")
+    bus = bus_as(user, servers, folder)
     await bus.connect()
     try:
         yield bus

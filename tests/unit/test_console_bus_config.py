@@ -63,8 +63,8 @@ def test_orders_come_from_deciders_and_pulses_from_their_node() -> None:
     assert {user.partition("@")[2] for user in may_publish("ha.pulse.alpha")} == {"alpha"}
     assert may_publish("$KV.ha_ownership.*") == {f"failover_decider@{p}" for p in CLUSTER.places()}
     assert may_publish("ha.admin.*") == {"operator"}
+    assert all(one.startswith("ha.relay.asked.$JS.") for one in grant("reader").publish)
     readers = [one.split(".") for one in grant("reader").publish]
-    assert {one[0] for one in readers} == {"$JS"}
     assert not {"CREATE", "DELETE", "UPDATE", "PURGE"} & {token for one in readers for token in one}
     heard = grant("reader").subscribe
     assert heard == ["ha.events.*", "ha.state.*.*", "_INBOX_reader_reader.>"]

@@ -5,6 +5,7 @@ from ipaddress import ip_address
 
 import msgspec
 
+from holdfast.bus import relay
 from holdfast.bus.members import ASK, REMOVE, SYSTEM_USER
 from holdfast.config.model import ClusterFile
 from holdfast.console.permissions import grant, users
@@ -59,6 +60,9 @@ def render(
         *(_jetstream(store) if place in cluster.cluster.all_voters() else []),
         *_tls(tls, ""),
         f"include {quote(ROUTES_FILE)}",
+        "mappings {",
+        *(f"  {quote(source)}: {quote(target)}" for source, target in relay.mappings().items()),
+        "}",
         "authorization {",
         "  timeout: 2",
         "  users: [",

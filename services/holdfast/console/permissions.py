@@ -2,7 +2,7 @@
 
 import msgspec
 
-from holdfast.bus import subjects
+from holdfast.bus import relay, subjects
 from holdfast.config.model import ClusterFile
 
 NODE_SERVICES = ("monitor", "recovery", "storage_replication", "failover_decider", "notifier")
@@ -15,7 +15,10 @@ NOTIFIER_CONSUMER = "notifier"
 
 
 class Grant(msgspec.Struct, frozen=True, kw_only=True):
-    """What one user may do. `answers`: reply to requests it receives, and to nothing else."""
+    """What one user may do. `answers`: reply to requests it receives, and to nothing else.
+
+    The server checks what is published after its mappings (`holdfast.bus.relay`).
+    """
 
     publish: list[str] = []
     subscribe: list[str] = []
@@ -111,12 +114,15 @@ def _failover_decider(place: str) -> Grant:
             f"$JS.API.STREAM.MSG.GET.{subjects.STATE_STREAM}",
             subjects.STATES,
             f"$JS.API.CONSUMER.DURABLE.CREATE.{subjects.EVENT_STREAM}.{subjects.READER_CONSUMER}",
+            *relay.REQUESTS,
+            *(f"{one}>" for one in relay.INBOXES),
         ],
         subscribe=[
             subjects.PULSES,
             subjects.path_pulse("*", place, "*"),
             subjects.lease(place),
             subjects.admin("decider"),
+            f"{relay.ASKED}>",
         ],
         answers=True,
     )
@@ -150,29 +156,18 @@ def _operator(_: str) -> Grant:
             *_lead(VOLUMES_STREAM),
             *_lead(subjects.STATE_STREAM),
             *_consume(stream),
-            *_last_values(),
+            *(relay.ASKED + one for one in relay.READS),
         ],
         subscribe=[subjects.EVENTS, subjects.STATES, subjects.PULSES],
     )
 
 
 def _reader(_: str) -> Grant:
-    """Programs of others: listen, read the last values, and read the record by a consumer that is
-    there already. To make one is to let the server send anything anywhere, and is not theirs."""
-    stream, consumer = subjects.EVENT_STREAM, subjects.READER_CONSUMER
+    """Programs of others: listen, and send requests to the relay, never to JetStream itself."""
     return Grant(
-        publish=[
-            *_last_values(),
-            f"$JS.API.CONSUMER.INFO.{stream}.{consumer}",
-            f"$JS.API.CONSUMER.MSG.NEXT.{stream}.{consumer}",
-            *_with_domain("ACK", f"{stream}.{consumer}.>"),
-        ],
+        publish=[relay.ASKED + one for one in relay.REQUESTS],
         subscribe=[subjects.EVENTS, subjects.STATES],
     )
-
-
-def _last_values() -> list[str]:
-    return [f"$JS.API.DIRECT.GET.{subjects.STATE_STREAM}{rest}" for rest in ("", ".>")]
 
 
 def _lead(stream: str) -> list[str]:

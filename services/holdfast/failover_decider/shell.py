@@ -7,7 +7,8 @@ from datetime import UTC, datetime
 from typing import Any
 
 from holdfast import clock
-from holdfast.bus import subjects
+from holdfast.bus import relay, subjects
+from holdfast.bus.credentials import bus_of
 from holdfast.bus.store import OwnershipStore
 from holdfast.events import Health, Layer
 from holdfast.events.fields import service_entity
@@ -142,6 +143,8 @@ class Decider:
         self._rt.spawn(self._voter.change(list(self._rt.cluster.nodes)), "change of voters")
         self._rt.spawn(self._buckets.remember(), "buckets")
         self._rt.spawn(self._teller.run(), "standings")
+        rt = self._rt
+        rt.spawn(relay.keep(lambda: bus_of(rt.cluster, rt.place, rt.service, rt.secrets)), "relay")
         self._rt.spawn(self._watch_cluster_file(), "cluster file")
         self._rt.spawn(self._configurations.keep(), "configurations")
         keeping = keep_to_voters(self._rt, self._buckets, lambda: self._state.leading)

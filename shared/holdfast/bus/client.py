@@ -6,6 +6,7 @@ next one. Both are private and differ between its versions, so `check` looks at 
 
 import sys
 import sysconfig
+from collections.abc import Awaitable, Callable
 from importlib.metadata import version
 from pathlib import Path
 from typing import Any
@@ -13,6 +14,7 @@ from typing import Any
 import nats.errors
 from nats.aio.client import Client
 from nats.aio.msg import Msg
+from nats.protocol import command
 
 from holdfast.bus.transport import AbortingTransport
 from holdfast.errors import HoldfastError
@@ -81,3 +83,28 @@ class FailFastClient(Client):
     def _drop_unsent(self) -> None:
         self._pending.clear()
         self._pending_data_size = 0
+
+
+class RawClient(FailFastClient):
+    """Receives and sends messages as bytes.
+
+    nats-py stops reading at a subject that is not UTF-8, and cannot send a status in the headers.
+    """
+
+    def __init__(self, receive: Callable[[bytes, bytes, bytes, bytes], Awaitable[None]]) -> None:
+        """`receive` gets subject, reply subject, headers and data of every message, in turn."""
+        super().__init__()
+        self._receive = receive
+
+    async def send(self, subject: str, reply: str, headers: bytes, data: bytes) -> None:
+        """Publish, with headers as they were received."""
+        if headers:
+            await self._send_command(command.hpub_cmd(subject, reply, headers, data))
+            await self._flush_pending()
+        else:
+            await self.publish(subject, data, reply=reply)
+
+    async def _process_msg(
+        self, sid: int, subject: bytes, reply: bytes, data: bytes, headers: bytes | None
+    ) -> None:
+        await self._receive(bytes(subject), bytes(reply), headers or b"", data)
