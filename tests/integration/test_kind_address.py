@@ -117,7 +117,7 @@ async def test_with_the_lease_it_goes_and_stays_away(other: str) -> None:
 @pytest.mark.parametrize("when", ["it starts", "a lost place returns"])
 async def test_the_neighbours_learn_where_it_is_now(other, when, monkeypatch) -> None:
     """The other machine has talked to it elsewhere: an old entry in its table."""
-    monkeypatch.setattr("holdfast.kinds.address.kind.ANNOUNCE_AT", (600.0,))
+    monkeypatch.setattr("holdfast.kinds.address.keeper.ANNOUNCE_AT", (600.0,))
     service = kind()
     returns = Returns(1.5, service.announce)
     returns.voted("witness", 10.0)

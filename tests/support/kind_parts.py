@@ -8,7 +8,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from holdfast.kinds.address.network import present
+from holdfast.kinds.address.network import anywhere
 from holdfast.kinds.filesystem import mounts
 from holdfast.kinds.ocf.section import ROOT
 from tests.support.loop_device import loop_device
@@ -100,7 +100,7 @@ def address(folder: Path) -> Iterator[Part]:
     with neighbours(["10.77.0.1/24"], ["10.77.0.2/24"]):
         yield Part(
             f'address = "{ADDRESS}"',
-            lambda: "here" if present(ADDRESS) else "",
+            lambda: "here" if anywhere(ADDRESS) else "",
             lambda: run("ip", "address", "del", *put),
             lambda: run("ip", "address", "add", *put),
             f'address = "{ADDRESS}"\ninterface = "nothing"',

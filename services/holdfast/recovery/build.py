@@ -4,6 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 from weakref import WeakSet
 
+from holdfast import clock
 from holdfast.bus.bus import Bus
 from holdfast.config.model import Resource
 from holdfast.kinds import registry
@@ -113,6 +114,7 @@ class Builder:
             spawned=spawned,
             bus=self._bus,
             volumes=self._sockets(),
+            in_maintenance=lambda: self._suspended.covers(plan.group, clock.monotonic()),
         )
         kind = registry.make(config, site)
         if isinstance(kind, Announcing):

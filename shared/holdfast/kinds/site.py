@@ -21,3 +21,5 @@ class Site(Host):
     bus: Bus
     volumes: Mapping[str, str]
     """The socket or device of each volume that this node has."""
+    in_maintenance: Callable[[], bool] = lambda: False
+    """Whether the resource's group is in maintenance now, so that nothing of it is repaired."""

@@ -1,14 +1,20 @@
 """Addresses and links of this machine, by netlink."""
 
+import asyncio
 import errno
-from collections.abc import Callable, Iterable
+import os
+import socket
+import struct
+from collections.abc import Awaitable, Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
-from ipaddress import IPv4Interface, IPv6Interface, ip_address, ip_interface
+from ipaddress import IPv4Interface, IPv6Interface, ip_interface
 from typing import Any, TypeVar
 
-from pyroute2 import AsyncIPRoute, IPRoute
-from pyroute2.netlink.exceptions import NetlinkError
+from pyroute2 import AsyncIPRoute
+from pyroute2.netlink import NLM_F_ACK, NLM_F_REQUEST
+from pyroute2.netlink.exceptions import NetlinkDumpInterrupted, NetlinkError
+from pyroute2.netlink.rtnl import RTM_SETLINK
 
 from holdfast.kinds.base import ActionFailed, Unable
 
@@ -16,7 +22,18 @@ T = TypeVar("T")
 Interface = IPv4Interface | IPv6Interface
 
 TENTATIVE, DAD_FAILED = 0x40, 0x08
+MARK = 18502
+"""The metric of a service address, which tells it from the host's own. Every kernel since 4.18
+stores a metric for both families; a label is for IPv4 only, and a protocol needs 5.18."""
+DUMP_TRIES = 20
+_SECONDARY, _NO_DAD, _NO_PREFIX_ROUTE = 0x01, 0x02, 0x200
 _UP, _LOOPBACK, _NO_ARP = 0x1, 0x8, 0x80
+_AF_SPEC, _INET_CONF, _PROMOTE_SECONDARIES = 26, 1, 20
+_FAMILIES = {4: socket.AF_INET, 6: socket.AF_INET6}
+
+
+class Interrupted(OSError):
+    """The kernel gave no consistent list: nothing is known about what is in it."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,6 +48,11 @@ class Link:
     arp: bool
     """Whether neighbours find addresses on it by asking (no loopback, no tunnel)."""
 
+    @property
+    def ethernet(self) -> bool:
+        """Whether neighbours can be asked and told with Ethernet frames."""
+        return self.arp and len(self.mac) == 6
+
 
 @dataclass(frozen=True, slots=True)
 class Held:
@@ -39,6 +61,22 @@ class Held:
     link: int
     address: Interface
     flags: int = 0
+    marked: bool = False
+    """Whether Holdfast added it, or took it over, as a service address."""
+
+    @property
+    def secondary(self) -> bool:
+        """Whether another IPv4 address of the same subnet was on the interface before it."""
+        return self.address.version == 4 and bool(self.flags & _SECONDARY)
+
+
+def homes(held: Iterable[Held], address: Interface) -> list[Held]:
+    """The host's own addresses in whose subnet a service address lies. Pure."""
+    return [
+        one
+        for one in held
+        if not one.marked and one.address.ip != address.ip and address.ip in one.address.network
+    ]
 
 
 def choose(
@@ -48,17 +86,17 @@ def choose(
     links = list(links)
     ip = ip_interface(wanted)
     mine = [one for one in held if one.address.ip != ip.ip]
-    homes = sorted(
+    near = sorted(
         (one for one in mine if ip.version == one.address.version and ip.ip in one.address.network),
         key=lambda one: -one.address.network.prefixlen,
     )
     if name is None:
-        if not homes:
+        if not near:
             raise Unable(
                 f"no interface of this node has an address in the network of {ip.ip}: "
                 "give the node one, or name the `interface`"
             )
-        link = next(link for link in links if link.index == homes[0].link)
+        link = next(link for link in links if link.index == near[0].link)
     else:
         named = [link for link in links if link.name == name]
         if not named:
@@ -66,7 +104,7 @@ def choose(
             raise Unable(f"there is no interface {name} on this node (there are {there})")
         link = named[0]
     if "/" not in wanted:
-        same = [one for one in homes if one.link == link.index]
+        same = [one for one in near if one.link == link.index]
         length = same[0].address.network.prefixlen if same else ip.max_prefixlen
         ip = ip_interface(f"{ip.ip}/{length}")
     return link, ip
@@ -86,37 +124,49 @@ class Network:
         await self._netlink.__aexit__(*error)
 
     async def links(self) -> list[Link]:
-        """Every interface."""
-        return [link_of(one) async for one in await self._netlink.get_links()]
+        """Every interface. Raises Interrupted."""
+        return [link_of(one) for one in await _dump(lambda netlink: netlink.get_links())]
 
-    async def held(self) -> list[Held]:
-        """Every address."""
-        return [held_of(one) async for one in await self._netlink.get_addr()]
+    async def held(self, wanted: str) -> list[Held]:
+        """Every address of the family of `wanted`, in the kernel's order. Raises Interrupted."""
+        family = _FAMILIES[ip_interface(wanted).version]
+        found = await _dump(lambda netlink: netlink.get_addr(family=family))
+        return [held_of(one) for one in found if one["family"] == family]
 
     async def where(self, wanted: str) -> list[Held]:
-        """On which interfaces an address is, whatever its prefix."""
-        ip = ip_address(wanted.partition("/")[0])
-        return [one for one in await self.held() if one.address.ip == ip]
+        """On which interfaces an address is, whatever its prefix and whoever added it."""
+        ip = ip_interface(wanted).ip
+        return [one for one in await self.held(wanted) if one.address.ip == ip]
 
     async def add(self, link: Link, address: Interface) -> None:
-        """Put an address on an interface; one that is there stays."""
-        # This machine's own calls go on leaving from its own address, which does not move away.
-        more: dict[str, Any] = {"preferred_lft": 0} if address.version == 6 else {}
+        """Put a service address on an interface; one that is there already is marked."""
+        routed = any(
+            one.link == link.index and one.address.network.prefixlen <= address.network.prefixlen
+            for one in homes(await self.held(str(address)), address)
+        )
+        # A route of its own would make the address the source of the host's connections, and its
+        # removal could take the host's route along. So would an IPv6 address that is preferred.
+        more = {"flags": _NO_PREFIX_ROUTE if routed else 0}
+        if address.version == 6:
+            more["preferred_lft"] = 0
+            more["flags"] |= _NO_DAD if link.ethernet else 0  # `neighbours` looks for duplicates
         try:
             await self._netlink.addr(
-                "add",
+                "replace",
                 index=link.index,
                 address=str(address.ip),
                 prefixlen=address.network.prefixlen,
+                rt_priority=MARK,
                 **more,
             )
         except NetlinkError as error:
-            if error.code != errno.EEXIST:
-                raise _refused(f"{address} cannot be put on {link.name}", error) from error
+            raise _refused(f"{address} cannot be put on {link.name}", error) from error
 
     async def remove(self, held: Held) -> None:
-        """Take an address off; one that is gone is gone."""
+        """Take an address off, and no other with it; one that is gone is gone."""
         try:
+            if held.address.version == 4 and not held.secondary:
+                _promote_secondaries(held.link)
             await self._netlink.addr(
                 "del",
                 index=held.link,
@@ -128,37 +178,76 @@ class Network:
                 raise _refused(f"{held.address} cannot be removed", error) from error
 
 
+def anywhere(wanted: str) -> list[Held]:
+    """`Network.where` for any thread. Takes some milliseconds. Raises OSError."""
+    return _in_thread(lambda network: network.where(wanted))
+
+
 def present(wanted: str) -> list[Held]:
-    """On which interfaces an address is, for who does not await. Takes some milliseconds."""
-    ip = ip_address(wanted.partition("/")[0])
-    return [one for one in _in_thread(_dump) if one.address.ip == ip]
+    """Where an address is as a service address, not as the host's own. Raises OSError."""
+    return [one for one in anywhere(wanted) if one.marked]
 
 
-def remove_now(wanted: str) -> None:
-    """Take an address off every interface. Raises OSError or NetlinkError."""
-    there = present(wanted)
+def remove_now(wanted: str, *, unmarked: bool = False) -> None:
+    """Take a service address off every interface, from any thread. Raises OSError.
 
-    def remove(netlink: IPRoute) -> None:
-        for one in there:
-            length = one.address.network.prefixlen
-            netlink.addr("del", index=one.link, address=str(one.address.ip), prefixlen=length)
+    `unmarked`: the caller knows that the address is not the host's own.
+    """
+
+    async def remove(network: Network) -> None:
+        for one in await network.where(wanted):
+            if one.marked or unmarked:
+                await network.remove(one)
 
     _in_thread(remove)
 
 
-def _dump(netlink: IPRoute) -> list[Held]:
-    return [held_of(one) for one in netlink.get_addr()]
+async def _dump(request: Callable[[AsyncIPRoute], Awaitable[Any]]) -> list[Any]:
+    """One consistent list. Each try has its own socket: the rest of an interrupted dump would
+    stay in a shared one."""
+    for _ in range(DUMP_TRIES):
+        try:
+            async with AsyncIPRoute() as netlink:
+                return [one async for one in await request(netlink)]
+        except NetlinkDumpInterrupted:
+            continue
+        except NetlinkError as error:
+            raise Interrupted(f"the kernel does not list the network: {error}") from error
+    raise Interrupted(
+        f"interfaces or addresses changed during each of {DUMP_TRIES} attempts to list them"
+    )
 
 
-def _in_thread(work: Callable[[IPRoute], T]) -> T:
-    """pyroute2's blocking calls refuse to run in a thread that has an event loop."""
+def _promote_secondaries(index: int) -> None:
+    """Without this setting the kernel removes the secondary addresses with their primary one.
 
-    def run() -> T:
-        with IPRoute() as netlink:
-            return work(netlink)
+    By netlink, since /proc/sys is read-only in a container. Raises NetlinkError.
+    """
+    body = struct.pack("=I", 1)
+    for kind in (_PROMOTE_SECONDARIES, _INET_CONF, socket.AF_INET, _AF_SPEC):
+        body = struct.pack("=HH", 4 + len(body), kind) + body
+    body = struct.pack("=BxHiII", socket.AF_UNSPEC, 0, index, 0, 0) + body
+    head = struct.pack("=IHHII", 16 + len(body), RTM_SETLINK, NLM_F_REQUEST | NLM_F_ACK, 1, 0)
+    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as netlink:
+        netlink.send(head + body)
+        # The kernel has queued its reply when `send` returns.
+        (code,) = struct.unpack_from("=i", netlink.recv(4096, socket.MSG_DONTWAIT), 16)
+    if code:
+        raise NetlinkError(-code, os.strerror(-code))
 
-    with ThreadPoolExecutor(1) as thread:
-        return thread.submit(run).result()
+
+def _in_thread(work: Callable[[Network], Awaitable[T]]) -> T:
+    """In a thread of its own, since the caller's may have an event loop already."""
+
+    async def run() -> T:
+        async with Network() as network:
+            return await work(network)
+
+    try:
+        with ThreadPoolExecutor(1) as thread:
+            return thread.submit(lambda: asyncio.run(run())).result()
+    except ActionFailed as error:
+        raise OSError(str(error)) from error
 
 
 def link_of(message: Any) -> Link:
@@ -181,6 +270,7 @@ def held_of(message: Any) -> Held:
         link=message["index"],
         address=ip_interface(f"{text}/{message['prefixlen']}"),
         flags=message.get("flags") or 0,
+        marked=message.get("rt_priority") == MARK,
     )
 
 

@@ -4,12 +4,15 @@ import asyncio
 
 from holdfast.events.fields import Health
 from holdfast.kinds.address.changes import changes
-from holdfast.kinds.address.network import Network
+from holdfast.kinds.address.network import Interrupted, Network
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.base import Report, ResourceState
 
-PUT_BACK_WITHIN = 3.0
-"""Seconds for which it may be away: recovery puts back what somebody removes."""
+PUT_BACK_WITHIN = 15.0
+"""Seconds for which it may be away: recovery puts it back once the host has its own address."""
+LINK_BACK_WITHIN = 3.0
+"""Seconds for which its interface may be down."""
+LOOK_AGAIN = 1.0
 
 
 def make(config: AddressResource, known: ResourceState) -> "AddressWatcher":
@@ -26,27 +29,35 @@ class AddressWatcher:
     async def run(self, report: Report) -> None:
         """Failed when it stays away, or its interface has no carrier."""
         loop = asyncio.get_running_loop()
-        away_since: float | None = None
+        fails_at: dict[float, float] = {}  # for each grace that has begun
         async with changes() as news, Network() as network:
             while True:
-                health, reason = await self._look(network)
-                if health is Health.OK:
-                    away_since = None
-                else:
-                    away_since = loop.time() if away_since is None else away_since
-                left = PUT_BACK_WITHIN - (loop.time() - away_since) if away_since else 0.0
-                if left > 0:
+                try:
+                    grace, reason = await self._look(network)
+                except Interrupted as error:
+                    report(Health.UNKNOWN, str(error))
+                    await asyncio.sleep(LOOK_AGAIN)
+                    continue
+                if grace is None:
+                    fails_at.clear()
+                    report(Health.OK, reason)
+                    await news.next()
+                    continue
+                fails_at.setdefault(grace, loop.time() + grace)
+                if (left := fails_at[grace] - loop.time()) > 0:
                     report(Health.DEGRADED, reason)
                     await news.next(timeout=left)
                 else:
-                    report(health, reason)
+                    report(Health.FAILED, reason)
                     await news.next()
 
-    async def _look(self, network: Network) -> tuple[Health, str]:
+    async def _look(self, network: Network) -> tuple[float | None, str]:
+        """For how long what is wrong may last, None if nothing is; and what is seen."""
         there = await network.where(self._config.address)
-        if not there:
-            return Health.FAILED, f"no interface has {self._config.address}"
-        link = next((one for one in await network.links() if one.index == there[0].link), None)
-        if link is None or not (link.up and link.carrier):
-            return Health.FAILED, f"{link.name if link else 'its interface'} is down"
-        return Health.OK, f"{there[0].address} is on {link.name}"
+        links = await network.links() if there else []
+        link = next((one for one in links if one.index == there[0].link), None)
+        if link is None:
+            return PUT_BACK_WITHIN, f"no interface has {self._config.address}"
+        if not (link.up and link.carrier):
+            return LINK_BACK_WITHIN, f"{link.name} is down"
+        return None, f"{there[0].address} is on {link.name}"
