@@ -35,10 +35,12 @@ def check(file: Path, /, *, explain: bool = False, json: bool = False) -> int:
         Also explain the file: places, groups, start order, checks, and what the loss of each place
         would do.
     json
-        Print {"file", "problems": [{"key", "problem", "cure", "line"}], "weaknesses": [text],
-        "notes": [text], "unchecked": [agent]}; with `--explain` "explained", too.
+        Print {"file", "problems": [{"key", "problem", "cure", "line"}], "claims": [key of a problem
+        that is a conflict of claims], "weaknesses": [text], "notes": [text], "unchecked": [agent]};
+        with `--explain` "explained", too.
     """
     problems: list[Problem] = []
+    claimed: list[Problem] = []
     weak: list[str] = []
     notes: list[str] = []
     devices = Checked()
@@ -51,7 +53,8 @@ def check(file: Path, /, *, explain: bool = False, json: bool = False) -> int:
         devices = asyncio.run(check_devices(cluster))
         explained = facts(cluster) if explain else None
         known = names.look_up(names.names_of(cluster))
-        found = [*refused(cluster), *names.own_names(cluster, known), *devices.problems]
+        claimed = names.claim_problems(cluster)
+        found = [*refused(cluster), *names.own_names(cluster, known), *claimed, *devices.problems]
         problems = in_order(text, found)
         notes = [*text.notes, *devices.notes]
         weak = [
@@ -66,6 +69,7 @@ def check(file: Path, /, *, explain: bool = False, json: bool = False) -> int:
         told: dict[str, object] = {
             "file": str(file),
             "problems": problems,
+            "claims": [one.key for one in claimed],
             "weaknesses": weak,
             "notes": notes,
             "unchecked": devices.unchecked,

@@ -19,6 +19,7 @@ from holdfast.console.deploying.flags import AS_BEFORE, NO_LAYOUT, Deployment, L
 from holdfast.console.files import folder, write
 from holdfast.console.permissions import PEOPLE
 from holdfast.errors import HoldfastError
+from holdfast.signed_word import OPERATOR
 
 
 def init(
@@ -67,6 +68,8 @@ def init(
         console.print("Next: `holdfast deploy`, or `holdfast join BUNDLE` on each place")
         return 0
     cluster = load(config, new=True)
+    if not (out / OPERATOR).exists():  # Compose runs this again at every start
+        names.refuse_claims(cluster, str(config))
     made = credentials.initialise(cluster, out, tls=tls, renew=renew, names=_names(san or []))
     for path in made:
         console.print(Text(f"made {path}"))

@@ -11,9 +11,10 @@ from collections.abc import Iterator
 from ipaddress import ip_address
 from queue import Empty, Queue
 
+from holdfast.config import claims
 from holdfast.config.addresses import as_ip, every
 from holdfast.config.model import ClusterFile
-from holdfast.config.problem import Problem
+from holdfast.config.problem import ConfigError, Problem
 
 PATIENCE = 3.0
 """Seconds for all names together; a resolver without an answer takes longer."""
@@ -34,6 +35,18 @@ def look_up(names: set[str]) -> dict[str, list[str]]:
             break
         found[name] = addresses
     return found
+
+
+def claim_problems(cluster: ClusterFile) -> list[Problem]:
+    """The claims that are refused, also by what the names of the hosts are here."""
+    given = {address for _, address in claims.host_addresses(cluster)}
+    return claims.problems(cluster, look_up({one for one in given if as_ip(one) is None}))
+
+
+def refuse_claims(cluster: ClusterFile, file: str) -> None:
+    """For a cluster that does not exist yet. Raises ConfigError."""
+    if found := claim_problems(cluster):
+        raise ConfigError(file, found)
 
 
 def own_names(cluster: ClusterFile, known: dict[str, list[str]]) -> Iterator[Problem]:

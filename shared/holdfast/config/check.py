@@ -3,7 +3,7 @@
 from collections.abc import Iterator
 from pathlib import PurePosixPath
 
-from holdfast.config import networks, volume_check
+from holdfast.config import claims, networks, volume_check
 from holdfast.config.addresses import has_host, same
 from holdfast.config.circle import circle
 from holdfast.config.fencing import fencing_problems
@@ -30,7 +30,7 @@ RESERVED_PLACES = frozenset({"ca", "operator", "reader"})
 
 def problems(cluster: ClusterFile) -> list[Problem]:
     """Everything wrong with a well-typed cluster file; none when it can run."""
-    return [
+    found = [
         *_places(cluster),
         *networks.problems(cluster),
         *_voters(cluster),
@@ -41,12 +41,10 @@ def problems(cluster: ClusterFile) -> list[Problem]:
         *_notifications(cluster),
         *policy_problems(cluster),
         *vm_problems(cluster),
-        *(
-            found
-            for name, group in cluster.groups.items()
-            for found in _group(cluster, name, group)
-        ),
+        *(one for name, group in cluster.groups.items() for one in _group(cluster, name, group)),
     ]
+    told = {one.key for one in found}
+    return found + [one for one in claims.never_accepted(cluster) if one.key not in told]
 
 
 def secret_files(cluster: ClusterFile) -> Iterator[tuple[str, str]]:
@@ -137,7 +135,6 @@ def _paths(cluster: ClusterFile) -> Iterator[Problem]:
 
 
 def _volume_users(cluster: ClusterFile) -> Iterator[Problem]:
-    users: dict[str, str] = {}
     for group_name, group in cluster.groups.items():
         for name, resource in group.resources.items():
             if not isinstance(resource, VolumeResource):
@@ -146,11 +143,6 @@ def _volume_users(cluster: ClusterFile) -> Iterator[Problem]:
             if resource.volume not in cluster.volumes:
                 cure = did_you_mean(resource.volume, cluster.volumes)
                 problem = f"there is no volume `{resource.volume}`"
-                yield Problem(key=key, problem=problem, cure=cure)
-            other = users.setdefault(resource.volume, key)
-            if other != key:
-                problem = f"volume `{resource.volume}` is already used by `{other}`"
-                cure = "a volume belongs to one resource of one group: give it a volume of its own"
                 yield Problem(key=key, problem=problem, cure=cure)
 
 

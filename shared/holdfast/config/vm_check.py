@@ -9,19 +9,14 @@ from holdfast.kinds.vm.section import VmResource
 
 
 def vm_problems(cluster: ClusterFile) -> Iterator[Problem]:
-    """One domain in two resources, and memory that could be resumed over a disk that lags."""
+    """Memory that could be resumed over a disk that lags."""
     lagging = {name for name, volume in cluster.volumes.items() if _lags(volume)}
-    taken: dict[tuple[str, str], str] = {}
     for group_name, group in cluster.groups.items():
         served = {r.volume for r in group.resources.values() if isinstance(r, VolumeResource)}
         for name, resource in group.resources.items():
             if not isinstance(resource, VmResource):
                 continue
             where = f"groups.{group_name}.resources.{name}"
-            users = {taken.setdefault((node, resource.domain), where) for node in group.nodes}
-            if others := users - {where}:
-                problem = f"`{resource.domain}` is also the domain of `{min(others)}`"
-                yield Problem(key=f"{where}.domain", problem=problem, cure="remove one of them")
             if resource.memory_dir and (late := served & lagging):
                 yield Problem(
                     key=f"{where}.memory_dir",

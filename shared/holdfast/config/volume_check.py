@@ -101,8 +101,7 @@ def problems(cluster: ClusterFile) -> Iterator[Problem]:
 
 
 def _disks(cluster: ClusterFile) -> Iterator[Problem]:
-    """Disks of `san` that are none, may be another one tomorrow, or are two volumes."""
-    taken: dict[str, str] = {}
+    """Disks of `san` that are none, or may be another one tomorrow."""
     for name, volume in cluster.volumes.items():
         if not isinstance(volume, SanVolume):
             continue
@@ -113,9 +112,6 @@ def _disks(cluster: ClusterFile) -> Iterator[Problem]:
         if _NUMBERED.match(volume.device):
             problem = f"{volume.device} may be another disk after the next boot"
             yield Problem(key=key, problem=problem, cure=cure)
-        if (other := taken.setdefault(volume.device, key)) != key:
-            problem = f"{volume.device} is also `{other}`"
-            yield Problem(key=key, problem=problem, cure="give each its own")
 
 
 def weaknesses(cluster: ClusterFile) -> Iterator[str]:
@@ -166,13 +162,7 @@ def _taken(
 
 
 def _mounted(cluster: ClusterFile) -> Iterator[Problem]:
-    """File systems of volumes that nobody serves there, and two at one place of a node."""
-    points = {
-        (node, volume.path.rstrip("/")): f"volumes.{name}"
-        for name, volume in cluster.volumes.items()
-        if isinstance(volume, NasVolume)
-        for node in reached_by(cluster, name)
-    }
+    """File systems of volumes that nobody serves there."""
     for group_name, group in cluster.groups.items():
         served = {r.volume for r in group.resources.values() if isinstance(r, VolumeResource)}
         for name, resource in group.resources.items():
@@ -192,14 +182,6 @@ def _mounted(cluster: ClusterFile) -> Iterator[Problem]:
                 cure = f'add a resource with `kind = "volume"` and `volume = "{wanted}"` before it'
                 problem = f"no resource of this group serves volume `{wanted}`"
                 yield Problem(key=f"{where}.volume", problem=problem, cure=cure)
-            for node in group.nodes:
-                point = resource.on_node(node).mountpoint.rstrip("/")
-                other = points.setdefault((node, point), where)
-                if other != where:
-                    problem = f"{point} of {node} is also the mount point of `{other}`"
-                    cure = "give each its own"
-                    yield Problem(key=f"{where}.mountpoint", problem=problem, cure=cure)
-                    break
 
 
 def _groups(cluster: ClusterFile) -> Iterator[Problem]:

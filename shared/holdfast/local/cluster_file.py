@@ -15,11 +15,13 @@ import msgspec
 
 from holdfast.applied.kept import Home
 from holdfast.applied.record import digest, named, unpack
-from holdfast.config import ClusterFile
+from holdfast.config import ClusterFile, claims
 from holdfast.config.live import fixed
 from holdfast.config.load import load
+from holdfast.config.problem import ConfigError, Problem
 from holdfast.errors import HoldfastError
 from holdfast.local.durable import replace_durably
+from holdfast.local.state_folder import LOCK
 
 KEPT = "cluster.toml"
 READ_AGAIN = 3
@@ -59,6 +61,11 @@ def in_use(
     if used is None:
         assert wrong is not None, "there is a file, or what is wrong with it"
         return _last(folder, wrong) or _although(None, wrong)
+    if not used.number and (conflicts := _new_conflicts(used.cluster, folder)):
+        wrong = ConfigError(str(file), conflicts)
+        return _last(folder, wrong) or _although(None, wrong)
+    if conflict := _conflict(used.cluster):
+        _log.warning("%s", conflict)
     keep(used.text, folder)
     return used
 
@@ -70,6 +77,24 @@ def _own(file: Path, place: str, *, on_hosts: bool) -> tuple[InUse | None, Holdf
     except HoldfastError as error:
         return None, error
     return InUse(cluster, text=text), None
+
+
+def _new_conflicts(cluster: ClusterFile, folder: Path) -> list[Problem]:
+    """The conflicts of claims, but for those that the place has already run with."""
+    found = claims.problems(cluster)
+    if found and (last := recall(folder)) is not None:
+        known = claims.problems(last)
+        return [one for one in found if one not in known]
+    # An early version kept no file, and a service may be new on a place that is not.
+    ran = any(one.name != LOCK for one in folder.glob("*")) or any(folder.parent.glob(f"*/{KEPT}"))
+    return [] if ran else found
+
+
+def _conflict(cluster: ClusterFile) -> str:
+    """The first conflict of claims, with its cure; empty if there is none."""
+    for one in claims.problems(cluster):
+        return f"{one.key}: {one.problem}; {one.cure}, then `holdfast config apply FILE`"[:900]
+    return ""
 
 
 def _applied(home: Home | None) -> InUse | None:
@@ -152,12 +177,19 @@ class Watched:
         seen = (*self._look(), *(self._home.look() if self._home else ()))
         if seen != self._seen:
             try:
-                usable(self._file, self._place, on_hosts=self._on_hosts)
-                self._problem = self._edited()
+                own = usable(self._file, self._place, on_hosts=self._on_hosts)
+                self._problem = self._edited() or _conflict(self._in_use(own))
             except HoldfastError as error:
                 self._problem = f"{in_words(error)}; {MEANWHILE}"
             self._seen = seen
         return self._problem
+
+    def _in_use(self, own: ClusterFile) -> ClusterFile:
+        try:
+            applied = _applied(self._home)
+        except HoldfastError:
+            return own  # each service reports that it cannot use what was applied
+        return own if applied is None else applied.cluster
 
     def _edited(self) -> str:
         """That somebody changed it, and did not apply it. What was applied elsewhere is no fault

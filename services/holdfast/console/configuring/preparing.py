@@ -1,5 +1,6 @@
 """A new configuration beside the one in use: what speaks against it, and what it would do."""
 
+import asyncio
 from typing import Any
 
 import msgspec
@@ -15,6 +16,7 @@ from holdfast.console.configuring import asking
 from holdfast.console.configuring.differences import Difference, differences
 from holdfast.console.configuring.plan import Plan, plan
 from holdfast.console.configuring.reading import New
+from holdfast.console.names import claim_problems
 from holdfast.console.whatif import foreseen
 from holdfast.console.whereabouts import Whereabouts
 
@@ -34,6 +36,7 @@ async def prepare(bus: Bus, where: Whereabouts, new: New, timeout: float) -> Pre
     now = await asking.known(bus)
     old = now.cluster()
     problems = [*fixed(old, new.cluster), *refused(new.cluster)]
+    problems += await asyncio.to_thread(claim_problems, new.cluster)
     answer: dict[str, Any] | None = None
     if not problems and differences(old, new.cluster):
         answer = await foreseen(bus, where.cluster, new.text, timeout)

@@ -12,6 +12,7 @@ from holdfast.console.deploying.flags import NO_LAYOUT, Deployment, Layout
 from holdfast.console.deploying.home import SETTINGS, Home, Settings
 from holdfast.console.deploying.installer import CLUSTER, as_text
 from holdfast.console.files import write
+from holdfast.console.names import refuse_claims
 from holdfast.errors import HoldfastError
 from holdfast.signed_word import OPERATOR
 
@@ -32,6 +33,8 @@ def establish(
     home = Home(out)
     text, before = _text(home, config, layout), home.settings()
     cluster = parsed(text)
+    if not (out / OPERATOR).exists():
+        refuse_claims(cluster, str(config or out / CLUSTER))
     if (out / CLUSTER).exists() and parsed(home.text()) != cluster:
         cure = "change that file and run `holdfast init` without flags, or take another folder"
         raise HoldfastError(

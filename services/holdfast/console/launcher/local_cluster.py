@@ -21,6 +21,7 @@ from holdfast.console.launcher.errors import LaunchError
 from holdfast.console.launcher.health import healthy
 from holdfast.console.launcher.host import groups_stop_within
 from holdfast.console.launcher.local_place import LocalPlace
+from holdfast.console.names import refuse_claims
 
 POLL = 0.1
 LAUNCHER_STOP = 10.0
@@ -75,6 +76,8 @@ class LocalCluster:
     async def start(self) -> None:
         """Start every place. Raises HoldfastError, and leaves nothing running then."""
         preflight.check_state(self.state)
+        if not self.run_dir.exists():
+            await asyncio.to_thread(refuse_claims, self.cluster, str(self.config))
         cure = "`holdfast down` stops that cluster; or choose another folder with --state"
         self._lock = preflight.lock(self.state / "lock", cure)
         try:

@@ -1,5 +1,6 @@
 """From a service that was found to its group, tried on the nodes. Nothing is changed."""
 
+import asyncio
 from dataclasses import dataclass
 from ipaddress import ip_interface
 
@@ -11,6 +12,7 @@ from holdfast.config.capacity import refused
 from holdfast.config.problem import did_you_mean
 from holdfast.console.configuring import asking
 from holdfast.console.connection import Unreachable
+from holdfast.console.names import claim_problems
 from holdfast.console.protecting import judging
 from holdfast.console.protecting.drafting import Draft, appended, as_name, local_checks, without
 from holdfast.console.protecting.found import ANY, Found
@@ -65,11 +67,12 @@ async def propose(bus: Bus, now: asking.Known, found: Found, wishes: Wishes) -> 
     )
     base = without(now.text, group) if begun else now.text
     new = appended(base, draft.section()).cluster
+    claimed = await asyncio.to_thread(claim_problems, new)
     problems = [
         *judging.of_nodes(draft, answers, resumed=bool(begun)),
         *judging.of_address(draft, cluster),
         *judging.of_data(draft, cluster, answers, local_data=wishes.local_data),
-        *(f"{one.problem}: {one.cure}" for one in refused(new)),
+        *(f"{one.problem}: {one.cure}" for one in [*refused(new), *claimed]),
     ]
     steps = (draft.section(alone=True, managed=managed) for managed in (False, True))
     if begun and all(appended(base, step).cluster != cluster for step in steps):
