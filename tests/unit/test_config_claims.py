@@ -75,7 +75,7 @@ def refused(*groups):
         found = error.problems
     else:
         found = claims.problems(cluster)
-    assert all(re.search("is also the|overlaps|own address", one.problem) for one in found), found
+    assert all(re.search("is also|overlaps|own address", one.problem) for one in found), found
     return [one.key for one in found]
 
 

@@ -24,8 +24,8 @@ Location = tuple[str, ...]
 
 _EVERYWHERE = ""
 """Stands for the node, for a name that means the same thing on all of them."""
-_NOUNS = {"mountpoint": "mount point", "project": "Compose project", "file": "path"}
-_CHECKED_AT_LOAD = {
+_NOUNS = {"domain": "domain", "mountpoint": "mount point"}
+_CHECKED_AT_LOAD: dict[type, str] = {
     VolumeResource: "volume",
     VmResource: "domain",
     FilesystemResource: "mountpoint",
@@ -222,12 +222,12 @@ def _may_contain(outer: _Held, inner: _Held) -> bool:
 
 def _told(pair: tuple[_Held, _Held]) -> Problem:
     one, other = pair
-    noun = _NOUNS.get(other.claim.type, other.claim.type.replace("_", " "))
-    whose = f"the {noun} of `{other.holder}`"
+    noun = _NOUNS.get(other.claim.type)
+    whose = f"the {noun} of `{other.holder}`" if noun else f"`{other.key}`"
     problem = f"`{one.claim.name}` is also {whose}"
     cure = "give each its own, or remove one of them"
     if one.claim.name != other.claim.name:
-        problem = f"`{one.claim.name}` overlaps `{other.claim.name}`, {whose}"
+        problem = f"`{one.claim.name}` overlaps `{other.claim.name}`, which is {whose}"
         if "mountpoint" in (one.claim.type, other.claim.type):
             cure = "give each a folder of its own, or start both in one group, the outer one first"
     elif one.claim.type == "volume":
