@@ -33,6 +33,7 @@ from holdfast.local.cluster_file import InUse, in_use
 from holdfast.local.heartbeat import Heartbeat
 from holdfast.local.state_folder import ALIVE, StateFolder
 from holdfast.local.stopping import end, unless_stopping, until_stopped
+from holdfast.local.threads import Loop
 from holdfast.record.collectors import collectors
 from holdfast.record.outbox import Outbox
 from holdfast.record.spool import SpoolError
@@ -190,7 +191,8 @@ def run(service: str, main: Main, *, before_bus: bool = False, on_hosts: bool = 
                 on_hosts=on_hosts,
                 home=home_of(settings),
             )
-            code = asyncio.run(_serve(settings, config, folder, main, before_bus=before_bus))
+            with asyncio.Runner(loop_factory=Loop) as runner:
+                code = runner.run(_serve(settings, config, folder, main, before_bus=before_bus))
     except HoldfastError as error:
         _log.critical("cannot start: %s", error)
         code = 2

@@ -78,7 +78,7 @@ async def test_interim_answers_are_passed_over() -> None:
         (b"HTTP/1.1 101 Switching Protocols\r\n\r\n", "status 101"),
         (b"HTTP/1.1 102 Processing\r\n\r\n" * 99, "no final one"),
         (b"HTTP/1.1 503 Service Unavailable\r\n\r\n", "status 503"),
-        (b"HTTP/1.1 302 Found\r\nLocation: /\r\n\r\n", "status 302"),
+        (b"HTTP/1.1 404 Not Found\r\n\r\n", "status 404"),
         (b"SSH-2.0-OpenSSH\r\n\r\n", "not HTTP"),
         (b"HTTP/1.1 2000 OK\r\n\r\n", "not HTTP"),
         (b"", "closed after 0 bytes"),
@@ -142,9 +142,8 @@ async def test_exit_zero_is_ok() -> None:
 
 
 async def test_the_last_line_said_is_the_reason() -> None:
-    result = await run_command(
-        python("import sys; print('x' * 10**6); print('no quorum\\x1b', file=sys.stderr); exit(3)")
-    )
+    said = "print('x' * 10**6, flush=True); print('no quorum\\x1b', file=sys.stderr)"
+    result = await run_command(python(f"import sys; {said}; exit(3)"))
     assert not result.ok
     assert result.reason == "exit 3: no quorum"
     assert result.measurements["exit_code"] == 3

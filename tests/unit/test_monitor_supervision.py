@@ -6,11 +6,11 @@ import threading
 import pytest
 
 from holdfast.events.fields import Health, Layer
+from holdfast.local.threads import PatientCall
 from holdfast.monitor import supervise
 from holdfast.monitor.crew import Crew
 from holdfast.monitor.observation import Observation, Subject
 from holdfast.monitor.probes.base import Probe, ProbeUnavailable, Report
-from holdfast.monitor.probes.patient import PatientCall
 from holdfast.wire import WatchedResource
 from tests.support.waiting import until
 

@@ -6,8 +6,15 @@ from typing import Any
 
 import pytest
 
-from holdfast.checks.probe import Answer, read
-from holdfast.config.model import CommandResource, ProcessResource, Resource, VolumeResource
+from holdfast.checks.probe import Answer, Own, read
+from holdfast.checks.setting import Setting
+from holdfast.config.model import (
+    CommandCheck,
+    CommandResource,
+    ProcessResource,
+    Resource,
+    VolumeResource,
+)
 from holdfast.events.fields import Health, Layer
 from holdfast.kinds.filesystem import kind
 from holdfast.kinds.filesystem.section import FilesystemResource
@@ -141,8 +148,7 @@ async def test_the_monitor_judges_death_alone(tmp_path: Path, code: int, state: 
         seen.append(observation)
         raise Enough
 
+    check = CommandCheck(command=[script(tmp_path, f"exit {code}")])
     with pytest.raises(Enough):
-        await own.OwnProbe(subject, [script(tmp_path, f"exit {code}")], {"PATH": "/bin"}).run(
-            report
-        )
+        await own.OwnProbe(subject, Own(check, Setting({"PATH": "/bin"}))).run(report)
     assert seen[0].state is state

@@ -102,7 +102,7 @@ services:
     <<: *holdfast
     profiles: [host]
     user: root
-    cap_add: [DAC_OVERRIDE, KILL, NET_ADMIN, NET_RAW]
+    cap_add: [DAC_OVERRIDE, KILL, NET_ADMIN, NET_RAW, SETGID, SETUID]
     command: ["holdfast.pod", "host"]
     environment: &leaves
       <<: *place

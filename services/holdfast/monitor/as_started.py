@@ -12,8 +12,9 @@ from pathlib import Path
 
 import msgspec
 
-from holdfast.config.model import ClusterFile, Resource
+from holdfast.config.model import ClusterFile, CommandResource, Resource
 from holdfast.kinds.adoptable import AdoptableSection
+from holdfast.kinds.ocf.section import OcfResource
 from holdfast.kinds.section import Check, LocalRecovery, ProcessCheck
 from holdfast.local.durable import replace_atomically
 from holdfast.wire import WatchedResource
@@ -58,6 +59,7 @@ class AsStarted:
         """By which a running resource is looked at; None: nobody ever said how."""
         group = cluster.groups.get(watched.group)
         filed = group.resources.get(watched.resource) if group else None
+        watched = _start(watched)
         started = self._known.get(watched)
         if started is None:
             if filed is not None:
@@ -68,6 +70,7 @@ class AsStarted:
 
     def only(self, running: Collection[WatchedResource]) -> None:
         """Forget what runs no more."""
+        running = set(map(_start, running))
         left = {one: section for one, section in self._known.items() if one in running}
         if len(left) != len(self._known):
             self._known = left
@@ -83,10 +86,17 @@ class AsStarted:
             _log.error("%s cannot be written: %s", self._path, error.strerror)
 
 
+def _start(watched: WatchedResource) -> WatchedResource:
+    """What names one start: the epoch may rise while it runs, and older versions sent none."""
+    return msgspec.structs.replace(watched, epoch=0)
+
+
 def _timeless(resource: Resource) -> Resource:
     """What it is when it runs: without times, and without what is done when it fails."""
     if isinstance(resource, AdoptableSection):
         resource = msgspec.structs.replace(resource, managed=True)
+    if isinstance(resource, CommandResource | OcfResource):
+        resource = msgspec.structs.replace(resource, interval=1.0, deadline=1.0)
     return msgspec.structs.replace(
         resource,
         checks=[_check(check) for check in resource.checks],

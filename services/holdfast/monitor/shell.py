@@ -6,6 +6,7 @@ from collections import deque
 
 from holdfast import clock
 from holdfast.bus import subjects
+from holdfast.checks import names
 from holdfast.errors import HoldfastError
 from holdfast.events import Draft
 from holdfast.events.fields import resource_entity
@@ -70,6 +71,7 @@ class Monitor:
         """Start the probes, listen, and send pulses until stopping."""
         rt = self._rt
         rt.paths.start(rt.spawn)
+        rt.spawn(names.keep_known(lambda: rt.cluster, rt.place), "names")
         self._cluster, rt.reconfigured = rt.cluster, self._reconfigured
         self._of_host = self._crew.start(host_probes(rt.cluster, rt.place, rt.state))
         self._crew.start([self._peers])

@@ -7,7 +7,7 @@ import msgspec
 from holdfast import clock
 from holdfast.errors import HoldfastError
 from holdfast.events import Envelope, EventData, Health, Layer, event_name, event_types
-from holdfast.events.fields import CERTIFICATES_PROBE, PATH_PROBE, READINESS_PROBE
+from holdfast.events.fields import CERTIFICATES_PROBE, CHECK_PROBES, PATH_PROBE, READINESS_PROBE
 from holdfast.events.health import HealthSignal
 from holdfast.events.ownership import FenceFinished
 from holdfast.events.sentences import describe
@@ -127,6 +127,8 @@ def _serious(data: EventData) -> bool:
         case HealthSignal():
             if data.probe.startswith(PATH_PROBE):
                 return data.state is Health.DEGRADED
+            if data.probe.startswith(CHECK_PROBES):  # no restart follows that would be notified
+                return data.state is Health.UNKNOWN
             if data.probe in (CERTIFICATES_PROBE, READINESS_PROBE):
                 return data.state in (Health.DEGRADED, Health.FAILED)
             return data.state is Health.FAILED and (data.layer in _BELOW or data.probe in _SERVICES)

@@ -19,6 +19,7 @@ from holdfast.config.model import (
 )
 from holdfast.kinds import registry
 from holdfast.kinds.filesystem.section import FilesystemResource
+from holdfast.kinds.program import ProgramSection
 from holdfast.local.environment import clean_environment, of_resource
 from holdfast.recovery.plan import GroupPlan
 from holdfast.recovery.state import GroupState
@@ -82,8 +83,9 @@ def _programs(config: Resource) -> Iterator[str]:
 async def _not_found(programs: list[str], config: Resource) -> str:
     """The first that cannot be executed. A shell looks: storage that hangs stalls only that."""
     environment, folder = clean_environment(), "/"
-    if isinstance(config, ProcessResource):
+    if isinstance(config, ProgramSection):
         environment |= {k: v for k, v in config.environment.items() if k == "PATH"}
+    if isinstance(config, ProcessResource):
         folder = config.directory or folder
     look = CommandCheck(command=["/bin/sh", "-c", _LOOK, "look", folder, *programs])
     looked = await command.run(look, environment)

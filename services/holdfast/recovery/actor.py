@@ -10,7 +10,7 @@ import msgspec
 from holdfast import clock, ids
 from holdfast.local.stopping import end
 from holdfast.recovery import ability
-from holdfast.recovery.core import decide
+from holdfast.recovery.core import decide, failed_resource
 from holdfast.recovery.executor import Executor
 from holdfast.recovery.journal import Journal, JournalError
 from holdfast.recovery.messages import (
@@ -23,15 +23,17 @@ from holdfast.recovery.messages import (
     Refuse,
     Reply,
     RunAction,
+    SignalHeard,
     Tick,
 )
 from holdfast.recovery.messages import Journal as StoreState
 from holdfast.recovery.plan import GroupPlan
 from holdfast.recovery.readiness import LOOK_EVERY, Readiness
 from holdfast.recovery.recorder import Recorder
+from holdfast.recovery.second_look import SecondLook
 from holdfast.recovery.state import GroupState
 from holdfast.structs import replace
-from holdfast.wire import GroupReport, Look, Looked, OrderReply, WatchedResource
+from holdfast.wire import GroupReport, Look, Looked, OrderReply, SignalSummary, WatchedResource
 
 MAX_WAITING = 64
 GIVE_UP_WITHIN = 5.0
@@ -102,6 +104,7 @@ class Actor:
         self._problem = ""
         """Why the newest state is not on disk."""
         self.readiness = Readiness(plan, lambda: self.state, changed)
+        self._second_look = SecondLook(plan, recorder.record)
         self._changes = asyncio.Event()
         """Set at the end of the next turn."""
         self._waits = False
@@ -128,6 +131,15 @@ class Actor:
         """An input that is repeated anyway; dropped when many wait."""
         if not self._inputs.full:
             self._inputs.tell(event)
+
+    async def confirmed(self, signal: SignalSummary) -> SignalHeard | None:
+        """The input for a failed signal; None if it restarts nothing, or its check passes again."""
+        name = failed_resource(self.plan, self.state, signal)
+        if name is None or name not in self.plan.resources:
+            return None
+        if not await self._second_look.confirms(name, self.state.epoch, signal):
+            return None
+        return SignalHeard(signal, self._executor.ended(name, signal.instance))
 
     async def order(self, event: OrderReceived) -> OrderReply | None:
         """The answer to an order; None (no answer, ask again) when too many inputs wait."""
@@ -187,7 +199,11 @@ class Actor:
             return []
         return [
             WatchedResource(
-                group=self.plan.group, resource=name, instance=known.instance, pid=known.pid
+                group=self.plan.group,
+                resource=name,
+                instance=known.instance,
+                pid=known.pid,
+                epoch=self.state.epoch,
             )
             for name, known in self.state.resources.items()
             if known.state == "running"

@@ -67,7 +67,7 @@ class Builder:
         for name, config in plan.former.items():
             former = self._kind(plan, name, config, inputs.tell)
             kinds[name] = ChangedKind(former, kinds[name], self._forgetting(plan, name, kept))
-        executor = Executor(kinds, plan.resources)
+        executor = Executor(kinds, plan.resources, plan.node)
         actor = Actor(
             plan,
             state,

@@ -44,7 +44,7 @@ def decide(
         case OrderReceived():
             orders.receive(turn, event)
         case SignalHeard():
-            _heed(turn, event.signal)
+            _heed(turn, event)
         case Spawned():
             _spawned(turn, event)
         case ActionDone():
@@ -60,21 +60,27 @@ def decide(
     return turn.finish()
 
 
-def _heed(turn: Turn, signal: SignalSummary) -> None:
-    """A failed application is restarted here, if it is ours, runs, and is not handled already."""
-    state = turn.state
+def failed_resource(plan: GroupPlan, state: GroupState, signal: SignalSummary) -> str | None:
+    """The resource that a signal would restart: it is ours, runs, and is not handled already."""
     if state.phase != "active" or signal.state is not Health.FAILED:
-        return
-    if signal.layer is not Layer.APPLICATION or signal.node != turn.plan.node:
-        return
+        return None
+    if signal.layer is not Layer.APPLICATION or signal.node != plan.node:
+        return None
     for name, known in state.resources.items():
-        ours = signal.entity == resource_entity(turn.plan.group, name)
+        ours = signal.entity == resource_entity(plan.group, name)
         running = bool(known.instance) and known.instance == signal.instance
         if ours and running and known.handled != signal.event:
-            turn.set_resource(name, handled=signal.event)
-            since = min(signal.since, turn.now)
-            endings.recover(turn, name, signal.event, signal.incident, since)
-            return
+            return name
+    return None
+
+
+def _heed(turn: Turn, heard: SignalHeard) -> None:
+    """A failed application is restarted here."""
+    signal = heard.signal
+    if (name := failed_resource(turn.plan, turn.state, signal)) is not None:
+        turn.set_resource(name, handled=signal.event)
+        since = min(signal.since, turn.now)
+        endings.recover(turn, name, signal.event, signal.incident, since, heard.ended)
 
 
 def _spawned(turn: Turn, event: Spawned) -> None:

@@ -85,7 +85,7 @@ def failed(turn: Turn, step: Step, done: ActionDone) -> None:
         rule = policy.TOO_SLOW
         _escalate(turn, work, cause=event, reason=f"{rule}: {told}"[:1000], phase="failed")
     else:
-        recover(turn, work.resource, event, work.incident, work.began)
+        recover(turn, work.resource, event, work.incident, work.began, done.ended)
 
 
 def _stop_failed(
@@ -110,8 +110,13 @@ def _try_on(turn: Turn, work: Work, event: str | None, told: str) -> None:
     turn.set(action=0, phase="unknown", reason=told, event=event)
 
 
-def recover(turn: Turn, resource: str, cause: str, incident: str, since: float) -> None:
-    """Restart a resource and what depends on it, or escalate. `since`: when it was seen to fail."""
+def recover(
+    turn: Turn, resource: str, cause: str, incident: str, since: float, ended: str = ""
+) -> None:
+    """Restart a resource and what depends on it, or escalate. `since`: when it was seen to fail.
+
+    `ended`: how its process ended, if that is known.
+    """
     work = Work(
         kind="recover",
         steps=(),
@@ -128,7 +133,8 @@ def recover(turn: Turn, resource: str, cause: str, incident: str, since: float) 
     known = turn.state.resource(resource)
     verdict = policy.judge(rules, known.attempts, turn.now)
     if isinstance(verdict, policy.Escalate):
-        _escalate(turn, work, cause=cause, reason=verdict.reason, phase="failed")
+        reason = f"{verdict.reason}; {ended}"[:1000] if ended else verdict.reason
+        _escalate(turn, work, cause=cause, reason=reason, phase="failed")
         return
     attempts = (*policy.within(rules, known.attempts, turn.now), turn.now)
     turn.set_resource(resource, attempts=attempts)
@@ -142,6 +148,7 @@ def recover(turn: Turn, resource: str, cause: str, incident: str, since: float) 
             attempt=verdict.attempt,
             attempts_allowed=rules.attempts,
             delay=verdict.delay,
+            ended=ended,
         ),
         incident=incident,
         cause=cause,

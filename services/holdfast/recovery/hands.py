@@ -5,6 +5,7 @@ import logging
 from typing import Literal
 
 from holdfast.bus import subjects
+from holdfast.checks import names
 from holdfast.clock import monotonic
 from holdfast.config.fencing import longest_watchdog
 from holdfast.errors import HoldfastError
@@ -24,7 +25,7 @@ from holdfast.recovery.groups import Groups
 from holdfast.recovery.journal import Journal
 from holdfast.recovery.leaseholder import LeaseHolder
 from holdfast.recovery.leaving import Leaving
-from holdfast.recovery.messages import LeaseEnded, OrderReceived, SignalHeard
+from holdfast.recovery.messages import LeaseEnded, OrderReceived
 from holdfast.recovery.orders import NOT_ARMED, begins, refuse
 from holdfast.recovery.recorder import Recorder
 from holdfast.recovery.reporter import Reporter
@@ -36,7 +37,16 @@ from holdfast.recovery.watchdog import Watchdog
 from holdfast.recovery.watchdog_device import device
 from holdfast.service import Runtime
 from holdfast.structs import replace
-from holdfast.wire import Look, Looked, MonitorPulse, Order, OrderReply, Pulse, Suspend
+from holdfast.wire import (
+    Look,
+    Looked,
+    MonitorPulse,
+    Order,
+    OrderReply,
+    Pulse,
+    SignalSummary,
+    Suspend,
+)
 from holdfast.wire.surveys import Survey, Surveyed
 from holdfast.workloads.deadman import DeadMan
 
@@ -136,6 +146,7 @@ class Hands:
             self._rt.spawn(self._listen(), "listen"),
             self._rt.spawn(self._roles.run(), "changes of role"),
             self._rt.spawn(self._roles.answer(), "answers to load balancers"),
+            self._rt.spawn(names.keep_known(lambda: self._rt.cluster, self._rt.place), "names"),
         ]
         self._rt.before_stopping = self._leaving.before_the_end
         await self._rt.stopping.wait()
@@ -239,19 +250,24 @@ class Hands:
             self._rt.rejects.reject(subjects.pulse(self._rt.place), "stale", reason)
             return
         self._returns.monitored(pulse)
-        now, lease_until = monotonic(), self._lease.valid_until
         for signal in pulse.signals:
             kind, _, rest = signal.entity.partition("/")
-            group = rest.partition("/")[0]
-            actor = self._actors.get(group)
-            if actor is None or self._suspended.leaves_alone(group, signal, now, lease_until):
+            actor = self._actors.get(rest.partition("/")[0])
+            if actor is None or self._left_alone(actor, signal):
                 continue
             if kind == "resource" and signal.state is Health.FAILED:
-                self._rt.spawn(self._heed(actor, SignalHeard(signal)), "heed a failure")
+                self._rt.spawn(self._heed(actor, signal), "heed a failure")
 
-    async def _heed(self, actor: Actor, heard: SignalHeard) -> None:
-        if not await self._leaving.explains_a_failure():
+    async def _heed(self, actor: Actor, signal: SignalSummary) -> None:
+        heard = await actor.confirmed(signal)
+        if await self._leaving.explains_a_failure() or heard is None:
+            return
+        if not self._left_alone(actor, signal):  # maintenance may have begun during the look
             actor.hint(heard)
+
+    def _left_alone(self, actor: Actor, signal: SignalSummary) -> bool:
+        group, lease_until = actor.plan.group, self._lease.valid_until
+        return self._suspended.leaves_alone(group, signal, monotonic(), lease_until)
 
     def _lease_changed(self, change: Literal["acquired", "lost"]) -> None:
         """Say so, and if it is lost stop the groups. The signal is what everything follows from."""

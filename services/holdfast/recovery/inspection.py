@@ -6,11 +6,10 @@ certain.
 
 import asyncio
 import shutil
-from urllib.parse import urlsplit
 
 from holdfast import checks
-from holdfast.checks import command
-from holdfast.config.model import Check, CommandCheck, HttpCheck, Resource, TcpCheck
+from holdfast.checks import command, names
+from holdfast.config.model import CommandCheck, Resource, TcpCheck
 from holdfast.kinds import registry
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.adoptable import unmanaged
@@ -62,7 +61,7 @@ async def _obstacle(plan: GroupPlan, name: str, idle: bool) -> str:
 
 async def _taken_port(plan: GroupPlan, config: Resource) -> str:
     moving = {one.ending() for one in plan.resources.values() if isinstance(one, AddressResource)}
-    for host, port in [*config.listens(), *filter(None, map(_endpoint, config.checks))]:
+    for host, port in [*config.listens(), *filter(None, map(names.endpoint, config.checks))]:
         local = host.startswith(_HERE)
         if local or host in (*moving, "", "0.0.0.0", "::"):
             check = TcpCheck(host=host if local else _ANY, port=port, deadline=1.0)
@@ -86,14 +85,3 @@ async def package_of(config: Resource) -> str:
     ask = ["/bin/sh", "-c", _PACKAGES, "packages", *files]
     looked = await command.run(CommandCheck(command=ask, deadline=WITHIN))
     return looked.reason.partition(": ")[2].rstrip("|").replace("|", ", ")
-
-
-def _endpoint(check: Check) -> tuple[str, int] | None:
-    match check:
-        case TcpCheck(host=host, port=port):
-            return host, port
-        case HttpCheck(url=url):
-            parts = urlsplit(url)
-            return parts.hostname or "", parts.port or (443 if parts.scheme == "https" else 80)
-        case _:
-            return None

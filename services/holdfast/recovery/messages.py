@@ -42,16 +42,21 @@ class OrderReceived(msgspec.Struct, frozen=True):
 
 
 class SignalHeard(msgspec.Struct, frozen=True):
-    """A signal from a pulse of this node; it is repeated with every pulse until it is ok."""
+    """A signal from a pulse of this node; it is repeated with every pulse until it is ok.
+
+    `ended`: how the resource's process ended, if this service saw that.
+    """
 
     signal: SignalSummary
+    ended: str = ""
 
 
 class ActionDone(msgspec.Struct, frozen=True):
     """The end of action `number`. `found`: a stop saw something run. `took` is in seconds.
 
     `unbegun`: nothing of a failed start was executed. `runs_on`: a failed stop had no effect.
-    `slow`: a start lived, and was given up at its time-out.
+    `slow`: a start lived, and was given up at its time-out. `ended`: how the process of a failed
+    start or verify ended.
     """
 
     number: int
@@ -65,6 +70,7 @@ class ActionDone(msgspec.Struct, frozen=True):
     unbegun: bool = False
     runs_on: bool = False
     slow: bool = False
+    ended: str = ""
 
 
 class LeaseEnded(msgspec.Struct, frozen=True):

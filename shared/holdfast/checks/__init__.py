@@ -1,14 +1,18 @@
 """Active checks: one question put to a running resource, with a deadline.
 
-The monitor asks them again and again, recovery once after a start: both must mean the same by
-"it answers". A check never raises for what it finds: a refused connection is a result.
+The monitor asks them again and again, recovery after a start and before a restart: both must mean
+the same by "it answers". A check never raises for what it finds: a refused connection is a result.
 """
+
+import math
 
 from holdfast.checks import command, http, tcp
 from holdfast.checks.result import CheckResult
-from holdfast.config.model import Check, CommandCheck, HttpCheck, TcpCheck
+from holdfast.checks.setting import Setting
+from holdfast.config.model import Check, CommandCheck, HttpCheck, ProcessCheck, Resource, TcpCheck
+from holdfast.local.environment import clean_environment
 
-__all__ = ["ActiveCheck", "CheckResult", "kind", "run"]
+__all__ = ["ActiveCheck", "CheckResult", "Setting", "active", "kind", "run"]
 
 ActiveCheck = TcpCheck | HttpCheck | CommandCheck
 """Every check but `process`, which is watched and not asked."""
@@ -19,12 +23,29 @@ def kind(check: Check) -> str:
     return str(check.__struct_config__.tag)
 
 
-async def run(check: ActiveCheck) -> CheckResult:
-    """Run one check. Returns within its deadline and a second; cancelling leaves nothing behind."""
+def active(resource: Resource) -> dict[str, ActiveCheck]:
+    """The active checks of a resource, by the probe name that their signals have."""
+    return {
+        f"{kind(check)}-{number}": check
+        for number, check in enumerate(resource.checks, start=1)
+        if not isinstance(check, ProcessCheck)
+    }
+
+
+async def run(
+    check: ActiveCheck, setting: Setting | None = None, prepare_within: float = math.inf
+) -> CheckResult:
+    """Run one check; cancelling leaves nothing behind.
+
+    Looking up a name and reading CAs do not use up the server's time. Each has the check's deadline
+    for itself, or `prepare_within` seconds if that is less.
+    """
+    prepare_within = min(prepare_within, check.deadline)
     match check:
         case TcpCheck():
-            return await tcp.run(check)
+            return await tcp.run(check, prepare_within)
         case HttpCheck():
-            return await http.run(check)
+            return await http.run(check, prepare_within)
         case CommandCheck():
-            return await command.run(check)
+            setting = setting or Setting(clean_environment())
+            return command.judged(await command.run(check, setting.environment, setting.wrapper))

@@ -11,10 +11,12 @@ import contextlib
 import os
 import signal
 import subprocess
+from collections.abc import Sequence
 
 from holdfast import clock
-from holdfast.checks.result import CheckResult, printable
+from holdfast.checks.result import CheckResult, printable, untold
 from holdfast.config.model import CommandCheck
+from holdfast.structs import replace
 
 KILL_GRACE = 1.0
 LAST_GRACE = 0.1
@@ -23,24 +25,35 @@ MAX_OUTPUT = 4096
 # The shell only replaces itself. It is there because executing a file on storage that hangs would
 # otherwise hang the caller, who waits until the execution succeeded or failed.
 _LAUNCH = ["/bin/sh", "-c", 'exec "$@"', "check"]
+# A NUL byte in the output shows that a wrapper has done its part, and the program's turn has come.
+_AFTER_WRAPPER = ["/bin/sh", "-c", r'printf "\000"; exec "$@"', "check"]
+_NOT_EXECUTED = (126, 127)
+"""Exit codes of a shell for a program that cannot be executed, or is not there."""
 
 _stuck: dict[tuple[str, ...], "_Program"] = {}
 """Programs that a kill did not end (they wait in the kernel): not started again meanwhile."""
 
 
-async def run(check: CommandCheck, environment: dict[str, str] | None = None) -> CheckResult:
-    """Run the program once, with our own environment if none is given."""
-    key = tuple(check.command)
+async def run(
+    check: CommandCheck, environment: dict[str, str] | None = None, wrapper: Sequence[str] = ()
+) -> CheckResult:
+    """Run the program once, with our own environment if none is given.
+
+    `wrapper` sets the user and executes the program. If it fails or hangs, the result is unknown.
+    """
+    # Resources share a command when only their environments differ, as those of OCF do.
+    key = (*check.command, *wrapper, *map("=".join, sorted((environment or {}).items())))
+    words = [*wrapper, *_AFTER_WRAPPER, *check.command] if wrapper else check.command
     if (stuck := _stuck.get(key)) is not None:
         if not stuck.reap():
             reason = f"the previous run (pid {stuck.pid}) cannot be killed: it hangs in the kernel"
-            return CheckResult(ok=False, reason=reason)
+            return CheckResult(ok=False, reason=reason, unknown=bool(wrapper) and not stuck.begun)
         del _stuck[key]
     started = clock.monotonic()
     try:
-        program = _Program(check.command, environment)
-    except OSError as error:
-        return CheckResult(ok=False, reason=printable(f"cannot be started: {error}"))
+        program = _Program(words, environment)
+    except (OSError, ValueError) as error:
+        return untold(f"the program cannot be started: {error}")
     try:
         async with asyncio.timeout(check.deadline):
             await program.ended.wait()
@@ -53,9 +66,20 @@ async def run(check: CommandCheck, environment: dict[str, str] | None = None) ->
         finally:
             if not program.reap():
                 _stuck[key] = program
+    if wrapper and not program.begun:
+        why = program.last_line() if in_time else "the directory of users does not answer"
+        return untold(f"the program cannot be run as the resource's user: {why}")
     if not in_time:
         return CheckResult(ok=False, reason=f"did not end within {check.deadline:g} s; killed")
     return _result(program, clock.monotonic() - started)
+
+
+def judged(result: CheckResult) -> CheckResult:
+    """The result of a configured check: a program that was not executed tells nothing."""
+    if result.measurements.get("exit_code") not in _NOT_EXECUTED:
+        return result
+    found = untold(f"the check cannot be run ({result.reason}): install or correct its program")
+    return replace(found, measurements=result.measurements)
 
 
 def _result(program: "_Program", took: float) -> CheckResult:
@@ -83,6 +107,7 @@ class _Program:
         )
         self.pid = self._process.pid
         self.ended = asyncio.Event()
+        self.begun = False
         self._tail = bytearray()
         self._loop = asyncio.get_running_loop()
         assert self._process.stdout is not None
@@ -145,4 +170,5 @@ class _Program:
             return
         if not data:
             self._loop.remove_reader(self._pipe.fileno())
-        self._tail = (self._tail + data)[-MAX_OUTPUT:]
+        self.begun |= b"\0" in data
+        self._tail = (self._tail + data.replace(b"\0", b""))[-MAX_OUTPUT:]

@@ -5,11 +5,19 @@ executed, or says that its program is not installed, tells nothing about a progr
 but where nothing was started, nothing runs.
 """
 
+from dataclasses import dataclass
 from enum import StrEnum
 
 from holdfast.checks import command
-from holdfast.config.model import CommandCheck
+from holdfast.checks.result import CheckResult, untold
+from holdfast.checks.setting import Setting
+from holdfast.config.model import CommandCheck, CommandResource, Resource
+from holdfast.kinds import registry
 
+NAME = "probe"
+"""The probe name in its signals."""
+FAILURES = 2
+"""How often in a row it must say that the resource is dead; as for a `command` check."""
 CURE = "it must exit with 0 when it runs, and with 7 or 3 when it does not"
 ERROR = 1
 """For OCF agents and init scripts: it failed, or is dead and has left its pid file."""
@@ -56,7 +64,44 @@ async def ask(
     Cancelling leaves nothing behind.
     """
     result = await command.run(CommandCheck(command=probe, deadline=deadline), environment)
+    return *_read(result), result.reason
+
+
+def _read(result: CheckResult) -> tuple[Answer, int | None]:
     measured = result.measurements.get("exit_code")
     code = None if measured is None or measured < 0 else int(measured)
-    said = result.reason.partition(": ")[2]
-    return read(code, said), code, result.reason
+    return read(code, result.reason.partition(": ")[2]), code
+
+
+@dataclass(frozen=True, slots=True)
+class Own:
+    """A resource's own probe in the place of checks. It judges death alone."""
+
+    check: CommandCheck
+    setting: Setting
+
+    @classmethod
+    def of(cls, config: Resource, setting: Setting) -> "Own | None":
+        """None if the resource has checks, a watcher of its kind, or no probe."""
+        commands = config if isinstance(config, CommandResource) else config.commands()
+        if commands is None or config.checks or registry.complete(config):
+            return None
+        check = CommandCheck(
+            command=commands.probe,
+            interval=commands.interval,
+            deadline=commands.deadline,
+            failures=FAILURES,
+        )
+        pace = {"HOLDFAST_PROBE_INTERVAL": str(commands.interval)}
+        environment = setting.environment | commands.environment | pace
+        return cls(check, Setting(environment, commands.wrapped([])))
+
+    async def run(self) -> tuple[CheckResult, bool]:
+        """What the probe found, and whether it hung; a probe that hung has failed."""
+        result = await command.run(self.check, self.setting.environment, self.setting.wrapper)
+        if "exit_code" not in result.measurements:
+            return result, not result.unknown
+        answer, code = _read(result)
+        if answer in (Answer.RUNNING, Answer.STOPPED) or code == ERROR:
+            return result, False
+        return untold(f"{result.reason}; {explain(code)}"), False

@@ -1,8 +1,21 @@
-"""What a check found."""
+"""What a check found: it passed, it failed, or it could not tell."""
+
+import errno
+import os
+from collections.abc import Sequence
 
 import msgspec
 
+from holdfast.events.fields import Health
+from holdfast.structs import replace
+
 MAX_REASON = 300
+UNTOLD = "could not tell"
+_OF_THE_CHECKER = {
+    *(errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.EAGAIN),
+    *(errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT, errno.EACCES, errno.EPERM),
+}
+"""Errors with which this host refuses to connect: the server was never asked."""
 
 
 class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
@@ -11,6 +24,37 @@ class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
     ok: bool
     reason: str
     measurements: dict[str, float] = {}
+    unknown: bool = False
+    """The check could not tell, for a cause that no restart of the resource cures."""
+    answered: bool = False
+    """The check could not tell, but the resource was seen to answer."""
+
+    @property
+    def health(self) -> Health:
+        """The outcome."""
+        return Health.OK if self.ok else Health.UNKNOWN if self.unknown else Health.FAILED
+
+    @property
+    def alive(self) -> bool:
+        """Whether the resource was seen to work."""
+        return self.ok or self.answered
+
+
+def untold(reason: str, *, answered: bool = False) -> CheckResult:
+    """The result of a check that could not tell."""
+    said = printable(f"{UNTOLD}: {reason}")
+    return CheckResult(ok=False, unknown=True, answered=answered, reason=said)
+
+
+def despite(doubts: Sequence[str], result: CheckResult) -> CheckResult:
+    """The outcome of a check that had to work around `doubts`: a failure counts, a pass is none."""
+    if not doubts or result.unknown:
+        return result
+    why = "; ".join(doubts)
+    if result.ok:
+        found = untold(f"the server answers, but {why}", answered=True)
+        return replace(found, measurements=result.measurements)
+    return replace(result, reason=printable(f"{result.reason}; besides, {why}"))
 
 
 def printable(text: str) -> str:
@@ -19,6 +63,14 @@ def printable(text: str) -> str:
     return line if len(line) <= MAX_REASON else line[: MAX_REASON - 1] + "…"
 
 
-def connection_problem(host: str, port: int, error: OSError) -> str:
-    """Why a connection failed, in words. TLS and name resolution errors are OSErrors, too."""
-    return printable(f"{host}:{port}: {error.strerror or error}")
+def of_the_checker(error: OSError) -> bool:
+    """Whether this host lacks the means to connect."""
+    return error.errno in _OF_THE_CHECKER
+
+
+def unconnected(host: str, port: int, error: OSError) -> CheckResult:
+    """The result of a connection that could not be made, or broke."""
+    if of_the_checker(error):
+        return untold(f"this host cannot connect to {host}:{port}: {os.strerror(error.errno or 0)}")
+    why = error.strerror or str(error) or "the connection was closed"
+    return CheckResult(ok=False, reason=printable(f"{host}:{port}: {why}"))

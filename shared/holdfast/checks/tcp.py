@@ -1,27 +1,56 @@
 """The tcp check: a connection opens. Nothing is sent."""
 
 import asyncio
+import os
+import socket
 
 from holdfast import clock
-from holdfast.checks.result import CheckResult, connection_problem
+from holdfast.checks.names import Addresses, resolve
+from holdfast.checks.result import CheckResult, despite, of_the_checker, unconnected, untold
 from holdfast.config.model import TcpCheck
 
 
-async def run(check: TcpCheck) -> CheckResult:
+async def run(check: TcpCheck, prepare_within: float) -> CheckResult:
     """Open a connection and drop it."""
+    addresses, doubts = await resolve(check.host, prepare_within)
+    return despite(doubts, await _ask(check, addresses)) if addresses else untold(doubts[0])
+
+
+async def connect(addresses: Addresses, port: int) -> socket.socket:
+    """A connection to the first address that accepts one. Raises OSError."""
+    errors: list[OSError] = []
+    for family, (host, _, *scope) in addresses:
+        try:
+            return await _connect(family, (host, port, *scope))
+        except OSError as error:
+            errors.append(OSError(error.errno, os.strerror(error.errno or 0)))
+    # A refusal at one address says more than that this host has no IPv6 for another.
+    raise min(errors, key=of_the_checker)
+
+
+async def _connect(family: socket.AddressFamily, address: tuple[object, ...]) -> socket.socket:
+    connection = socket.socket(family, socket.SOCK_STREAM)
+    try:
+        connection.setblocking(False)
+        await asyncio.get_running_loop().sock_connect(connection, address)
+    except BaseException:
+        connection.close()
+        raise
+    return connection
+
+
+async def _ask(check: TcpCheck, addresses: Addresses) -> CheckResult:
     started = clock.monotonic()
     try:
         async with asyncio.timeout(check.deadline):
-            _, writer = await asyncio.open_connection(check.host, check.port)
+            (await connect(addresses, check.port)).close()
     except TimeoutError:
         problem = f"{check.host}:{check.port}: no connection within {check.deadline:g} s"
         return CheckResult(ok=False, reason=problem)
     except OSError as error:
-        return CheckResult(ok=False, reason=connection_problem(check.host, check.port, error))
-    writer.close()
-    took = clock.monotonic() - started
+        return unconnected(check.host, check.port, error)
     return CheckResult(
         ok=True,
         reason=f"{check.host}:{check.port} accepts connections",
-        measurements={"connect_seconds": took},
+        measurements={"connect_seconds": clock.monotonic() - started},
     )

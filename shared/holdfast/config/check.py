@@ -210,3 +210,9 @@ def _checks(key: str, group: Group) -> Iterator[Problem]:
                 case HttpCheck() if not has_host(check.url):
                     cure = "write http://host:port/path; in a password / is %2F, @ is %40, # is %23"
                     yield Problem(key=f"{where}.url", problem="not a URL with a host", cure=cure)
+                case HttpCheck() if any(str(one)[:3] > str(one)[-3:] for one in check.status):
+                    cure = 'write the lower code first, as in "200-399"'
+                    yield Problem(key=f"{where}.status", problem="a range is empty", cure=cure)
+                case HttpCheck() if check.ca_file and not check.verifies:
+                    cure = "remove it, or use an https URL without `verify = false`"
+                    yield Problem(key=f"{where}.ca_file", problem="it has no effect", cure=cure)

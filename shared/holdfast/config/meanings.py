@@ -176,9 +176,18 @@ MEANINGS: dict[str, dict[str, str]] = {
     "TcpCheck": {"host": "address it listens on", "port": "", **_CHECK},
     "HttpCheck": {
         "url": "may include credentials for Basic authentication: `http://user:password@host/`",
+        "status": 'accepted status codes and ranges, such as `[200, "401-403"]`; default '
+        '`["200-399"]`. Redirects are not followed',
+        "contains": "text that the first 64 KiB of the body must contain",
+        "ca_file": "PEM file with the CAs to trust instead of the system's, on every node",
+        "verify": "`false`: the server's certificate is not verified",
         **_CHECK,
     },
-    "CommandCheck": {"command": "program and arguments, without a shell", **_CHECK},
+    "CommandCheck": {
+        "command": "program and arguments, without a shell; runs with the resource's `user` and "
+        "`environment`. Exit codes 126 and 127 mean that it could not tell",
+        **_CHECK,
+    },
     "Thresholds": {
         "interval": "time between samples",
         "pressure_degraded": "share of time stalled for CPU, memory or I/O (PSI)",

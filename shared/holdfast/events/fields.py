@@ -6,6 +6,8 @@ from typing import Annotated
 from msgspec import Meta
 
 PATH_PROBE = "path-"
+CHECK_PROBES = ("tcp-", "http-", "command-")
+"""How the probe names of a resource's configured checks begin."""
 READINESS_PROBE = "readiness"
 """Whether a node could run a group that is stopped there."""
 CERTIFICATES_PROBE = "certificates"

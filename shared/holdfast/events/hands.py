@@ -63,7 +63,7 @@ class OrderRefused(EventData, frozen=True, kw_only=True):
 
 @event("resource_started")
 class ResourceStarted(EventData, frozen=True, kw_only=True):
-    """A resource was started and its own check passed."""
+    """A resource was started, and its checks passed or could not tell."""
 
     group: GroupName
     resource: ResourceName
@@ -110,7 +110,7 @@ class GroupStarted(EventData, frozen=True, kw_only=True):
 
 @event("group_verified")
 class GroupVerified(EventData, frozen=True, kw_only=True):
-    """Every check of the group's resources passed after the start: the service answers."""
+    """No check of the group's resources failed after the start: the service answers."""
 
     group: GroupName
     node: NodeName
@@ -144,6 +144,7 @@ class RecoveryStarted(EventData, frozen=True, kw_only=True):
     attempt: Annotated[int, Meta(ge=1)]
     attempts_allowed: Annotated[int, Meta(ge=1)]
     delay: Seconds
+    ended: Annotated[str, Meta(max_length=1000, description="how its process ended, if known")] = ""
 
 
 @event("recovery_succeeded")

@@ -4,13 +4,17 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from typing import TYPE_CHECKING, Annotated, ClassVar, Literal, Self
 
-from msgspec import Meta
+from msgspec import Meta, field
 
 from holdfast.events.fields import Name
 from holdfast.sections import DURATION, Command, Port, Positive, Section
 
 if TYPE_CHECKING:
     from holdfast.kinds.command.section import CommandResource
+
+
+_Status = Annotated[int, Meta(ge=100, le=599)]
+_Statuses = Annotated[str, Meta(pattern=r"^[1-5][0-9]{2}(-[1-5][0-9]{2})?$", max_length=7)]
 
 
 class KindSection(Section, frozen=True, kw_only=True, tag_field="kind"):
@@ -73,12 +77,27 @@ class TcpCheck(KindSection, frozen=True, kw_only=True, tag="tcp"):
 
 
 class HttpCheck(KindSection, frozen=True, kw_only=True, tag="http"):
-    """A GET answers with a 2xx status."""
+    """A GET answers with an accepted status, and with the expected content if there is one."""
 
     url: Annotated[str, Meta(pattern=r"^https?://", max_length=400)]
+    status: Annotated[list[_Status | _Statuses], Meta(min_length=1, max_length=32)] = field(
+        default_factory=lambda: ["200-399"]
+    )
+    contains: Annotated[str, Meta(min_length=1, max_length=400)] | None = None
+    ca_file: Annotated[str, Meta(pattern=r"^/", max_length=400)] | None = None
+    verify: bool = True
     interval: Positive = 1.0
     deadline: Positive = 2.0
     failures: Annotated[int, Meta(ge=1, le=100)] = 2
+
+    @property
+    def verifies(self) -> bool:
+        """Whether there is a certificate to verify."""
+        return self.verify and self.url.startswith("https:")
+
+    def accepts(self, status: int) -> bool:
+        """Whether `status` lists this code, or a range with it."""
+        return any(int(str(one)[:3]) <= status <= int(str(one)[-3:]) for one in self.status)
 
 
 class CommandCheck(KindSection, frozen=True, kw_only=True, tag="command"):

@@ -110,6 +110,7 @@ class WatchedResource(msgspec.Struct, frozen=True, kw_only=True):
     resource: ResourceName
     instance: Annotated[str, Meta(max_length=100, description="pid:start ticks, or an epoch")]
     pid: Annotated[int, Meta(ge=0, description="0 when the kind has no process")] = 0
+    epoch: Annotated[int, Meta(ge=0, description="for the environment of its checks")] = 0
 
 
 class Watch(Message, frozen=True, kw_only=True, tag="watch"):

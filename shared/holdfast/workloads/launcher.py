@@ -9,14 +9,13 @@ import asyncio
 import contextlib
 import math
 import os
-import threading
 from collections.abc import Callable
-from concurrent.futures import Future
 from pathlib import Path
 
 from holdfast import clock
 from holdfast.kinds.base import ActionFailed
 from holdfast.local.cgroup import Cgroup
+from holdfast.local.threads import in_thread
 from holdfast.workloads import gate, gated, processes
 from holdfast.workloads.children import Child
 from holdfast.workloads.gated import Gated
@@ -61,7 +60,8 @@ class Launcher:
         order = gate.order(command, environment, directory or "/")
         marked = (processes.TOKEN_VARIABLE, processes.NAME_VARIABLE)
         marks = {name: environment[name] for name in marked if name in environment}
-        making = self._making = _in_thread(lambda: gated.make(order, marks, log, cgroup))
+        made_in_thread = in_thread(lambda: gated.make(order, marks, log, cgroup))
+        making = self._making = asyncio.wrap_future(made_in_thread)
         try:
             made = await asyncio.shield(making)
         except asyncio.CancelledError:
@@ -100,18 +100,3 @@ def _abandon(making: "asyncio.Future[Gated]") -> None:
     made.close()
     processes.kill(Workload(made.process, ""))
     Child(made.popen, made.process)  # only to reap it
-
-
-def _in_thread(make: Callable[[], Gated]) -> "asyncio.Future[Gated]":
-    """In a daemon thread of its own: one that hangs keeps neither others nor our end waiting."""
-    future: Future[Gated] = Future()
-    future.set_running_or_notify_cancel()
-
-    def run() -> None:
-        try:
-            future.set_result(make())
-        except BaseException as error:
-            future.set_exception(error)
-
-    threading.Thread(target=run, name="launch", daemon=True).start()
-    return asyncio.wrap_future(future)

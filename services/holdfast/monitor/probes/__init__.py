@@ -3,18 +3,18 @@
 from pathlib import Path
 
 from holdfast import checks
+from holdfast.checks import probe
 from holdfast.config.model import ClusterFile, ProcessCheck, Resource
 from holdfast.events.fields import Layer, resource_entity
 from holdfast.kinds import registry
 from holdfast.kinds.base import ResourceState
-from holdfast.local.environment import of_resource
 from holdfast.monitor.observation import Subject
 from holdfast.monitor.probes import disk, load, memory, psi
 from holdfast.monitor.probes.asking import AskingProbe
 from holdfast.monitor.probes.base import Probe, Report, Unable
 from holdfast.monitor.probes.kind import KindProbe
 from holdfast.monitor.probes.links import LinksProbe
-from holdfast.monitor.probes.own import OwnProbe, Paced
+from holdfast.monitor.probes.own import OwnProbe
 from holdfast.monitor.probes.process import ProcessProbe
 from holdfast.wire import WatchedResource
 
@@ -42,17 +42,12 @@ def resource_probes(resource: Resource | None, node: str, watched: WatchedResour
     if not found and any(isinstance(check, ProcessCheck) for check in resource.checks):
         reason = "a process check, but this kind of resource has no process of its own"
         found.append(Unable(_subject(node, watched, "process"), reason))
-    for number, check in enumerate(resource.checks, start=1):
-        if not isinstance(check, ProcessCheck):
-            subject = _subject(node, watched, f"{checks.kind(check)}-{number}")
-            found.append(AskingProbe(subject, check))
-    complete = registry.complete(resource)
-    if not (complete or resource.checks) and (commands := resource.commands()) is not None:
-        environment = of_resource(watched.group, watched.resource, _epoch(watched), node)
-        environment |= commands.environment
-        pace = resource if isinstance(resource, Paced) else None
-        found.append(OwnProbe(_subject(node, watched, "probe"), commands.probe, environment, pace))
-    if complete:
+    setting = checks.Setting.of(resource, watched.group, watched.resource, _epoch(watched), node)
+    for name, check in checks.active(resource).items():
+        found.append(AskingProbe(_subject(node, watched, name), check, setting))
+    if (own := probe.Own.of(resource, setting)) is not None:
+        found.append(OwnProbe(_subject(node, watched, probe.NAME), own))
+    if registry.complete(resource):
         known = ResourceState(state="running", instance=watched.instance)
         subject = _subject(node, watched, str(resource.__struct_config__.tag))
         found.append(KindProbe(subject, registry.watcher(resource.on_node(node), known)))
@@ -60,9 +55,9 @@ def resource_probes(resource: Resource | None, node: str, watched: WatchedResour
 
 
 def _epoch(watched: WatchedResource) -> int:
-    """That of the start which the instance names."""
+    """That of the start which the instance names; the instance of a process names none."""
     epoch = watched.instance.removeprefix("epoch:").partition(".")[0]
-    return int(epoch) if epoch.isdecimal() else 0
+    return int(epoch) if epoch.isdecimal() else watched.epoch
 
 
 def _process(node: str, watched: WatchedResource) -> list[Probe]:

@@ -3,7 +3,6 @@
 import asyncio
 
 from holdfast import checks, clock
-from holdfast.events.fields import Health
 from holdfast.monitor.observation import Subject
 from holdfast.monitor.probes.base import Report
 
@@ -14,19 +13,20 @@ MIN_PAUSE = 0.05
 class AskingProbe:
     """Runs one check again and again; its deadline bounds each run."""
 
-    def __init__(self, subject: Subject, check: checks.ActiveCheck) -> None:
+    def __init__(
+        self, subject: Subject, check: checks.ActiveCheck, setting: checks.Setting
+    ) -> None:
         self.subject = subject
-        self._check = check
+        self._check, self._setting = check, setting
 
     async def run(self, report: Report) -> None:
         """Check, report, wait for the rest of the interval."""
         check = self._check
         while True:
             started = clock.monotonic()
-            result = await checks.run(check)
-            state = Health.OK if result.ok else Health.FAILED
+            result = await checks.run(check, self._setting)
             seen = self.subject.seen(
-                state, result.reason, result.measurements, failures=check.failures
+                result.health, result.reason, result.measurements, failures=check.failures
             )
             report(seen)
             took = clock.monotonic() - started

@@ -10,9 +10,9 @@ from pathlib import Path
 from holdfast.applied.kept import Home
 from holdfast.events.fields import Health, Layer, node_entity
 from holdfast.local.cluster_file import Watched
+from holdfast.local.threads import PatientCall
 from holdfast.monitor.observation import Subject
 from holdfast.monitor.probes.base import Report
-from holdfast.monitor.probes.patient import PatientCall
 
 LOOK_EVERY = 1.0
 DEADLINE = 3.0

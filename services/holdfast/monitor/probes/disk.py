@@ -6,10 +6,10 @@ from pathlib import Path
 from holdfast.config.model import ClusterFile
 from holdfast.config.volumes import DirectoryVolume, ReplicatedVolume
 from holdfast.events.fields import Layer, volume_entity
+from holdfast.local.threads import PatientCall
 from holdfast.monitor.observation import Subject
 from holdfast.monitor.probes.base import Probe, ProbeUnavailable
 from holdfast.monitor.probes.host import host_subject
-from holdfast.monitor.probes.patient import PatientCall
 from holdfast.monitor.probes.sampling import Sample, SamplingProbe, Threshold
 
 STATE_DEADLINE = 3.0

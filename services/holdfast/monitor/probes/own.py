@@ -1,66 +1,41 @@
 """Asks a resource its own `probe`, where the file names nothing better to ask: dead is not healthy.
 
-It judges death alone. That the probe itself is gone, mistyped or slow says nothing about what runs,
-so that is `unknown`, for people: nothing is restarted for it.
+It judges death alone. That the probe itself is gone, mistyped or slow once says nothing about what
+runs, so that is `unknown`. A probe that hangs again and again waits for a resource that hangs.
 """
 
 import asyncio
-from typing import Protocol, runtime_checkable
 
 from holdfast import clock
-from holdfast.checks import probe
-from holdfast.checks.probe import Answer
+from holdfast.checks.probe import Own
+from holdfast.checks.result import UNTOLD
 from holdfast.events.fields import Health
 from holdfast.monitor.observation import Subject
 from holdfast.monitor.probes.base import Report
 
-INTERVAL, DEADLINE, FAILURES = 5.0, 5.0, 2
-"""Seconds, and how often in a row it must say so; as for a `command` check."""
-
-
-@runtime_checkable
-class Paced(Protocol):
-    """A resource whose section says how its probe is asked."""
-
-    @property
-    def interval(self) -> float:
-        """Seconds from one run to the next."""
-
-    @property
-    def deadline(self) -> float:
-        """Seconds for one run."""
+HANGS = 3
+"""Runs in a row that exceed the deadline, after which the resource has failed."""
 
 
 class OwnProbe:
-    """`environment` is that in which the hands ask it, too."""
+    """Runs the probe again and again."""
 
-    def __init__(
-        self,
-        subject: Subject,
-        command: list[str],
-        environment: dict[str, str],
-        pace: Paced | None = None,
-    ) -> None:
+    def __init__(self, subject: Subject, own: Own) -> None:
         self.subject = subject
-        self._interval = pace.interval if pace else INTERVAL
-        self._deadline = pace.deadline if pace else DEADLINE
-        self._command = command
-        self._environment = environment | {"HOLDFAST_PROBE_INTERVAL": str(self._interval)}
+        self._own = own
 
     async def run(self, report: Report) -> None:
         """Ask, report, wait for the rest of the interval."""
+        check, hangs = self._own.check, 0
         while True:
             started = clock.monotonic()
-            answer, code, said = await probe.ask(self._command, self._environment, self._deadline)
-            state = _judged(answer, code)
-            if state is Health.UNKNOWN:
-                said = f"it is not known whether it runs: {said}; {probe.explain(code)}"
-            report(self.subject.seen(state, said, failures=FAILURES))
-            await asyncio.sleep(max(0.0, self._interval - (clock.monotonic() - started)))
-
-
-def _judged(answer: Answer, code: int | None) -> Health:
-    if answer is Answer.RUNNING:
-        return Health.OK
-    dead = answer is Answer.STOPPED or code == probe.ERROR
-    return Health.FAILED if dead else Health.UNKNOWN
+            result, hung = await self._own.run()
+            hangs = hangs + 1 if hung else 0
+            state, said, failures = result.health, result.reason, check.failures
+            if hangs >= HANGS:
+                said = f"it hung {hangs} times in a row: {said}; if it is slow, raise `deadline`"
+                failures = 1
+            elif hung:
+                state, said = Health.UNKNOWN, f"{UNTOLD}: {said}"
+            report(self.subject.seen(state, said, failures=failures))
+            await asyncio.sleep(max(0.0, check.interval - (clock.monotonic() - started)))

@@ -65,9 +65,10 @@ def _(data: hands.GroupStopped) -> str:
 @say.register
 def _(data: hands.RecoveryStarted) -> str:
     wait = f" after {seconds(data.delay)}" if data.delay else ""
+    why = f": {data.ended}" if data.ended else ""
     return (
         f"{data.group}/{data.resource} is restarted on {data.node}{wait} "
-        f"(attempt {data.attempt} of {data.attempts_allowed})"
+        f"(attempt {data.attempt} of {data.attempts_allowed}){why}"
     )
 
 

@@ -2,7 +2,7 @@
 
 from holdfast.kinds import program
 from holdfast.kinds.program import ProgramSection
-from holdfast.sections import Command
+from holdfast.sections import Command, Positive
 from holdfast.structs import replace
 
 
@@ -19,6 +19,8 @@ class CommandResource(
     start: Command
     stop: Command
     probe: Command
+    interval: Positive = 5.0
+    deadline: Positive = 5.0
 
     def files(self) -> list[str]:
         """What starts it."""
@@ -40,7 +42,9 @@ MEANINGS = {
         "start": "exits 0 when started; the program may come up later, within `start_timeout`",
         "stop": "exits 0 when told to stop; `probe` is then asked until it has stopped",
         "probe": "exits 0 if it runs, 7 or 3 if not, 127, 126 or 5 if it cannot run on this node;"
-        " 1 if it failed; anything else is unknown. Run every 5 s where there are no `checks`",
+        " 1 if it failed; anything else is unknown",
+        "interval": "time between runs of `probe`, where there are no `checks`",
+        "deadline": "time limit for one such run; three in a row that exceed it are a failure",
         **program.MEANINGS,
     },
 }

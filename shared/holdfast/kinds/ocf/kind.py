@@ -9,6 +9,9 @@ from holdfast.kinds.ocf.metadata import Agent, describe
 from holdfast.kinds.ocf.section import OcfResource
 from holdfast.kinds.site import Site
 
+_OF_EVERY_AGENT = ("trace_ra", "trace_dir", "trace_file", "OCF_CHECK_LEVEL")
+"""Parameters that the agents' shell library reads, and their metadata does not list."""
+
 
 class OcfKind(CommandKind):
     """Agents ignore a parameter that is mistyped, and would start with its default."""
@@ -52,7 +55,7 @@ async def missing(config: OcfResource) -> str:
 def unfit(agent: Agent, given: dict[str, str | int | float | bool]) -> str:
     """What is wrong with the parameters; "" if nothing is. Pure."""
     for name in given:
-        if name not in agent.parameters:
+        if name not in agent.parameters and name not in _OF_EVERY_AGENT:
             cure = did_you_mean(name, agent.parameters)
             return f"the agent {agent.name} has no parameter `{name}`: {cure}"
     lacking = [p.name for p in agent.parameters.values() if p.required and p.name not in given]

@@ -34,7 +34,7 @@ class OcfResource(
     parameters: Annotated[dict[str, str | int | float | bool], Meta(max_length=64)] = {}
     depth: Annotated[int, Meta(ge=0, le=100)] = 0
     interval: Positive = 5.0
-    deadline: Positive = 5.0
+    deadline: Positive = 20.0
 
     @property
     def program(self) -> Path:
@@ -54,6 +54,8 @@ class OcfResource(
             start=[*run, "start"],
             stop=[*run, "stop"],
             probe=[*run, "monitor"],
+            interval=self.interval,
+            deadline=self.deadline,
             environment={
                 AGENT: str(self.program),
                 PARAMETERS: json.dumps(self.texts()),
@@ -100,6 +102,7 @@ MEANINGS = {
         "parameters": "as the agent's documentation names them: `holdfast agents NAME`",
         "depth": "how thoroughly it is monitored (`OCF_CHECK_LEVEL`), if the agent has levels",
         "interval": "time between runs of its `monitor`, where there are no `checks`",
-        "deadline": "time limit for one run of its `monitor`; after that its state is unknown",
+        "deadline": "time limit for one run of its `monitor`; three in a row that exceed it are a "
+        "failure",
     },
 }

@@ -6,15 +6,17 @@ from pathlib import Path
 
 from holdfast import clock
 from holdfast.kinds.base import ActionFailed, ResourceState, RunAction, Running, Spawned, Stopped
-from holdfast.kinds.process.section import ProcessResource
+from holdfast.kinds.process.section import ProcessResource, filled
 from holdfast.local import cgroup
 from holdfast.local.cgroup import Cgroup
 from holdfast.local.child_log import last_line
-from holdfast.workloads import children, processes
+from holdfast.workloads import children, processes, proctable
 from holdfast.workloads.deadman import DeadMan
 from holdfast.workloads.launcher import HANGS, Launcher
 from holdfast.workloads.processes import Process, Workload
 from holdfast.workloads.termination import NotEnded, terminate
+
+FOREGROUND = 'make it stay in the foreground, or use `kind = "command"` with start, stop and probe'
 
 
 class ProcessKind:
@@ -38,11 +40,11 @@ class ProcessKind:
     async def start(self, action: RunAction) -> Running:
         """Spawn it. Being checked is the caller's part."""
         token, group = action.known.token, self._cgroup()
-        fill = {"{epoch}": str(action.epoch), "{node}": self._node, "{group}": action.group}
-        configured = {k: _filled(v, fill) for k, v in self._config.environment.items()}
+        fill = action.group, action.epoch, self._node
+        configured = {k: filled(v, *fill) for k, v in self._config.environment.items()}
         try:
             child = await self._launcher.launch(
-                self._config.wrapped([_filled(word, fill) for word in self._config.command]),
+                self._config.wrapped([filled(word, *fill) for word in self._config.command]),
                 environment={
                     **children.clean_environment(),
                     **configured,
@@ -59,7 +61,7 @@ class ProcessKind:
             raise ActionFailed(f"{self._config.command[0]}: {error.strerror or error}") from error
         instance = child.process.instance
         self._spawned(Spawned(action.resource, token, instance, child.process.pid))
-        return Running(instance, child.ended, lambda: self._epitaph(child))
+        return Running(instance, child.ended, lambda: self._epitaph(child, group))
 
     async def stop(self, action: RunAction) -> Stopped:
         """In order, with all that it started, until none of that is left."""
@@ -95,12 +97,13 @@ class ProcessKind:
     def _cgroup(self) -> Cgroup:
         return cgroup.of_log(self._log)
 
-    def _epitaph(self, child: children.Child) -> str:
+    def _epitaph(self, child: children.Child, group: Cgroup) -> str:
         said = last_line(self._log)
-        return f"{child.how()}: {said}" if said else child.how()
-
-
-def _filled(text: str, values: dict[str, str]) -> str:
-    for placeholder, value in values.items():
-        text = text.replace(placeholder, value)
-    return text
+        how = f"{child.how()}: {said}" if said else child.how()
+        if child.code != 0:
+            return how
+        left = processes.related(Workload(child.process, "", cgroup=group), proctable.table())
+        if not left:  # without a control group, a daemon in a session of its own is not seen
+            return f"{how}; if it went into the background, {FOREGROUND}"
+        pid = min(process.pid for process in left)
+        return f"it exited with 0 and left process {pid} running in the background: {FOREGROUND}"

@@ -30,6 +30,11 @@ class ProcessResource(
         return None
 
 
+def filled(text: str, group: str, epoch: int, node: str) -> str:
+    """An argument or an environment value with its placeholders filled in."""
+    return text.replace("{epoch}", str(epoch)).replace("{node}", node).replace("{group}", group)
+
+
 MEANINGS = {
     "ProcessResource": {
         "command": "program and arguments, without a shell",

@@ -7,7 +7,7 @@
   recovery:
     <<: *holdfast
     user: root
-    cap_add: [DAC_OVERRIDE, KILL, NET_ADMIN, NET_RAW]
+    cap_add: [DAC_OVERRIDE, KILL, NET_ADMIN, NET_RAW, SETGID, SETUID]
     command: ["holdfast.pod", "host"]
     environment: &leaves
       <<: *place
