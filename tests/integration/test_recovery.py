@@ -101,6 +101,21 @@ async def test_a_past_epoch_is_refused_and_recorded_once(alpha: Host) -> None:
     assert not gone(pid)
 
 
+async def test_a_service_whose_check_passes_again_is_not_restarted(alpha: Host) -> None:
+    await alpha.done("start", 1, "a")
+    pid = await alpha.pid()
+    await alpha.failed(probe="http-2")
+    assert "not restarted" in str(decode_data(alpha.all(HealthSignal)[-1]))
+    assert not gone(pid)
+    os.kill(pid, signal.SIGKILL)
+    cause = await alpha.failed(probe="http-2")
+    begun = await alpha.event(RecoveryStarted)
+    data = decode_data(begun)
+    assert isinstance(data, RecoveryStarted)
+    assert (begun.causationid, data.attempt) == (cause, 1)
+    assert "ended by signal 9" in data.ended
+
+
 async def test_a_killed_workload_is_restarted_here_then_escalated(alpha: Host) -> None:
     await alpha.done("start", 1, "a")
     for attempt in (1, 2):

@@ -271,7 +271,7 @@ class Host:
         seen = len(self.pulses)
         await until(lambda: len(self.pulses) > seen, within=PATIENCE)
 
-    async def failed(self, resource: str = "server") -> str:
+    async def failed(self, resource: str = "server", probe: str = "process") -> str:
         """Say, as the monitor does with every pulse, that the watched instance failed, until
         something follows from it. Returns the event's id."""
         watched = next(w for w in self.watches[-1].resources if w.resource == resource)
@@ -281,7 +281,7 @@ class Host:
             entity=f"resource/web/{resource}",
             node="alpha",
             layer=Layer.APPLICATION,
-            probe="process",
+            probe=probe,
             state=Health.FAILED,
             reason="it ended",
             event=event,

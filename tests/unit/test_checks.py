@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+import ssl
 import sys
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
@@ -19,7 +20,9 @@ PATIENCE = 20.0
 
 
 @asynccontextmanager
-async def serving(answer: bytes, *, hang: bool = False) -> AsyncIterator[tuple[int, list[bytes]]]:
+async def serving(
+    answer: bytes, *, hang: bool = False, tls: ssl.SSLContext | None = None
+) -> AsyncIterator[tuple[int, list[bytes]]]:
     """A server that gives one answer to every connection and then closes it, or hangs."""
     requests: list[bytes] = []
     release = asyncio.Event()
@@ -36,7 +39,7 @@ async def serving(answer: bytes, *, hang: bool = False) -> AsyncIterator[tuple[i
         finally:
             writer.close()
 
-    server = await asyncio.start_server(handle, "127.0.0.1", 0)
+    server = await asyncio.start_server(handle, "127.0.0.1", 0, ssl=tls)
     try:
         yield server.sockets[0].getsockname()[1], requests
     finally:

@@ -76,7 +76,7 @@ class SecondLook:
         if name != probe.NAME or (own := probe.Own.of(config, setting)) is None:
             return None
         # Twice the time tells a probe that is slow from one that hangs.
-        patient = replace(own, check=replace(own.check, deadline=2 * own.check.deadline))
+        patient = probe.Own(replace(own.check, deadline=2 * own.check.deadline), own.setting)
 
         async def run() -> CheckResult:
             result, _ = await patient.run()

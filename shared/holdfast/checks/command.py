@@ -44,11 +44,12 @@ async def run(
     # Resources share a command when only their environments differ, as those of OCF do.
     key = (*check.command, *wrapper, *map("=".join, sorted((environment or {}).items())))
     words = [*wrapper, *_AFTER_WRAPPER, *check.command] if wrapper else check.command
+    for other, earlier in list(_stuck.items()):
+        if earlier.reap():
+            _stuck.pop(other, None)
     if (stuck := _stuck.get(key)) is not None:
-        if not stuck.reap():
-            reason = f"the previous run (pid {stuck.pid}) cannot be killed: it hangs in the kernel"
-            return CheckResult(ok=False, reason=reason, unknown=bool(wrapper) and not stuck.begun)
-        del _stuck[key]
+        reason = f"the previous run (pid {stuck.pid}) cannot be killed: it hangs in the kernel"
+        return CheckResult(ok=False, reason=reason, unknown=bool(wrapper) and not stuck.begun)
     started = clock.monotonic()
     try:
         program = _Program(words, environment)

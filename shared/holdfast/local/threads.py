@@ -5,11 +5,11 @@ dead disk fills that pool, and then the journal and the votes wait too. Services
 which has no pool. All threads are daemons: a thread that hangs does not keep a process alive.
 """
 
+import _thread
 import asyncio
 import contextvars
 import functools
 import socket
-import threading
 from collections import defaultdict
 from collections.abc import Callable, Hashable
 from concurrent.futures import Executor, Future
@@ -38,7 +38,8 @@ def in_thread(call: Callable[[], T]) -> "Future[T]":
             future.set_exception(error)
 
     try:
-        threading.Thread(target=run, daemon=True).start()
+        # Thread.start waits until the thread runs, which stalls the event loop of a busy host.
+        _thread.start_new_thread(run, ())
     except RuntimeError as error:
         future.set_exception(BlockingIOError(f"no thread can be started: {error}"))
     return future
