@@ -8,7 +8,7 @@ STAMP := $(VENV)/.installed
 # compiles some hundred files, while its lease runs out.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo compose-demo test test-newest test-oldest constraints check soak-part soak-all compose-part compose chaos drills fencing network network-soak volumes postgres lab lab-all traces simulation simulate crash crash-replay soak model bench generate clean
+.PHONY: demo compose-demo test test-loaded test-newest test-oldest constraints check soak-part chaos-part soak-all compose-part compose chaos drills fencing network network-soak volumes postgres lab lab-all traces simulation simulate crash crash-replay soak model bench generate clean
 
 $(STAMP): pyproject.toml constraints.txt
 	$(PYTHON) -m venv $(VENV)
@@ -34,14 +34,13 @@ check: $(STAMP)
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
 
-# First what computes, then what waits for real servers and processes: side by side, the one starves
-# the leases of the other. The longest files first (tests/conftest.py), which xdist's order would undo.
-TESTS = pytest --dist loadfile --no-loadscope-reorder -m 'not compose and not chaos and not simulation and not fencing and not lab'
-COMPUTING = -n 3 tests/unit tests/simulation
-WAITING = -n 4 tests/integration
+# ORDER=random shuffles the tests and prints its seed; ORDER=<seed> replays that order.
 test: check
-	$(BIN)/$(TESTS) $(COMPUTING)
-	$(BIN)/$(TESTS) $(WAITING)
+	tests/run $(BIN)/pytest
+
+# The same beside a busy loop on each processor: a test that fails here depends on timing.
+test-loaded: check
+	LOAD=1 tests/run $(BIN)/pytest
 
 # The same tests with the newest of everything, also of what pyproject.toml does not allow yet, and
 # with the oldest that it does allow.
@@ -49,14 +48,12 @@ test-newest test-oldest: test-%:
 	$(PYTHON) -m venv --clear .venv-$*
 	.venv-$*/bin/pip install --quiet --disable-pip-version-check -e '.[dev]'
 	.venv-$*/bin/pip install --quiet --disable-pip-version-check --upgrade $$($(PYTHON) -m tests.support.versions $*)
-	.venv-$*/bin/$(TESTS) $(COMPUTING)
-	.venv-$*/bin/$(TESTS) $(WAITING)
+	tests/run .venv-$*/bin/pytest
 
 # A test or two of each long suite: that it works at all. One case of each, where it plays many.
 PART := tests/network/test_lease_only.py::test_isolated_owner_stops_before_its_lease_ends_and_the_group_moves \
 	tests/postgres/test_failover.py \
 	tests/drills/test_drills.py \
-	tests/integration/test_volume_failover.py::test_the_host_is_killed_and_returns \
 	tests/integration/test_watchdog_kernel.py::test_a_guest_is_reset_when_its_hands_are \
 	tests/integration/test_fence_agents_debian.py::test_fence_ipmilan_switches_a_machine_off_over_ipmi \
 	tests/volumes/test_linearizable.py \
@@ -67,6 +64,27 @@ soak-part: $(STAMP)
 	$(BIN)/pytest tests/lab/test_takeover.py -k "drbd and loses_power"
 	$(BIN)/python -m tests.simulation.volumes soak 200
 	tests/model/run network3 minority
+
+# One test on a whole cluster from each file that has only `chaos` tests, the longest first.
+CHAOS_PART := $(addprefix tests/integration/test_, \
+	rolling_restart.py \
+	lost_records.py \
+	volume_failover.py::test_the_host_is_killed_and_returns \
+	backup.py::test_a_cluster_that_is_gone_is_set_up_again_with_its_keys \
+	config_apply.py::test_a_group_is_added_changed_and_removed_while_another_one_runs \
+	node_drain.py \
+	disk_full.py \
+	policies.py::test_a_group_in_maintenance_is_not_restarted_until_it_is_over \
+	policy_admission.py \
+	policy_hosts.py::test_a_lost_hosts_groups_go_where_their_policies_allow \
+	policy_mass_fencing.py::test_two_hosts_that_are_seen_to_be_off_are_taken_over_at_once \
+	policy_moves.py::test_a_switchover_to_a_host_that_cannot_start_it_is_rolled_back \
+	failover.py::test_the_host_that_leads_everything_is_lost \
+	majority_lost.py::test_voters_that_still_hear_each_other_keep_the_group_where_it_is \
+	volume_async.py::test_a_failover_within_max_lag_loses_no_more_than_was_reported \
+	volume_operations.py::test_a_volume_grows_while_it_is_used)
+chaos-part: $(STAMP)
+	$(BIN)/pytest -n 3 --dist loadfile --no-loadscope-reorder $(CHAOS_PART)
 
 # Every long suite in full, one after the other, some hours; or those named by SUITES. One that fails
 # stops no other; at the end it says how each went, and where its output is.

@@ -1,7 +1,12 @@
 """Fixtures for all tests."""
 
+import contextlib
 import faulthandler
+import gc
+import os
 from collections.abc import Generator
+from pathlib import Path
+from random import Random
 
 import pytest
 from hypothesis import HealthCheck, settings
@@ -48,14 +53,48 @@ LONG = (
 """Files that take longest, in the order in which they are handed out to workers."""
 
 
-def pytest_collection_modifyitems(items: list[pytest.Item]) -> None:
-    """The long files first; the others stay in their order."""
-    order = {name: number for number, name in enumerate(LONG)}
-    items.sort(key=lambda item: order.get(item.path.name, len(LONG)))
+def pytest_addoption(parser: pytest.Parser) -> None:
+    parser.addoption(
+        "--order", type=int, metavar="SEED", help="shuffle the files, and the tests of each file"
+    )
+
+
+def pytest_configure(config: pytest.Config) -> None:
+    """Linux shares the processors between sessions (autogroup). In one session, all workers and
+    the services that they start would together get as much as a single nats-server.
+    A session has a nice value of its own."""
+    if hasattr(config, "workerinput"):
+        os.setsid()
+        with contextlib.suppress(OSError):  # a kernel without autogroup
+            Path("/proc/self/autogroup").write_text(str(os.nice(0)))
+
+
+def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
+    """The long files first, or the order of a seed, which is the same for any subset of tests.
+
+    The tests of a file stay together, so that they share their module's fixtures.
+    """
+    seed = config.getoption("order")
+    if seed is None:
+        order = {name: number for number, name in enumerate(LONG)}
+        items.sort(key=lambda item: order.get(item.path.name, len(LONG)))
+        return
+
+    def draw(name: str) -> float:
+        return Random(f"{seed}/{name}").random()
+
+    items.sort(key=lambda item: (draw(item.nodeid.partition("::")[0]), draw(item.nodeid)))
+
+
+def pytest_collection_finish() -> None:
+    """What was imported stays: scanning it again and again slows tests and stalls their loops."""
+    gc.collect()
+    gc.freeze()
+    gc.set_threshold(20_000)
 
 
 @pytest.hookimpl(wrapper=True, tryfirst=True)
-def pytest_runtest_teardown() -> Generator[None]:
+def pytest_runtest_teardown(item: pytest.Item) -> Generator[None]:
     """A clean-up that never ends ends its process, after which xdist starts another one: so it
     fails its own test and none of those that come after it."""
     faulthandler.dump_traceback_later(CLEAN_UP, exit=True)
@@ -63,3 +102,5 @@ def pytest_runtest_teardown() -> Generator[None]:
         return (yield)
     finally:
         faulthandler.cancel_dump_traceback_later()
+        if item.path.parent.name == "integration":
+            gc.collect()  # a process or socket that was left open fails this test, not a later one

@@ -79,7 +79,7 @@ class Drilled:
 
 def cluster_of_drills(folder: Path) -> RunningCluster:
     """Three groups on two hosts, and a witness."""
-    made = RunningCluster(folder, extra=EXTRA)
+    made = RunningCluster(folder, profile="standard", extra=EXTRA)
     text = made.local.config.read_text().replace("attempts = 50", "attempts = 0")
     # So many losses and moves are this test's doing: no host and no group is to blame.
     for section in ("nodes.alpha", "nodes.beta"):

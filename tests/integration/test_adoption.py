@@ -3,20 +3,17 @@
 import asyncio
 import os
 import signal
-from collections.abc import AsyncIterator
 
 import pytest
-import pytest_asyncio
 
 from holdfast.clock import monotonic, wall_time
 from holdfast.local.standstill import LOOK_EVERY
 from holdfast.timing import PROFILES
 from tests.support.cluster import HOSTS, RunningCluster
-from tests.support.cluster_fixture import running
 from tests.support.kills import assert_one_owner_at_a_time
 from tests.support.waiting import gone
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.timeout(180)]
+pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 SERVICES = ("monitor", "recovery", "storage_replication", "failover_decider")
 WRITES = 10
@@ -34,14 +31,6 @@ async def unmoved(cluster: RunningCluster, owner: str, epoch: int, pid: int) -> 
     assert group.epoch == epoch
     assert await cluster.workload() == pid
     assert not gone(pid)
-
-
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[RunningCluster]:
-    """Leases that last, so that a busy machine's slow restarts are within them."""
-    made = RunningCluster(tmp_path_factory.mktemp("adoption"), profile="tolerant")
-    async with running(made) as started:
-        yield started
 
 
 @pytest.mark.parametrize("service", [*SERVICES, "nats-server"])

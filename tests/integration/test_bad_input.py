@@ -6,6 +6,7 @@ import json
 import os
 import signal
 from collections.abc import AsyncIterator, Awaitable, Callable
+from pathlib import Path
 
 import nats.errors
 import pytest
@@ -18,10 +19,11 @@ from holdfast.clock import wall_time
 from holdfast.errors import HoldfastError
 from tests.support.bad_messages import Facts, families, spoiled, stale
 from tests.support.cluster import HOSTS, RunningCluster
+from tests.support.cluster_fixture import running
 from tests.support.follower import event
 from tests.support.waiting import gone, until
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.timeout(180)]
+pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 NAMES = [family.name for family in families(Facts("alpha", "b", 1, "i", "c"))]
 TIMES = 10
@@ -88,7 +90,7 @@ async def test_unreadable_messages_are_counted_and_said_once(
                     ),
                     what=f"{receiver} counts ten {kind} ones",
                     since=began,
-                    timeout=20,
+                    timeout=60,
                 )
                 counts = [
                     seen.data["count"]
@@ -123,7 +125,7 @@ async def test_messages_of_another_boot_time_or_epoch_are_refused(cluster: Runni
                     ),
                     what=f"{receivers[family.name]} rejects what is stale",
                     since="",
-                    timeout=20,
+                    timeout=60,
                 )
 
 
@@ -173,7 +175,7 @@ async def test_a_spoiled_record_is_put_right_and_moves_nothing(
                 ),
                 what=f"the decider of {decider} rejects it",
                 since=began,
-                timeout=20,
+                timeout=60,
             )
     # The proof that nothing is stuck: the group still moves.
     lost = await cluster.owner()
@@ -207,7 +209,7 @@ async def test_a_reader_sees_events_and_can_do_nothing(cluster: RunningCluster) 
         # Something is said while we listen: a service restarts.
         old = cluster.send("witness", "notifier", signal.SIGTERM)
         await cluster.restarted("witness", "notifier", old)
-        await until(lambda: bool(heard), within=20, what="an event is heard")
+        await until(lambda: bool(heard), what="an event is heard")
         assert {subject.rpartition(".")[0] for subject in heard} == {"ha.events"}
 
 
@@ -260,16 +262,14 @@ async def test_a_corrupt_spool_is_set_aside_and_said(cluster: RunningCluster) ->
     await cluster.audit()
 
 
-async def test_what_is_no_event_is_rejected_and_the_audit_says_where(
-    cluster: RunningCluster,
-) -> None:
-    """Last: nothing can be taken out of the record, so this cluster's audit never passes again."""
-    async with unchanged(cluster) as now:
-        async with connected(cluster, f"monitor@{now.owner}") as bus:
-            for _ in range(TIMES):
-                await bus.jetstream().publish("ha.events.forged", b'{"specversion":"9"}')
-        await cluster.seen(
-            "message_rejected", message_subject="ha.events.forged", kind="malformed", count=TIMES
-        )
-    with pytest.raises(AssertionError, match="unreadable"):
-        await cluster.audit(timeout=5)
+async def test_what_is_no_event_is_rejected_and_the_audit_says_where(tmp_path: Path) -> None:
+    """A cluster of its own: nothing can be taken out of the record, whose audit then fails."""
+    async with running(RunningCluster(tmp_path)) as cluster:
+        async with unchanged(cluster) as now:
+            async with connected(cluster, f"monitor@{now.owner}") as bus:
+                for _ in range(TIMES):
+                    await bus.jetstream().publish("ha.events.forged", b'{"specversion":"9"}')
+            about = {"message_subject": "ha.events.forged", "kind": "malformed"}
+            await cluster.seen("message_rejected", count=TIMES, **about)
+        with pytest.raises(AssertionError, match="unreadable"):
+            await cluster.audit(timeout=5)

@@ -4,12 +4,10 @@ import asyncio
 import contextlib
 import json
 import signal
-from collections.abc import AsyncIterator
 from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
-import pytest_asyncio
 
 from holdfast.applied.kept import FILE, Home
 from holdfast.applied.record import sign
@@ -23,7 +21,6 @@ from holdfast.console.status import status as show_status
 from holdfast.wire import Refused, StatusReply
 from holdfast.wire.configurations import AppliedReply, ApplyRequest
 from tests.support.cluster import RunningCluster
-from tests.support.cluster_fixture import running
 from tests.support.config_author import Operator, pid_of_ledger, runs
 from tests.support.follower import event
 from tests.support.nats import free_ports
@@ -56,14 +53,6 @@ nodes = ["beta", "alpha"]
 kind = "volume"
 volume = "depot"
 """
-
-
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[RunningCluster]:
-    """Leases that last, so that a busy machine's slow restarts are within them."""
-    made = RunningCluster(tmp_path_factory.mktemp("apply"), profile="tolerant")
-    async with running(made) as started:
-        yield started
 
 
 @pytest.fixture

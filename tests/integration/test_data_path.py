@@ -23,9 +23,9 @@ MIB = 1024 * 1024
 COMMAND = (sys.executable, "-m", "holdfast.storage_replication.data_path")
 
 
-@pytest.fixture(scope="module")
-def served(tmp_path_factory: pytest.TempPathFactory) -> Iterator[DataPath]:
-    path = DataPath(tmp_path_factory.mktemp("volume"), size=64 * MIB)
+@pytest.fixture
+def served(tmp_path: Path) -> Iterator[DataPath]:
+    path = DataPath(tmp_path, size=64 * MIB)
     with running(path, "--tcp", "127.0.0.1:0"):
         yield path
 

@@ -24,12 +24,12 @@ from holdfast.storage_replication.engine.ports import (
     Thawed,
 )
 from tests.support.nbd_client import Client
-from tests.support.replicated import MIB, Volume, running
+from tests.support.replicated import MIB, PatientVolume, Volume, running
 from tests.support.slow_relay import SlowRelay
 
 
 def test_a_write_is_on_both_and_survives_its_primary(tmp_path: Path) -> None:
-    with running(Volume(tmp_path)) as volume:
+    with running(PatientVolume(tmp_path)) as volume:
         volume.settled()
         data = Random(1).randbytes(3 * MIB)
         with volume.client() as client:
@@ -50,7 +50,7 @@ def test_a_write_is_on_both_and_survives_its_primary(tmp_path: Path) -> None:
 
 
 def test_the_restarted_primary_goes_on_with_clients_that_come_back(tmp_path: Path) -> None:
-    with running(Volume(tmp_path)) as volume:
+    with running(PatientVolume(tmp_path)) as volume:
         volume.settled()
         with volume.client() as client:
             assert client.write(0, b"before") == 0
@@ -66,7 +66,7 @@ def test_the_restarted_primary_goes_on_with_clients_that_come_back(tmp_path: Pat
 
 @pytest.mark.parametrize("trouble", ["refuses", "silent"])
 def test_writes_freeze_until_the_record_can_be_changed(tmp_path: Path, trouble: str) -> None:
-    with running(Volume(tmp_path)) as volume:
+    with running(PatientVolume(tmp_path)) as volume:
         volume.settled()
         primary = volume.primary
         volume.obeys = trouble
@@ -90,7 +90,7 @@ def test_writes_freeze_until_the_record_can_be_changed(tmp_path: Path, trouble: 
 
 def test_a_member_that_stands_still_is_told_of_and_waited_for(tmp_path: Path) -> None:
     bounds = Bounds(member_timeout=60.0)
-    with running(Volume(tmp_path, bounds=bounds)) as volume:
+    with running(PatientVolume(tmp_path, bounds=bounds)) as volume:
         volume.settled()
         primary, replica = volume.primary, volume.nodes["b"]
 
@@ -112,7 +112,7 @@ def test_a_member_that_stands_still_is_told_of_and_waited_for(tmp_path: Path) ->
 
 
 def test_past_epochs_are_refused(tmp_path: Path) -> None:
-    with running(Volume(tmp_path)) as volume:
+    with running(PatientVolume(tmp_path)) as volume:
         volume.settled()
         volume.demote("a")
         volume.promote("b")
@@ -132,7 +132,7 @@ def test_past_epochs_are_refused(tmp_path: Path) -> None:
 
 
 def test_verify_finds_bit_rot_and_repairs_it(tmp_path: Path) -> None:
-    with running(Volume(tmp_path)) as volume:
+    with running(PatientVolume(tmp_path)) as volume:
         volume.settled()
         with volume.client() as client:
             assert client.write(0, Random(2).randbytes(MIB)) == 0
@@ -150,7 +150,7 @@ def test_verify_finds_bit_rot_and_repairs_it(tmp_path: Path) -> None:
 
 
 def test_a_hostile_service_harms_nothing(tmp_path: Path) -> None:
-    with running(Volume(tmp_path)) as volume:
+    with running(PatientVolume(tmp_path)) as volume:
         volume.settled()
         primary = volume.primary
         for nonsense in (b"{}", b"\xff\xfe", b"[" * 100_000, b'{"type":"promote","id":1}'):
@@ -165,7 +165,7 @@ def test_a_hostile_service_harms_nothing(tmp_path: Path) -> None:
             assert client.write(0, b"fine") == 0
 
 
-class Relayed(Volume):
+class Relayed(PatientVolume):
     """Primaries reach `b` over a link that takes `speed` bytes a second."""
 
     def __init__(self, folder: Path, size: int, speed: float) -> None:

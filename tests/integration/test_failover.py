@@ -11,10 +11,11 @@ import pytest
 from holdfast.clock import wall_time
 from holdfast.fence_host.processes import living_members
 from tests.support.cluster import HOSTS, RunningCluster
+from tests.support.cluster_fixture import STANDARD
 from tests.support.follower import event
 from tests.support.subscriber import EXAMPLES, Subscriber
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.chaos]
+pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.chaos, STANDARD]
 
 STALL = 3.0
 """Seconds: long enough to be suspected and looked at, on a busy machine, too; the lease lasts."""

@@ -1,7 +1,7 @@
 """Kill any one process at any step of a failover or a local recovery: it still completes.
 
 Every step and every victim are enumerated. The whole list is marked `chaos`; a few of the cases
-that once were hardest run every time.
+that once were hardest run every time, with leases that load cannot expire.
 """
 
 from collections.abc import AsyncIterator
@@ -20,7 +20,7 @@ from tests.support.kills import (
     recover_locally,
 )
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.timeout(240)]
+pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 RECOVERY_EVERY_TIME = {("recovery_started", "recovery"), ("health_signal", "monitor")}
 EVERY_TIME = {
@@ -28,27 +28,16 @@ EVERY_TIME = {
     ("volume_activated", "survivor", "storage_replication"),
     ("order_accepted", "survivor", "recovery"),
 }
-CASES = [
-    pytest.param(
-        step,
-        where,
-        victim,
-        marks=() if (step, where, victim) in EVERY_TIME else pytest.mark.chaos,
-        id=f"{step}-{where}-{victim}",
-    )
-    for step in FAILOVER_STEPS
-    for where, victim in FAILOVER_VICTIMS
-]
-RECOVERY_CASES = [
-    pytest.param(
-        step,
-        victim,
-        marks=() if (step, victim) in RECOVERY_EVERY_TIME else pytest.mark.chaos,
-        id=f"{step}-{victim}",
-    )
-    for step in RECOVERY_STEPS
-    for victim in RECOVERY_VICTIMS
-]
+
+
+def case(*about: str):
+    if about in EVERY_TIME | RECOVERY_EVERY_TIME:
+        return pytest.param("tolerant", *about, id="-".join(about))
+    return pytest.param("standard", *about, id="-".join(about), marks=pytest.mark.chaos)
+
+
+CASES = [case(step, *victim) for step in FAILOVER_STEPS for victim in FAILOVER_VICTIMS]
+RECOVERY_CASES = [case(step, victim) for step in RECOVERY_STEPS for victim in RECOVERY_VICTIMS]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -59,13 +48,17 @@ async def proven(cluster: RunningCluster) -> AsyncIterator[RunningCluster]:
     assert_one_owner_at_a_time(cluster)
 
 
-@pytest.mark.parametrize(("step", "where", "victim"), CASES)
+@pytest.mark.parametrize(
+    ("cluster", "step", "where", "victim"), CASES, indirect=["cluster"], scope="module"
+)
 async def test_a_failover_completes(
     proven: RunningCluster, step: str, where: str, victim: str
 ) -> None:
     await fail_over(proven, step, where, victim)
 
 
-@pytest.mark.parametrize(("step", "victim"), RECOVERY_CASES)
+@pytest.mark.parametrize(
+    ("cluster", "step", "victim"), RECOVERY_CASES, indirect=["cluster"], scope="module"
+)
 async def test_a_local_recovery_completes(proven: RunningCluster, step: str, victim: str) -> None:
     await recover_locally(proven, step, victim)

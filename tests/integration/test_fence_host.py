@@ -15,7 +15,7 @@ import pytest
 
 from holdfast.fence_host.processes import Process, living_members, parse_stat, process
 
-DEADLINE = 10.0
+DEADLINE = 60.0
 AGENT = [sys.executable, "-m", "holdfast.fence_host"]
 # Prints each pid of the host, then waits for ever. Children end only by a signal.
 PRELUDE = """

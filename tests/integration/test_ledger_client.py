@@ -15,7 +15,7 @@ from holdfast.ledger.client import LedgerClient
 from holdfast.ledger.journal import Journal
 from holdfast.ledger.server import LedgerServer
 
-DEADLINE = 10.0
+DEADLINE = 60.0
 OK = b"HTTP/1.1 201 Created\r\nContent-Type: application/json\r\n"
 REPLIES = [
     b"",

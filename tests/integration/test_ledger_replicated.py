@@ -5,7 +5,7 @@ from pathlib import Path
 
 from holdfast.ledger.client import LedgerClient
 from tests.support.ledgers import ledger
-from tests.support.replicated import MIB, Volume, running
+from tests.support.replicated import MIB, PatientVolume, Volume, running
 from tests.support.replicated_member import Node
 
 PATIENCE = 30.0
@@ -17,7 +17,7 @@ def at(node: Node) -> str:
 
 def test_nothing_acknowledged_is_lost_with_the_primary(tmp_path: Path) -> None:
     """Ledger and data path of one host killed in mid-write; the host returns and catches up."""
-    with running(Volume(tmp_path, size=8 * MIB)) as volume:
+    with running(PatientVolume(tmp_path, size=8 * MIB)) as volume:
         volume.settled()
         first, second = volume.nodes["a"], volume.nodes["b"]
         with ledger(at(first), "--epoch", "1") as running_on:

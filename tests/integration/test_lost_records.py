@@ -36,7 +36,7 @@ async def led(cluster: RunningCluster) -> str:
 async def test_streams_that_are_lost_start_nothing_until_an_operator_has_seen_to_it(
     tmp_path: Path,
 ) -> None:
-    async with running(RunningCluster(tmp_path, profile="tolerant")) as cluster:
+    async with running(RunningCluster(tmp_path)) as cluster:
         before = await cluster.group()
         lose_every_stream(cluster)
         for place in cluster.local.places:

@@ -15,6 +15,7 @@ from holdfast.ledger.exchange import ExchangeError, exchange
 from holdfast.timing import PROFILES
 from holdfast.wire import StatusReply
 from tests.support.cluster import RunningCluster
+from tests.support.cluster_fixture import STANDARD
 from tests.support.follower import event
 from tests.support.kills import assert_one_owner_at_a_time
 from tests.support.waiting import gone, until
@@ -23,6 +24,7 @@ pytestmark = [
     pytest.mark.asyncio(loop_scope="module"),
     pytest.mark.timeout(180),
     pytest.mark.chaos,
+    STANDARD,
 ]
 TTL = PROFILES["standard"].ttl
 

@@ -6,7 +6,7 @@ import sys
 
 import pytest
 
-PATIENCE = 20.0
+PATIENCE = 60.0
 _NAMESPACE = ["unshare", "--user", "--map-root-user", "--net"]
 
 _WATCH = """

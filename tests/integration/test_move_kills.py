@@ -9,7 +9,7 @@ import pytest
 import pytest_asyncio
 
 from tests.support.cluster import RunningCluster
-from tests.support.cluster_fixture import running
+from tests.support.cluster_fixture import STANDARD, running
 from tests.support.kills import assert_one_owner_at_a_time
 from tests.support.kills_in_moves import MOVES, killed_in
 
@@ -38,12 +38,14 @@ async def proven(cluster: RunningCluster) -> AsyncIterator[RunningCluster]:
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def fragile(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[RunningCluster]:
     """One in which nothing is recovered where it failed."""
-    async with running(RunningCluster(tmp_path_factory.mktemp("fragile"), attempts=0)) as started:
+    made = RunningCluster(tmp_path_factory.mktemp("fragile"), profile="standard", attempts=0)
+    async with running(made) as started:
         yield started
         await started.audit()
         assert_one_owner_at_a_time(started)
 
 
+@STANDARD
 @pytest.mark.parametrize(("name", "case"), BY_OPERATOR)
 async def test_an_operators_move_ends(
     proven: RunningCluster, name: str, case: tuple[str, str, str]

@@ -124,7 +124,7 @@ async def pending(bus: Bus) -> tuple[int, int]:
 
 async def acknowledged(bus: Bus, *, but: int = 0) -> None:
     """Wait until all events but so many are acknowledged: an acknowledgement is on its way."""
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         # The server tells this only when asked.
         while await pending(bus) != (0, but):  # noqa: ASYNC110
             await asyncio.sleep(0.02)
@@ -462,7 +462,7 @@ async def _delivered(one: Delivery, *envelopes: Envelope) -> None:
     for envelope in envelopes:
         one.offer(Ticket(envelope, 1, settled.put_nowait))
     work = asyncio.create_task(one.run())
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         for _ in envelopes:
             await settled.get()
     work.cancel()

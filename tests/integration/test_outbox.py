@@ -90,7 +90,7 @@ async def test_an_outage_loses_reorders_and_repeats_nothing(
     nats_server.kill() if how == "kill" else nats_server.freeze()
     for number in range(100):
         outbox.emit(draft(100 + number))
-    await asyncio.wait_for(down.wait(), 10)
+    await asyncio.wait_for(down.wait(), 60)
     assert outbox.depth >= 100
     nats_server.start() if how == "kill" else nats_server.thaw()
     outbox.emit(draft(200))
@@ -152,7 +152,7 @@ async def run_and_kill(url: str, folder: Path, *, after: int) -> list[str]:
         stdout=asyncio.subprocess.PIPE,
     )
     assert process.stdout is not None
-    ids = [await asyncio.wait_for(process.stdout.readline(), 10) for _ in range(after)]
+    ids = [await asyncio.wait_for(process.stdout.readline(), 60) for _ in range(after)]
     process.send_signal(signal.SIGKILL)
     rest = await process.stdout.read()
     await process.wait()

@@ -25,7 +25,7 @@ from holdfast.events.hands import (
 from holdfast.events.health import HealthSignal
 from holdfast.timing import PROFILES
 from tests.support.buses import MakeBus
-from tests.support.hands_host import BOOT, PATIENCE, Host, host, workloads
+from tests.support.hands_host import BOOT, PATIENCE, PROFILE, Host, host, workloads
 from tests.support.nats import NatsServer, free_ports
 from tests.support.waiting import gone, until
 
@@ -257,7 +257,7 @@ async def test_back_without_a_bus_after_the_lease_everything_is_stopped(
     pid = await alpha.pid()
     await alpha.end(signal.SIGKILL)
     nats_server.kill()
-    over = clock.monotonic() + PROFILES["fast"].ttl
+    over = clock.monotonic() + PROFILES[PROFILE].ttl
     await until(lambda: clock.monotonic() > over, what="the lease is over")
     assert not gone(pid), "nobody was there to stop it: that is what fencing is for"
     alpha.start()

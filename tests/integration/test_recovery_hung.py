@@ -11,7 +11,7 @@ import pytest
 from holdfast import clock
 from holdfast.timing import PROFILES
 from tests.support.buses import MakeBus
-from tests.support.hands_host import PATIENCE, Host, host
+from tests.support.hands_host import PATIENCE, PROFILE, Host, host
 from tests.support.hands_hung import hung_log, hung_program
 from tests.support.nats import NatsServer
 from tests.support.waiting import gone, until
@@ -90,7 +90,7 @@ async def test_hands_that_stood_still_past_their_lease_execute_nothing(
             # Between order and execution: it waits for its log, and then is not run any more.
             os.kill(alpha.service_pid, signal.SIGSTOP)
             alpha.voters.silent = {"beta", "witness"}
-            over = clock.monotonic() + PROFILES["fast"].ttl
+            over = clock.monotonic() + PROFILES[PROFILE].ttl
             await until(lambda: clock.monotonic() > over, what="the lease is over")
             log.answer()
             os.kill(alpha.service_pid, signal.SIGCONT)

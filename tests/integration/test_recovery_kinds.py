@@ -69,7 +69,7 @@ async def test_a_stop_command_that_does_nothing_is_not_believed(
 async def test_a_stop_command_that_hangs_is_killed_and_not_believed(
     nats_server: NatsServer, make_bus: MakeBus, tmp_path: Path
 ) -> None:
-    groups = COMMAND.format(folder=tmp_path, stop="sleep 1000 & wait", timeout=0.5)
+    groups = COMMAND.format(folder=tmp_path, stop="sleep 1000 & wait", timeout=4.0)
     async with host(await make_bus([nats_server]), nats_server, tmp_path, groups) as made:
         await made.done("start", 1, "a")
         assert "was killed" in (await made.done("stop", 1, "b")).error

@@ -74,7 +74,7 @@ async def test_a_service_outlives_its_certificates_once_they_are_renewed(
     assert {path.parent.name for path in made} == {*places, "operator"}
     assert {"alpha.example.org", "127.0.0.1"} <= names_in(alpha / "server.pem")
     server.reload()
-    await until(lambda: bus.connected, within=20)
+    await until(lambda: bus.connected)
     await bus.close()
 
 

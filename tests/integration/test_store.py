@@ -48,7 +48,7 @@ async def leader(bus: Bus, stream: str) -> str:
 
 
 async def elected(bus: Bus, stream: str) -> str:
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         while not (name := await leader(bus, stream)):
             pass
     return name
@@ -135,9 +135,9 @@ async def test_watch_gives_current_values_then_changes_across_a_loss_of_its_serv
         try:
             revision = await write_until_done(store, epoch, revision)
         except Conflict:  # an earlier attempt had its effect after all
-            await until(lambda epoch=epoch: seen[-1][0] == epoch, within=20)  # type: ignore[misc]
+            await until(lambda epoch=epoch: seen[-1][0] == epoch)  # type: ignore[misc]
             revision = seen[-1][1]
-    await until(lambda: seen[-1][0] == 7, within=20)
+    await until(lambda: seen[-1][0] == 7)
     assert [epoch for epoch, _ in seen] == [2, 3, 4, 5, 6, 7]
     assert [revision for _, revision in seen] == sorted({revision for _, revision in seen})
     watch.cancel()
@@ -152,7 +152,7 @@ async def test_watch_rejects_what_is_not_a_record(bus: Bus) -> None:
     watch = asyncio.create_task(
         store.watch(lambda r, revision: seen.append((r.epoch, revision)), loaded.set)
     )
-    await asyncio.wait_for(loaded.wait(), 10)
+    await asyncio.wait_for(loaded.wait(), 60)
     for key, value, headers in (
         ("ledger", b"{", {}),
         ("ledger", msgspec.json.encode(record(1, "other")), {}),

@@ -207,7 +207,6 @@ def _npm_install(folder: Path) -> None:
         pytest.skip(f"npm could not install {NODE_PACKAGE}: {problem}")
 
 
-@pytest.mark.timeout(180)
 async def test_the_node_subscriber_sees_everything(
     servers: list[NatsServer], tmp_path: Path
 ) -> None:
@@ -222,7 +221,6 @@ async def test_the_node_subscriber_sees_everything(
     await _see_everything([node, str(script)], servers, tmp_path)
 
 
-@pytest.mark.timeout(240)
 async def test_who_follows_the_record_has_each_event_once_whatever_dies(
     servers: list[NatsServer], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

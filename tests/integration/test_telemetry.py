@@ -199,9 +199,9 @@ async def test_a_service_measures_itself(
     )
     try:
         alive = tmp_path / "state" / "echo" / "alive"
-        await until(alive.exists, within=20, what="the service runs")
+        await until(alive.exists, what="the service runs")
         process.send_signal(signal.SIGTERM)
-        assert await asyncio.wait_for(process.wait(), 10) == 0
+        assert await asyncio.wait_for(process.wait(), 60) == 0
         assert "holdfast.spool.depth" in {metric.name for metric in collector.metrics}
         assert collector.spans == [], "what is no move has no trace"
     finally:

@@ -19,7 +19,7 @@ from tests.support.follower import event
 from tests.support.nats import free_ports
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.timeout(180)]
+pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 INCIDENTS = event("incident_opened", "incident_updated", "incident_resolved")
 TELL = ["sh", "-c", 'echo "$*" >>"$0"']
@@ -64,7 +64,7 @@ class Told(RunningCluster):
         async def so() -> bool:
             return [await self.status_at(host), await self.status_at(away)] == [200, other]
 
-        await eventually(so, f"load balancers are sent to {host}", timeout=20)
+        await eventually(so, f"load balancers are sent to {host}")
 
     async def last_state(self) -> tuple[str, str]:
         """What a program that starts now reads of the group, and its host."""

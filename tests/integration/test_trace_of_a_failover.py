@@ -19,7 +19,7 @@ from tests.support.collector import Collector, Received
 from tests.support.follower import Seen
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.timeout(180)]
+pytestmark = pytest.mark.asyncio(loop_scope="module")
 
 SLACK = 5_000_000
 """Nanoseconds by which the clocks of two processes, read one after another, may differ."""
@@ -79,13 +79,24 @@ async def test_a_local_recovery_is_one_trace(traced: RunningCluster, everything:
     await traced.healthy()
 
 
-async def test_a_failover_is_one_trace(traced: RunningCluster, everything: Collector) -> None:
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def failover(traced: RunningCluster) -> tuple[str, Seen]:
+    """A host that led everything, was lost and has returned; and the end of the move."""
     lost = await traced.owner()
-    other = next(host for host in HOSTS if host != lost)
     await traced.lead_from(lost)
     await traced.keep_streams_off(lost)
     began = await traced.kill_host(lost)
     moved = await traced.seen("move_completed", since=began, kind="failover", timeout=60)
+    await traced.local.place(lost).start()
+    await traced.healthy()
+    return lost, moved
+
+
+async def test_a_failover_is_one_trace(
+    traced: RunningCluster, everything: Collector, failover: tuple[str, Seen]
+) -> None:
+    lost, moved = failover
+    other = next(host for host in HOSTS if host != lost)
     names = ("detect", "decide", "fence", "promote", "start", "verify")
     root, steps = await trace_of(everything, moved, f"failover {GROUP}", *names)
     assert root.span.name == f"failover {GROUP}"
@@ -104,16 +115,15 @@ async def test_a_failover_is_one_trace(traced: RunningCluster, everything: Colle
     said = ""
     async with asyncio.timeout(60):  # the record may take its last events a little later
         while root.span.trace_id.hex() not in said:
-            code, said = await run(traced.holdfast("why", GROUP), timeout=30)
+            code, said = await run(traced.holdfast("why", moved.envelope.correlationid), timeout=30)
             assert code == 0
-    await traced.local.place(lost).start()
-    await traced.healthy()
 
 
+@pytest.mark.usefixtures("failover")
 async def test_every_metric_of_the_page_is_told(
     traced: RunningCluster, everything: Collector
 ) -> None:
-    """But those of replicated volumes: there is none here. A host was just lost and replaced."""
+    """But those of replicated volumes: there is none here."""
     began = wall_time()
     os.kill(await traced.workload(), signal.SIGKILL)
     await traced.seen("recovery_succeeded", since=began)

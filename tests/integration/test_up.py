@@ -12,6 +12,7 @@ from pathlib import Path
 
 import nats
 import pytest
+import pytest_asyncio
 from nats.aio.client import Client
 
 from holdfast.clock import monotonic
@@ -21,7 +22,9 @@ from holdfast.console.launcher.local_cluster import LocalCluster
 from holdfast.console.permissions import grant, inbox, users
 from holdfast.errors import HoldfastError
 
-DEADLINE = 30.0
+pytestmark = pytest.mark.asyncio(loop_scope="module")
+
+DEADLINE = 90.0
 _numbers = itertools.count(1)
 
 
@@ -32,7 +35,7 @@ def cluster_file(tmp_path: Path) -> Path:
 [cluster]
 name = "up"
 voters = ["alpha", "beta", "witness"]
-profile = "fast"
+profile = "tolerant"
 fencing = "lease-only"
 [nodes.alpha]
 address = "{net}.1"
@@ -61,6 +64,13 @@ async def running(tmp_path: Path) -> AsyncIterator[LocalCluster]:
     async with LocalCluster(cluster_file(tmp_path), tmp_path / "state") as cluster:
         await cluster.ready(DEADLINE)
         yield cluster
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[LocalCluster]:
+    """One cluster for the tests that leave it ready."""
+    async with running(tmp_path_factory.mktemp("up")) as started:
+        yield started
 
 
 def pid_of(cluster: LocalCluster, place: str, service: str) -> int:
@@ -125,7 +135,7 @@ async def raw(cluster: LocalCluster, user: str) -> AsyncIterator[Refusals]:
         await client.close()
 
 
-async def test_each_user_may_do_what_its_grant_says_and_no_more(tmp_path: Path) -> None:
+async def test_each_user_may_do_what_its_grant_says_and_no_more(cluster: LocalCluster) -> None:
     publishable = [
         "ha.events.x", "ha.pulse.alpha", "ha.pulse.beta", "ha.lease.x", "ha.admin.x",
         "ha.commands.alpha.monitor", "ha.commands.alpha.recovery", "ha.commands.beta.recovery",
@@ -138,18 +148,17 @@ async def test_each_user_may_do_what_its_grant_says_and_no_more(tmp_path: Path) 
         "ha.commands.alpha.recovery", "ha.commands.alpha.monitor", "ha.admin.decider",
         "_INBOX.>", "_INBOX_recovery_alpha.>", "_INBOX_operator_operator.>", "$KV.>", ">", "$SYS.>",
     ]  # fmt: skip
-    async with running(tmp_path) as cluster:
-        mine = [user for user in users(cluster.cluster) if user.partition("@")[2] in ("", "alpha")]
-        assert len(mine) == 7
-        for user in mine:
-            allowed = grant(user)
-            async with raw(cluster, user) as client:
-                for subject in publishable:
-                    wanted = any(matches(one, subject) for one in allowed.publish)
-                    assert await client.publish(subject) == wanted, (user, "publish", subject)
-                for subject in subscribable:
-                    wanted = any(matches(one, subject) for one in allowed.subscribe)
-                    assert await client.subscribe(subject) == wanted, (user, "subscribe", subject)
+    mine = [user for user in users(cluster.cluster) if user.partition("@")[2] in ("", "alpha")]
+    assert len(mine) == 7
+    for user in mine:
+        allowed = grant(user)
+        async with raw(cluster, user) as client:
+            for subject in publishable:
+                wanted = any(matches(one, subject) for one in allowed.publish)
+                assert await client.publish(subject) == wanted, (user, "publish", subject)
+            for subject in subscribable:
+                wanted = any(matches(one, subject) for one in allowed.subscribe)
+                assert await client.subscribe(subject) == wanted, (user, "subscribe", subject)
 
 
 def matches(pattern: str, subject: str) -> bool:
@@ -165,52 +174,49 @@ def matches(pattern: str, subject: str) -> bool:
     return len(wanted) == len(given)
 
 
-async def test_a_stranger_is_not_let_in(tmp_path: Path) -> None:
-    async with running(tmp_path) as cluster:
-        place = cluster.cluster.nodes["alpha"]
-        for port, refusal in ((place.bus.client_port, b"-ERR"), (place.bus.route_port, b"-ERR")):
-            reader, writer = await asyncio.open_connection(place.address, port)
-            async with asyncio.timeout(DEADLINE):
-                assert (await reader.readline()).startswith(b"INFO ")
-                writer.write(b'CONNECT {"verbose":false,"pedantic":false}\r\nPING\r\n')
-                answer = await reader.read()
-                assert refusal in answer
-                assert b"Authorization" in answer
-                assert b"PONG" not in answer
-                writer.close()
-                await writer.wait_closed()
+async def test_a_stranger_is_not_let_in(cluster: LocalCluster) -> None:
+    place = cluster.cluster.nodes["alpha"]
+    for port, refusal in ((place.bus.client_port, b"-ERR"), (place.bus.route_port, b"-ERR")):
+        reader, writer = await asyncio.open_connection(place.address, port)
+        async with asyncio.timeout(DEADLINE):
+            assert (await reader.readline()).startswith(b"INFO ")
+            writer.write(b'CONNECT {"verbose":false,"pedantic":false}\r\nPING\r\n')
+            answer = await reader.read()
+            assert refusal in answer
+            assert b"Authorization" in answer
+            assert b"PONG" not in answer
+            writer.close()
+            await writer.wait_closed()
 
 
-async def test_a_service_or_server_that_dies_is_started_again(tmp_path: Path) -> None:
-    async with running(tmp_path) as cluster:
-        for service in ("monitor", "nats-server"):
-            await until(lambda: pid_of(cluster, "alpha", service) > 0, f"{service} runs")  # noqa: B023
-            before = pid_of(cluster, "alpha", service)
-            os.kill(before, signal.SIGKILL)
-            await until(
-                lambda: pid_of(cluster, "alpha", service) not in (0, before),  # noqa: B023
-                f"{service} runs again",
-            )
-            assert cluster.place("alpha").services()[service].starts >= 2
-        await cluster.ready(DEADLINE)
+async def test_a_service_or_server_that_dies_is_started_again(cluster: LocalCluster) -> None:
+    for service in ("monitor", "nats-server"):
+        await until(lambda: pid_of(cluster, "alpha", service) > 0, f"{service} runs")  # noqa: B023
+        before = pid_of(cluster, "alpha", service)
+        os.kill(before, signal.SIGKILL)
+        await until(
+            lambda: pid_of(cluster, "alpha", service) not in (0, before),  # noqa: B023
+            f"{service} runs again",
+        )
+        assert cluster.place("alpha").services()[service].starts >= 2
+    await cluster.ready(DEADLINE)
 
 
-async def test_a_killed_host_is_gone_whole_and_boots_anew(tmp_path: Path) -> None:
-    async with running(tmp_path) as cluster:
-        beta = cluster.place("beta")
-        first = beta.record()
-        session = int(first["session"])
-        assert len(session_members(session)) >= 3
-        await beta.kill()
-        assert session_members(session) == set()
-        assert not await beta.is_on()
-        assert await cluster.place("alpha").is_on()
+async def test_a_killed_host_is_gone_whole_and_boots_anew(cluster: LocalCluster) -> None:
+    beta = cluster.place("beta")
+    first = beta.record()
+    session = int(first["session"])
+    assert len(session_members(session)) >= 3
+    await beta.kill()
+    assert session_members(session) == set()
+    assert not await beta.is_on()
+    assert await cluster.place("alpha").is_on()
+    await beta.start()
+    second = beta.record()
+    assert second["boot_id"] != first["boot_id"]
+    await cluster.ready(DEADLINE)
+    with pytest.raises(HoldfastError, match="is running already"):
         await beta.start()
-        second = beta.record()
-        assert second["boot_id"] != first["boot_id"]
-        await cluster.ready(DEADLINE)
-        with pytest.raises(HoldfastError, match="is running already"):
-            await beta.start()
 
 
 async def test_a_service_that_says_restarting_is_useless_is_reported(tmp_path: Path) -> None:
@@ -236,14 +242,15 @@ async def test_everything_ends_with_the_cluster(tmp_path: Path) -> None:
     assert all(session_members(session) == set() for session in sessions)
 
 
-async def test_a_second_cluster_is_refused_before_anything_starts(tmp_path: Path) -> None:
-    async with running(tmp_path) as cluster:
-        with pytest.raises(HoldfastError, match=f"in use by process {os.getpid()}"):
-            await LocalCluster(cluster.config, cluster.state).start()
-        elsewhere = LocalCluster(cluster.config, tmp_path / "other")
-        with pytest.raises(HoldfastError, match=r"port 4222: the port is in use"):
-            await elsewhere.start()
-        assert not elsewhere.run_dir.exists()
+async def test_a_second_cluster_is_refused_before_anything_starts(
+    cluster: LocalCluster, tmp_path: Path
+) -> None:
+    with pytest.raises(HoldfastError, match=f"in use by process {os.getpid()}"):
+        await LocalCluster(cluster.config, cluster.state).start()
+    elsewhere = LocalCluster(cluster.config, tmp_path / "other")
+    with pytest.raises(HoldfastError, match=r"port 4222: the port is in use"):
+        await elsewhere.start()
+    assert not elsewhere.run_dir.exists()
 
 
 async def test_places_outlive_a_killed_up_and_down_ends_them(tmp_path: Path) -> None:

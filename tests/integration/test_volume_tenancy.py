@@ -23,7 +23,7 @@ from tests.support.buses import MakeBus
 from tests.support.nats import NatsServer
 from tests.support.waiting import until
 
-WITHIN = 20.0
+WITHIN = 60.0
 MARK = Mark(epoch=3, node="alpha", boot="b")
 
 

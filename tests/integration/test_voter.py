@@ -80,7 +80,7 @@ class Votes:
 
     async def start_all(self) -> None:
         voters = [await self.start(name) for name in VOTERS]
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(60):
             await asyncio.gather(*(voter.learn() for voter in voters))
 
     async def kill(self, name: str) -> None:
@@ -149,7 +149,7 @@ async def test_a_voter_that_lost_its_disk_learns_the_terms_of_the_others(
     await votes.kill("a")
     votes.forget("a")
     voter = await votes.start("a")
-    async with asyncio.timeout(10):
+    async with asyncio.timeout(60):
         await voter.learn()
     stale = await ask(bus, "a", claim(7, holder="n2", boot="other"))
     assert not stale.granted
@@ -299,18 +299,18 @@ async def test_a_copy_of_a_voter_does_not_vote_beside_it(
     copies = Copies(make_bus, nats_server, tmp_path)
     first = await copies.start("first")
     asker = await make_bus([nats_server], "asker")
-    await until(lambda: not copies.seats["first"].objection(), within=10.0, what="it has looked")
+    await until(lambda: not copies.seats["first"].objection(), what="it has looked")
     copy = await copies.start("copy")
-    await until(lambda: copy.state.blank, within=10.0, what="the copy makes way")
+    await until(lambda: copy.state.blank, what="the copy makes way")
     for term in range(4, 24):
         assert (await ask(asker, "a", claim(term))).granted, "the copy is silent, and in no way"
     assert first.state.stored("node/n1").term == 23
     assert copy.state.terms == {}
     assert "two machines vote as a" in copies.said["copy"][0]
-    await until(lambda: bool(copies.said["first"]), within=10.0, what="the first one notices")
+    await until(lambda: bool(copies.said["first"]), what="the first one notices")
     assert (tmp_path / "copy" / "voter.copied").exists()
     await copies.end("copy")
-    await until(lambda: copies.said["first"][-1] == "", within=10.0, what="it is alone again")
+    await until(lambda: copies.said["first"][-1] == "", what="it is alone again")
 
 
 async def test_a_new_list_takes_over_the_terms_and_outlives_a_restart(votes, make_bus, nats_server):

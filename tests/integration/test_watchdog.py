@@ -72,7 +72,9 @@ async def guarded(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Gua
 
         await dogs.start()
         try:
-            async with running(RunningCluster(folder, edit=watchdogs_instead)) as cluster:
+            async with running(
+                RunningCluster(folder, profile="standard", edit=watchdogs_instead)
+            ) as cluster:
                 made = Guarded(cluster, dogs)
                 await cluster.operator.subscribe(subjects.PULSES, Pulse, made.heard)
                 yield made

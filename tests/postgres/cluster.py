@@ -77,7 +77,7 @@ class DatabaseCluster(RunningCluster):
         self.copies = [folder / host / "volume.raw" for host in HOSTS]
         for host in HOSTS:
             (folder / host).mkdir()
-        super().__init__(folder / "cluster", edit=self._with_database)
+        super().__init__(folder / "cluster", profile="standard", edit=self._with_database)
         self._made = False
 
     async def start(self) -> None:

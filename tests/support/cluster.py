@@ -23,16 +23,17 @@ from holdfast.console.launcher.local_cluster import LocalCluster
 from holdfast.console.launcher.programs import BUS
 from holdfast.ledger.client import LedgerClient
 from holdfast.ledger.report import Report
-from holdfast.wire import GroupStatus, LeadRequest, StatusReply, StatusRequest
+from holdfast.wire import GroupStatus, HandsPulse, LeadRequest, Pulse, StatusReply, StatusRequest
 from tests.support.follower import Follower, Seen, Wanted, event
 from tests.support.waiting import until
 
 GROUP = "ledger"
 HOSTS = ("alpha", "beta")
-READY = 60.0
-SETTLE = 60.0
+READY = 120.0
+SETTLE = 90.0
 ASK = 1.0
 POLL = 0.1
+IN_PROGRESS = ("unknown", "starting", "stopping", "recovering")
 TAIL_EVENTS, TAIL_LINES = 60, 15
 _numbers = itertools.count(1)
 
@@ -45,13 +46,17 @@ def _on_a_shared_folder(text: str, data: Path) -> str:
 
 
 class RunningCluster:
-    """Hosts alpha and beta and a witness; the group `ledger` with the process `web`."""
+    """Hosts alpha and beta and a witness; the group `ledger` with the process `web`.
+
+    The default profile has leases that outlast the stalls of a busy machine. A test about time
+    names its own.
+    """
 
     def __init__(
         self,
         folder: Path,
         *,
-        profile: str = "standard",
+        profile: str = "tolerant",
         extra: str = "",
         attempts: int = 50,
         edit: Callable[[str], str] = str,
@@ -71,15 +76,17 @@ class RunningCluster:
         self.url = url.replace(demo_net, net)
         self.reports: list[str] = []
         self.local = LocalCluster(config, folder / "state", on_report=self.reports.append)
-        self._opened = contextlib.AsyncExitStack()
 
     async def start(self) -> None:
         """Everything up, healthy, and the ledger running somewhere."""
+        self.loop = asyncio.get_running_loop()
+        self._pulses: dict[str, HandsPulse] = {}
         await self.local.start()
         await self.local.ready(READY)
         self.operator = await self.local.connect("operator")
         self.follower = Follower(self.operator)
         await self.follower.open()
+        await self.operator.subscribe(subjects.PULSES, Pulse, self._heard)
         await self.healthy()
 
     async def stop(self) -> None:
@@ -100,7 +107,7 @@ class RunningCluster:
     # --- what the cluster says ---------------------------------------------------------------
 
     async def seen(
-        self, *names: str, since: str = "", timeout: float = 30.0, **fields: object
+        self, *names: str, since: str = "", timeout: float = SETTLE, **fields: object
     ) -> Seen:
         """The first event of one of these names and with this data, from the time `since` on."""
         what = f"{' or '.join(names)} with {fields}"
@@ -164,6 +171,27 @@ class RunningCluster:
         """
         await self.status_where(_well, "every host holds its lease, the ledger runs")
         await eventually(self._everything_runs, "every service runs, every nats-server is healthy")
+
+    async def quiescent(self) -> None:
+        """No running host starts, stops or cleans up anything, as its next pulse reports.
+
+        The leader's status does not show the clean-up of a host that has just returned.
+        """
+        self._pulses.clear()
+
+        async def idle() -> bool:
+            for name in self.local.cluster.nodes:
+                pulse = self._pulses.get(name)
+                busy = pulse is None or any(one.state in IN_PROGRESS for one in pulse.groups)
+                if busy and await self.local.place(name).is_on():
+                    return False
+            return True
+
+        await eventually(idle, "every running host reports that it is idle")
+
+    def _heard(self, pulse: Pulse) -> None:
+        if isinstance(pulse, HandsPulse):
+            self._pulses[pulse.node] = pulse
 
     async def _everything_runs(self) -> bool:
         for name, place in self.local.places.items():

@@ -41,7 +41,9 @@ class FlowCluster(RunningCluster):
             text = text.replace('profile = "standard"\n', 'profile = "standard"\nfence_limit = 2\n')
             return text if fenced else _of_nothing(text)
 
-        super().__init__(folder, extra=self._gate() + QUIET, attempts=0, edit=edit)
+        super().__init__(
+            folder, profile="standard", extra=self._gate() + QUIET, attempts=0, edit=edit
+        )
 
     def broken(self, node: str) -> Path:
         """While it exists, the group cannot start on that node."""

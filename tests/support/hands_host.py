@@ -37,14 +37,16 @@ from tests.support.nats import NatsServer, free_ports
 from tests.support.waiting import until
 
 BOOT = "boot-1"
-PATIENCE = 20.0
+PROFILE = "tolerant"
+"""Leases that outlast the stalls of a busy machine. A test about time names its own profile."""
+PATIENCE = 60.0
 """Seconds after which a test gives up. Far above what anything takes: not an assertion on time."""
 
 _CLUSTER = """
 [cluster]
 name = "test"
 voters = ["alpha", "beta", "witness"]
-profile = "fast"
+profile = "{profile}"
 fencing = "lease-only"
 
 [nodes.alpha]
@@ -105,7 +107,7 @@ class Host:
     """Host alpha, as seen on the bus; the test plays decider and monitor."""
 
     def __init__(
-        self, bus: Bus, server: NatsServer, folder: Path, groups: str, profile: str = "fast"
+        self, bus: Bus, server: NatsServer, folder: Path, groups: str, profile: str = PROFILE
     ) -> None:
         self.bus, self.folder = bus, folder
         self.voters = Voters(bus)
@@ -117,8 +119,8 @@ class Host:
         self._storage: subprocess.Popen[bytes] | None = None
         folder.mkdir(exist_ok=True)
         config = folder / "cluster.toml"
-        text = _CLUSTER.format(port=server.port, ports=free_ports(8), rest=groups)
-        config.write_text(text.replace('"fast"', f'"{profile}"'))
+        text = _CLUSTER.format(port=server.port, ports=free_ports(8), rest=groups, profile=profile)
+        config.write_text(text)
         for service in ("recovery", "storage_replication"):
             seed = nkeys.encode_seed(os.urandom(32), nkeys.PREFIX_BYTE_USER)
             (folder / f"{service}.nk").write_bytes(seed)
@@ -308,7 +310,7 @@ class Host:
 
 @asynccontextmanager
 async def host(
-    bus: Bus, server: NatsServer, folder: Path, groups: str, profile: str = "fast"
+    bus: Bus, server: NatsServer, folder: Path, groups: str, profile: str = PROFILE
 ) -> AsyncIterator[Host]:
     """Host alpha with its recovery service running; nothing of it is left afterwards."""
     made = Host(bus, server, folder, groups, profile)

@@ -10,7 +10,7 @@ from pathlib import Path
 
 from holdfast.ledger.exchange import exchange
 
-DEADLINE = 10.0
+DEADLINE = 60.0
 COMMAND = [sys.executable, "-m", "holdfast.ledger"]
 
 

@@ -30,7 +30,7 @@ from tests.support.nats import NatsServer, free_ports
 from tests.support.waiting import POLL, until
 
 BOOT = "boot-1"
-PATIENCE = 20.0
+PATIENCE = 60.0
 """Seconds after which a test gives up. Far above what anything takes: not an assertion on time."""
 
 _CLUSTER = """

@@ -4,19 +4,23 @@ A pytest plugin: the fixtures are at the end. JetStream is on, with sync_interva
 """
 
 import contextlib
+import fcntl
 import os
 import shutil
 import signal
 import socket
 import subprocess
 import sys
+import tempfile
 import threading
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
 import pytest
 
-READY_WITHIN = 10.0
+READY_WITHIN = 60.0
+_PORTS = range(20000, 32000)
+_NEXT_PORT = Path(tempfile.gettempdir()) / f"holdfast-test-ports-{os.getuid()}"
 
 _CONFIG = """
 server_name: {name}
@@ -36,12 +40,26 @@ cluster {{
 
 
 def free_ports(count: int) -> list[int]:
-    """Ports of 127.0.0.1 that nobody uses now."""
-    with contextlib.ExitStack() as stack:
-        sockets = [stack.enter_context(socket.socket()) for _ in range(count)]
-        for each in sockets:
-            each.bind(("127.0.0.1", 0))
-        return [int(each.getsockname()[1]) for each in sockets]
+    """Ports that stay free while their server is down, or if none is ever started.
+
+    They lie below those that the kernel hands out, and a counter that all test processes share
+    gives each port once in a round.
+    """
+    found: list[int] = []
+    with _NEXT_PORT.open("a+") as counter:
+        fcntl.flock(counter, fcntl.LOCK_EX)
+        counter.seek(0)
+        first = int(counter.read() or 0)
+        for number in range(first, first + len(_PORTS)):
+            port = _PORTS[number % len(_PORTS)]
+            with contextlib.suppress(OSError), socket.socket() as probe:
+                probe.bind(("0.0.0.0", port))
+                found.append(port)
+            if len(found) >= count:
+                counter.truncate(0)
+                counter.write(str(number + 1))
+                return found[:count]
+    raise AssertionError(f"fewer than {count} ports of {_PORTS} are free")
 
 
 class NatsServer:

@@ -82,7 +82,7 @@ class PolicyCluster(RunningCluster):
             )
             for group in groups
         ]
-        super().__init__(folder, extra="".join([*tables, QUIET]), edit=edit)
+        super().__init__(folder, profile="standard", extra="".join([*tables, QUIET]), edit=edit)
 
     def broken(self, node: str) -> Path:
         """While it exists, the ledger cannot start on that node."""

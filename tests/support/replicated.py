@@ -23,6 +23,7 @@ from holdfast.storage_replication.control import (
     Lease,
     Promote,
 )
+from holdfast.timing import PROFILES
 from tests.support.lab import Lab
 from tests.support.nbd_client import Client
 from tests.support.replicated_member import DEADLINE, Node
@@ -37,6 +38,9 @@ T = TypeVar("T")
 
 class Volume:
     """The members, the record, and what a decider does."""
+
+    lease_lasts = LEASE
+    default_bounds = Bounds()
 
     def __init__(
         self,
@@ -59,7 +63,7 @@ class Volume:
         """
         self.tcp, self.fresh = tcp, fresh
         self.folder, self.size, self.secrets, self.lab = folder, size, secrets, lab
-        self.bounds = bounds or Bounds()
+        self.bounds = bounds or self.default_bounds
         self.asynchronous = set(asynchronous)
         self.changed = threading.Condition()
         self.record = Record()
@@ -174,7 +178,7 @@ class Volume:
             self.record.term += 1
             node.term = self.record.term
             members = self.others(name)
-            valid_until = self.lease[name] = clock.monotonic() + LEASE
+            valid_until = self.lease[name] = clock.monotonic() + self.lease_lasts
         node.done(
             Promote(
                 id=self.id(),
@@ -236,8 +240,15 @@ class Volume:
                 name, epoch = self.record.primary, self.record.epoch
                 if not self.renewing or not name or name in self.deaf:
                     continue
-                valid_until = self.lease[name] = clock.monotonic() + LEASE
+                valid_until = self.lease[name] = clock.monotonic() + self.lease_lasts
             self.nodes[name].say(Lease(epoch=epoch, valid_until=valid_until))
+
+
+class PatientVolume(Volume):
+    """A volume whose lease and members outlast the stalls of a busy machine."""
+
+    lease_lasts = 60.0
+    default_bounds = Bounds(member_timeout=PROFILES["standard"].stall)
 
 
 @contextmanager

@@ -24,6 +24,7 @@ from holdfast.storage_replication.replicated.place import Place
 from holdfast.storage_replication.replicated.register import Register
 from holdfast.storage_replication.replicated.reports import Reports
 from holdfast.storage_replication.replicated.requests import carry_out
+from holdfast.timing import PROFILES
 from holdfast.volumes import VolumeRecord, VolumeStore
 from holdfast.wire import VolumeOrder
 from holdfast.wire.volumes import ChangeMember, CreateVolume, NodeLease, VolumeAnswer
@@ -33,7 +34,7 @@ from tests.support.waiting import until
 
 VOLUME, BOOT = "v", "00000000-0000-4000-8000-000000000001"
 SIZE = 16 << 20
-WITHIN = 30.0
+WITHIN = 60.0
 IDLE = 6.0
 """Seconds after which extents are inactive that nobody writes to."""
 
@@ -53,7 +54,7 @@ class Host:
             folder=self.folder / VOLUME,
             secrets=folder / "none",
             hosts={name: ("127.0.0.1", one.port) for name, one in config.members.items()},
-            member_timeout=1.5,
+            member_timeout=PROFILES["standard"].stall,
             frozen_after=10.0,
         )
         self.events: list[Draft] = []
@@ -112,6 +113,9 @@ class Host:
         await self.stop()
         with contextlib.suppress(OSError):
             await self.agent.paths.end_unheard()
+        if (child := self.agent.paths._process) is not None:  # it may not listen yet
+            child._popen.kill()
+            await until(child.ended.is_set, within=WITHIN, what="its data path is reaped")
 
     @property
     def data_path(self) -> int:
@@ -127,6 +131,7 @@ class Host:
 
     async def lead(self, epoch: int) -> None:
         """As recovery orders it."""
+        await until(self.agent.paths.ready.is_set, within=WITHIN, what="its data path runs")
         answer = await self.agent.order(self.activate(epoch))
         assert answer.ok, answer.error
 
@@ -179,7 +184,6 @@ async def hosts(bus: Bus, folder: Path, *names: str) -> AsyncIterator[dict[str, 
         request = CreateVolume(volume=VOLUME, operator="ana")
         answer = await carry_out(first.agent, request)
         assert answer.ok, answer.text
-        await until(first.agent.paths.ready.is_set, within=WITHIN, what="its data path runs")
         await first.lead(1)
         await first.counts(*names)
         yield made

@@ -56,7 +56,7 @@ class VolumeCluster(RunningCluster):
         member_timeout: float = 1.5,
         max_lag: str = "",
     ) -> None:
-        super().__init__(folder)
+        super().__init__(folder, profile="standard")
         config = folder / "cluster.toml"
         text = on_a_volume(
             config.read_text(), folder, free_ports(2), size=size, mode=mode,

@@ -16,7 +16,7 @@ def gone(pid: int) -> bool:
     return state in "ZX"
 
 
-async def until(condition: Callable[[], bool], *, within: float = 10.0, what: str = "") -> None:
+async def until(condition: Callable[[], bool], *, within: float = 60.0, what: str = "") -> None:
     """Return as soon as `condition()` holds; fail after `within` seconds."""
     loop = asyncio.get_running_loop()
     deadline = loop.time() + within

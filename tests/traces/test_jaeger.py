@@ -23,7 +23,7 @@ SLACK = 5_000
 async def test_a_failover_in_jaeger(tmp_path: Path, collector: Collector) -> None:
     """PICTURE: the file for the picture."""
     extra = f'\n[telemetry]\nendpoint = "{collector.url}"\n'
-    made = RunningCluster(tmp_path / "cluster", extra=extra)
+    made = RunningCluster(tmp_path / "cluster", profile="standard", extra=extra)
     async with Jaeger(tmp_path) as jaeger, running(made) as cluster:
         lost = await cluster.owner()
         await cluster.lead_from("witness")
