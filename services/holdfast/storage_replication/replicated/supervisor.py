@@ -32,6 +32,9 @@ _log = logging.getLogger("holdfast.storage")
 
 Told = Callable[[State | Ask | Happened], None]
 
+_STARTING = "its data path is being started"
+_NO_RECORD = "there is no record of it"
+
 
 class Supervisor:
     """`resume` is called when a connection stands and the data path has said how it is."""
@@ -53,7 +56,7 @@ class Supervisor:
         self.client: Client | None = None
         self.state: State | None = None
         """What the connected data path said last."""
-        self.problem = "its data path is being started"
+        self.problem = _STARTING
         """Why there is none; empty: there is one."""
         self.ready = asyncio.Event()
         self._recorded = asyncio.Event()
@@ -99,12 +102,14 @@ class Supervisor:
     def recorded(self) -> None:
         """The record is seen: perhaps the first one, for which this waits."""
         self._recorded.set()
+        if self.problem == _NO_RECORD:
+            self.problem = _STARTING
 
     async def _once(self) -> str:
         """From finding or starting the data path to the end of the connection. Why it ended."""
         record = self._register.record(self._place.volume)
         if record is None:
-            return "there is no record of it"
+            return _NO_RECORD
         if problem := await self._unfit(record):
             return problem
         client = await self._connect(record)
