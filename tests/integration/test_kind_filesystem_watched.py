@@ -164,6 +164,7 @@ def as_file(path: DataPath, shown: Path) -> Iterator["subprocess.Popen[bytes]"]:
     finally:
         disk.send_signal(signal.SIGCONT)
         run("fusermount3", "-u", shown)
+        disk.kill()  # a mount namespace that was made meanwhile keeps a copy of the mount
         disk.wait(20)
 
 
