@@ -9,6 +9,7 @@ from holdfast import clock, ids
 from holdfast.config.model import CommandCheck, CommandResource, ProcessResource
 from holdfast.events import Health, Layer
 from holdfast.kinds.base import ResourceState, RunAction
+from holdfast.kinds.command.running import CommandKind
 from holdfast.kinds.ocf.kind import unfit
 from holdfast.kinds.ocf.metadata import Agent
 from holdfast.kinds.process.running import ProcessKind
@@ -137,6 +138,16 @@ async def test_a_probe_that_hangs_again_and_again_is_a_failure():
     await end(running)
     assert [one.state for one in seen[:3]] == [Health.UNKNOWN, Health.UNKNOWN, Health.FAILED]
     assert await looking(config)[0].confirms("it", 1, failed("probe"))
+
+
+async def test_a_resource_whose_probe_hangs_still_gets_its_stop_command(tmp_path):
+    stopped, log = tmp_path / "stopped", tmp_path / "web.it.log"
+    probe = ["sh", "-c", f"test -e {stopped} && exit 7; sleep 100"]
+    config = CommandResource(start=["true"], stop=["touch", str(stopped)], probe=probe)
+    kind = CommandKind(config, node="a", log=log, dead_man=DeadMan(), spawned=id)
+    known = ResourceState(state="running", instance="epoch:1.1")
+    stop = RunAction(1, "stop", "web", "it", 1, known, 12.0, "incident", "cause")
+    assert (await kind.by_commands(stop)).found
 
 
 def test_a_look_that_could_not_tell_does_not_count_as_a_failure():

@@ -144,7 +144,9 @@ class CommandKind:
         """
         deadline = clock.monotonic() + action.timeout
         await self._end_earlier(action)
-        answer, said = await self._ask(action, action.timeout)
+        # A probe that hangs with the resource must leave the stop command its time.
+        first = action.timeout / 4 if action.known.may_run else action.timeout
+        answer, said = await self._ask(action, first)
         known = action.known
         # What was begun and never seen to run may come up yet: it is told to stop in any case.
         coming = known.may_run and known.state != "running"
