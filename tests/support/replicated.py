@@ -247,7 +247,7 @@ class Volume:
 class PatientVolume(Volume):
     """A volume whose lease and members outlast the stalls of a busy machine."""
 
-    lease_lasts = 60.0
+    lease_lasts = PROFILES["standard"].ttl
     default_bounds = Bounds(member_timeout=PROFILES["standard"].stall)
 
 
