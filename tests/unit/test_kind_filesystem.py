@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from holdfast.checks.result import CheckResult
 from holdfast.events.fields import Health
-from holdfast.kinds.filesystem import kind, mounts, users, watch
+from holdfast.kinds.filesystem import fstab, mounts, users, watch
 from holdfast.kinds.filesystem.mounts import Mount, at, below, holding, parse
 from holdfast.kinds.filesystem.section import FilesystemResource
 
@@ -130,9 +130,9 @@ def test_sections_that_cannot_be_meant_are_told(keys: dict[str, object], problem
 def test_what_the_host_mounts_at_boot_is_refused() -> None:
     config = FilesystemResource(mountpoint="/srv/x/", device="/dev/sdb")
     assert (
-        kind.at_boot(config, "/dev/sdb /srv/x ext4 noauto,noatime 0 0\n#/dev/sdb /srv/x e d") == ""
+        fstab.at_boot(config, "/dev/sdb /srv/x ext4 noauto,noatime 0 0\n#/dev/sdb /srv/x e d") == ""
     )
-    assert "add `noauto`" in kind.at_boot(config, "UUID=1 /srv/x ext4 defaults 0 0")
+    assert "add `noauto`" in fstab.at_boot(config, "UUID=1 /srv/x ext4 defaults 0 0")
 
 
 def test_node_names_are_filled_in() -> None:
@@ -172,3 +172,59 @@ def test_what_a_look_means(code: int | None, silent: float, health: Health) -> N
 
 def test_the_table_of_this_host_is_read() -> None:
     assert at(mounts.read(), "/proc") is not None
+
+
+@pytest.mark.parametrize(
+    ("line", "cure"),
+    [
+        ("/dev/sdx /srv/x ext4 noauto,x-systemd.automount 0 0", "replace `x-systemd.automount`"),
+        ("/dev/sdx /srv/x ext4 noauto,x-systemd.wanted-by=a.target", "replace `x-systemd.wanted"),
+        ("/dev/sdx /srv/x ext4 noauto,auto", "add `noauto`"),
+        ("/dev/sdx //srv/./x/ ext4", "add `noauto`"),
+        ('LABEL="my\\040disk" /mnt/old ext4 defaults 0 0', "on /mnt/old"),
+        ("/dev/disk/by-label/my\\x20disk /mnt/old", "on /mnt/old"),
+        ("LABEL=my\\040disk /mnt/old ext4 noauto", ""),
+        ("LABEL=other /srv/x#2 ext4 defaults", ""),
+    ],
+)
+def test_every_way_in_which_fstab_mounts_it_is_refused(line, cure):
+    said = fstab.at_boot(FilesystemResource(mountpoint="/srv/x", device="LABEL=my disk"), line)
+    assert cure in said
+    assert bool(said) == bool(cure)
+
+
+@pytest.mark.parametrize("source", ["server:/export", "//server/share", "/data", "/dev/shm"])
+def test_what_is_no_disk_may_be_in_fstab_at_another_place(source):
+    config = FilesystemResource(mountpoint="/srv/x", device=source)
+    assert fstab.at_boot(config, f"{source} /mnt auto defaults") == ""
+
+
+fields = st.text(st.characters(blacklist_characters="\0\r,", codec="utf-8"), min_size=1)
+blanks = st.text(" \t", min_size=1, max_size=3)
+
+
+@given(st.lists(st.tuples(fields, fields, st.lists(fields, max_size=3), blanks), max_size=4))
+def test_an_fstab_is_read_back(lines):
+    text = "".join(
+        f"{gap}# a b c\n\n{gap}"
+        + gap.join(map(escaped, [source, point, *(["auto", ",".join(options)] if options else [])]))
+        + "\n"
+        for source, point, options, gap in lines
+    )
+    assert fstab.parse(text) == [fstab.Entry(s, p, tuple(o)) for s, p, o, _ in lines]
+
+
+@given(st.text() | st.text("/dev \\07\n#,=LABE").map("/dev/".__add__))
+def test_no_fstab_is_an_error(text):
+    said = fstab.at_boot(FilesystemResource(mountpoint="/srv/x", volume="v"), text)
+    assert said == "" or said.startswith("/etc/fstab mounts")
+
+
+def test_what_lies_upon_a_mount_and_what_hides_it():
+    cover, above = parse(
+        "40 30 0:60 / /srv/orders rw - tmpfs a rw\n41 22 0:61 / /srv rw - tmpfs b rw"
+    )
+    assert mounts.upon([*TABLE, cover], ORDERS) == [cover, INSIDE]
+    assert mounts.hiding([*TABLE, cover], ORDERS) is None
+    assert mounts.hiding([*TABLE, cover], INSIDE) == cover
+    assert mounts.hiding([*TABLE, above], INSIDE) == above

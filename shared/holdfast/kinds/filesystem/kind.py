@@ -7,6 +7,7 @@ from pathlib import Path
 from holdfast.checks import command
 from holdfast.kinds.base import Kind, Trial
 from holdfast.kinds.command import kind as by_commands
+from holdfast.kinds.filesystem.fstab import at_boot
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.filesystem.task import ALONE, FIRST
 from holdfast.kinds.section import CommandCheck
@@ -29,7 +30,7 @@ async def missing(config: FilesystemResource) -> str:
     """Why this node could not have it mounted."""
     if os.geteuid() != 0:
         return "only root may mount: run recovery as root"
-    if why := at_boot(config, _text(FSTAB)):
+    if why := await asyncio.to_thread(at_boot, config, _text(FSTAB)):
         return why
     if config.type and not await asyncio.to_thread(supported, config.type):
         return f"the kernel of this node has no file system `{config.type}`"
@@ -60,20 +61,6 @@ def supported(type: str) -> bool:
         return True
     aliases = MODULES / os.uname().release / "modules.alias"
     return not aliases.exists() or f"alias fs-{type} " in _text(aliases)
-
-
-def at_boot(config: FilesystemResource, fstab: str) -> str:
-    """Why the host itself would mount it, on every node at once; "" if it would not. Pure."""
-    for line in fstab.splitlines():
-        fields = line.partition("#")[0].split()
-        if len(fields) < 4 or fields[1].rstrip("/") != config.mountpoint.rstrip("/"):
-            continue
-        if "noauto" not in fields[3].split(","):
-            return (
-                f"/etc/fstab mounts {config.mountpoint} at every boot, wherever the group runs: "
-                "remove that line, or add `noauto`"
-            )
-    return ""
 
 
 def _text(path: Path) -> str:

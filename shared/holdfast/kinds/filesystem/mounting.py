@@ -15,15 +15,13 @@ _DAMAGED = "structure needs cleaning"
 
 def start(task: Task) -> None:
     """Mounted when it returns. Raises Problem, OSError."""
-    there = mounts.at(mounts.read(), task.mountpoint)
-    if there is not None and there.type != "autofs":
-        _keep(task, there)
+    if _mounted_already(task):
         return
     if task.volume:
         device = Disk(task).attach()
     else:
-        device = origin.source(task)
-        if device.startswith("/") and not os.path.exists(device):
+        device = origin.path_of(task.device)
+        if origin.is_local(device) and not os.path.exists(device):
             raise Problem(f"{device} is not there on this node: is its disk connected?")
     hidden = _make_room(task.mountpoint)
     type = task.type
@@ -31,22 +29,37 @@ def start(task: Task) -> None:
         if other := next((one for one in mounts.read() if one.device == number), None):
             raise Problem(f"{device} is mounted at {other.point} already: unmount it there")
         type = _ready(task, device, hidden)
-    notes.keep(task, notes.Note(device=device if origin.block(device) else ""))
+    _announce(task, device)
     if hidden:
         say(f"{task.mountpoint} holds {hidden}, which the mount hides")
     _mount(task, type, device)
+    if there := mounts.at(mounts.read(), task.mountpoint):
+        origin.remember(task, there)
     _unlock(task)
 
 
-def _keep(task: Task, there: mounts.Mount) -> None:
-    """What is mounted already: as by somebody's hand, or an earlier run of this."""
-    if not origin.is_it(task, there):
+def _mounted_already(task: Task) -> bool:
+    """As by somebody's hand, or an earlier run of this. Raises Problem: not as it should be."""
+    if found := origin.find(task):
+        if why := origin.displaced(task, found[0]):
+            raise Problem(f"{why}: it must be stopped first")
+        if task.volume and (why := Disk(task).healthy()):
+            raise Problem(f"{task.mountpoint} is mounted, but {why}: it must be stopped first")
+        return True
+    there = mounts.at(mounts.read(), task.mountpoint)
+    if there is not None and there.type != "autofs":
         raise Problem(
             f"{there.source} is mounted at {task.mountpoint}, not {task.name}: unmount it, or name "
             "another `mountpoint`"
         )
-    if task.volume and (why := Disk(task).healthy()):
-        raise Problem(f"{task.mountpoint} is mounted, but {why}: it must be stopped first")
+    return False
+
+
+def _announce(task: Task, device: str) -> None:
+    """Note the disk before it is mounted, for the stop after a start that is ended halfway."""
+    disk = origin.block(device)
+    with notes.locked(task):
+        notes.keep(task, notes.Note(device=device if disk else "", name=task.name, disk=disk))
 
 
 def _make_room(point: str) -> str:
@@ -81,8 +94,18 @@ def _ready(task: Task, device: str, hidden: str) -> str:
         return task.type
     if task.type not in ("", "auto", found):
         raise Problem(f"{task.name} holds {found}, not `{task.type}`: correct `type`")
-    checking.check(task, found, device)
+    checking.check(task, found, device, lambda: _replay(task, found, device))
     return found
+
+
+def _replay(task: Task, type: str, device: str) -> None:
+    """Have the kernel replay the log. If it cannot mount, the repair says what that means."""
+    _announce(task, device)
+    say(f"mounting {task.name} once, so that its log is replayed before the repair")
+    if not run("mount", "-t", type, "--", device, task.mountpoint)[0]:
+        code, said = run("umount", "--", task.mountpoint)
+        if code:
+            raise Problem(f"{task.name} cannot be unmounted for its repair: {last(said)}")
 
 
 def _mount(task: Task, type: str, device: str) -> None:

@@ -2,11 +2,12 @@
 
 import os
 import re
-from collections.abc import Iterable
+from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
 OWN, HOST = Path("/proc/self/mountinfo"), Path("/proc/1/mountinfo")
+NETWORK = ("nfs", "nfs4", "cifs", "smb3", "ceph")
 _OCTAL = re.compile(r"\\([0-7]{3})")
 
 
@@ -26,6 +27,8 @@ class Mount:
     """Groups of mounts that follow each other into other namespaces."""
     type: str
     source: str
+    parent: int = 0
+    """The id of the mount that this one is mounted on."""
 
     @property
     def read_only(self) -> bool:
@@ -59,8 +62,8 @@ def parse(text: str) -> list[Mount]:
             Mount(
                 id=int(fields[0]),
                 device=fields[2],
-                root=_plain(fields[3]),
-                point=_plain(fields[4]),
+                root=unescape(fields[3]),
+                point=unescape(fields[4]),
                 options=frozenset([*fields[5].split(","), *filesystem[2].split(",")]),
                 peers=frozenset(
                     field.partition(":")[2]
@@ -68,7 +71,8 @@ def parse(text: str) -> list[Mount]:
                     if field.startswith(("shared:", "master:"))
                 ),
                 type=filesystem[0],
-                source=_plain(filesystem[1]),
+                source=unescape(filesystem[1]),
+                parent=int(fields[1]) if fields[1].isdecimal() else 0,
             )
         )
     return found
@@ -92,18 +96,40 @@ def below(mounts: Iterable[Mount], point: str) -> list[Mount]:
     return [one for one in reversed(list(mounts)) if one.point.startswith(inside)]
 
 
+def within(path: str, folder: str) -> bool:
+    """Whether a path is a folder, or lies below it. Pure."""
+    return path == folder or path.startswith(folder.rstrip("/") + "/")
+
+
+def upon(table: Sequence[Mount], mount: Mount) -> list[Mount]:
+    """What is mounted over or inside a mount, in the order in which it can be unmounted. Pure."""
+    children = [one for one in table if one.parent == mount.id != one.id]
+    children.sort(key=lambda one: len(one.point))
+    return [one for child in children for one in (*upon(table, child), child)]
+
+
+def hiding(table: Sequence[Mount], mount: Mount) -> Mount | None:
+    """The mount over a folder above this one, through which no path leads to it. Pure."""
+    by_id = {one.id: one for one in table}
+    step = by_id.pop(mount.id, None)
+    while step is not None:
+        for one in table:
+            above = one.point not in ("/", step.point) and within(step.point, one.point)
+            if above and one.parent == step.parent != one.id:
+                return one
+        step = by_id.pop(step.parent, None)
+    return None
+
+
 def holding(mounts: Iterable[Mount], path: str) -> Mount | None:
     """On which mount a path lies: the deepest, and of several there the topmost. Pure."""
     found: Mount | None = None
     for one in mounts:
-        inside = one.point.rstrip("/") + "/"
-        if (path == one.point or path.startswith(inside)) and (
-            found is None or len(one.point) >= len(found.point)
-        ):
+        if within(path, one.point) and (found is None or len(one.point) >= len(found.point)):
             found = one
     return found
 
 
-def _plain(field: str) -> str:
+def unescape(field: str) -> str:
     """Blanks and the like are octal numbers of bytes there."""
     return _OCTAL.sub(lambda found: chr(int(found[1], 8)), field)

@@ -1,11 +1,14 @@
 """The host's mount namespace: what a service mounts in one of its own is seen by nobody else."""
 
 import ctypes
+import errno
 import os
+from collections.abc import Sequence
 
 from holdfast.kinds.filesystem.task import Problem
 
 _NEWNS = 0x00020000
+_NO_FOLLOW = 8
 
 
 def enter() -> None:
@@ -29,3 +32,26 @@ def enter() -> None:
     finally:
         os.close(host)
     os.chdir("/")
+
+
+def unmount_in(pid: str, points: Sequence[str]) -> str:
+    """Unmount paths as another process sees them; why the last one was not, or "".
+
+    By system calls in a child, since a container's own programs must not be run with our rights.
+    """
+    if child := os.fork():
+        code = os.waitstatus_to_exitcode(os.waitpid(child, 0)[1])
+        return os.strerror(abs(code)) if code else ""
+    code = errno.ESRCH
+    try:
+        libc = ctypes.CDLL(None, use_errno=True)
+        root = os.open(f"/proc/{pid}/root", os.O_RDONLY)
+        failed = libc.setns(os.open(f"/proc/{pid}/ns/mnt", os.O_RDONLY), _NEWNS)
+        if not failed:
+            os.fchdir(root)
+            os.chroot(".")
+            for point in points:
+                failed = libc.umount2(os.fsencode(point), _NO_FOLLOW)
+        code = ctypes.get_errno() if failed else 0
+    finally:
+        os._exit(code)

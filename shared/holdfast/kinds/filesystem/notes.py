@@ -4,14 +4,17 @@ An unmount takes it out of the table first, and then writes out what is not on t
 that lasts, or hangs, another node must not have the disk.
 """
 
-import errno
+import contextlib
+import fcntl
 import hashlib
 import os
+from collections.abc import Iterator
 from pathlib import Path
 
 import msgspec
 
 from holdfast.clock import process_start_ticks
+from holdfast.kinds.filesystem.mounts import Mount
 from holdfast.kinds.filesystem.task import Problem, Task
 from holdfast.local.durable import replace_atomically
 
@@ -19,13 +22,33 @@ FOLDER = Path("/run/holdfast/filesystems")
 _NAME = "mounted.json"
 
 
+class Seen(msgspec.Struct, frozen=True):
+    """A mount by what stays the same while it exists, wherever it is moved."""
+
+    id: int
+    device: str
+    root: str
+    type: str
+    source: str
+
+    @classmethod
+    def of(cls, mount: Mount) -> "Seen":
+        """As the mount table has it."""
+        return cls(mount.id, mount.device, mount.root, mount.type, mount.source)
+
+
 class Note(msgspec.Struct, frozen=True, kw_only=True):
     """One mount. `pid` and `ticks` name the process that unmounts it."""
 
     device: str = ""
-    """Empty: it has none of this node, as an export has."""
+    """The path of its disk, for people. Empty: it has none of this node, as an export has."""
     pid: int = 0
     ticks: int = 0
+    name: str = ""
+    """What the section names. Empty in the note of an earlier version, as are the next two."""
+    disk: str = ""
+    """`major:minor` of its disk."""
+    mount: Seen | None = None
 
 
 def folder(task: Task) -> Path:
@@ -35,47 +58,43 @@ def folder(task: Task) -> Path:
 
 
 def read(task: Task) -> Note | None:
-    """None: nothing was mounted, or it was seen to be gone. Raises Problem."""
+    """None: this was not mounted, or it was seen to be gone. Raises Problem."""
     path = folder(task) / _NAME
     try:
-        return msgspec.json.decode(path.read_bytes(), type=Note)
+        note = msgspec.json.decode(path.read_bytes(), type=Note)
     except FileNotFoundError:
         return None
     except (OSError, msgspec.DecodeError) as error:
         raise Problem(f"{path} cannot be read: {error}; unmount by hand, then remove it") from error
+    return note if note.name in ("", task.name) else None
+
+
+@contextlib.contextmanager
+def locked(task: Task) -> Iterator[None]:
+    """For a change of the note: the monitor, too, writes one for a mount that has none."""
+    folder(task).mkdir(mode=0o700, parents=True, exist_ok=True)
+    lock = os.open(folder(task), os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+    finally:
+        os.close(lock)
 
 
 def keep(task: Task, note: Note) -> None:
-    """Before it is mounted, and before it is unmounted. Raises OSError."""
-    folder(task).mkdir(mode=0o700, parents=True, exist_ok=True)
+    """Only while `locked`. Raises OSError."""
     replace_atomically(folder(task) / _NAME, msgspec.json.encode(note), mode=0o600)
 
 
 def forget(task: Task) -> None:
     """It is surely gone."""
-    (folder(task) / _NAME).unlink(missing_ok=True)
+    with locked(task):
+        (folder(task) / _NAME).unlink(missing_ok=True)
 
 
-def busy(note: Note) -> str:
-    """Why it may still be written to, though it is not in the table; "" if it is not."""
-    if note.pid and _runs(note):
-        return f"process {note.pid} is still unmounting it"
-    if note.device and held(note.device):
-        return f"the kernel has not let go of {note.device}"
-    return ""
-
-
-def held(device: str) -> bool:
-    """Whether a file system, or anything else, has it for itself."""
+def unmounting(note: Note) -> bool:
+    """Whether the process that unmounts it still runs."""
     try:
-        os.close(os.open(device, os.O_RDONLY | os.O_EXCL | os.O_CLOEXEC))
-    except OSError as error:
-        return error.errno == errno.EBUSY
-    return False
-
-
-def _runs(note: Note) -> bool:
-    try:
-        return process_start_ticks(note.pid) == note.ticks
+        return bool(note.pid) and process_start_ticks(note.pid) == note.ticks
     except (FileNotFoundError, ProcessLookupError):
         return False

@@ -1,33 +1,100 @@
-"""What a section names, and whether a mount is of that."""
+"""What a section names, and which mounts are of that.
 
+The name decides only when a mount is first seen. From then on the note does, since a path may
+vanish or lead to another disk while the mount lasts.
+"""
+
+import contextlib
 import os
 import stat
-from pathlib import Path
+from collections.abc import Sequence
 
+from holdfast.kinds.filesystem import mounts, notes
 from holdfast.kinds.filesystem.disk import Disk
 from holdfast.kinds.filesystem.mounts import Mount
+from holdfast.kinds.filesystem.notes import Note, Seen
 from holdfast.kinds.filesystem.task import Task
+from holdfast.structs import replace
 
 _TAGS = {tag: f"/dev/disk/by-{tag.lower()}/" for tag in ("UUID", "LABEL", "PARTUUID", "PARTLABEL")}
 
 
-def source(task: Task) -> str:
+def path_of(device: str) -> str:
     """As mount takes it; tags as the links that udev makes for them."""
-    tag, equals, value = task.device.partition("=")
-    return _TAGS[tag] + value.strip('"') if equals and tag in _TAGS else task.device
+    tag, equals, value = device.partition("=")
+    if not equals or tag not in _TAGS:
+        return device
+    return _TAGS[tag] + value.strip("\"'").replace("/", r"\x2f").replace(" ", r"\x20")
 
 
-def is_it(task: Task, mount: Mount) -> bool:
-    """Whether that is mounted, and not something else. Raises OSError, Problem: nobody can tell."""
-    if task.volume:
-        return _of(mount, Disk(task).numbers())
-    wanted = source(task)
+def is_local(source: str) -> bool:
+    """Whether a source is a path of this node. `//server/share` is not."""
+    return source.startswith("/") and not source.startswith("//")
+
+
+def find(task: Task) -> list[Mount]:
+    """The task's mounts, also covered and moved ones, the latest first. One that is seen for the
+    first time is noted. Raises OSError, Problem: nobody can tell."""
+    table, note = mounts.read(), notes.read(task)
+    found = [one for one in reversed(table) if _is_ours(task, note, one, table)]
+    if found and (note is None or all(note.mount != Seen.of(one) for one in found)):
+        with contextlib.suppress(OSError):  # a full /run is no reason not to answer
+            remember(task, found[-1])
+    return found
+
+
+def remember(task: Task, mount: Mount) -> None:
+    """Note a mount as the task's, unless a stop has taken it away meanwhile. Raises OSError."""
+    disk = "" if task.binds else _disk(mount)
+    with notes.locked(task):
+        if Seen.of(mount) in map(Seen.of, mounts.read()):
+            note = replace(notes.read(task) or Note(), name=task.name, mount=Seen.of(mount))
+            notes.keep(task, replace(note, device=mount.source if disk else "", disk=disk))
+
+
+def displaced(task: Task, mount: Mount) -> str:
+    """Why the mount point does not lead to this mount; "" if it does."""
+    table = mounts.read()
+    if mount.point != task.mountpoint:
+        return f"{task.name} was moved from {task.mountpoint} to {mount.point}"
+    over = mounts.at(mounts.upon(table, mount), mount.point) or mounts.hiding(table, mount)
+    return f"{task.name} is covered by {over.source}, mounted at {over.point}" if over else ""
+
+
+def _is_ours(task: Task, note: Note | None, mount: Mount, table: Sequence[Mount]) -> bool:
+    seen, here = note.mount if note else None, mount.point == task.mountpoint
+    if seen is not None and seen == Seen.of(mount):
+        return True
+    if not here or mount.type == "autofs":
+        return False
+    if seen is not None and replace(seen, id=mount.id) == Seen.of(mount):
+        return True
+    if note is not None and seen is None and (disk := _disk(mount)):
+        # Mounted but not noted yet: by a start that was ended, or by an earlier version.
+        earlier = not note.name and note.device == path_of(task.device) != ""
+        lowest = next(one for one in table if one.point == mount.point and one.type != "autofs")
+        if note.disk == disk or (earlier and mount == lowest):
+            return True
     if task.binds:
-        return os.path.samefile(wanted, mount.point)
-    if not wanted.startswith("/"):
-        return mount.source.rstrip("/") == wanted.rstrip("/")
+        return mount == mounts.at(table, mount.point) and _binds(task, mount, note)
+    return _is_named(task, mount)
+
+
+def _binds(task: Task, mount: Mount, note: Note | None) -> bool:
+    try:
+        return os.path.samefile(task.device, mount.point)
+    except FileNotFoundError:
+        return note is not None and note.mount is None
+
+
+def _is_named(task: Task, mount: Mount) -> bool:
+    if task.volume:
+        return _disk(mount) in Disk(task).numbers()
+    wanted = path_of(task.device)
+    if not is_local(wanted):
+        return mount.source.rstrip("/") == wanted.replace("\\", "/").rstrip("/")
     number = block(wanted)
-    return _of(mount, {number}) if number else mount.source in (wanted, os.path.realpath(wanted))
+    return _disk(mount) == number if number else mount.source in (wanted, os.path.realpath(wanted))
 
 
 def block(path: str) -> str:
@@ -41,8 +108,8 @@ def block(path: str) -> str:
     return f"{os.major(about.st_rdev)}:{os.minor(about.st_rdev)}"
 
 
-def _of(mount: Mount, devices: set[str]) -> bool:
-    """btrfs has a number of its own for each mount, and names the device."""
-    if mount.device in devices:
-        return True
-    return Path(mount.source).is_absolute() and block(mount.source) in devices
+def _disk(mount: Mount) -> str:
+    """`major:minor` of a mount's block device, or "". btrfs has a number of its own instead."""
+    if not mount.device.startswith("0:"):
+        return mount.device
+    return block(mount.source) if is_local(mount.source) else ""

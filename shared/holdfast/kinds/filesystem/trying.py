@@ -8,8 +8,8 @@ from holdfast.kinds.filesystem.task import ALONE, FIRST, Problem, Task
 
 def check(task: Task, known: list[str]) -> None:
     """Raises Problem, OSError."""
-    device = origin.source(task)
-    if ALONE in known and device.startswith("/") and not os.path.exists(device):
+    device = origin.path_of(task.device)
+    if ALONE in known and origin.is_local(device) and not os.path.exists(device):
         raise Problem(f"{device} is not there on this node: is its disk connected?")
     there = mounts.at(mounts.read(), task.mountpoint)
     if there is not None and there.type != "autofs":

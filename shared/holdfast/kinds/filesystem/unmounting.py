@@ -7,32 +7,36 @@ import subprocess
 import time
 
 from holdfast.clock import process_start_ticks
-from holdfast.kinds.filesystem import mounts, notes, origin
+from holdfast.kinds.filesystem import mounts, namespace, notes, origin, remains
 from holdfast.kinds.filesystem.disk import Disk
-from holdfast.kinds.filesystem.mounts import Mount
+from holdfast.kinds.filesystem.mounts import NETWORK, Mount
 from holdfast.kinds.filesystem.notes import Note
 from holdfast.kinds.filesystem.programs import last, run, say
+from holdfast.kinds.filesystem.remains import Placed
 from holdfast.kinds.filesystem.task import Problem, Task
-from holdfast.kinds.filesystem.users import User, strays, users
+from holdfast.kinds.filesystem.users import User, users
+from holdfast.structs import replace
 
 USES = 0.8
 """Of `stop_timeout`: the rest is for the device, and for saying why it could not be."""
 ASKED = 0.4
 """Of that: so long users may take to end by themselves."""
 TRY_AGAIN = 0.1
-_NETWORK = ("nfs", "nfs4", "cifs", "smb3", "ceph")
 
 
 def stop(task: Task) -> None:
     """Neither mounted, nor written out, nor attached when it returns. Raises Problem, OSError."""
     ending = _Ending(task)
-    while (there := mounts.at(mounts.read(), task.mountpoint)) and origin.is_it(task, there):
-        ending.unmount(there)
-    if (note := notes.read(task)) is not None:
-        ending.written_out(note)
+    mounted = bool(origin.find(task))
+    ending.unmount()
+    note = notes.read(task)
+    if note is not None:
+        # A mount that was unmounted here has no users, and its id may be another's by now.
+        ending.written_out(replace(note, mount=None) if mounted else note)
     if task.volume:
         Disk(task).detach()
-    notes.forget(task)
+    if note is not None:
+        notes.forget(task)
 
 
 class _Ending:
@@ -45,35 +49,54 @@ class _Ending:
         self._kill_at = time.monotonic() + ASKED * span
         self._asked = set[int]()
 
-    def unmount(self, there: Mount) -> None:
-        """Take it out of the table. Raises Problem: it is in use."""
-        while True:
-            for inner in mounts.below(mounts.read(), there.point):
-                run("umount", "--", inner.point)
-            code, said = self._umount(there)
-            if not code or there not in mounts.read():
-                return
-            found = users(there, alone=bool(self._task.volume))
+    def unmount(self) -> None:
+        """Take it out of the table of every namespace. Raises Problem: it is in use."""
+        left = remains.mounted(self._task)
+        while left:
+            first = left[0]
+            said = self._release(first)
+            left = remains.mounted(self._task)
+            if first.mount.id not in (one.mount.id for one in left):
+                continue
+            found = users(first.mount, alone=bool(self._task.volume))
             if time.monotonic() >= self._until:
-                raise Problem(f"{there.point} is in use: {_who(there, found) or last(said)}")
+                raise Problem(f"{first} is in use: {_who(first, found) or last(said)}")
             self._end(found)
             time.sleep(TRY_AGAIN)
 
     def written_out(self, note: Note) -> None:
-        """Wait until the kernel is through with its disk. Raises Problem.
+        """Wait until the kernel is through with it. Raises Problem.
 
         Who unmounts lazily leaves its users with a file system that is nowhere.
         """
-        while busy := notes.busy(note):
-            number = origin.block(note.device)
-            if other := next((one for one in mounts.read() if one.device == number), None):
+        while busy := remains.busy(note):
+            disk = remains.disk_of(note)
+            if other := next((one for one in mounts.read() if one.device == disk), None):
                 raise Problem(f"{note.device} is mounted at {other.point}, too: unmount it there")
-            found = strays(note.device)
+            found = remains.lazy_users(note)
             if time.monotonic() >= self._until:
                 who = f": {', '.join(map(str, found))}" if found else ""
                 raise Problem(f"{self._task.name} is unmounted, but {busy}{who}")
             self._end(found)
             time.sleep(TRY_AGAIN)
+
+    def _release(self, placed: Placed) -> str:
+        """Try once to unmount it, and what is mounted upon it; what was said. Raises Problem."""
+        there, table = placed.mount, placed.table
+        if over := mounts.hiding(table, there):
+            raise Problem(f"{placed} is hidden by {over.source} at {over.point}: unmount that")
+        upon = mounts.upon(table, there)
+        if placed.pid:
+            if there.point == "/":  # the kernel would only make it read-only, for everybody
+                return "it is the root of that namespace"
+            return namespace.unmount_in(placed.pid, [one.point for one in (*upon, there)])
+        for one in upon:
+            # The users of a cover are not ours to end: they keep their files.
+            lazy = one.point == there.point and time.monotonic() >= self._kill_at
+            code, said = run("umount", *(["--lazy"] if lazy else []), "--", one.point)
+            if code and one in mounts.read():
+                return said
+        return self._umount(there)
 
     def _end(self, found: list[User]) -> None:
         kill = time.monotonic() >= self._kill_at
@@ -83,29 +106,29 @@ class _Ending:
                 _send(one, signal.SIGKILL if kill else signal.SIGTERM)
                 self._asked.add(one.pid)
 
-    def _umount(self, there: Mount) -> tuple[int, str]:
+    def _umount(self, there: Mount) -> str:
         """Never given up: it may take effect for as long as it lives."""
         command = ["umount", "--", there.point]
         process = subprocess.Popen(
             command, stdin=subprocess.DEVNULL, stdout=subprocess.PIPE, stderr=subprocess.STDOUT
         )
-        with contextlib.suppress(FileNotFoundError, ProcessLookupError):  # it has ended already
-            ticks = process_start_ticks(process.pid)
-            device = "" if self._task.binds or not origin.block(there.source) else there.source
-            notes.keep(self._task, Note(device=device, pid=process.pid, ticks=ticks))
-        patience = max(1.0, self._kill_at - time.monotonic()) if there.type in _NETWORK else None
+        # These errors: it has ended already.
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError), notes.locked(self._task):
+            note, ticks = notes.read(self._task) or Note(), process_start_ticks(process.pid)
+            notes.keep(self._task, replace(note, pid=process.pid, ticks=ticks))
+        patience = max(1.0, self._kill_at - time.monotonic()) if there.type in NETWORK else None
         try:
             said, _ = process.communicate(timeout=patience)
         except subprocess.TimeoutExpired:
             say(f"{there.source} does not answer: its unwritten data is discarded")
             run("umount", "--force", "--", there.point)
             said, _ = process.communicate()
-        return process.returncode, said.decode(errors="replace").strip()
+        return said.decode(errors="replace").strip()
 
 
-def _who(there: Mount, found: list[User]) -> str:
+def _who(placed: Placed, found: list[User]) -> str:
     """Whoever keeps it from being unmounted, as far as can be seen."""
-    if inner := mounts.below(mounts.read(), there.point):
+    if inner := mounts.upon(placed.table if placed.pid else mounts.read(), placed.mount):
         return f"{inner[0].source} is mounted within, at {inner[0].point}"
     spared = [str(one) for one in found if one.spared]
     if spared:

@@ -5,9 +5,11 @@ So a user is known by the mount that the kernel names for what he has open, not 
 """
 
 import contextlib
+import ctypes
 import os
 import re
-from collections.abc import Iterable, Iterator
+import struct
+from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
@@ -15,6 +17,9 @@ from holdfast.kinds.filesystem import mounts
 from holdfast.kinds.filesystem.mounts import Mount
 
 PROC = Path("/proc")
+_LIBC = ctypes.CDLL(None)
+_STATX_SIZE, _STATX_DEVICE = 256, 136
+_OF_FD_CACHED = 0x1000 | 0x4000  # AT_EMPTY_PATH, AT_STATX_DONT_SYNC
 _NEVER = re.compile(r"init|systemd.*|sshd.*|dbus-.*|nats-server|login|agetty|nbdfuse|nbd-client")
 _OURS = re.compile(
     r"holdfast\.(monitor|recovery|storage_replication|failover_decider|notifier|console|pod)(\..*)?"
@@ -42,7 +47,7 @@ def users(mount: Mount, *, alone: bool) -> list[User]:
     entries = list(filter(str.isdecimal, os.listdir(PROC)))
     namespaces = {
         place: (table, {one.id for one in same(table, mount, alone=alone)})
-        for place, table in _tables(entries).items()
+        for place, (_, table) in tables().items()
     }
     found = []
     above = _ancestors()
@@ -56,48 +61,57 @@ def users(mount: Mount, *, alone: bool) -> list[User]:
     return found
 
 
-def _tables(entries: Iterable[str]) -> dict[str, list[Mount]]:
-    """The mounts of every namespace. A process in a root of its own is shown only those below that,
-    and a thread of the kernel may be shown none: so the longest table of a namespace is its own."""
-    tables: dict[str, list[Mount]] = {}
+def tables() -> dict[str, tuple[str, list[Mount]]]:
+    """The mounts of every namespace, and the entry of /proc that shows them. A process in a root
+    of its own is shown only those below that, and a thread of the kernel may be shown none: so the
+    longest table of a namespace is its own."""
+    found: dict[str, tuple[str, list[Mount]]] = {}
     seen = set[tuple[str, str]]()
-    for entry in ("self", *entries):
+    for entry in ("self", *filter(str.isdecimal, os.listdir(PROC))):
         with contextlib.suppress(OSError, ValueError):
             place = os.readlink(PROC / entry / "ns/mnt")
             view = place, os.readlink(PROC / entry / "root")
             if view not in seen and (table := mounts.read(PROC / entry / "mountinfo")):
                 seen.add(view)
-                if len(table) > len(tables.get(place, ())):
-                    tables[place] = table
-    return tables
-
-
-def strays(device: str) -> list[User]:
-    """Who has a file of a device open on a mount that is in no table any more."""
-    number = os.stat(device).st_rdev if device else 0
-    found = []
-    for entry in filter(str.isdecimal, os.listdir(PROC)) if number else ():
-        process = PROC / entry
-        with contextlib.suppress(OSError):
-            table = {one.id for one in mounts.read(process / "mountinfo")}
-            links = [process / "cwd", process / "root", *(process / "fd").iterdir()]
-            if link := next((one for one in links if _stray(one, number, table)), None):
-                name = (process / "comm").read_text(errors="replace").strip()
-                how = f"has {os.readlink(link)} open"
-                found.append(User(int(entry), name, how, spare(name, _command(process))))
+                if place not in found or len(table) > len(found[place][1]):
+                    found[place] = entry, table
     return found
 
 
-def _stray(link: Path, number: int, table: set[int]) -> bool:
+def strays(is_ours: Callable[[int, str], bool]) -> list[User]:
+    """Who uses a mount that is in no table any more. `is_ours`: by mount id and device number."""
+    listed = {one.id for _, table in tables().values() for one in table}
+    found = []
+    above = _ancestors()
+    for entry in filter(str.isdecimal, os.listdir(PROC)):
+        process = PROC / entry
+        with contextlib.suppress(OSError):
+            links = [process / "cwd", process / "root", process / "exe"]
+            for link in (*links, *(process / "fd").iterdir()):
+                if (where := _unlisted(link, listed)) and is_ours(*where):
+                    name = (process / "comm").read_text(errors="replace").strip()
+                    spared = int(entry) in above or spare(name, _command(process))
+                    found.append(User(int(entry), name, f"has {os.readlink(link)} open", spared))
+                    break
+    return found
+
+
+def _unlisted(link: Path, listed: set[int]) -> tuple[int, str] | None:
+    """Mount id and device number of what a link of /proc leads to, unless that mount is listed."""
     with contextlib.suppress(OSError):
+        if not os.readlink(link).startswith("/"):  # a socket or a pipe
+            return None
         fd = os.open(link, os.O_PATH | os.O_CLOEXEC)
         try:
-            about = Path(f"/proc/self/fdinfo/{fd}").read_text()
-            # In this order: fstat waits for any other file system that hangs.
-            return _mount_id(about) not in table and os.fstat(fd).st_dev == number
+            mount = _mount_id(Path(f"/proc/self/fdinfo/{fd}").read_text())
+            about = ctypes.create_string_buffer(_STATX_SIZE)
+            # Not fstat, which waits for a server that hangs.
+            if mount not in listed and not _LIBC.statx(fd, b"", _OF_FD_CACHED, 0, about):
+                major, minor = struct.unpack_from("=II", about, _STATX_DEVICE)
+                return mount, f"{major}:{minor}"
         finally:
             os.close(fd)
-    return False
+    return None
 
 
 def _mount_id(about: str) -> int:

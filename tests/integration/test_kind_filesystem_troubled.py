@@ -1,0 +1,224 @@
+"""A mount whose name, place or file system changes behind Holdfast's back."""
+
+import errno
+import fcntl
+import os
+import signal
+import struct
+import subprocess
+from contextlib import contextmanager
+from pathlib import Path
+
+import pytest
+
+from holdfast.kinds.filesystem import looking, mounting, mounts, notes, trying, unmounting
+from holdfast.kinds.filesystem.looking import Answer
+from holdfast.kinds.filesystem.task import ALONE, Problem, Task
+from holdfast.structs import replace
+from tests.support.loop_device import loop_device
+from tests.support.mounting import cleared, need_mounts
+from tests.volumes.tools import need, run
+
+SHUTDOWN, WITHOUT_FLUSH = 0x8004587D, 2
+
+
+@pytest.fixture(autouse=True)
+def own_notes(tmp_path, monkeypatch):
+    need_mounts("unshare")
+    monkeypatch.setattr(notes, "FOLDER", tmp_path / "notes")
+
+
+@contextmanager
+def disk(folder, type="ext4", name="link"):
+    """A task whose disk is named by a link."""
+    need(f"mkfs.{type}")
+    if type not in Path("/proc/filesystems").read_text().split():
+        pytest.skip(f"the kernel has no {type}")
+    image = folder / f"{name}.raw"
+    image.touch()
+    os.truncate(image, (16 if type == "ext4" else 320) << 20)
+    run(f"mkfs.{type}", "-q", image)
+    with loop_device(image) as device, cleared(folder):
+        (folder / name).symlink_to(device)
+        yield Task(mountpoint=str(folder / "srv/root"), device=str(folder / name), stop_timeout=30)
+
+
+@pytest.fixture
+def task(tmp_path):
+    with disk(tmp_path) as made:
+        mounting.start(made)
+        yield made
+
+
+@pytest.fixture(params=["ext4", "tmpfs", "bind"])
+def any_task(request, tmp_path):
+    if request.param == "ext4":
+        yield request.getfixturevalue("task")
+        return
+    (tmp_path / "shown").mkdir()
+    device = str(tmp_path / "shown") if request.param == "bind" else "memory"
+    made = Task(mountpoint=str(tmp_path / "srv/root"), device=device, type=request.param)
+    with cleared(tmp_path):
+        mounting.start(made)
+        yield made
+
+
+@contextmanager
+def user(where, *before):
+    command = [*before, "sh", "-c", f"cd {where} && echo && exec sleep 60"]
+    with subprocess.Popen(command, stdout=subprocess.PIPE) as process:
+        try:
+            assert process.stdout.readline()
+            yield process
+        finally:
+            process.kill()
+
+
+def stopped(task, folder):
+    unmounting.stop(task)
+    assert mounts.below(mounts.read(), str(folder)) == []
+    assert looking.probe(task)[0] is Answer.GONE
+
+
+def shut_down(task):
+    fd = os.open(task.mountpoint, os.O_RDONLY)
+    try:
+        fcntl.ioctl(fd, SHUTDOWN, struct.pack("I", WITHOUT_FLUSH))
+    finally:
+        os.close(fd)
+
+
+@pytest.mark.parametrize("by", ["this version", "an earlier version"])
+@pytest.mark.parametrize("link", ["vanishes", "leads elsewhere"])
+def test_a_mount_is_known_whatever_becomes_of_its_link(task, tmp_path, by, link):
+    if by == "an earlier version":
+        (notes.folder(task) / "mounted.json").write_text(f'{{"device": "{task.device}"}}')
+    with disk(tmp_path, name="other") as other:
+        os.unlink(task.device)
+        if link == "leads elsewhere":
+            os.symlink(other.device, task.device)
+        assert looking.look(task)[0] is Answer.THERE
+        assert looking.probe(task)[0] is Answer.THERE
+        stopped(task, tmp_path)
+
+
+def test_a_covered_mount_is_unmounted_with_its_cover(any_task, tmp_path):
+    with user(any_task.mountpoint) as below:
+        run("mount", "-t", "tmpfs", "cover", any_task.mountpoint)
+        assert looking.probe(any_task)[0] is Answer.FAILED
+        assert "covered by cover" in looking.look(any_task)[1]
+        stopped(any_task, tmp_path)
+        assert below.wait(10) == -signal.SIGTERM
+
+
+def test_the_user_of_a_cover_is_not_ended(task, tmp_path, monkeypatch):
+    monkeypatch.setattr(unmounting, "ASKED", 0.01)
+    run("mount", "-t", "tmpfs", "cover", task.mountpoint)
+    with user(task.mountpoint) as above:
+        stopped(task, tmp_path)
+        assert above.poll() is None
+
+
+def test_a_mount_below_a_covered_folder_is_not_stopped(task, tmp_path):
+    run("mount", "-t", "tmpfs", "cover", tmp_path / "srv")
+    with pytest.raises(Problem, match="hidden by cover"):
+        unmounting.stop(task)
+    assert looking.probe(task)[0] is Answer.FAILED
+    run("umount", tmp_path / "srv")
+    stopped(task, tmp_path)
+
+
+def test_a_moved_mount_is_unmounted_where_it_is(tmp_path):
+    (tmp_path / "srv").mkdir()
+    with disk(tmp_path) as task:
+        run("mount", "--make-private", "-t", "tmpfs", "private", tmp_path / "srv")
+        (tmp_path / "srv/new").mkdir()
+        mounting.start(task)
+        run("mount", "--move", task.mountpoint, tmp_path / "srv/new")
+        assert looking.probe(task)[0] is Answer.FAILED
+        unmounting.stop(task)
+        run("umount", tmp_path / "srv")
+        stopped(task, tmp_path)
+
+
+@pytest.mark.parametrize("part", ["", "lost+found"])
+def test_a_bind_mount_of_it_is_unmounted_too(task, tmp_path, part):
+    (tmp_path / "bound").mkdir()
+    run("mount", "--make-shared", task.mountpoint)
+    run("mount", "--bind", Path(task.mountpoint, part), tmp_path / "bound")
+    with user(tmp_path / "bound") as there:
+        stopped(task, tmp_path)
+        assert there.wait(10) == -signal.SIGTERM
+
+
+def test_the_users_of_a_lazily_unmounted_mount_are_ended(any_task, tmp_path):
+    with user(any_task.mountpoint) as inside, user(tmp_path) as around:
+        run("umount", "--lazy", any_task.mountpoint)
+        if any_task.device.endswith("link"):
+            os.unlink(any_task.device)
+        assert looking.probe(any_task)[0] is Answer.FAILED
+        stopped(any_task, tmp_path)
+        assert inside.wait(10) == -signal.SIGTERM
+        assert around.poll() is None
+
+
+def test_copies_in_other_namespaces_are_unmounted_and_only_their_users_ended(any_task, tmp_path):
+    private = "unshare", "--mount"
+    with user("/", *private) as idle, user(any_task.mountpoint, *private) as inside:
+        stopped(any_task, tmp_path)
+        assert inside.wait(10) == -signal.SIGTERM
+        assert idle.poll() is None
+        assert not mounts.below(mounts.read(Path(f"/proc/{idle.pid}/mountinfo")), str(tmp_path))
+
+
+@pytest.mark.parametrize("options", ["", "ro"])
+@pytest.mark.parametrize("type", ["ext4", "xfs"])
+def test_a_file_system_that_the_kernel_has_shut_down_has_failed(tmp_path, type, options):
+    with disk(tmp_path, type) as task:
+        task = replace(task, options=options)
+        mounting.start(task)
+        before = os.listdir(task.mountpoint), os.stat(task.mountpoint).st_mtime_ns
+        assert looking.look(task)[0] is Answer.THERE
+        assert (os.listdir(task.mountpoint), os.stat(task.mountpoint).st_mtime_ns) == before
+        shut_down(task)
+        if not options:  # as on kernels whose mount table does not tell
+            assert looking._unwritable(mounts.at(mounts.read(), task.mountpoint))
+        if not options or type == "xfs":
+            assert looking.look(task)[0] is Answer.FAILED
+        stopped(task, tmp_path)
+
+
+def test_a_full_file_system_has_not_failed(task):
+    with pytest.raises(OSError, match=os.strerror(errno.ENOSPC)):
+        Path(task.mountpoint, "all").write_bytes(bytes(16 << 20))
+    assert looking.look(task)[0] is Answer.THERE
+
+
+def test_without_nameless_files_only_the_access_time_is_written(task):
+    os.utime(task.mountpoint, (1, 1))
+    looking._touch(task.mountpoint)
+    about = os.stat(task.mountpoint)
+    assert about.st_mtime == 1 < about.st_atime
+
+
+def test_xfs_is_repaired_after_a_crash_and_keeps_what_was_synced(tmp_path):
+    with disk(tmp_path, "xfs") as task:
+        mounting.start(task)
+        kept = Path(task.mountpoint, "kept")
+        kept.write_text("kept")
+        run("sync", kept)
+        shut_down(task)
+        unmounting.stop(task)
+        mounting.start(replace(task, check="repair"))
+        assert kept.read_text() == "kept"
+        stopped(task, tmp_path)
+
+
+def test_a_share_is_no_path_that_is_missing(tmp_path):
+    task = Task(mountpoint=str(tmp_path / "root"), device="//server/share", type="tmpfs")
+    with cleared(tmp_path):
+        trying.check(task, [ALONE])
+        mounting.start(task)  # tmpfs takes any source, and shows it as cifs does
+        notes.forget(task)
+        assert looking.probe(task)[0] is Answer.THERE
+        stopped(task, tmp_path)
