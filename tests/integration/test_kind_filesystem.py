@@ -266,3 +266,12 @@ def test_a_start_that_was_ended_halfway_is_undone(served: DataPath) -> None:
 def loops_of(it: Mounted) -> list[str]:
     """Its loop devices."""
     return loops(str(notes.folder(Task(mountpoint=str(it.root))) / "v1"))
+
+
+def test_a_volume_that_another_mount_namespace_has_copied_is_detached(served):
+    it = of_volume(served)
+    it.ok("start")
+    with busy("unshare", "--mount", "sh", "-c", "echo; exec sleep 60", where=Path("/")) as idle:
+        it.ok("stop")
+        assert idle.poll() is None
+    assert loops_of(it) == []

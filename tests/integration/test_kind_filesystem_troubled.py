@@ -201,15 +201,20 @@ def test_without_nameless_files_only_the_access_time_is_written(task):
     assert about.st_mtime == 1 < about.st_atime
 
 
-def test_xfs_is_repaired_after_a_crash_and_keeps_what_was_synced(tmp_path):
-    with disk(tmp_path, "xfs") as task:
+@pytest.mark.parametrize("type", ["xfs", "btrfs"])
+def test_a_repair_after_a_crash_keeps_what_was_synced(tmp_path, type, capsys):
+    with disk(tmp_path, type) as task:
         mounting.start(task)
         kept = Path(task.mountpoint, "kept")
         kept.write_text("kept")
         run("sync", kept)
-        shut_down(task)
+        crashed = tmp_path / "crashed.raw"
+        run("cp", "--sparse=always", tmp_path / "link.raw", crashed)
         unmounting.stop(task)
+    with loop_device(crashed) as device, cleared(tmp_path):
+        task = replace(task, device=str(device))
         mounting.start(replace(task, check="repair"))
+        assert "log is replayed" in capsys.readouterr().out
         assert kept.read_text() == "kept"
         stopped(task, tmp_path)
 

@@ -68,6 +68,7 @@ def detach(attachment: Attachment) -> None:
         )
         if ended.returncode:
             raise in_use(path, "; ".join(users(path)) or ended.stderr.strip())
+    path.unlink(missing_ok=True)  # takes away the copies of the mount in other namespaces
     _wait_until_gone(attachment)
     _remove(path)
 
