@@ -2,6 +2,7 @@
 
 import pytest
 
+from holdfast.storage_replication.drbd.resource_file import HELPER
 from tests.lab import storages
 from tests.lab.machines import SAN
 from tests.lab.shop import opened
@@ -49,6 +50,37 @@ def test_a_copy_that_is_behind_is_promoted_by_an_operator_only(shop):
     shop.do(f"volume resolve orders --discard {owner.name}")
     assert shop.settled()[0] is other
     shop.ear.told.clear()  # the operator gave those up
+
+
+def test_a_survivor_whose_address_went_with_the_carrier_takes_over(shop):
+    """On a direct cable, systemd-networkd removes the address when the peer goes off."""
+    with shop.moving() as (owner, other):
+        address = f"{other.address(SAN)}/24 dev eth{SAN}"
+        owner.cut_power()
+        other.run(f"ip address del {address}")
+
+    other.cut_power()
+    other.boot()
+    other.run(f"ip address del {address}")
+    shop.kind.reach(other, shop.storage)
+    shop.cluster.start(other)
+    shop.reboot(owner)
+    shop.writes(other)
+    shop.shows("not found on this host", "status --json")
+
+    other.run(f"ip address add {address}")
+    assert shop.settled()[0] is other
+
+
+def test_a_handler_that_is_never_run_is_reported(shop):
+    owner, _ = shop.settled()
+    owner.run(f"printf /bin/false >{HELPER}")
+    _, other = without_peer(shop)
+    shop.shows("usermode_helper=/bin/false", "status --json")
+    shop.shows("handler did not reach storage_replication", "status --json")
+    owner.run(f"printf /sbin/drbdadm >{HELPER}")
+    other.plug_in(SAN)
+    assert shop.settled()[0] is owner
 
 
 def test_a_typo_in_the_files_of_drbd_stops_nothing(shop):

@@ -10,6 +10,8 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from holdfast.config.load import understood
+from holdfast.config.problem import ConfigError
 from holdfast.config.volumes import DrbdMember, DrbdVolume
 from holdfast.storage_replication.drbd import resource_file, rules
 from holdfast.storage_replication.drbd.resource_file import Host
@@ -20,6 +22,11 @@ from holdfast.structs import replace
 
 NODES = ["alpha", "beta"]
 CONFIG = DrbdVolume(device="/dev/drbd7", members=dict.fromkeys(NODES, DrbdMember()))
+HOSTS = [
+    Host(os.uname().nodename, '/dev/a "b;', "192.0.2.1", 7788),
+    Host("peer-beta", "/dev/b", "192.0.2.2", 7788),
+]
+"""This host does not have its address, as when the cable to its peer has no carrier."""
 NOW = "2026-01-01T00:00:00.000000Z"
 NEW = membership.create_blank("orders", "id", 4096, NODES)
 ALONE = Status(role="Secondary", minor="7", disk="UpToDate", size=4096, connection="Connecting")
@@ -71,24 +78,72 @@ def test_only_a_split_brain_that_stays_is_one():
         ("/dev/drbd7", "/dev/drbd8", "/dev/drbd7"),
         ("protocol C;", "allow-two-primaries;", "allow-two-primaries no"),
         ("# H", "common { net { after-sb-1pri discard-secondary; } } # H", "after-sb-1pri"),
-        ('"orders"', "other", "a section"),
+        ("protocol C;", "protocol C; after-sb-0pri discard-least-changes;", "after-sb-0pri"),
     ],
 )
 def test_drbd_takes_our_file_and_what_is_unsafe_is_named(tmp_path, nine, old, new, demand):
-    hosts = [
-        Host(os.uname().nodename, '/dev/a "b;', "127.0.0.1", 7788),
-        Host("peer-beta", "/dev/b", "127.0.0.2", 7788),
-    ]
-    text = resource_file.render("orders", CONFIG, hosts, nine=nine).replace(old, new)
+    text = resource_file.render("orders", CONFIG, HOSTS, nine=nine).replace(old, new)
+    found = demanded(tmp_path, text, nine)
+    assert [demand in one for one in found] == ([True] if demand else []), found
+
+
+@pytest.mark.skipif(not shutil.which("drbdadm"), reason="drbd-utils is not installed")
+def test_a_template_is_resolved_and_that_of_another_resource_does_not_matter(tmp_path):
+    (tmp_path / "template").write_text("common { net { allow-two-primaries yes; } }")
+    ours = resource_file.render("orders", CONFIG, HOSTS, nine=True)
+    templated = ours.replace("meta-disk", 'template-file "template"; meta-disk')
+    other = templated.replace("orders", "other").replace("drbd7", "drbd8").replace("7788", "7789")
+    assert demanded(tmp_path, other + ours, nine=True) == []
+    assert demanded(tmp_path, templated, nine=True) == ["`allow-two-primaries no;`"]
+
+
+@pytest.mark.parametrize(
+    ("quorum", "helper", "problem"),
+    [
+        ("off; # default", "/sbin/drbdadm", ""),
+        ("1;", "/usr/local/sbin/wrapper", ""),
+        ("majority;", "/sbin/drbdadm", "quorum majority"),
+        ("2;", "/sbin/drbdadm", "quorum 2"),
+        ("off;", "disabled", "usermode_helper=disabled"),
+        ("off;", "/bin/true", "usermode_helper=/bin/true"),
+    ],
+)
+def test_what_keeps_a_survivor_from_being_promoted_is_named(quorum, helper, problem):
+    shown = f"options {{\n    quorum-minimum-redundancy\t2;\n    quorum   \t{quorum}\n}}"
+    found = resource_file.failover_obstacle(shown, helper)
+    assert problem in found[0] if problem else found is None
+
+
+@pytest.mark.parametrize(("name", "resource"), [("all", ""), ("stock", 'resource = "all"')])
+def test_the_name_all_is_refused_in_a_new_file_only(name, resource):
+    member = "{}" if resource else '{ path = "/dev/b", port = 7788 }'
+    text = f"""
+        cluster = {{ name = "c", voters = ["a", "b", "w"], fencing = "lease-only" }}
+        nodes = {{ a.address = "10.0.0.1", b.address = "10.0.0.2" }}
+        witnesses.w.address = "10.0.0.3"
+        [volumes.{name}]
+        driver = "drbd"
+        device = "/dev/drbd0"
+        members = {{ a = {member}, b = {member} }}
+        {resource}
+        [groups.g]
+        nodes = ["a", "b"]
+        resources.store = {{ kind = "volume", volume = "{name}" }}
+    """.encode()
+    assert name in understood(text, "stored").cluster.volumes
+    with pytest.raises(ConfigError, match="every resource of the host"):
+        understood(text, "new", new=True)
+
+
+def demanded(tmp_path, text, nine):
     (tmp_path / "conf").write_text(f"global {{ usage-count no; }}\n{text}")
     dump = subprocess.check_output(
-        ["drbdadm", "-c", tmp_path / "conf", "dump-xml"],
+        ["drbdadm", "-c", tmp_path / "conf", *resource_file.dump_arguments("orders")],
         env=os.environ | {"DRBD_DRIVER_VERSION_OVERRIDE": "9.1.0" if nine else "8.4.11"},
         text=True,
         timeout=30,
     )
-    found = resource_file.demands(dump, "orders", CONFIG, nine=nine)
-    assert [demand in one for one in found] == ([True] if demand else []), found
+    return resource_file.demands(dump, "orders", CONFIG, nine=nine)
 
 
 def promoted(config=CONFIG):

@@ -39,6 +39,17 @@ def problems(cluster: ClusterFile) -> Iterator[Problem]:
             yield Problem(key=f"volumes.{name}.{fault.key}", problem=fault.problem, cure=fault.cure)
 
 
+def new_problems(cluster: ClusterFile) -> Iterator[Problem]:
+    """What is refused in a file that is put to use, but not in one that a cluster runs with."""
+    for name, volume in cluster.volumes.items():
+        if isinstance(volume, DrbdVolume) and (volume.resource or name) == "all":
+            yield Problem(
+                key=f"volumes.{name}{'.resource' if volume.resource else ''}",
+                problem="drbdadm takes the name `all` for every resource of the host",
+                cure="choose another name",
+            )
+
+
 def _drbd(volume: DrbdVolume) -> Iterator[Fault]:
     if not re.fullmatch(r"/dev/drbd(0|[1-9][0-9]{0,5})", volume.device):
         cure = "name it by its number, as in `/dev/drbd0`"

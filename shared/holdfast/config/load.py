@@ -5,7 +5,7 @@ from typing import NamedTuple
 
 import msgspec
 
-from holdfast.config import addresses
+from holdfast.config import addresses, driver_check
 from holdfast.config.check import problems, secret_files
 from holdfast.config.fit import fit
 from holdfast.config.model import ClusterFile
@@ -59,6 +59,7 @@ def understood(raw: bytes, name: str, *, verify_files: bool = False, new: bool =
         more = problems(cluster)
         more += _unreadable(cluster) if verify_files else []
         more += addresses.problems(cluster) if new else []
+        more += driver_check.new_problems(cluster) if new else []
         found = found + [one for one in more if not _follows(one, found)]
     if found or cluster is None:
         raise ConfigError(name, in_order(file, found))

@@ -15,7 +15,7 @@ from holdfast.errors import HoldfastError
 from holdfast.events.storage import VolumeDeposed
 from holdfast.storage_replication.drbd import fence_peer, orders, requests
 from holdfast.storage_replication.drbd.member import Member
-from holdfast.storage_replication.drbd.resource import DrbdFailed
+from holdfast.storage_replication.drbd.resource import DrbdFailed, Unsafe
 from holdfast.storage_replication.drbd.status import UP_TO_DATE, tells_split_brain
 from holdfast.storage_replication.drbd.telling import Teller
 from holdfast.storage_replication.files import replace_durably
@@ -42,6 +42,7 @@ class DrbdAgent:
         self._handlers: asyncio.Server | None = None
         self._set_up_at = -math.inf
         self._unfrozen_at = clock.monotonic()
+        self._connected_at = self._handler_at = -math.inf
         self._looked = self._had_disk = self._workload_ended = self._abandoned = False
 
     async def run(self) -> None:
@@ -95,6 +96,7 @@ class DrbdAgent:
                     await self._tend()
                 except DrbdFailed as error:
                     self._teller.trouble = f"{error.problem}; {error.cure}"
+                    self._teller.unsafe = True
                     self._teller.setup()
                 except HoldfastError as error:
                     _log.warning("volume %s: %s", self._member.volume, error.problem)
@@ -110,15 +112,17 @@ class DrbdAgent:
         return CALM * seconds if well else seconds
 
     async def _tend(self) -> None:
-        member = self._member
+        member, began = self._member, clock.monotonic()
         status = await member.look()
+        if status.connected:
+            self._connected_at = began
         member.split &= not status.connected
         self._had_disk |= status.attached
         if not status.frozen:
             self._unfrozen_at = clock.monotonic()
         if clock.monotonic() >= self._set_up_at + self._pace(SET_UP_EVERY):
             self._set_up_at = clock.monotonic()
-            self._teller.trouble = await self._set_up()
+            await self._set_up()
         self._looked = True
         self._teller.tell()
         if member.deposed:
@@ -130,26 +134,39 @@ class DrbdAgent:
             if member.status.frozen and clock.monotonic() >= self._unfrozen_at + HANDLER_FIRST:
                 await member.go_alone()
                 await member.resource.thaw()
+                if self._handler_at < self._connected_at and not self._teller.unsafe:
+                    self._teller.handler(heard=False)
         self._teller.tell()
 
-    async def _set_up(self) -> str:
-        """Why it is not up as it should be. A disk that failed is left to the operator."""
+    async def _set_up(self) -> None:
+        """Note what is not as it should be. Only an unsafe setting ends the steps early."""
+        resource, errors = self._member.resource, list[DrbdFailed]()
+        steps = self._listen, resource.configure, resource.require_file, self._bring_up, self._check
+        for step in steps:
+            try:
+                await step()
+            except DrbdFailed as error:
+                errors.append(error)
+                if isinstance(error, Unsafe):
+                    break
+        self._teller.trouble = ". ".join(f"{error.problem}; {error.cure}" for error in errors)
+        self._teller.unsafe = any(isinstance(error, Unsafe) for error in errors)
+
+    async def _bring_up(self) -> None:
+        """A disk that failed is left to the operator."""
         member, resource = self._member, self._member.resource
-        try:
-            await self._listen()
-            await resource.configure()
-            if self._abandoned and not member.status.primary:
-                await resource.down()
-                self._abandoned = self._had_disk = False
-            if not member.status.role or not (self._had_disk or member.status.primary):
-                await resource.adjust()
-            elif member.status.connection == "StandAlone" and not (member.split or member.deposed):
-                await resource.connect()
-            if (await member.look()).attached:
-                await resource.require_settings()
-        except DrbdFailed as error:
-            return f"{error.problem}; {error.cure}"
-        return ""
+        if self._abandoned and not member.status.primary:
+            await resource.down()
+            self._abandoned = self._had_disk = False
+        if not member.status.role or not (self._had_disk or member.status.primary):
+            await resource.adjust()
+        elif member.status.connection == "StandAlone" and not (member.split or member.deposed):
+            await resource.connect()
+
+    async def _check(self) -> None:
+        if (await self._member.look()).attached:
+            await self._member.resource.require_settings()
+            await self._member.resource.require_failover()
 
     async def _adopt(self) -> None:
         """Only copies that have compared themselves know which one is the latest."""
@@ -188,9 +205,11 @@ class DrbdAgent:
             self._handlers = await asyncio.start_unix_server(self._fence_peer, path)
         except OSError as error:
             cure = "run storage_replication as root"
-            raise DrbdFailed(f"{path}: {error.strerror}", place=path, cure=cure) from error
+            raise Unsafe(f"{path}: {error.strerror}", place=path, cure=cure) from error
 
     async def _fence_peer(self, _: asyncio.StreamReader, handler: asyncio.StreamWriter) -> None:
+        self._handler_at = clock.monotonic()
+        self._teller.handler(heard=True)
         with contextlib.closing(handler):
             try:
                 await self._member.go_alone()

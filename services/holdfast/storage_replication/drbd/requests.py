@@ -105,6 +105,7 @@ async def _attach(member: Member, trail: Trail, *, overwrite: bool) -> None:
         return
     resource = member.resource
     await resource.configure()
+    await resource.require_file()
     try:
         await resource.adjust()
     except NoMetadata:

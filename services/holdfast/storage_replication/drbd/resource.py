@@ -29,10 +29,15 @@ WITHIN = 25.0
 REAPED_WITHIN = 1.0
 FILES = Path("/etc/drbd.d")
 _LOADED = Path("/proc/drbd")
+_NO_ADDRESS = "not found on this host"
 
 
 class DrbdFailed(HoldfastError):
     """DRBD refused, does not answer, or is not set up as it must be."""
+
+
+class Unsafe(DrbdFailed):
+    """The handler or a setting that the record rests on is missing: the copy is not promoted."""
 
 
 class NoMetadata(DrbdFailed):
@@ -65,21 +70,31 @@ class Resource:
                 hear(line.decode(errors="replace"))
 
     async def configure(self) -> None:
-        """Load the module, write the resource's file unless it is the operator's, and check it."""
+        """Load the module, and write the resource's file unless it is the operator's."""
         if not _version():
             await self._run("modprobe", "drbd")
         if self._config.resource is None:
             await self._write_file()
-        dump = await self._run("drbdadm", "dump-xml")
+
+    async def require_file(self) -> None:
+        """Check the resource's file. The kernel runs the handler through drbdadm, which reads it.
+
+        Raises Unsafe.
+        """
+        try:
+            dump = await self._run("drbdadm", *resource_file.dump_arguments(self.name))
+        except DrbdFailed as error:
+            raise self._failed(error.problem, error.cure, Unsafe) from error
         if demands := resource_file.demands(dump, self.name, self._config, nine=_nine()):
             raise self._failed(
                 f"DRBD's resource {self.name} needs {' and '.join(demands)}",
                 f"correct /etc/drbd.d on both nodes, then run `drbdadm adjust {self.name}`",
+                Unsafe,
             )
 
     async def require_settings(self) -> None:
         """What the record rests on must hold in the kernel, whatever the files say by now."""
-        shown = await self._run("drbdsetup", "show", "--show-defaults", self.name)
+        shown = await self._show()
         wanted = {
             "fencing": resource_file.fencing_policy(self._config),
             "protocol": self._config.protocol,
@@ -89,16 +104,36 @@ class Resource:
                 raise self._failed(
                     f"DRBD runs {self.name} with `{key} {value}`, not `{wanted[key]}`",
                     f"run `drbdadm adjust {self.name}`",
+                    Unsafe,
                 )
 
+    async def require_failover(self) -> None:
+        """The kernel must be able to promote this copy after its peer is lost."""
+        if obstacle := resource_file.failover_obstacle(await self._show(), _helper()):
+            problem, cure = obstacle
+            raise self._failed(f"a failover to {self._node} would fail: {problem}", cure)
+
     async def adjust(self) -> None:
-        """Bring it up as its file says."""
-        await self._run("drbdadm", "adjust", self.name)
+        """Bring the resource up as its file says.
+
+        drbdadm refuses that while the local address is gone, as on a direct cable to a host that
+        is off. The disk is then attached without a connection, and the error is still raised.
+        """
+        try:
+            await self._run("drbdadm", "adjust", self.name)
+        except DrbdFailed as error:
+            if _NO_ADDRESS in error.problem:
+                await self._attach()
+            raise
 
     async def connect(self, *, discard: bool = False) -> None:
         """`discard`: after a split brain, the peer's data replaces what was written here."""
         if discard and (await self.status()).connection != "StandAlone":
             await self._run("drbdadm", "disconnect", self.name)
+        if _nine() and "connection {" not in await self._show():
+            # After `_attach`, DRBD 9 does not know the peer. This defines and connects it.
+            await self._run("drbdadm", "adjust", "--skip-disk", self.name)
+            return
         await self._run(
             "drbdadm", "connect", *(["--discard-my-data"] if discard else []), self.name
         )
@@ -131,6 +166,19 @@ class Resource:
         """Whatever its disk holds is lost."""
         await self._run("wipefs", "--all", "--", await self.backing())
         await self._run("drbdadm", "create-md", "--force", self.name)
+
+    async def _attach(self) -> None:
+        if _nine():
+            await self._run("drbdadm", "adjust", "--skip-net", self.name)
+            return
+        if not _has_device(self._config.minor):
+            await self._run("drbdadm", "new-resource", self.name)
+            await self._run("drbdadm", "new-minor", self.name)
+        if not (await self.status()).attached:
+            await self._run("drbdadm", "attach", self.name)
+
+    async def _show(self) -> str:
+        return await self._run("drbdsetup", "show", "--show-defaults", self.name)
 
     async def _write_file(self) -> None:
         """Taken back if DRBD refuses it: that would stop `drbdadm` for all resources."""
@@ -188,7 +236,10 @@ class Resource:
                 cure=f"a new volume: `holdfast volume create {self._volume}`; a new disk: "
                 f"`holdfast volume members add {self._volume} {self._node}`",
             )
-        raise self._failed(f"`{words}`: {said}", "see /etc/drbd.d and `dmesg`")
+        cure = "see /etc/drbd.d and `dmesg`"
+        if _NO_ADDRESS in said:
+            cure = "check the link to the peer, and keep the address while the link is down"
+        raise self._failed(f"`{words}`: {said}", cure)
 
     @contextlib.asynccontextmanager
     async def _started(self, *command: str, errors: int = PIPE) -> AsyncIterator[Process]:
@@ -212,8 +263,8 @@ class Resource:
                     os.killpg(process.pid, signal.SIGKILL)
                     await asyncio.wait_for(process.wait(), REAPED_WITHIN)
 
-    def _failed(self, problem: str, cure: str) -> DrbdFailed:
-        return DrbdFailed(problem, place=f"volume {self._volume}", cure=cure)
+    def _failed(self, problem: str, cure: str, kind: type[DrbdFailed] = DrbdFailed) -> DrbdFailed:
+        return kind(problem, place=f"volume {self._volume}", cure=cure)
 
 
 def _has_device(minor: str) -> bool:
@@ -226,6 +277,14 @@ def _version() -> str:
         return _LOADED.read_text().removeprefix("version: ")
     except FileNotFoundError:
         return ""
+
+
+def _helper() -> str:
+    """The program through which the kernel runs handlers."""
+    try:
+        return Path(resource_file.HELPER).read_text(errors="replace").strip()
+    except OSError:
+        return "drbdadm"
 
 
 def _nine() -> bool:

@@ -1,6 +1,7 @@
 """DRBD's own configuration: the file that Holdfast writes, and what any must say. Pure."""
 
 import ipaddress
+import re
 from collections.abc import Iterator
 from typing import NamedTuple
 from xml.etree import ElementTree
@@ -8,6 +9,7 @@ from xml.etree import ElementTree
 from holdfast.config.volumes import DrbdVolume
 from holdfast.storage_replication.drbd.fence_peer import SCRIPT
 
+HELPER = "/sys/module/drbd/parameters/usermode_helper"
 _HANDLER = f'handlers {{ fence-peer "sh {SCRIPT}"; }}'
 _AFTER_SPLIT_BRAIN = ("after-sb-0pri", "after-sb-1pri", "after-sb-2pri")
 
@@ -33,7 +35,7 @@ def render(resource: str, config: DrbdVolume, hosts: list[Host], *, nine: bool) 
         f"device {config.device};",
         "meta-disk internal;",
         _HANDLER,
-        "options { auto-promote no; }" if nine else f"disk {{ {fencing} }}",
+        "options { auto-promote no; quorum off; }" if nine else f"disk {{ {fencing} }}",
         "net {",
         f"    protocol {config.protocol};",
         # A lost peer is noticed within five seconds: about as long as a lease lasts.
@@ -56,26 +58,29 @@ def render(resource: str, config: DrbdVolume, hosts: list[Host], *, nine: bool) 
     return f"{head}\nresource {_quoted(resource)} {{\n{body}}}\n"
 
 
+def dump_arguments(resource: str) -> list[str]:
+    """The arguments with which drbdadm prints one resource and the options that it inherits.
+
+    Only a dry run resolves `common` and templates, and works while the resource's address is gone.
+    """
+    return ["--dry-run", "dump-xml", resource]
+
+
 def demands(dump: str, resource: str, config: DrbdVolume, *, nine: bool) -> list[str]:
-    """What the configuration, as `drbdadm dump-xml` prints it, must say and does not."""
+    """What the configuration, as `dump_arguments` prints it, must say and does not."""
     try:
-        root = ElementTree.fromstring(dump)
+        # drbdadm never closes this tag.
+        root = ElementTree.fromstring(re.sub(r"</?template\b[^>]*>", "", dump))
     except ElementTree.ParseError as error:
         return [f"a form that `drbdadm dump-xml` can print ({error})"]
     found = next((one for one in root.iter("resource") if one.get("name") == resource), None)
     if found is None:
         return ["a section in /etc/drbd.d"]
-    return list(_demands(found, [*root.iter("common"), found], config, nine))
+    return list(_demands(found, config, nine))
 
 
-def _demands(
-    resource: ElementTree.Element, scopes: list[ElementTree.Element], config: DrbdVolume, nine: bool
-) -> Iterator[str]:
-    options = {
-        option.get("name"): option.get("value", "yes")
-        for scope in scopes
-        for option in scope.iter("option")
-    }
+def _demands(resource: ElementTree.Element, config: DrbdVolume, nine: bool) -> Iterator[str]:
+    options = {one.get("name"): one.get("value", "yes") for one in resource.iter("option")}
     if [one.get("minor") for one in resource.iter("device")] != [config.minor] * 2:
         yield f"two hosts, each with the one device {config.device}"
     if options.get("protocol", "C") != config.protocol:
@@ -90,6 +95,25 @@ def _demands(
     for key, safe in (defaults | dict.fromkeys(_AFTER_SPLIT_BRAIN, "disconnect")).items():
         if options.get(key, safe) != safe:
             yield f"`{key} {safe};`"
+
+
+def failover_obstacle(shown: str, helper: str) -> tuple[str, str] | None:
+    """Problem and cure, if the kernel would promote this copy only while its peer is connected.
+
+    `shown` is the output of `drbdsetup show`, and `helper` the module's `usermode_helper`.
+    """
+    if helper.rpartition("/")[2] in ("disabled", "true", "false", ""):
+        return (
+            f"the module drbd has `usermode_helper={helper}` and runs no `fence-peer` handler",
+            f"remove that option from /etc/modprobe.d, and write /sbin/drbdadm to {HELPER}",
+        )
+    quorum = re.search(r"^\s*quorum\s+(\w+);", shown, re.MULTILINE)
+    if quorum and quorum[1] not in ("off", "1"):
+        return (
+            f"DRBD runs with `quorum {quorum[1]}`, which one of two nodes never has",
+            "set `options { quorum off; }` on both nodes, and run `drbdadm adjust`",
+        )
+    return None
 
 
 def _quoted(text: str) -> str:

@@ -33,6 +33,8 @@ class Teller:
         """When the last one began, and with how many bytes."""
         self.trouble = ""
         """Why DRBD could not be asked, or set up. That alone moves nothing that runs."""
+        self.unsafe = False
+        """Whether the trouble forbids a promotion. A lost address or name server does not."""
 
     def tell(self) -> None:
         """Signals and events for what has changed."""
@@ -58,6 +60,14 @@ class Teller:
         unrecorded = self._member.register.loaded.is_set() and self._member.record is None
         problem = self.trouble or ("it is not on record yet" if unrecorded else "")
         return self._degraded("drbd", problem, "it is set up")
+
+    def handler(self, *, heard: bool) -> None:
+        """The signal for a `fence-peer` handler that did not reach this service when it was due."""
+        problem = (
+            "DRBD's `fence-peer` handler did not reach storage_replication, so a failover to this "
+            "node would fail; see `dmesg` and SELinux in docs/drbd.md, then restart that service"
+        )
+        self._degraded("fence-peer", "" if heard else problem, "the handler works")
 
     def pulse(self) -> VolumePulse:
         """As it was last seen."""
@@ -96,13 +106,16 @@ class Teller:
     def _unfit(self) -> str:
         """Why the group cannot come here."""
         member = self._member
-        if why := self.trouble or rules.unusable(member.status):
-            return why
+        if self.unsafe:
+            return self.trouble
+        if why := rules.unusable(member.status):
+            return self.trouble or why
         if member.deposed:
             return f"DRBD is Primary here, though the volume is {member.peer}'s"
         if member.record is None:
             cure = f"holdfast volume create {member.volume} --content-of NODE"
-            return f"it is not on record until its copies connect, or until `{cure}`"
+            unrecorded = f"it is not on record until its copies connect, or until `{cure}`"
+            return self.trouble or unrecorded
         return ""
 
     def _split(self) -> str:
