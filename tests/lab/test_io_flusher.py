@@ -1,0 +1,31 @@
+"""The processes behind a volume's device tell the kernel so. That needs CAP_SYS_RESOURCE."""
+
+import pytest
+
+from tests.lab.cluster import BIN
+from tests.lab.machines import machines, need
+
+pytestmark = [pytest.mark.lab, pytest.mark.timeout(300)]
+IO_FLUSHER = 0x80000 | 0x100000
+"""PF_MEMALLOC_NOIO and PF_LOCAL_THROTTLE of linux/sched.h."""
+ATTACH = """
+from holdfast.kinds.volume.attaching import file, record
+uri = "nbd+unix:///v?socket=/run/v.sock"
+print(file.attach(record.Attachment(volume="v", how="file", path="/run/v", uri=uri)).pid)
+"""
+
+
+def test_every_thread_of_the_data_path_and_of_nbdfuse_is_an_io_flusher(tmp_path):
+    need("nbdfuse", "fusermount3")
+    with machines(tmp_path, "alpha") as (host,):
+        host.boot()
+        serve = "holdfast.storage_replication.data_path --volume v --file /v.raw --unix /run/v.sock"
+        host.run("modprobe fuse && truncate --size 4M /v.raw")
+        data_path = host.run(f"{BIN}/python -m {serve} >/dev/console 2>&1 & echo $!")
+        host.run("until [ -S /run/v.sock ]; do sleep 0.1; done")
+        nbdfuse = host.run(f"{BIN}/python -c '{ATTACH}'")
+        host.run("date | dd of=/run/v conv=notrunc,fsync")
+        for pid in (data_path, nbdfuse):
+            flags = host.run(f"cut -d ' ' -f 9 /proc/{int(pid)}/task/*/stat").split()
+            assert len(flags) > 1
+            assert {int(one) & IO_FLUSHER for one in flags} == {IO_FLUSHER}
