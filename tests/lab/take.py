@@ -1,6 +1,6 @@
 """What storage_replication does with a shared disk, by hand.
 
-`take.py DEVICE activate|probe NODE EPOCH`. Exit code 1: refused; it says why.
+`take.py DEVICE activate|probe|look NODE EPOCH`. Exit code 1: refused; it says why.
 """
 
 import sys
@@ -16,12 +16,12 @@ WITHIN = 10.0
 
 def main(device: str, action: str, node: str, epoch: str) -> int:
     """Once."""
-    driver = SanDriver(device, Disk(device, WITHIN), Names("shop", ("alpha", "beta")))
+    driver = SanDriver(device, Disk(device, WITHIN), Names("shop", ("alpha", "beta")), node)
     mark = Mark(epoch=int(epoch), node=node)
     try:
         if action == "activate":
             driver.activate(mark, marked=False)
-        else:
+        elif action == "probe":
             driver.probe(mark)
         print(driver.look())  # noqa: T201
     except (VolumeProblem, OSError) as error:

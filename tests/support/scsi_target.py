@@ -115,6 +115,13 @@ class Reached:
             return found
         raise OSError(errno.EIO, "no path to the storage works")
 
+    def multipath(self) -> None:
+        """The kernel's multipath is left to the lab."""
+
+    def users(self) -> list[str]:
+        """As `used` says."""
+        return ["mounted at /mnt"] if self.used else []
+
     @contextmanager
     def unused(self) -> Iterator[None]:
         """Unless something on the node has it mounted."""

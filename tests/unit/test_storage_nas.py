@@ -1,16 +1,40 @@
 """The epoch on an export, and orders that take longer than recovery waits for one answer."""
 
 import asyncio
+import json
 
 import pytest
 
+from holdfast.config.load import understood
+from holdfast.config.problem import ConfigError
+from holdfast.config.volumes import NFS_RECOVERY
 from holdfast.ids import uuid7
+from holdfast.kinds.filesystem.task import TASK
 from holdfast.storage_replication.drivers.base import VolumeProblem
+from holdfast.storage_replication.drivers.choosing import driver
 from holdfast.storage_replication.drivers.nas import marks
 from holdfast.storage_replication.epochs import Mark
 from holdfast.storage_replication.under_way import UnderWay
 from holdfast.structs import replace
 from holdfast.wire import Acknowledged, VolumeOrder
+
+FILE = """
+cluster = {{ name = "c", voters = ["a", "b", "w"], fencing = "lease-only" }}
+witnesses.w.address = "10.0.0.3"
+[nodes.b]
+address = "10.0.0.2"
+[nodes.a]
+address = "10.0.0.1"
+{node}
+[volumes.v]
+driver = "nas"
+export = "filer:/v"
+path = "/srv/v"
+{keys}
+[groups.g]
+nodes = ["a", "b"]
+resources.store = {{ kind = "volume", volume = "v" }}
+"""
 
 
 def test_epochs_only_rise_and_each_has_one_owner(tmp_path):
@@ -23,6 +47,31 @@ def test_epochs_only_rise_and_each_has_one_owner(tmp_path):
         with pytest.raises(VolumeProblem, match="beta"):
             marks.claim(tmp_path, mark, marked=True)
     assert [one.name for one in (tmp_path / ".holdfast").iterdir()] == ["10"]
+
+
+@pytest.mark.parametrize(
+    ("node", "keys", "mode"),
+    [
+        ('fence = [{ agent = "fence_dummy" }]', "", "hard"),
+        ("watchdog = {}", "", "hard"),
+        ("", "", "soft"),
+        ("", 'options = "noatime,hard"', "hard"),
+        ("watchdog = {}", "timeout = 30", "soft"),
+        ("watchdog = {}", 'options = "soft"', "soft"),
+        ("watchdog = {}", 'options = "softerr"', "softerr"),
+        ("watchdog = {}", 'timeout = 60\noptions = "hard"', "hard"),
+    ],
+)
+def test_a_mount_is_hard_where_a_fence_can_end_it_unless_the_file_asks_for_errors(node, keys, mode):
+    cluster = understood(FILE.format(node=node, keys=keys).encode(), "file").cluster
+    made = driver("v", cluster.volumes["v"], cluster, "a")
+    options = json.loads(made._mount.environment[TASK])["options"].split(",")
+    assert [one for one in options if one in NFS_RECOVERY] == [mode]
+
+
+def test_hard_and_soft_together_are_refused():
+    with pytest.raises(ConfigError, match="`hard` contradicts `soft`"):
+        understood(FILE.format(node="", keys='options = "soft,hard"').encode(), "file")
 
 
 def test_an_empty_folder_is_not_taken_for_a_volume_that_was_used(tmp_path):

@@ -8,7 +8,7 @@ from hypothesis import example, given
 from hypothesis import strategies as st
 
 from holdfast.storage_replication.drivers.base import VolumeProblem
-from holdfast.storage_replication.drivers.san import format
+from holdfast.storage_replication.drivers.san import command, format
 from holdfast.storage_replication.drivers.san.keys import LAST_EPOCH, Names
 from holdfast.storage_replication.drivers.san.taking import still, take
 from holdfast.storage_replication.drivers.san.unit import LogicalUnit
@@ -81,6 +81,7 @@ class World:
     def __init__(self, paths: int = 1) -> None:
         self.target = Target()
         self.devices = {node: Reached(self.target, node, paths) for node in NAMES.nodes}
+        self.held: set[str] = set()
 
     def take(self, node: str, epoch: int) -> None:
         """Raises VolumeProblem."""
@@ -88,7 +89,8 @@ class World:
 
     def still(self, node: str, epoch: int) -> None:
         """Raises VolumeProblem."""
-        still(self._paths(node), NAMES, key(node, epoch))
+        working = still(self._paths(node), NAMES, key(node, epoch), self.held.add)
+        self.held -= {one.name for one in working}
 
     def _paths(self, node: str) -> list[LogicalUnit]:
         return [LogicalUnit(one) for one in self.devices[node].paths()]
@@ -128,7 +130,7 @@ def test_the_same_owner_goes_on_at_a_higher_epoch_while_it_is_used() -> None:
     assert world.writers() == {"alpha"}
 
 
-def test_every_path_may_write_and_one_that_was_down_is_told() -> None:
+def test_every_path_may_write_and_one_that_was_down_is_admitted() -> None:
     world = World(paths=2)
     world.take("alpha", 1)
     assert set(world.target.keys) == {"alpha0", "alpha1"}
@@ -137,14 +139,34 @@ def test_every_path_may_write_and_one_that_was_down_is_told() -> None:
     assert set(world.target.keys) == {"beta1"}
     world.still("beta", 2)
     world.devices["beta"].down, world.devices["beta"].used = set(), True
-    with pytest.raises(VolumeProblem, match="beta0: this path was down"):
-        world.still("beta", 2)
     world.take("beta", 3)
     assert set(world.target.keys) == {"beta1"}, "a path got the right to write while it was used"
-    world.devices["beta"].used = False
-    world.take("beta", 3)
     world.still("beta", 3)
-    assert set(world.target.keys) == {"beta0", "beta1"}
+    assert (set(world.target.keys), world.held) == ({"beta0", "beta1"}, set())
+
+
+def test_a_key_that_a_past_owner_registers_late_is_removed() -> None:
+    world = World()
+    world.take("beta", 2)
+    world.target.keys["alpha0"] = key("alpha", 1)
+    world.still("beta", 2)
+    assert world.writers() == {"beta"}
+
+
+@pytest.mark.parametrize(
+    ("code", "told"),
+    [(0x2000, "has no SCSI-3"), (0x2400, "has no SCSI-3"), (0x2600, "APTPL"), (0x5504, "5, 5504")],
+)
+def test_an_illegal_request_is_told_by_its_cause(monkeypatch, code, told):
+    class Refusing:
+        name = "sdb"
+
+        def run(self, given, *, out=b"", room=0):
+            return command.run(-1, given, 1, out=out, room=room)
+
+    monkeypatch.setattr(command, "_once", lambda *_: (b"", format.Sense(5, code)))
+    with pytest.raises((VolumeProblem, OSError), match=told):
+        LogicalUnit(Refusing()).register(0, 1)
 
 
 def test_each_activation_is_proven_by_a_write_on_every_path() -> None:
@@ -187,6 +209,7 @@ def test_a_target_that_forgot_everything_is_told() -> None:
     down=st.booleans(),
 )
 @example(past=["alpha"], at=4, used=True, probes=True, paths=1, down=False)
+@example(past=[], at=4, used=True, probes=True, paths=2, down=True)
 @example(past=[], at=4, used=True, probes=False, paths=1, down=False)
 def test_an_owner_that_comes_too_late_never_writes(
     past: list[str], at: int, used: bool, probes: bool, paths: int, down: bool
@@ -215,7 +238,8 @@ def test_an_owner_that_comes_too_late_never_writes(
 
     def seen() -> None:
         # What has it mounted since before would write at any moment.
-        assert not (over() and used and world.target.may_write("alpha"))
+        writing = {path for path in world.target.keys if path.startswith("alpha")} - world.held
+        assert not (over() and used and writing)
 
     alpha.before, alpha.after = takeover, seen
     with contextlib.suppress(VolumeProblem):

@@ -38,7 +38,7 @@ class Node:
 
     def __init__(self, name: str, target: Target, known: Known, state: Path) -> None:
         self.name, self.disk, self.events = name, Reached(target, name, 1), list[EventData]()
-        driver = SanDriver("/dev/disk/by-id/x", self.disk, NAMES)
+        driver = SanDriver("/dev/disk/by-id/x", self.disk, NAMES, name)
         config = SanVolume(device="/dev/disk/by-id/x")
         (state / name).mkdir()
         self.keeper = Keeper("data", config, driver, Memory(state / name), known, self._emit)  # type: ignore[arg-type]
@@ -108,6 +108,16 @@ async def test_a_node_that_reaches_it_no_more_says_so_with_one_reason(nodes: lis
     assert "no path" in await alpha.order("activate", 1)
     alpha.disk.down = set()
     assert not (await alpha.tells()).problem
+
+
+async def test_a_standby_that_could_not_take_it_says_so_beforehand(nodes: list[Node]) -> None:
+    alpha, beta = nodes
+    assert not await alpha.order("activate", 1)
+    alpha.disk.used = beta.disk.used = True
+    assert not (await alpha.tells()).problem
+    assert "in use here (mounted at /mnt)" in (await beta.tells()).problem
+    beta.disk.used = False
+    assert not (await beta.tells()).problem
 
 
 async def test_a_name_that_means_another_disk_is_refused(nodes: list[Node]) -> None:

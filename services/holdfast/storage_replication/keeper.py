@@ -8,7 +8,7 @@ import asyncio
 from collections.abc import Callable
 
 from holdfast import clock
-from holdfast.config.volumes import NasVolume, SharedVolume
+from holdfast.config.volumes import DirectoryVolume, SharedVolume
 from holdfast.errors import HoldfastError
 from holdfast.events import EventData
 from holdfast.events.storage import VolumeActivated, VolumeRefused, VolumeReleased
@@ -42,7 +42,7 @@ class Keeper:
         self._access = Slot(f"access-{volume}")
         # Leaving a volume whose storage hangs must not wait for what hangs on it.
         self._leave = Slot(f"leave-{volume}")
-        self._takes = config.takes if isinstance(config, NasVolume) else config.probe_deadline
+        self._takes = config.probe_deadline if isinstance(config, DirectoryVolume) else config.takes
         self._seen: Looked | None = None
         self._lost = self._unseen = ""
         self._reached_since: float | None = None

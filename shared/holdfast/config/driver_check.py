@@ -5,12 +5,12 @@ from collections.abc import Iterator
 
 from holdfast.config.model import ClusterFile
 from holdfast.config.problem import Problem
-from holdfast.config.volumes import DrbdVolume, NasVolume
+from holdfast.config.volumes import NFS_RECOVERY, DrbdVolume, NasVolume
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.section import Fault
 
 _SET_BY = {
-    **dict.fromkeys(("hard", "timeo", "retrans", "retry", "bg"), "timeout"),
+    **dict.fromkeys(("timeo", "retrans", "retry", "bg"), "timeout"),
     **dict.fromkeys(("vers", "nfsvers"), "version"),
     "port": "port",
 }
@@ -79,6 +79,9 @@ def _nas(volume: NasVolume) -> Iterator[Fault]:
     if volume.path.startswith("/"):
         for fault in FilesystemResource(mountpoint=volume.path, device=volume.export).faults():
             yield Fault("path", fault.problem, fault.cure)
-    for option in (volume.options or "").split(","):
+    options = (volume.options or "").split(",")
+    if "hard" in options and (soft := NFS_RECOVERY.intersection(options) - {"hard"}):
+        yield Fault("options", f"`hard` contradicts `{min(soft)}`", "remove one of them")
+    for option in options:
         if key := _SET_BY.get(option.partition("=")[0]):
             yield Fault("options", f"`{option}` contradicts `{key}`", f"remove it, and set `{key}`")

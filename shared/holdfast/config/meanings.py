@@ -115,9 +115,10 @@ MEANINGS: dict[str, dict[str, str]] = {
         "path": "where the owner mounts it; created if missing",
         "version": "NFS version: 3, 4 (the newest 4 that the server has), 4.1 or 4.2",
         "port": "the NFS server's port",
-        "options": "more options for `mount -o`, e.g. `noatime`",
-        "timeout": "silence of the server after which reads and writes fail; set it above the "
-        "time that the server's own failover takes",
+        "options": "more options for `mount -o`, e.g. `noatime`, or [`hard` or `soft`]"
+        "(nas.md#hard-or-soft)",
+        "timeout": "silence of the server after which reads and writes of a soft mount fail, 30 s "
+        "if it is left out. Setting it makes the mount soft, unless `options` has `hard`",
         "grant": "program and arguments, run before each mount, that [take the export from all "
         "other nodes](nas.md#keep-the-old-owner-off)",
         "probe_interval": "time between checks of the server",

@@ -9,6 +9,8 @@ from holdfast.sections import ADDRESS, DURATION, PRIMARY, SIZE, Command, Port, P
 from holdfast.typed import sizes
 
 MAX_MEMBERS = 5
+NFS_RECOVERY = frozenset(("hard", "soft", "softerr"))
+"""The mount options that say what a request does while its server is silent."""
 SECTOR = 4096
 """Bytes; a volume's size is a multiple."""
 
@@ -43,6 +45,11 @@ class SanVolume(Section, frozen=True, kw_only=True, tag_field="driver", tag="san
     probe_interval: Positive = 5.0
     probe_deadline: Positive = 10.0
 
+    @property
+    def takes(self) -> float:
+        """Seconds to activate or release it: a dead path and multipathd are waited for, too."""
+        return 2 * self.probe_deadline
+
 
 class NasVolume(Section, frozen=True, kw_only=True, tag_field="driver", tag="nas"):
     """An export of an NFS server, mounted on the node that owns the group."""
@@ -52,7 +59,7 @@ class NasVolume(Section, frozen=True, kw_only=True, tag_field="driver", tag="nas
     version: float = 4.1
     port: Port = 2049
     options: Annotated[str, Meta(pattern=r"^[^\s]*$", max_length=300)] | None = None
-    timeout: Annotated[float, Meta(ge=3, le=600, extra_json_schema=DURATION)] = 30.0
+    timeout: Annotated[float, Meta(ge=3, le=600, extra_json_schema=DURATION)] | None = None
     grant: Command | None = None
     probe_interval: Positive = 5.0
     probe_deadline: Positive = 10.0
@@ -64,10 +71,15 @@ class NasVolume(Section, frozen=True, kw_only=True, tag_field="driver", tag="nas
         return server.strip("[]") if found else ""
 
     @property
+    def patience(self) -> float:
+        """Seconds of silence after which a request is given up (soft) or reported (hard)."""
+        return self.timeout or 30.0
+
+    @property
     def takes(self) -> float:
         """Seconds to activate or release it. Without its server, an unmount waits for several
         requests to fail, one after the other."""
-        return 8 * self.timeout
+        return 8 * self.patience
 
 
 class MaxLag(Section, frozen=True, kw_only=True):

@@ -14,7 +14,8 @@ def driver(volume: str, config: SharedVolume, cluster: ClusterFile, node: str) -
     """For one node."""
     if isinstance(config, SanVolume):
         names = Names(cluster.cluster.name, tuple(cluster.nodes))
-        return SanDriver(config.device, Disk(config.device, config.probe_deadline), names)
+        return SanDriver(config.device, Disk(config.device, config.probe_deadline), names, node)
     if isinstance(config, NasVolume):
-        return NasDriver(volume, config)
+        host = cluster.nodes[node]
+        return NasDriver(volume, config, fenced=bool(host.fence or host.watchdog))
     return DirectoryDriver(config.path, node)

@@ -38,10 +38,14 @@ def confirm(root: Path, mine: Mark) -> None:
             f"the export has lost its folder {FOLDER}: is the file system mounted on the server? "
             "If this is the right data, make that folder there"
         ) from error
-    if epoch := max(_epochs(folder), default=0):
-        known = Mark(epoch=epoch, node=os.readlink(folder / str(epoch)))
-        if problem := refusal(known, mine):
-            raise VolumeProblem(problem)
+    if problem := refusal(latest(root), mine):
+        raise VolumeProblem(problem)
+
+
+def latest(root: Path) -> Mark:
+    """The highest epoch on the export, and its owner. Only reads. Raises OSError."""
+    epoch = max(_epochs(root / FOLDER), default=0)
+    return Mark(epoch=epoch, node=os.readlink(root / FOLDER / str(epoch))) if epoch else Mark()
 
 
 def _epochs(folder: Path) -> list[int]:

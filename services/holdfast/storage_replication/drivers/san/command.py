@@ -11,7 +11,14 @@ _NONE, _TO_DEVICE, _FROM_DEVICE = -1, -2, -3
 _SENSE_ROOM = 64
 _CHECK_CONDITION, _CONFLICT = 0x02, 0x18
 _NOT_READY, _ILLEGAL_REQUEST, _UNIT_ATTENTION, _PROTECTED = 0x02, 0x05, 0x06, 0x07
-_WORDS = {_NOT_READY: "is not ready", _PROTECTED: "exports this disk read-only"}
+_INVALID_PARAMETER = 0x2600
+_UNKNOWN = (0x0000, 0x2000, 0x2400)
+"""Additional sense codes: none, an invalid operation code, an invalid field of the command."""
+_WORDS = {
+    _NOT_READY: "is not ready",
+    _ILLEGAL_REQUEST: "refuses the request",
+    _PROTECTED: "exports this disk read-only",
+}
 _NEWS = 8
 """Unit attentions: each tells once what happened to the disk, and the command was not done."""
 
@@ -22,6 +29,10 @@ class Conflict(Exception):
 
 class Unsupported(Exception):
     """The disk does not know the command."""
+
+
+class BadParameter(Unsupported):
+    """The disk knows the command, and refuses a field of its parameter list."""
 
 
 class _Request(ctypes.Structure):
@@ -62,7 +73,9 @@ def run(fd: int, command: bytes, within: float, *, out: bytes = b"", room: int =
         if sense.key != _UNIT_ATTENTION:
             break
     assert sense is not None
-    if sense.key == _ILLEGAL_REQUEST:
+    if sense.key == _ILLEGAL_REQUEST and sense.code == _INVALID_PARAMETER:
+        raise BadParameter(f"it refuses a parameter of SCSI command 0x{command[0]:x}")
+    if sense.key == _ILLEGAL_REQUEST and sense.code in _UNKNOWN:
         raise Unsupported(f"it does not know SCSI command 0x{command[0]:x}")
     why = _WORDS.get(sense.key, "fails")
     raise OSError(errno.EIO, f"the storage {why} (sense {sense.key:x}, {sense.code:04x})")

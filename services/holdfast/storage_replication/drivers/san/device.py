@@ -3,16 +3,19 @@
 import errno
 import fcntl
 import os
+import re
 import stat
 from collections.abc import Iterator, Sequence
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
+from holdfast.kinds.filesystem import mounts
 from holdfast.kinds.volume.attaching.in_use import users
 from holdfast.storage_replication.drivers.base import VolumeProblem
 from holdfast.storage_replication.drivers.san import command
 from holdfast.storage_replication.drivers.san.answering import Answering
 from holdfast.storage_replication.drivers.san.format import READ_KEYS, ask
+from holdfast.storage_replication.drivers.san.multipath import Map
 
 BLKFLSBUF = 0x1261
 """ioctl of linux/fs.h: write out and forget what is cached."""
@@ -46,13 +49,45 @@ class Disk:
             return answer
         raise OSError(errno.EIO, f"none of its {len(paths)} paths answers", self._name)
 
+    def multipath(self) -> Map | None:
+        """As `driver.Reached`."""
+        folder = self._folder()
+        return Map(folder, self._within / 4) if (folder / "dm").exists() else None
+
+    def users(self) -> list[str]:
+        """As `driver.Reached`."""
+        disk = self._folder()
+        maps = _partition_maps(disk)
+        parts = [disk, *maps, *(one.parent for one in disk.glob("*/partition"))]
+        numbers = {(one / "dev").read_text().strip() for one in parts}
+        holders = (one.resolve() for part in parts for one in part.glob("holders/*"))
+        return [
+            *(f"held by {_named(one)}" for one in holders if one not in maps),
+            *(f"mounted at {one.point}" for one in mounts.read() if one.device in numbers),
+        ]
+
     @contextmanager
     def unused(self) -> Iterator[None]:
-        """As `taking.Unused`. What was read before the others were put out is forgotten, too."""
-        with _opened(self._name, os.O_EXCL) as fd:
-            fcntl.ioctl(fd, BLKFLSBUF)
+        """As `taking.Unused`. What was read before the others were put out is forgotten, too.
+
+        The maps of a multipath disk's partitions have claimed the disk, and write nothing by
+        themselves: they are claimed in its place.
+        """
+        if found := self.users():
+            raise _in_use(self._name, found)
+        maps = [f"/dev/{one.name}" for one in _partition_maps(self._folder())]
+        with ExitStack() as opened:
+            fds = [opened.enter_context(_opened(one, os.O_EXCL, whole=False)) for one in maps]
+            fds.append(opened.enter_context(_opened(self._name, 0 if maps else os.O_EXCL)))
+            for fd in fds:
+                fcntl.ioctl(fd, BLKFLSBUF)
             yield
-            fcntl.ioctl(fd, BLKFLSBUF)
+            for fd in fds:
+                fcntl.ioctl(fd, BLKFLSBUF)
+
+    def _folder(self) -> Path:
+        with _opened(self._name) as fd:
+            return _folder(fd)
 
 
 class DiskPath:
@@ -81,7 +116,7 @@ class DiskPath:
 
 
 @contextmanager
-def _opened(name: str, flags: int = 0) -> Iterator[int]:
+def _opened(name: str, flags: int = 0, *, whole: bool = True) -> Iterator[int]:
     """Reading is enough for every command, and wakes nobody who waits for a writer."""
     try:
         fd = os.open(name, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC | flags)
@@ -92,17 +127,31 @@ def _opened(name: str, flags: int = 0) -> Iterator[int]:
     except OSError as error:
         if error.errno != errno.EBUSY:
             raise
-        who = "; ".join(users(Path(os.path.realpath(name)))) or "as the kernel says"
-        raise VolumeProblem(
-            f"{name} is still in use here, by a program that may not write to it any more "
-            f"({who}): unmount it, and take it from LVM"
-        ) from error
+        raise _in_use(name, users(Path(os.path.realpath(name)))) from error
     try:
-        if what := _no_disk(fd):
-            raise VolumeProblem(f"{name} is {what}: `san` needs the disk itself")
+        if whole and (what := _no_disk(fd)):
+            raise VolumeProblem(f"{name} is {what}: `san` needs a whole SCSI disk")
         yield fd
     finally:
         os.close(fd)
+
+
+def _in_use(name: str, found: list[str]) -> VolumeProblem:
+    return VolumeProblem(
+        f"{name} is still in use here, by a program that may not write to it any more "
+        f"({'; '.join(found) or 'as the kernel says'}): unmount it, and take it from LVM"
+    )
+
+
+def _partition_maps(disk: Path) -> list[Path]:
+    """Those that kpartx has made, as udev has it do for every multipath disk."""
+    uuids = disk.glob("holders/*/dm/uuid")
+    return [one.parents[1].resolve() for one in uuids if re.match(r"part\d+-", one.read_text())]
+
+
+def _named(holder: Path) -> str:
+    mapped = holder / "dm/name"
+    return mapped.read_text().strip() if mapped.exists() else holder.name
 
 
 def _folder(fd: int) -> Path:
@@ -116,6 +165,8 @@ def _no_disk(fd: int) -> str:
     if not stat.S_ISBLK(os.fstat(fd).st_mode):
         return "no block device"
     known = _folder(fd)
+    if any(one.name.startswith("nvme") for one in (known.resolve(), *known.glob("slaves/*"))):
+        return "an NVMe disk, whose reservations Holdfast does not support"
     if (known / "partition").exists():
         return "a partition"
     mapped = known / "dm/uuid"

@@ -1,14 +1,19 @@
 """The driver `san`: the storage itself keeps the owner's epoch, and refuses all others' writes."""
 
-from collections.abc import Sequence
-from contextlib import AbstractContextManager
+import logging
+import os
+from collections.abc import Iterator, Sequence
+from contextlib import AbstractContextManager, contextmanager
 from typing import Protocol
 
 from holdfast.storage_replication.drivers.base import Looked, VolumeProblem
 from holdfast.storage_replication.drivers.san import taking
 from holdfast.storage_replication.drivers.san.keys import Names
+from holdfast.storage_replication.drivers.san.multipath import Map
 from holdfast.storage_replication.drivers.san.unit import LogicalUnit, Path
 from holdfast.storage_replication.epochs import Mark
+
+_log = logging.getLogger("holdfast.storage")
 
 
 class Reached(Protocol):
@@ -22,6 +27,14 @@ class Reached(Protocol):
         """Those that answer, at least one."""
         ...
 
+    def multipath(self) -> Map | None:
+        """None: the disk has one path only."""
+        ...
+
+    def users(self) -> list[str]:
+        """The mounts of it and the devices on top of it, in words. Nothing is claimed for that."""
+        ...
+
     def unused(self) -> AbstractContextManager[None]:
         """As `taking.Unused`."""
         ...
@@ -32,25 +45,79 @@ class SanDriver:
 
     name = "san"
 
-    def __init__(self, place: str, disk: Reached, names: Names) -> None:
-        self.place, self._disk, self._names = place, disk, names
+    def __init__(self, place: str, disk: Reached, names: Names, node: str) -> None:
+        self.place, self._disk, self._names, self._node = place, disk, names, node
+        self._map: Map | None = None
+        """The multipath map whose daemon was given this node's key."""
 
     def activate(self, wanted: Mark, *, marked: bool) -> None:
         """Put all others out, whatever they still write. It needs no mark: it tells its number."""
-        taking.take(self._paths(), self._disk.unused, self._names, self._key(wanted))
+        paths, key = self._paths(), self._key(wanted)
+        taking.take(paths, self._disk.unused, self._names, key)
+        if (multipath := self._disk.multipath()) is None:
+            return
+        self._map = None
+        for name in sorted(set(multipath.paths()) - _short(paths)):
+            with self._tolerated():
+                multipath.hold(name)
+        self._confirm(paths, key)
 
     def release(self) -> None:
         """The last owner stays registered: nobody else can write by mistake, the storage keeps the
         epoch, and to leave does not depend on a path that may be gone."""
+        multipath, self._map = self._map, None
+        if multipath is not None:
+            with self._tolerated():
+                multipath.retract()
+                for name in multipath.held():
+                    multipath.let_in(name)
 
     def probe(self, active: Mark) -> None:
         """The storage itself says whether this node may still write."""
-        taking.still(self._paths(), self._names, self._key(active))
+        self._confirm(self._paths(), self._key(active))
 
     def look(self) -> Looked:
-        """Its size, the epoch of the keys on it, and which one it is."""
+        """Its size, the epoch of the keys on it, and which one it is.
+
+        A node without a key cannot take a disk that is in use there, and says so beforehand.
+        """
         size, number = self._disk.about()
-        return Looked(size, self._names.latest(self._paths()[0].keys()), number)
+        keys = self._paths()[0].keys()
+        if self._node not in map(self._names.node, keys) and (users := self._disk.users()):
+            raise VolumeProblem(
+                f"it is still in use here ({'; '.join(users)}): unmount it, and keep this host's "
+                "LVM and md from activating it"
+            )
+        return Looked(size, self._names.latest(keys), number)
+
+    def _confirm(self, paths: list[LogicalUnit], key: int) -> None:
+        """Check the reservation, and use again the paths that have the key by now."""
+        multipath = self._disk.multipath()
+
+        def hold(path: str) -> None:
+            if multipath is None:
+                raise VolumeProblem(
+                    "this node reaches it by another path than before, on which it may not write"
+                )
+            multipath.hold(os.path.basename(path))
+
+        working = taking.still(paths, self._names, key, hold)
+        if multipath is None:
+            return
+        with self._tolerated():
+            for name in _short(working).intersection(multipath.held()):
+                multipath.let_in(name)
+            if self._map is None:
+                multipath.announce(key)
+                self._map = multipath
+
+    @contextmanager
+    def _tolerated(self) -> Iterator[None]:
+        """The volume works without what fails here."""
+        try:
+            yield
+        except (VolumeProblem, OSError) as error:
+            _log.warning("%s: %s", self.place, error)
 
     def _paths(self) -> list[LogicalUnit]:
         return [LogicalUnit(path) for path in self._disk.paths()]
@@ -60,3 +127,8 @@ class SanDriver:
             return self._names.key(mark)
         except ValueError as error:
             raise VolumeProblem(str(error)) from error
+
+
+def _short(paths: Sequence[taking.Unit]) -> set[str]:
+    """The names that `Map` knows the paths by."""
+    return {os.path.basename(one.name) for one in paths}

@@ -2,12 +2,12 @@
 
 Between any two commands another node may do the same at a higher epoch. So every command that
 gives a node the right to write names a key that it replaces, and fails if that is gone; the one
-that cannot is sent only while nothing on this node could write. The right to write is that of a
-path: each is registered by itself, with the same key.
+that cannot is sent only while nothing on this node could write over that path. The right to write
+is that of a path: each is registered by itself, with the same key.
 """
 
 from collections.abc import Callable, Sequence
-from contextlib import AbstractContextManager, ExitStack
+from contextlib import AbstractContextManager, ExitStack, suppress
 from typing import Protocol
 
 from holdfast.storage_replication.drivers.base import VolumeProblem
@@ -61,7 +61,7 @@ VolumeProblem: it is in use."""
 def take(paths: Sequence[Unit], unused: Unused, names: Names, mine: int) -> None:
     """Only this node may write when it returns, by all these paths. Raises OSError, VolumeProblem.
 
-    While it is in use, a path that was not registered before is left out; `still` tells of it. And
+    While it is in use, a path that was not registered before is left out; `still` admits it. And
     nothing is written: it might undo what a user writes just then, which proves as much.
     """
     found = _none_above(paths[0].keys(), names, mine)
@@ -107,23 +107,50 @@ def _alone(paths: Sequence[Unit], new: Sequence[Unit], names: Names, mine: int) 
         raise
 
 
-def still(paths: Sequence[Unit], names: Names, mine: int) -> None:
-    """The storage takes this node's writes, and no other's. Raises OSError, VolumeProblem."""
-    unit = paths[0]
-    refused = [one.name for one in paths if not one.register(mine, mine)]
-    if len(refused) == len(paths):
-        raise VolumeProblem(_lost(unit.keys(), names, mine))
-    if refused:
-        raise VolumeProblem(
-            f"{', '.join(refused)}: this path was down when the volume was activated, and the "
-            "storage refuses writes over it until the next activation"
-        )
+def still(
+    paths: Sequence[Unit], names: Names, mine: int, hold: Callable[[str], None]
+) -> Sequence[Unit]:
+    """The storage takes this node's writes, and no other's; returns the paths that may write.
+
+    A path that has returned without a key is registered, after `hold` has taken it out of use.
+    Raises OSError, VolumeProblem.
+    """
+    refused = [one for one in paths if not one.register(mine, mine)]
+    if refused == list(paths) and paths[0].holder() != _held(mine):
+        raise VolumeProblem(_lost(paths[0].keys(), names, mine))
+    for one in list(refused):
+        hold(one.name)
+        with suppress(OSError):  # the path is down again, and stays out of use
+            if _admit(one, mine):
+                refused.remove(one)
+    if not (working := [one for one in paths if one not in refused]):
+        raise VolumeProblem(_lost(paths[0].keys(), names, mine))
+    unit = working[0]
     holder = unit.holder()
     if holder is None and unit.reserve(mine):
         holder = unit.holder()
     if holder != _held(mine):
         raise VolumeProblem("this node no longer holds its reservation: others could write to it")
-    _by_one(paths, lambda one: one.flush())
+    for key in filter(names.ours, unit.keys()):
+        # The multipathd of a past owner may have registered a path just after the takeover.
+        if names.epoch(key) < names.epoch(mine):
+            unit.preempt(mine, key)
+    _by_one(working, lambda one: one.flush())
+    return working
+
+
+def _admit(path: Unit, mine: int) -> bool:
+    """Register a path that is out of use. If the reservation is still ours afterwards, the next
+    takeover removes this registration with the others; if not, it is taken back."""
+    if path.holder() != _held(mine) or not path.register(0, mine):
+        return False
+    ours = False
+    try:
+        ours = path.holder() == _held(mine)
+    finally:
+        if not ours:
+            path.register(mine, 0)
+    return ours
 
 
 def _by_one(paths: Sequence[Unit], work: Callable[[Unit], None]) -> None:

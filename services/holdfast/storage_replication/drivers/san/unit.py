@@ -6,7 +6,7 @@ from typing import Protocol, TypeVar
 
 from holdfast.storage_replication.drivers.base import VolumeProblem
 from holdfast.storage_replication.drivers.san import format
-from holdfast.storage_replication.drivers.san.command import Conflict, Unsupported
+from holdfast.storage_replication.drivers.san.command import BadParameter, Conflict, Unsupported
 
 _FIRST, _MOST = 1024, 65528
 """Bytes for keys: room for 127 of them, then for as many as there are."""
@@ -85,6 +85,13 @@ class LogicalUnit:
             self._path.run(format.order(action), out=format.parameters(action, key, other))
         except Conflict:
             return False
+        except BadParameter as error:
+            raise VolumeProblem(
+                f"{self.name} refuses reservations that survive a power loss (APTPL): switch that "
+                'on at the storage, or use `driver = "replicated"`'
+                if action == format.REGISTER
+                else f"{self.name}: {error}; see the storage's log"
+            ) from error
         except Unsupported as error:
             raise self._no_reservations() from error
         return True
