@@ -61,7 +61,7 @@ def test_an_export_is_given_the_time_to_be_unmounted_without_its_server(tmp_path
         ("[fd00::1]:", "nfs://filer", "uploads.export", "server:/path"),
         ("/srv/uploads", "/", "uploads.path", "belongs to the system"),
         ("version = 3", "version = 2", "uploads.version", "4.1"),
-        ("version = 3", 'options = "noatime,hard"', "uploads.options", "set `timeout`"),
+        ("version = 3", 'options = "noatime,timeo=5"', "uploads.options", "set `timeout`"),
     ],
 )
 def test_a_mistake_is_named(tmp_path, old, new, key, said):
