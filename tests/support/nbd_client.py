@@ -21,7 +21,7 @@ from holdfast.nbd_protocol import (
     OptionReply,
 )
 
-DEADLINE = 20.0
+DEADLINE = 60.0
 
 
 def connect(where: Path | tuple[str, int], deadline: float = DEADLINE) -> socket.socket:

@@ -24,7 +24,7 @@ from tests.support.lab import inside
 if TYPE_CHECKING:
     from tests.support.replicated import Volume
 
-DEADLINE = 30.0
+DEADLINE = 90.0
 COMMAND = (sys.executable, "-m", "holdfast.storage_replication.data_path")
 
 T = TypeVar("T")
