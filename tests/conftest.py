@@ -39,7 +39,8 @@ LONG = (
     "test_failover_kills.py",
     "test_bad_input.py",
     "test_recovery.py",
-    "test_adoption.py",  # restarts within a lease: not beside clusters that boot
+    "test_recovery_changed.py",
+    "test_adoption.py",
     "test_kinds.py",
     "test_recovery_retired.py",
     "test_volume_membership.py",
@@ -48,6 +49,13 @@ LONG = (
     "test_subscribers.py",
     "test_told_to_others.py",
     "test_trace_of_a_failover.py",
+    "test_data_path_replicated.py",
+    "test_kind_filesystem_watched.py",
+    "test_service.py",
+    "test_recovery_hung.py",
+    "test_recovery_watchdog.py",
+    "test_members.py",
+    "test_try.py",
     "test_lease_model.py",
 )
 """Files that take longest, in the order in which they are handed out to workers."""
