@@ -1,6 +1,7 @@
 """Checks during an outage of a real name server. Run in network and mount namespaces of its own."""
 
 import asyncio
+import os
 import socket
 import subprocess
 import sys
@@ -52,7 +53,7 @@ async def main():
         assert "shop.test cannot be resolved" in result.reason
     result = await checks.run(unseen, prepare_within=0.1)
     assert (result.health, result.alive) == (Health.UNKNOWN, False), result
-    assert len(list(Path("/proc/self/task").iterdir())) <= MAX_THREADS + 5
+    assert len(os.listdir("/proc/self/task")) <= MAX_THREADS + 5
     async with asyncio.timeout(PATIENCE):
         await asyncio.to_thread(int)
         await loop.getaddrinfo("localhost", 1)
