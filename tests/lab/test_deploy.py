@@ -6,7 +6,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from holdfast.console.deploying.installer import RELEASES
+from holdfast.console.deploying.installer import NEEDRESTART, RELEASES, UNITS
 from holdfast.console.deploying.package import read_package
 from holdfast.ledger.client import LedgerClient
 from tests.lab.machines import machines, need
@@ -231,6 +231,28 @@ def test_a_host_is_added_and_removed(tmp_path, software):
         desk.run("holdfast node remove gamma")
         assert "gamma" not in desk.run("holdfast config show")
         gamma.run("! pgrep nats-server && test ! -e /etc/holdfast/secrets")
+        assert not gamma.run(f"find {UNITS} {NEEDRESTART.parent} -path '*holdfast*'")
+
+
+def test_deploy_repairs_a_host_whose_python_has_changed(tmp_path, software):
+    wheels = software.preinstalled(software.present())
+    with site(tmp_path, software, *PLACES) as (desk, alpha, beta, _):
+        desk.run(INIT)
+        desk.describe(GROUP)
+        desk.run(f"holdfast deploy {wheels}")
+        desk.active_on("alpha")
+        workload = alpha.run(WORKLOAD)
+        beta.run(f"test -s {NEEDRESTART}")
+
+        # Another Python looks for packages in another folder.
+        beta.run(f"rm -r {RELEASES}/{read_package(wheels)['release']}-host/lib")
+        beta.does("systemctl restart 'holdfast@*'")
+        assert "has its Python changed" in desk.run("holdfast deploy", code=2)
+        desk.run(f"holdfast deploy {wheels}")
+        beta.run("holdfast --version")
+        assert alpha.run(WORKLOAD) == workload
+        desk.run("holdfast switchover work")
+        desk.active_on("beta")
 
 
 @pytest.mark.parametrize("flag", ["", "--gone"], ids=["alive", "gone"])

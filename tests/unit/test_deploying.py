@@ -1,12 +1,15 @@
 """Bundles, cluster files from flags, and what stops a rolling restart."""
 
 import random
+import shlex
+import shutil
+import subprocess
 import sys
 
 import pytest
 
 from holdfast.console import cli
-from holdfast.console.deploying import bundle, drafting
+from holdfast.console.deploying import bundle, drafting, installer, remote
 from holdfast.console.deploying.doubts import disturbed, doubts, not_rolling
 from holdfast.console.deploying.flags import Fencing
 from holdfast.console.deploying.home import Home, locked
@@ -164,3 +167,48 @@ def test_a_maintenance_hides_no_doubt(trouble):
 def test_a_group_that_was_started_anew_was_disturbed():
     assert disturbed(REPLY, REPLY) == []
     assert disturbed(REPLY, replace(REPLY, groups=[replace(GROUP, epoch=2)])) == ["g"]
+
+
+@pytest.mark.parametrize(
+    ("default", "others", "chosen"),
+    [
+        ((3, 9), ["3.9", "3.11", "3.12"], "3.12"),
+        ((3, 11), ["3.13"], "default"),
+        ((3, 9), ["3.10"], None),
+    ],
+)
+async def test_a_step_runs_with_a_python_that_is_new_enough(
+    tmp_path, monkeypatch, default, others, chosen
+):
+    python = shlex.quote(sys.executable)
+    pretend = f"import sys; sys.version_info = {default}; del sys.argv[:3]; exec(sys.argv[0])"
+    programs = {
+        "ssh": 'for last; do :; done; exec /bin/sh -c "$last"',
+        "python3": f'CHOSEN=default exec {python} -c "{pretend}" "$@"',
+        **{f"python{one}": f'CHOSEN={one} exec {python} "$@"' for one in others},
+    }
+    for name, line in programs.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{line}\n")
+        (tmp_path / name).chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    source = "import json, os; print(json.dumps({'result': os.environ['CHOSEN']}))"
+    monkeypatch.setattr(remote, "_SOURCE", source)
+    step = remote.Remote("alpha", "127.0.0.1", "root").run(installer.prune)
+    if chosen:
+        assert await step == chosen
+    else:
+        with pytest.raises(HoldfastError, match=r"no Python 3\.11"):
+            await step
+
+
+@pytest.mark.skipif(not shutil.which("perl"), reason="needrestart's files are Perl")
+def test_needrestart_is_told_to_leave_every_unit_alone():
+    text = bundle.make(WEB, "alpha", {}, None)["systemd/needrestart.conf"]
+    units = ["holdfast-bus", "holdfast-workloads", "holdfast@recovery", "nginx", "holdfaster"]
+    restarted = """
+        for $unit (@ARGV) {
+            ($rule) = grep { "$unit.service" =~ /$_/ } keys %{$nrconf{override_rc}};
+            print "$unit " if !defined $rule || $nrconf{override_rc}{$rule};
+        }"""
+    said = subprocess.check_output(["perl", "-e", text + restarted, *units], text=True, timeout=30)
+    assert said.split() == ["nginx", "holdfaster"]

@@ -70,7 +70,7 @@ def make(text: str, place: str, secrets: Files, image: str | None) -> Files:
 
 
 def _units() -> Files:
-    found = [*_TEMPLATES.glob("systemd/*.service"), *_TEMPLATES.glob("systemd/*.d/*.conf")]
+    found = [*_TEMPLATES.glob("systemd/*.service"), *_TEMPLATES.glob("systemd/**/*.conf")]
     return {str(path.relative_to(_TEMPLATES)): path.read_text("utf-8") for path in found}
 
 

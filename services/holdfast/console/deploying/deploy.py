@@ -16,13 +16,14 @@ from holdfast.errors import HoldfastError
 async def deploy(package: Path | None = None, /, *, options: Options = USUAL) -> int:
     """Install and start every place over ssh, and wait until the cluster is healthy.
 
-    In a running cluster it sets up places that are blank, and brings renewed certificates and
-    changed fence devices to the others, one at a time. It can be run again at any time.
+    In a running cluster it sets up places that are blank or have a new Python, and brings renewed
+    certificates and changed fence devices to the others, one at a time. It can be run again at any
+    time.
 
     Parameters
     ----------
     package
-        For places that have no Holdfast yet: its wheel, or a folder with all wheels.
+        For places without a working Holdfast: its wheel, or a folder with all wheels.
     """
     software = read_package(package) if package else None
     async with begin(options, "deploy") as rollout:

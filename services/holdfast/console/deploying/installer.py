@@ -21,7 +21,7 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
-from typing import TypedDict
+from typing import NotRequired, TypedDict
 
 MANIFEST, CLUSTER = "bundle.json", "cluster.toml"
 ETC = Path("/etc/holdfast")
@@ -29,6 +29,7 @@ STATE, STORE = Path("/var/lib/holdfast"), Path("/var/lib/holdfast-bus")
 RELEASES = Path("/opt/holdfast-releases")
 UNITS = Path("/usr/local/lib/systemd/system")
 """What the operator puts into /etc/systemd/system takes precedence, and is never touched."""
+NEEDRESTART = Path("/etc/needrestart/conf.d/holdfast.conf")
 COMMAND = Path("/usr/local/bin/holdfast")
 BUS_USER = "holdfast-bus"
 SERVICES = ("bus", "failover_decider", "notifier", "storage_replication", "monitor", "recovery")
@@ -62,12 +63,17 @@ class Package(TypedDict):
 
 
 class Found(TypedDict):
-    """What a machine has: its cluster file, its Python environment, and the services that run."""
+    """What a machine has: its cluster file, its Python environment, and the services that run.
+
+    An environment that does not start, as after a change of Python, is only in `broken`.
+    """
 
     text: str
     environment: str
     running: list[str]
     releases: list[str]
+    broken: NotRequired[list[str]]
+    python: NotRequired[str]
 
 
 class Failed(Exception):
@@ -107,20 +113,41 @@ def look(files: Files) -> Found:
     if not Path("/run/systemd/system").is_dir():
         raise Failed("systemd does not run here", "make the bundles with `init --compose IMAGE`")
     program = re.search(r"path=(\S+)/bin/python ", _shown("failover_decider", "ExecStart"))
-    running = [one for one, state in _states() if state not in ("inactive", "failed")]
-    releases = [one.parent.name for one in RELEASES.glob("*/complete")]
+    environment = program[1] if program else ""
+    releases = {str(one.parent) for one in RELEASES.glob("*/complete")}
+    broken = {one for one in {environment, *releases} - {""} if not _starts(one)}
+    states = dict(_states())
+    running = [one for one in SERVICES if states[one] not in ("inactive", "failed")]
+    # nats-server needs no Python; the other services are then restarted without end.
+    if environment in broken and all(states[one] != "active" for one in SERVICES if one != "bus"):
+        running = []
     return Found(
-        text=text, environment=program[1] if program else "", running=running, releases=releases
+        text=text,
+        environment="" if environment in broken else environment,
+        running=running,
+        releases=[Path(one).name for one in releases - broken],
+        broken=sorted(broken),
+        python=f"{sys.version_info.major}.{sys.version_info.minor}",
     )
+
+
+def _starts(environment: str | Path) -> bool:
+    with contextlib.suppress(Failed):
+        _run(f"{environment}/bin/python", "-I", "-c", "import holdfast")
+        return True
+    return False
 
 
 def install(package: Package, release: str, host: bool) -> None:
     """A Python environment beside those that are there."""
     environment = RELEASES / release
-    if (environment / "complete").exists():
+    if (environment / "complete").exists() and _starts(environment):
         return
+    # Where several Pythons are installed, take the one that the wheels were built for.
+    built_for = re.search(r"-cp3(\d+)-cp3\1-", " ".join(package["wheels"]))
+    python = (shutil.which(f"python3.{built_for[1]}") if built_for else None) or sys.executable
     cure = "install Python's venv module (Debian: python3-venv), or free space"
-    _run("nice", sys.executable, "-m", "venv", "--clear", environment, cure=cure)
+    _run("nice", python, "-m", "venv", "--clear", environment, cure=cure)
     with tempfile.TemporaryDirectory(dir=environment) as room:
         for name, content in package["wheels"].items():
             Path(room, name).write_bytes(base64.b64decode(content))
@@ -252,7 +279,9 @@ def start(files: Files, environment: str, services: list[str]) -> None:
 
 def _install_units(files: Files, environment: str) -> None:
     for name, text in files.items():
-        if name.startswith("systemd/"):
+        if name == "systemd/needrestart.conf":
+            _write(NEEDRESTART, text, 0o644)
+        elif name.startswith("systemd/"):
             _write(UNITS / name.removeprefix("systemd/"), text, 0o644)
     # The real path, not a link: a process that runs on must go on importing its own version.
     for unit, program in (
@@ -294,15 +323,24 @@ def _beat_since(service: str, moment: float) -> bool:
 
 
 def leave(files: Files) -> None:
-    """Stop the services for good and delete the keys. Data and software stay."""
-    if look(files)["environment"]:
+    """Stop the services for good, and delete units and keys. Data and software stay."""
+    look(files)
+    if _shown("failover_decider", "ExecStart"):
         _run("systemctl", "disable", "--now", *map(_unit, SERVICES))
+        _run("systemctl", "stop", "holdfast-workloads", codes=(0, 5))  # 5: there is no such unit
+    for file in [*UNITS.glob("holdfast*.d/*"), *UNITS.glob("*.d/holdfast.conf")]:
+        file.unlink(missing_ok=True)
+        with contextlib.suppress(OSError):  # others have files there, too
+            file.parent.rmdir()
+    for file in [*UNITS.glob("holdfast*.service"), NEEDRESTART]:
+        file.unlink(missing_ok=True)
+    _run("systemctl", "daemon-reload")
     for folder in (ETC / "secrets", ETC / "bus", ETC / "started"):
         with contextlib.suppress(FileNotFoundError):
             shutil.rmtree(folder)
     for name in (CLUSTER, "place.env"):
         (ETC / name).unlink(missing_ok=True)
-    _run("sync", "--file-system", "/etc")
+    _run("sync", "--file-system", "/etc", "/usr/local")
 
 
 def _manifest(files: Files) -> Manifest:

@@ -15,9 +15,14 @@ from holdfast.errors import HoldfastError
 WITHIN = installer.INSTALL_WITHIN + 3 * installer.STEP_WITHIN
 _SOURCE = inspect.getsource(installer)
 _OPTIONS = ("-T", "-oBatchMode=yes", "-oConnectTimeout=30", "-oServerAliveInterval=15")
-_LOADER = (
-    "import json, sys; sys.version_info >= (3, 11) or sys.exit('python3 is older than 3.11'); "
-    "exec(json.loads(sys.stdin.readline()))"
+_LOADER = "import json, sys; exec(json.loads(sys.stdin.readline()))"
+_TOO_OLD = ["has no Python 3.11 or later", "install one (RHEL 9: `dnf install python3.12`)"]
+# RHEL 9 keeps python3 at 3.9, and calls newer ones python3.N. One line, for any login shell.
+_CHOOSER = (
+    "import os, shutil, sys; "
+    "found = [sys.executable] * (sys.version_info >= (3, 11)); "
+    "found += filter(None, (shutil.which('python3.%d' % n) for n in range(40, 10, -1))); "
+    "os.execv(found[0], [found[0], '-I', '-c', sys.argv[1]]) if found else print(sys.argv[2])"
 )
 P = ParamSpec("P")
 R = TypeVar("R")
@@ -54,7 +59,8 @@ class Remote:
         return "python3" if self.user == "root" else "sudo -n python3"
 
     async def _ssh(self, request: bytes) -> tuple[bytes, bytes]:
-        command = f"{self._python} -I -c {shlex.quote(_LOADER)}"
+        arguments = (_CHOOSER, _LOADER, json.dumps({"failed": _TOO_OLD}))
+        command = f"{self._python} -I -c {shlex.join(arguments)}"
         argv = ("ssh", *_OPTIONS, "-l", self.user, "--", self.address, command)
         pipe = asyncio.subprocess.PIPE
         try:

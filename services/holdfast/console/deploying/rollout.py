@@ -138,7 +138,10 @@ class Rollout:
             if self.home.settings().image is None and (upgrade or not installed):
                 if package is None:
                     cure = "name the wheel, or folder of wheels, of the cluster's version"
-                    raise HoldfastError("has no Holdfast yet", place=place.name, cure=cure)
+                    problem = "has no Holdfast yet"
+                    if place.found["text"]:
+                        problem = "its Holdfast does not start; has its Python changed?"
+                    raise HoldfastError(problem, place=place.name, cure=cure)
                 await _install(place, package, host=place.name in parsed(self.text).nodes)
             place.stale = await place.remote.run(installer.check, place.files, place.environment)
 
@@ -303,6 +306,8 @@ class Rollout:
     async def _go_back(self, place: Place, services: list[str], error: HoldfastError) -> None:
         if parsed(self.text).cluster.next_voters:
             return  # the voters may have left the old list by now, and grant it no lease
+        if not place.found["environment"]:
+            return  # what it had does not start
         say(f"{place.name}: going back to what it had")
         files = self.home.bundle(place.found["text"], place.name)
         if not fixed(parsed(place.found["text"]), parsed(self.text)):
@@ -325,7 +330,11 @@ def _votes(place: Place, text: str) -> bool:
 
 
 async def _install(place: Place, package: Package, *, host: bool) -> None:
-    release = package["release"] + ("-host" if host else "")
+    role = "-host" if host else ""
+    release = package["release"] + role
+    if str(installer.RELEASES / release) in place.found["broken"]:
+        # Beside the broken one, from which services may still run.
+        release = f"{package['release']}-py{place.found['python']}{role}"
     place.environment = str(installer.RELEASES / release)
     if release not in place.found["releases"]:
         say(f"{place.name}: installing {package['release']}")
