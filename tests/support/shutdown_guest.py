@@ -5,7 +5,7 @@ its way is told on the console, as is what its workload is told.
 """
 
 import asyncio
-import os
+import subprocess
 from pathlib import Path
 
 from holdfast.bus.bus import Bus
@@ -14,32 +14,62 @@ from tests.support.nats import NatsServer, free_ports
 from tests.support.systemd_guest import FOLDER, Unit, say, systemctl
 from tests.support.waiting import until
 
-_RESOURCE = """
-[groups.web.resources.{name}]
-kind = "process"
-command = ["sh", "-c", '''
-trap 'echo workload {name} is told to stop >/dev/console; exit' TERM
+_SCRIPT = """
+trap 'sleep ${2:-0}; echo "workload $1 is told to stop" >>${3:-/dev/console}; exit' TERM
 while :; do sleep 0.2; done
-''']
-after = {after}
+"""
+# podman's service exits when it has been idle for 5 s: `server` takes longer to stop.
+GROUPS = """
+[groups.web]
+nodes = ["alpha", "beta"]
+[groups.web.resources.disk]
+kind = "process"
+command = ["sh", "/run/told", "disk"]
+[groups.web.resources.unit]
+kind = "systemd"
+unit = "database.service"
+[groups.web.resources.container]
+kind = "container"
+name = "box"
+engine = "/run/podman/podman.sock"
+start_timeout = 120
+[groups.web.resources.server]
+kind = "process"
+command = ["sh", "/run/told", "server", "8"]
 stop_timeout = 60
 """
-GROUPS = '[groups.web]\nnodes = ["alpha", "beta"]\n'
-GROUPS += _RESOURCE.format(name="disk", after="[]")
-GROUPS += _RESOURCE.format(name="server", after='["disk"]')
-_LATER = """
-[Unit]
-After={unit}
+# Each of these is ordered as its own software orders it. libvirt and DRBD cannot run here.
+_MACHINE = """
+cd /etc/systemd/system
+printf '[Service]\\nExecStart=/bin/sleep infinity\\n' >database.service
+printf '[Unit]\\nDescription=libvirt\\n' >virt-guest-shutdown.target
+printf '[Unit]\\nDescription=resource-agents\\n' >resource-agents-deps.target
+systemctl daemon-reload
+service() { name=$1; shift; systemd-run -q --unit $name "$@" sh /run/told $name; }
+scope() { name=$1; shift; systemd-run -q --scope --unit $name "$@" sh /run/told $name & }
+service storage -p Before=resource-agents-deps.target -p KillMode=mixed
+service drbd-graceful-shutdown -p KillMode=mixed
+scope guest -p Before=virt-guest-shutdown.target
+scope machine-qemu
+scope docker-1
+mkdir -p /run/box/bin /etc/containers; cp /usr/bin/busybox /run/box/bin
+for one in sh sleep; do ln -s busybox /run/box/bin/$one; done
+tar -ch $(ldd /usr/bin/busybox | grep -o '/[^ ]*') /run/told | tar -xC /run/box
+printf '%s\\n' [storage] 'driver="vfs"' 'graphroot="/run/g"' 'runroot="/run/r"' \
+    >/etc/containers/storage.conf
+printf '%s\\n' [containers] keyring=false pids_limit=0 default_sysctls=[] \
+    >/etc/containers/containers.conf
+podman create --name box --network none --privileged --ulimit host -v /dev/console:/said \
+    --rootfs /run/box /bin/sh /run/told container 0 /said
+podman init box
+systemctl start podman.socket
 """
 
 
-def outlive_recovery() -> None:
-    """This test is the host's bus and its cluster: as those, it ends after recovery."""
-    unit = Path("/proc/self/cgroup").read_text().strip().rpartition("/")[2]
-    folder = Path("/etc/systemd/system/holdfast@recovery.service.d")
-    folder.mkdir(parents=True, exist_ok=True)
-    (folder / "test.conf").write_text(_LATER.format(unit=unit))
-    systemctl("daemon-reload")
+def prepare() -> None:
+    """What runs on the host beside Holdfast."""
+    Path("/run/told").write_text(_SCRIPT)
+    subprocess.run(["sh", "-ec", _MACHINE], check=True, timeout=120)
 
 
 async def main() -> None:
@@ -50,20 +80,28 @@ async def main() -> None:
     await bus.connect()
     alpha = Unit(bus, server, FOLDER, GROUPS, "tolerant")
     await alpha.listen()
-    alpha.start()
+    try:
+        await asyncio.to_thread(alpha.start)
+        await scene(alpha)
+    except Exception:
+        say(alpha.log())
+        raise
+
+
+async def scene(alpha: Unit) -> None:
+    """Start the group, and reboot."""
     await alpha.group("stopped")
     await alpha.leased()
     await alpha.done("start", 1, "a")
     await alpha.group("active")
     say("it runs")
-    outlive_recovery()
-    systemctl("reboot", "--no-block")
-    await until(lambda: bool(alpha.pulses[-1].leaving), within=PATIENCE * 3, what=alpha.log())
+    await asyncio.to_thread(systemctl, "reboot", "--no-block")
+    await until(lambda: bool(alpha.pulses[-1].leaving), within=PATIENCE * 3)
     report = await alpha.group("stopped")
     say(f"heard: {alpha.pulses[-1].leaving}; web is {report.state}, resumable: {report.resumable}")
-    os.sync()
-    await asyncio.sleep(PATIENCE * 10)  # systemd ends it
+    await asyncio.sleep(PATIENCE * 10)  # until the machine is off
 
 
 if __name__ == "__main__":
+    prepare()
     asyncio.run(main())
