@@ -17,7 +17,8 @@ from holdfast.kinds.container.section import ContainerResource
 from holdfast.local.stopping import end
 from tests.integration import test_kinds
 from tests.support.container_engine import IMAGE, OwnEngine, own_engine, possible
-from tests.support.kind_parts import Part
+from tests.support.kind_parts import Deception, Part
+from tests.support.supervised import supervised
 from tests.support.waiting import gone, until
 
 pytestmark = [
@@ -137,17 +138,19 @@ async def test_a_start_that_is_given_up_leaves_nothing(engine: OwnEngine, after:
         await asyncio.sleep(0.05)
 
 
-async def test_with_the_lease_it_dies_though_the_engine_hangs(engine: OwnEngine) -> None:
-    web = shell(engine, command=DEAF)
-    await web.start(action("start"))
-    pid = engine.state("web")["Pid"]
-    engine.signal(signal.SIGSTOP)
-    try:
-        await asyncio.to_thread(web.sever)
-        await until(lambda: gone(pid))
-    finally:
-        engine.signal(signal.SIGCONT)
-    await web.stop(action("stop"))
+async def test_with_the_lease_it_dies_though_the_engine_hangs(engine: OwnEngine, tmp_path) -> None:
+    config = ContainerResource(name="web", engine=str(engine.socket), image=IMAGE, command=DEAF)
+    with supervised(config, tmp_path) as web:
+        await web.start()
+        pid = engine.state("web")["Pid"]
+        engine.signal(signal.SIGSTOP)
+        try:
+            web.restart_recovery()
+            web.end_lease()
+            await until(lambda: gone(pid))
+        finally:
+            engine.signal(signal.SIGCONT)
+        assert (await web.stop()).killed
 
 
 async def test_with_the_lease_the_engine_is_told_where_the_kernel_cannot_be_reached(
@@ -155,7 +158,6 @@ async def test_with_the_lease_the_engine_is_told_where_the_kernel_cannot_be_reac
 ) -> None:
     web = shell(engine, command=DEAF)
     await web.start(action("start"))
-    web._guard.grips = []
     await asyncio.to_thread(web.sever)
     await until(lambda: not engine.runs("web"))
     await web.stop(action("stop"))
@@ -269,6 +271,7 @@ async def test_a_project_starts_in_its_order_and_stops_as_a_whole(engine: OwnEng
 
 class TestLikeEveryKind:
     test_a_life = staticmethod(test_kinds.test_a_life)
+    test_confirmed = staticmethod(test_kinds.test_a_stop_is_confirmed_by_the_kernel)
     test_killed = staticmethod(test_kinds.test_recovery_is_killed_in_the_middle_of_a_start)
     test_absent = staticmethod(test_kinds.test_what_the_node_lacks_is_named_and_is_no_failed_stop)
 
@@ -281,10 +284,18 @@ class TestLikeEveryKind:
         name = request.node.name
         engine.make(name, DEAF)
         section = f'name = "{name}"\nstop_timeout = 3\nengine = "{engine.socket}"'
+
+        def renamed():
+            """The engine has no container of that name any more."""
+            pid = engine.state(name)["Pid"]
+            engine.ask("POST", f"/containers/{name}/rename", name=f"{name}-old")
+            return lambda: not gone(pid)
+
         return Part(
             section,
             lambda: str(engine.state(name)["Pid"] or ""),
             lambda: engine.act("kill", name),
             lambda: engine.act("start", name),
             section.replace(name, "nothing"),
+            Deception(renamed),
         )

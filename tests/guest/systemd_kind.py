@@ -8,13 +8,16 @@ import pytest
 from tests.guest.systemd_units import UNIT, install, state, systemctl
 from tests.integration.test_kinds import (
     test_a_life,
+    test_a_stop_is_confirmed_by_the_kernel,
     test_recovery_is_killed_in_the_middle_of_a_start,
     test_what_the_node_lacks_is_named_and_is_no_failed_stop,
 )
-from tests.support.kind_parts import Part
+from tests.support.kind_parts import Deception, Part
+from tests.support.waiting import gone
 
 __all__ = [
     "test_a_life",
+    "test_a_stop_is_confirmed_by_the_kernel",
     "test_recovery_is_killed_in_the_middle_of_a_start",
     "test_what_the_node_lacks_is_named_and_is_no_failed_stop",
 ]
@@ -27,6 +30,14 @@ def invocation() -> str:
     return said if state() == "active" else ""
 
 
+def abandoned():
+    """Stop a unit whose processes systemd does not kill; whether its process lives."""
+    words = ["systemctl", "show", "--property=MainPID", "--value", "careless"]
+    pid = int(subprocess.run(words, capture_output=True, text=True, timeout=60).stdout)
+    systemctl("stop", "careless")
+    return lambda: not gone(pid)
+
+
 @pytest.fixture
 def kind() -> str:
     return "systemd"
@@ -35,10 +46,12 @@ def kind() -> str:
 @pytest.fixture
 def part() -> Iterator[Part]:
     install("ExecStart=/bin/sleep 1000")
+    install("ExecStart=/bin/sleep 1000\nKillMode=none", "careless.service")
     yield Part(
         f'unit = "{UNIT}"',
         invocation,
         lambda: systemctl("kill", "--signal=KILL", UNIT),
         absent='unit = "nothing"',
+        deception=Deception(abandoned, 'unit = "careless"'),
     )
     systemctl("stop", UNIT)

@@ -16,7 +16,7 @@ pytestmark = [
 ]
 
 
-@pytest.mark.parametrize("tests", ["systemd_units.py", "systemd_kind.py"])
+@pytest.mark.parametrize("tests", ["systemd_units.py", "systemd_kind.py", "systemd_stops.py"])
 def test_units_are_started_watched_and_stopped(tests: str, tmp_path: Path) -> None:
     command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider"]
     said = systemd_boot.run(tmp_path, [*command, f"tests/guest/{tests}"], within=280)

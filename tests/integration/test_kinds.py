@@ -72,6 +72,23 @@ async def test_a_life(
         await until(lambda: part.runs() == "", within=2 * PATIENCE, what="end with the lease")
 
 
+async def test_a_stop_is_confirmed_by_the_kernel(kind, part, nats_server, make_bus, tmp_path):
+    """Also when the manager has lost sight of the resource while recovery was away."""
+    groups = GROUP.format(kind=kind, section=part.deception.section or part.section)
+    async with host(
+        await make_bus([nats_server]), nats_server, tmp_path, groups, profile="tolerant"
+    ) as alpha:
+        assert (await alpha.done("start", 1, "a")).error == ""
+        await until(part.deception.ready, within=PATIENCE)
+        alpha.kill()
+        left = part.deception.begin()
+        assert left()
+        alpha.start()
+        assert await settled(alpha) == "active"
+        assert (await alpha.done("stop", 1, "b")).error == ""
+        assert not left()
+
+
 @pytest.mark.chaos
 async def test_recovery_is_killed_in_the_middle_of_a_start(
     kind: str, part: Part, nats_server: NatsServer, make_bus: MakeBus, tmp_path: Path

@@ -4,6 +4,7 @@ import contextlib
 import json
 import os
 import signal
+import subprocess
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
@@ -11,12 +12,25 @@ from pathlib import Path
 from holdfast.kinds.address.network import anywhere
 from holdfast.kinds.filesystem import mounts
 from holdfast.kinds.ocf.section import ROOT
+from holdfast.local import block_device
 from tests.support.loop_device import loop_device
 from tests.support.mounting import cleared, need_mounts
 from tests.support.network_namespace import neighbours
+from tests.support.waiting import gone
 from tests.volumes.tools import need, run
 
 ADDRESS = "10.77.0.10"
+
+
+@dataclass(frozen=True)
+class Deception:
+    """`begin` makes the manager of a running resource lose sight of it. It returns a function that
+    says whether the kernel still has something of the resource."""
+
+    begin: Callable[[], Callable[[], bool]]
+    section: str = ""
+    """If it needs another one than the part's."""
+    ready: Callable[[], bool] = lambda: True
 
 
 @dataclass(frozen=True)
@@ -30,6 +44,7 @@ class Part:
     """By hand; None for what nobody but Holdfast can start."""
     absent: str = ""
     """A section that names something which this node does not have."""
+    deception: Deception | None = None
 
 
 def _program(pid: Path) -> str:
@@ -44,12 +59,33 @@ def _kill(pid: Path) -> None:
     os.kill(int(pid.read_text()), signal.SIGKILL)
 
 
+def forgotten(pid: Path) -> Callable[[], bool]:
+    """Delete a pid file; whether its process lives."""
+    number = int(pid.read_text())
+    pid.unlink()
+    return lambda: not gone(number)
+
+
 @contextlib.contextmanager
 def process(folder: Path) -> Iterator[Part]:
     """A program in the foreground."""
     pid = folder / "pid"
     section = f"""command = ["/bin/sh", "-c", "echo $$ > {pid}; exec sleep 1000"]"""
-    yield Part(section, lambda: _program(pid), lambda: _kill(pid), absent='command = "nothing"')
+    worker = f"env -i setsid sleep 1000 & echo $! > {folder}/worker; echo $$"
+
+    def orphaned() -> Callable[[], bool]:
+        _kill(pid)
+        return forgotten(folder / "worker")
+
+    yield Part(
+        section,
+        lambda: _program(pid),
+        lambda: _kill(pid),
+        absent='command = "nothing"',
+        deception=Deception(
+            orphaned, section.replace("echo $$", worker), lambda: bool(_program(pid))
+        ),
+    )
 
 
 @contextlib.contextmanager
@@ -72,6 +108,7 @@ probe = ["/bin/sh", "-c", "{alive} || exit 7"]
             lambda: _kill(pid),
             lambda: run(*by_hand),
             section.replace("/bin/sh", "nothing"),
+            Deception(lambda: forgotten(pid)),
         )
     finally:
         if _program(pid):
@@ -82,13 +119,15 @@ probe = ["/bin/sh", "-c", "{alive} || exit 7"]
 def ocf(folder: Path) -> Iterator[Part]:
     """The agent that comes with resource-agents to try things with. It runs where its file is."""
     need(str(ROOT / "resource.d/heartbeat/Dummy"))
-    state = folder / "dummy.state"
+    state, pid = folder / "dummy.state", folder / "pid"
+    daemon = f'binfile = "/bin/sleep", cmdline_options = "1000", pidfile = "{pid}"'
     yield Part(
         f'agent = "Dummy"\nparameters = {{ state = "{state}" }}',
         lambda: str(state.stat().st_ino) if state.exists() else "",
         state.unlink,
         state.touch,
         'agent = "Dummy"\nparameters = { nothing = 1 }',
+        Deception(lambda: forgotten(pid), f'agent = "anything"\nparameters = {{ {daemon} }}'),
     )
 
 
@@ -97,6 +136,12 @@ def address(folder: Path) -> Iterator[Part]:
     """On a network with one more machine."""
     need("ip")
     put = f"{ADDRESS}/24", "dev", "lan0"
+
+    def moved() -> Callable[[], bool]:
+        run("ip", "address", "add", f"{ADDRESS}/32", "dev", "lo")
+        run("ip", "address", "del", *put)
+        return lambda: bool(anywhere(ADDRESS))
+
     with neighbours(["10.77.0.1/24"], ["10.77.0.2/24"]):
         yield Part(
             f'address = "{ADDRESS}"',
@@ -104,6 +149,7 @@ def address(folder: Path) -> Iterator[Part]:
             lambda: run("ip", "address", "del", *put),
             lambda: run("ip", "address", "add", *put),
             f'address = "{ADDRESS}"\ninterface = "nothing"',
+            Deception(moved),
         )
 
 
@@ -121,13 +167,23 @@ def filesystem(folder: Path) -> Iterator[Part]:
         there = mounts.at(mounts.read(), str(point))
         return str(there.id) if there else ""
 
-    with loop_device(image) as device, cleared(folder):
+    def detached() -> Callable[[], bool]:
+        """Somebody unmounts it lazily, while a program has a file open."""
+        with (point / "file").open("w") as file:
+            writer = subprocess.Popen(["sleep", "1000"], stdout=file)
+        stack.callback(writer.wait)
+        stack.callback(writer.kill)
+        run("umount", "--lazy", point)
+        return lambda: block_device.held(str(device))
+
+    with loop_device(image) as device, cleared(folder), contextlib.ExitStack() as stack:
         yield Part(
             f'device = "{device}"\nmountpoint = "{point}"',
             mounted,
             lambda: run("umount", point),
             lambda: run("mount", device, point),
             f'device = "/dev/nothing"\nmountpoint = "{point}"',
+            Deception(detached),
         )
 
 
@@ -142,7 +198,12 @@ def volume(folder: Path) -> Iterator[Part]:
         return str(known["mark"]) if known and known["active"] else ""
 
     section = f'volume = "data"\n[volumes.data]\ndriver = "directory"\npath = "{data}"'
-    yield Part(section, active, lambda: (data / ".holdfast-epoch").write_text(""))
+
+    def unmarked() -> Callable[[], bool]:
+        (data / ".holdfast-epoch").write_text("")
+        return lambda: bool(active())
+
+    yield Part(section, active, unmarked, deception=Deception(unmarked))
 
 
 PARTS = {part.__name__: part for part in (process, command, ocf, address, filesystem, volume)}

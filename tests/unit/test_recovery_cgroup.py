@@ -8,17 +8,15 @@ from pathlib import Path
 
 import pytest
 
-from holdfast import clock, ids
+from holdfast import ids
 from holdfast.config.model import CommandResource
-from holdfast.kinds.command.running import CommandKind
 from holdfast.local import cgroup
 from holdfast.local.cgroup import Cgroup
-from holdfast.recovery.messages import RunAction
 from holdfast.recovery.state import ResourceState
 from holdfast.workloads import processes
-from holdfast.workloads.deadman import DeadMan
 from holdfast.workloads.processes import Workload
 from tests.support.program import Resource, open_folder
+from tests.support.supervised import supervised
 from tests.support.waiting import gone, until
 
 # It has cleared its environment and left session and group, as PostgreSQL's processes look.
@@ -148,30 +146,20 @@ async def test_who_was_started_by_su_gets_the_time_to_end(held: bool) -> None:
 
 @pytest.mark.parametrize("by", ["stop", "switch"])
 async def test_what_a_start_command_leaves_is_held(group: Cgroup, by: str, tmp_path: Path) -> None:
-    flag, dead_man = tmp_path / "flag", DeadMan()
-    dead_man.arm(clock.monotonic() + 3600.0)
-    kind = CommandKind(
-        CommandResource(
-            start=["/bin/sh", "-c", f"{DAEMON} touch {flag}".format(folder=tmp_path)],
-            stop=["/bin/rm", str(flag)],
-            probe=["/bin/sh", "-c", f"test -e {flag} || exit 7"],
-        ),
-        node="alpha",
-        log=tmp_path / "web.server.log",
-        dead_man=dead_man,
-        spawned=lambda _: None,
+    flag = tmp_path / "flag"
+    config = CommandResource(
+        start=["/bin/sh", "-c", f"{DAEMON} touch {flag}".format(folder=tmp_path)],
+        stop=["/bin/rm", str(flag)],
+        probe=["/bin/sh", "-c", f"test -e {flag} || exit 7"],
     )
-    known = ResourceState(token=ids.uuid7())
-    action = RunAction(1, "start", "web", "server", 1, known, 10.0, ids.uuid7(), ids.uuid7())
-    await kind.start(action)
-    stray = int((tmp_path / "stray").read_text())
-    assert not gone(stray)
-    if by == "switch":
-        dead_man.start()
-        dead_man.arm(0.0)
-        await until(lambda: gone(stray))
-        dead_man.close()
-    stopped = await kind.stop(action)
+    with supervised(config, tmp_path) as web:
+        await web.start()
+        stray = await Resource(tmp_path, "").said("stray")
+        assert not gone(stray)
+        if by == "switch":
+            web.end_lease()
+            await until(lambda: gone(stray))
+        stopped = await web.stop()
     assert (stopped.found, stopped.killed) == (True, by == "switch")
     assert gone(stray)
 

@@ -429,3 +429,19 @@ def test_the_journal_entry_survives_its_encoding(active: World) -> None:
     active.signal("db", "sig")
     raw = msgspec.json.encode(active.state)
     assert msgspec.json.decode(raw, type=GroupState) == active.state
+
+
+def test_a_kill_is_reported_until_the_next_clean_stop(active: World) -> None:
+    active.order("stop", 5, "b")
+    killed = active.pending
+    active.feed(ActionDone(number=killed.number, ok=True, took=10.0, found=True, killed=True))
+    active.settle()
+    active.order("stop", 5, "b")
+    assert active.events[-1].data.killed == [killed.resource]
+    assert active.replies[-1].kill.resources == [killed.resource]
+
+    for action in ("start", "stop"):
+        assert active.state.kill is not None
+        active.order(action, 6, "c")
+        active.settle()
+    assert (active.state.kill, active.events[-1].data.killed) == (None, [])

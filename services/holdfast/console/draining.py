@@ -14,6 +14,7 @@ from holdfast.console.course import waiting
 from holdfast.console.group import see_through
 from holdfast.console.maintenance import LONGEST, For, stored
 from holdfast.console.times import Patience, duration
+from holdfast.console.verdict import kills
 from holdfast.console.whereabouts import HERE, Which
 from holdfast.console.why_asked import Why
 from holdfast.errors import HoldfastError
@@ -36,6 +37,8 @@ class Drained(msgspec.Struct, frozen=True, kw_only=True):
     left: dict[str, str] = {}
     problem: str = ""
     """Why nothing was done."""
+    killed: list[str] = []
+    """A sentence for each group whose stop had to kill."""
 
 
 async def drain(
@@ -68,7 +71,7 @@ async def drain(
         How long to wait for each group: seconds, or a duration such as 2m.
     json
         Print the outcome as JSON: node, empty, incident, moved (by group, where to), left (by
-        group, why) and problem (why nothing was done).
+        group, why), killed (stops that had to kill) and problem (why nothing was done).
     """
     seconds, why = duration(lasts, "--for", LONGEST), reason or "it is drained"
     bus = await which.connect()
@@ -210,7 +213,10 @@ def judged(status: StatusReply, node: str, incident: str, why: Mapping[str, str]
             moved[one.group] = one.owner
         else:
             left[one.group] = f"it has left, and runs nowhere now: {one.reason or one.phase}"
-    return Drained(node=node, empty=not left, incident=incident, moved=moved, left=left)
+    killed = [text for one in status.groups if one.group in moved for text in kills(one, node=node)]
+    return Drained(
+        node=node, empty=not left, incident=incident, moved=moved, left=left, killed=killed
+    )
 
 
 def _show(drained: Drained, lasts: str, console: Console) -> None:
@@ -222,6 +228,8 @@ def _show(drained: Drained, lasts: str, console: Console) -> None:
         console.print(Text(f"{group} runs on {owner}", "green"))
     for group, why in drained.left.items():
         console.print(Text(f"{group}: {why}", "bold red"))
+    for text in drained.killed:
+        console.print(Text(text, "yellow"))
     if drained.empty:
         console.print(Text(f"{node} is empty", "bold green"))
     console.print(f"nothing is placed there for {lasts}: `holdfast node ready {node}` ends that")

@@ -17,6 +17,7 @@ from holdfast.console.ask import ask, status_where
 from holdfast.console.configuring.asking import newest
 from holdfast.console.course import Course, waiting
 from holdfast.console.times import Patience
+from holdfast.console.verdict import kills
 from holdfast.console.whereabouts import HERE, Which
 from holdfast.console.why_asked import Why
 from holdfast.errors import HoldfastError
@@ -247,12 +248,13 @@ def ended(request: GroupRequest, reply: Begun, end: GroupStatus) -> Outcome:
     # Held with an owner: it could not be stopped there, and may run still.
     wanted = ("held", None) if request.action == "stop" else ("active", reply.target)
     kept = (end.phase, end.owner) == wanted
+    reasons = [end.reason if kept else _undone(reply, end), *kills(end, incident=reply.incident)]
     return Outcome(
         done=kept,
         incident=reply.incident,
         phase=end.phase,
         owner=end.owner,
-        reason=end.reason if kept else _undone(reply, end),
+        reason="; ".join(filter(None, reasons)),
     )
 
 

@@ -177,10 +177,22 @@ def _busy(signal: SignalSummary) -> bool:
     )
 
 
+def kills(group: GroupStatus, *, incident: str = "", node: str = "") -> list[str]:
+    """A sentence for each last stop of the group that had to kill; or of one incident or node."""
+    return [
+        f"{', '.join(kill.resources)} of group {group.group} did not stop in time on {where} and "
+        "was killed: check its data, and raise `stop_timeout` if it needs longer"
+        for where, kill in group.kills.items()
+        if incident in ("", kill.incident) and node in ("", where)
+    ]
+
+
 def _group(group: GroupStatus) -> Iterator[Finding]:
     why = f": {group.reason}" if group.reason else ""
     for node, obstacle in group.unready.items():
         yield Finding(f"{node} is not ready for group {group.group}: {obstacle}", wrong=False)
+    for text in kills(group):
+        yield Finding(text, wrong=False)
     for name in group.unmanaged:
         yield Finding(f"{name} of group {group.group} is not protected: `managed = false`")
     if group.stopped_by_operator and group.phase == "held" and group.owner is None:

@@ -38,6 +38,7 @@ from holdfast.wire import GroupReport, Look, Looked, OrderReply, SignalSummary, 
 MAX_WAITING = 64
 GIVE_UP_WITHIN = 5.0
 STORE_AGAIN_AFTER = 1.0
+KILL_REPORTED_FOR = 86_400.0
 MAX_LEFT = 64
 """Names in a report."""
 _log = logging.getLogger("holdfast.recovery")
@@ -147,7 +148,7 @@ class Actor:
 
     def report(self) -> GroupReport:
         """What the pulse says. What is not stored is not said: a crash would take it back."""
-        state = self.state
+        state, kill = self.state, self.state.kill
         return GroupReport(
             group=self.plan.group,
             epoch=state.epoch,
@@ -160,6 +161,7 @@ class Actor:
             obstacle=self.readiness.obstacle,
             resumable=state.phase == "stopped" and state.resumable,
             unmanaged=list(state.unmanaged),
+            kill=kill if kill and clock.monotonic() - kill.at < KILL_REPORTED_FOR else None,
         )
 
     async def look(self, asked: Look) -> Looked:

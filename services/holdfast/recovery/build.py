@@ -10,19 +10,20 @@ from holdfast.config.model import Resource
 from holdfast.kinds import registry
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.adoptable import Adoptable, unmanaged
-from holdfast.kinds.base import Announcing, Kind, Severable
+from holdfast.kinds.base import Announcing, Kind
 from holdfast.kinds.site import Site
 from holdfast.recovery.actor import Actor, Inputs
 from holdfast.recovery.executor import Executor
 from holdfast.recovery.journal import Journal
 from holdfast.recovery.kinds.changed import ChangedKind
-from holdfast.recovery.kinds.leased import LeasedKind
+from holdfast.recovery.kinds.confirmed import ConfirmedKind
 from holdfast.recovery.kinds.unmanaged import UnmanagedKind
 from holdfast.recovery.messages import Resumed, Spawned
 from holdfast.recovery.plan import GroupPlan
 from holdfast.recovery.recorder import Recorder
 from holdfast.recovery.state import GroupState, blank
 from holdfast.recovery.suspended import Suspended
+from holdfast.recovery.tracker import Tracker
 from holdfast.structs import replace
 from holdfast.workloads.deadman import DeadMan
 
@@ -47,6 +48,8 @@ class Builder:
         self._sockets = sockets
         self._addresses: dict[object, tuple[AddressResource, Kind]] = {}
         self._announcing: WeakSet[Announcing] = WeakSet()
+        self._trackers: dict[str, list[Tracker]] = {}
+        """Of each group's newest actor."""
 
     def announce(self) -> None:
         """Tell the network again what runs here."""
@@ -67,6 +70,9 @@ class Builder:
         for name, config in plan.former.items():
             former = self._kind(plan, name, config, inputs.tell)
             kinds[name] = ChangedKind(former, kinds[name], self._forgetting(plan, name, kept))
+        for tracker in self._trackers.pop(plan.group, []):
+            tracker.pause()
+        kinds = {name: self._confirmed(plan, name, kind) for name, kind in kinds.items()}
         executor = Executor(kinds, plan.resources, plan.node)
         actor = Actor(
             plan,
@@ -88,11 +94,21 @@ class Builder:
         alive = set()
         for name, kind in kinds.items():
             known = state.resource(name)
-            kind.hold(known)
+            kind.hold(known if state.boot == plan.boot else replace(known, earlier=True))
             # Of what has no process nobody has looked whether it runs: the monitor will.
             if known.state == "running" and known.pid and kind.alive(known):
                 alive.add(name)
         return Resumed(boot=plan.boot, adopt=lease_lasts, alive=frozenset(alive))
+
+    def _confirmed(self, plan: GroupPlan, name: str, kind: Kind) -> Kind:
+        """The kind behind the rule for all stops, unless Holdfast must not touch the resource."""
+        config = plan.resources[name]
+        if unmanaged(config):
+            return kind
+        claims = config.on_node(plan.node).claims()
+        tracker = Tracker(kind, claims, self._journal, f"{plan.group}.{name}", plan.boot)
+        self._trackers.setdefault(plan.group, []).append(tracker)
+        return ConfirmedKind(kind, tracker, self._dead_man, f"{plan.group}/{name}")
 
     def _forgetting(
         self, plan: GroupPlan, name: str, kept: dict[str, Resource]
@@ -121,8 +137,6 @@ class Builder:
             self._announcing.add(kind)
         if unmanaged(config) and isinstance(kind, Adoptable):
             return UnmanagedKind(kind, self._dead_man, f"{plan.group}/{name}")
-        if isinstance(kind, Severable):
-            kind = LeasedKind(kind, self._dead_man, f"{plan.group}/{name}")
         if isinstance(config, AddressResource):
             return self._address(plan, name, config, kind)
         return kind

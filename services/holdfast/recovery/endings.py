@@ -222,6 +222,7 @@ def _group_stopped(turn: Turn, work: Work) -> str:
         node=turn.plan.node,
         epoch=turn.state.epoch,
         confirmed=work.kind == "confirm" and (work.last == work.root or work.reason == NEW_BOOT),
+        killed=list(work.killed),
         took=turn.now - work.began,
     )
     return turn.emit(data, incident=work.incident, cause=work.last)

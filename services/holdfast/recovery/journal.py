@@ -11,6 +11,7 @@ from holdfast.errors import HoldfastError
 from holdfast.local.room import store_json
 from holdfast.recovery.state import GroupState
 from holdfast.recovery.volatile import Volatile
+from holdfast.workloads.footprint import Footprint
 
 _log = logging.getLogger("holdfast.recovery")
 
@@ -27,6 +28,17 @@ class StoredLease(msgspec.Struct, frozen=True, kw_only=True):
     since: float = 0.0
     """When it was acquired; it has lasted without a gap."""
     valid_until: float = 0.0
+
+
+class StoredFootprint(msgspec.Struct, frozen=True, kw_only=True):
+    """The footprint of one start of a resource, which `boot` and `token` identify."""
+
+    boot: str
+    token: str = ""
+    footprint: Footprint = Footprint()
+    before: Footprint | None = None
+    """What was in the claimed places before the start. None: those are not read any more."""
+    started: bool = False
 
 
 class Journal:
@@ -134,6 +146,20 @@ class Journal:
 
     def _plan(self, group: str) -> Path:
         return self._groups / f"{group}.plan"
+
+    def load_footprint(self, name: str) -> StoredFootprint | None:
+        """The footprint of `GROUP.RESOURCE`; None if there is none that can be read."""
+        try:
+            return msgspec.json.decode(self._read(self._footprint(name)), type=StoredFootprint)
+        except (OSError, msgspec.DecodeError):
+            return None
+
+    def store_footprint(self, name: str, footprint: StoredFootprint) -> None:
+        """Not synced, as a new boot has no use for it. Raises JournalError."""
+        self._store(self._footprint(name), msgspec.json.encode(footprint), sync=False)
+
+    def _footprint(self, name: str) -> Path:
+        return self._groups / f"{name}.footprint"
 
     def load_lease(self) -> StoredLease:
         """The stored lease; an empty one if there is none that can be read."""

@@ -113,6 +113,7 @@ def _standing(turn: Turn, order: Order) -> OrderReply:
         event=state.order.event,
         lease_ended=state.order.lease_ended,
         runs_on=state.order.runs_on,
+        kill=state.kill,
         takes=turn.plan.takes(order.action) + state.order.patience * len(turn.plan.startable),
     )
 

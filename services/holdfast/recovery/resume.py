@@ -19,6 +19,7 @@ def resume(turn: Turn, resumed: Resumed) -> None:
     turn.set(
         boot=resumed.boot,
         action=0,
+        kill=state.kill if same_boot else None,
         resources={
             name: _carried(state.resource(name), same_boot=same_boot) for name in turn.plan.names
         },

@@ -5,6 +5,7 @@ from typing import Literal
 import msgspec
 
 from holdfast.kinds.base import ResourceState, Verb
+from holdfast.wire.pulses import Kill
 
 __all__ = ["GroupState", "OrderState", "Phase", "ResourceState", "Step", "Verb", "Work", "blank"]
 WorkKind = Literal["start", "stop", "recover", "lease", "confirm"]
@@ -54,6 +55,8 @@ class Work(msgspec.Struct, frozen=True, kw_only=True):
     reason: str = ""
     ran: bool = False
     """All of it was well when it was ordered to stop."""
+    killed: tuple[str, ...] = ()
+    """Resources that its stops had to kill."""
 
 
 class GroupState(msgspec.Struct, frozen=True, kw_only=True):
@@ -73,6 +76,8 @@ class GroupState(msgspec.Struct, frozen=True, kw_only=True):
     """It ran until its lease, or its machine's shutdown, ended it: nobody stopped it by hand."""
     unmanaged: tuple[str, ...] = ()
     """Resources with `managed = false`: they may run although they are called stopped."""
+    kill: Kill | None = None
+    """The last work that stopped something had to kill."""
     work: Work | None = None
     action: int = 0
     """Number of the action in flight; 0 if none."""

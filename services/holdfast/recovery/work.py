@@ -7,6 +7,7 @@ from holdfast.recovery import endings, steps
 from holdfast.recovery.messages import ActionDone
 from holdfast.recovery.state import Step, Work
 from holdfast.recovery.turn import Turn
+from holdfast.wire.pulses import Kill
 
 
 def go_on(turn: Turn) -> None:
@@ -95,7 +96,10 @@ def _stopped(turn: Turn, work: Work, step: Step, done: ActionDone) -> None:
         cause=work.root,
         resource=step.resource,
     )
-    turn.set_work(last=last)
+    killed = {*work.killed, step.resource} if done.killed else work.killed
+    work = turn.set_work(last=last, killed=tuple(sorted(killed)))
+    kill = Kill(resources=list(work.killed[:64]), incident=work.incident, at=turn.now)
+    turn.set(kill=kill if work.killed else None)
 
 
 def _found_unordered(turn: Turn, step: Step, instance: str) -> Work:

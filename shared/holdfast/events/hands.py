@@ -121,7 +121,7 @@ class GroupVerified(EventData, frozen=True, kw_only=True):
 
 @event("group_stopped")
 class GroupStopped(EventData, frozen=True, kw_only=True):
-    """Every resource of the group is confirmed stopped on this node: a clean stop."""
+    """Every resource of the group is confirmed stopped on this node."""
 
     group: GroupName
     node: NodeName
@@ -130,6 +130,9 @@ class GroupStopped(EventData, frozen=True, kw_only=True):
     confirmed: Annotated[
         bool, Meta(description="no outage: the host made sure that nothing is left there")
     ] = False
+    killed: Annotated[
+        list[ResourceName], Meta(description="resources that had to be killed; none: a clean stop")
+    ] = []
 
 
 @event("recovery_started")

@@ -3,6 +3,7 @@
 from typing import Literal
 
 from holdfast.events.fields import Health
+from holdfast.events.hands import ResourceStopped
 from holdfast.events.health import HealthSignal
 from holdfast.events.incidents import IncidentOpened, IncidentUpdated
 from holdfast.events.ownership import FenceFinished, GroupHeld
@@ -60,6 +61,8 @@ def severity(data: EventData) -> Severity:
             return "warning" if data.outcome in ("failed", "timeout") else "info"
         case ChannelState():
             return "info" if data.works else "warning"
+        case ResourceStopped(killed=True):
+            return "warning"
         case GroupHeld(ordered=True):
             return "info"
         case IncidentOpened() | IncidentUpdated():

@@ -11,6 +11,7 @@ A kind is a package. Its modules:
 """
 
 import asyncio
+import math
 from collections.abc import Awaitable, Callable
 from dataclasses import dataclass
 from typing import Literal, Protocol, runtime_checkable
@@ -104,10 +105,15 @@ class Running:
 
 @dataclass(frozen=True, slots=True)
 class Stopped:
-    """A stop's result: confirmed. `found`: something ran; `killed`: it had to be killed."""
+    """A stop's result: confirmed. `found`: something ran; `killed`: it had to be killed.
+
+    `within`: the seconds that the resource itself asks for a stop, if it does. Processes that it
+    left behind are killed when they are over.
+    """
 
     found: bool
     killed: bool = False
+    within: float = math.inf
 
 
 class Kind(Protocol):

@@ -53,6 +53,11 @@ class Cgroup:
         except OSError:
             return False
 
+    def holds_us(self) -> bool:
+        """Whether this process is in the group or below it."""
+        ours = _ours()
+        return ours is not None and ours[1].is_relative_to(self.path)
+
     async def emptied(self, timeout: float) -> None:
         """Return when nobody is in it any more, or after `timeout` seconds."""
         loop = asyncio.get_running_loop()
@@ -83,7 +88,8 @@ class Cgroup:
 
     def remove(self) -> None:
         """Leave nothing of it, nor of the folder it lies in, if nobody is there."""
-        _remove_empty(self.path.parent)
+        if self.path.parent.name.startswith(_PREFIX):
+            _remove_empty(self.path.parent)
 
     def _all(self) -> Iterator[Path]:
         for folder, _, _ in os.walk(self.path):
@@ -109,6 +115,11 @@ def named(name: str) -> Cgroup:
     """The one that has this name in the kernel's own words."""
     ours = _ours()
     return Cgroup(ours[0] / name.lstrip("/")) if ours and name.strip("/") else nowhere()
+
+
+def of_systemd(name: str) -> Cgroup:
+    """The group at a path below systemd's root, which in a container may not be the kernel's."""
+    return named(f"{name_of(1).rpartition('/init.scope')[0]}/{name}")
 
 
 def name_of(pid: int | str) -> str:

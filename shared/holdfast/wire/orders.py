@@ -19,7 +19,7 @@ from holdfast.events.fields import (
     VolumeName,
 )
 from holdfast.wire.message import Message
-from holdfast.wire.pulses import GroupReport
+from holdfast.wire.pulses import GroupReport, Kill
 
 
 class Order(Message, frozen=True, kw_only=True, tag="order"):
@@ -101,6 +101,8 @@ class OrderReply(Message, frozen=True, kw_only=True, tag="order_reply"):
     takes: Annotated[float, Meta(ge=0, description="seconds")] = 0.0
     """How long it may take, from its acceptance, by what the hands know of the group: their cluster
     file may be another one than the decider's."""
+    kill: Kill | None = None
+    """As in the group's report."""
 
 
 class WatchedResource(msgspec.Struct, frozen=True, kw_only=True):

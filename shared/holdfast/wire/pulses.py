@@ -55,6 +55,14 @@ class MonitorPulse(Message, frozen=True, kw_only=True, tag="monitor"):
     machine: Machine = ""
 
 
+class Kill(msgspec.Struct, frozen=True, kw_only=True):
+    """A stop that had to kill: the resources may not have saved their data."""
+
+    resources: Annotated[list[Name], Meta(max_length=64)]
+    incident: str
+    at: Annotated[float, Meta(ge=0, description="this node's monotonic seconds")]
+
+
 class GroupReport(msgspec.Struct, frozen=True, kw_only=True):
     """What the hands say of one group: `state` as they know it, never as they hope."""
 
@@ -75,6 +83,8 @@ class GroupReport(msgspec.Struct, frozen=True, kw_only=True):
     """Stopped, and by nothing but the end of the lease or an orderly shutdown of the machine."""
     unmanaged: Annotated[list[Name], Meta(max_length=64)] = []
     """Resources that the node neither starts nor stops: `managed = false`."""
+    kill: Kill | None = None
+    """Of the group's last stop on the node, for a day."""
 
 
 class WatchdogReport(msgspec.Struct, frozen=True, kw_only=True):

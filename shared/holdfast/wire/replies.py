@@ -8,7 +8,7 @@ from msgspec import Meta
 from holdfast.events.fields import Epoch, EventId, GroupName, Name, NodeName, Reason, Term
 from holdfast.events.policies import Scope
 from holdfast.wire.message import Message
-from holdfast.wire.pulses import SignalSummary, WatchdogReport
+from holdfast.wire.pulses import Kill, SignalSummary, WatchdogReport
 from holdfast.wire.volumes import VolumeStatus
 
 MAX_SNAPSHOT_BYTES = 47 * 1024
@@ -56,6 +56,8 @@ class GroupStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Resources that its owner neither starts nor stops."""
     unready: dict[Name, str] = {}
     """By node, why a start there would or might fail."""
+    kills: dict[Name, Kill] = {}
+    """By node, where its last stop had to kill."""
 
 
 class PathStatus(msgspec.Struct, frozen=True, kw_only=True):

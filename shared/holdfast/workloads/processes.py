@@ -31,7 +31,8 @@ class Workload:
     """What a start brought to life: the leader of its process group, and its token.
 
     With a `name`, which every start of the resource on this host has in common, earlier ones too;
-    the control group it was started in; and whom else it was seen to consist of.
+    the control group it was started in; whom else it was seen to consist of; and `others`, the
+    control groups that a manager made for it.
     """
 
     leader: Process | None
@@ -39,6 +40,12 @@ class Workload:
     name: str = ""
     cgroup: Cgroup | None = None
     kin: frozenset[Process] = frozenset()
+    others: tuple[Cgroup, ...] = ()
+
+    @property
+    def cgroups(self) -> tuple[Cgroup, ...]:
+        """All of its control groups."""
+        return self.others if self.cgroup is None else (self.cgroup, *self.others)
 
 
 def identify(pid: int) -> Process:
@@ -79,8 +86,8 @@ def related(workload: Workload, table: Table) -> set[Process]:
     leader = workload.leader
     if leader is not None and (leader.pid not in table or _is(leader, table)):
         found.update(stat.process for stat in table.values() if stat.group == leader.pid)
-    if workload.cgroup is not None:
-        for pid in workload.cgroup.pids():
+    for group in workload.cgroups:
+        for pid in group.pids():
             # It may have been born since the table was read.
             if (stat := table.get(pid) or proctable.read(pid)) is not None:
                 found.add(stat.process)
@@ -117,8 +124,8 @@ def send(process: Process, number: signal.Signals) -> None:
 def kill(workload: Workload) -> bool:
     """SIGKILL every process of the workload, synchronously. False if there was none."""
     present = members(workload)
-    if workload.cgroup is not None:
-        workload.cgroup.kill()
+    for group in workload.cgroups:
+        group.kill()
     for process in present:
         send(process, signal.SIGKILL)
     return bool(present)
@@ -144,8 +151,8 @@ async def wait_gone(workload: Workload, timeout: float) -> bool:
         left = deadline - clock.monotonic()
         if left <= 0:
             return False
-        if workload.cgroup is not None and workload.cgroup.populated():
-            await workload.cgroup.emptied(left)
+        if group := next((one for one in workload.cgroups if one.populated()), None):
+            await group.emptied(left)
         else:
             await wait_ended(present, left)
     return True

@@ -24,7 +24,7 @@ from tests.integration import test_kinds as conformance
 from tests.lab.ear import PORT
 from tests.lab.vm import guest
 from tests.support import hands_host
-from tests.support.kind_parts import Part
+from tests.support.kind_parts import Deception, Part, forgotten
 from tests.support.waiting import gone, until
 
 pytestmark = pytest.mark.timeout(400)
@@ -38,6 +38,7 @@ HANDOVER, NEXT = replace(STOP, handover=True), replace(START, epoch=2)
 PID_FILE = Path("/run/libvirt/qemu/erp.pid")
 
 test_a_life = conformance.test_a_life
+test_confirmed_by_the_kernel = conformance.test_a_stop_is_confirmed_by_the_kernel
 test_killed_in_a_start = conformance.test_recovery_is_killed_in_the_middle_of_a_start
 
 
@@ -150,12 +151,21 @@ def kind():
 def part(vm, monkeypatch):
     for module in hands_host, conformance:
         monkeypatch.setattr(module, "PATIENCE", 2 * WITHIN)
-    return Part(
+
+    def lost():
+        """libvirt dies, and the pid file by which anybody would find QEMU is gone."""
+        signal_libvirt(signal.SIGKILL)
+        return forgotten(PID_FILE)
+
+    yield Part(
         'domain = "erp"',
         lambda: str(qemu() or ""),
         lambda: os.kill(qemu(), signal.SIGKILL),
         lambda: shell(f"rm {guard.HOOKS}/holdfast-erp; virsh start erp"),
+        deception=Deception(lost),
     )
+    if gone(int(Path("/run/libvirtd.pid").read_text())):
+        shell(guest.LIBVIRTD)
 
 
 async def test_a_passive_node_refuses_this_domain_only(vm):

@@ -3,6 +3,7 @@
 from collections.abc import Iterator
 
 from holdfast.console.explain.facts import Facts, Group, Loss, Place, Resource
+from holdfast.kinds.systemd.section import AS_THE_UNIT_ASKS
 from holdfast.typed.durations import spelled
 
 
@@ -54,10 +55,10 @@ def _resource(number: int, resource: Resource) -> Iterator[str]:
     after = f", after {' and '.join(resource.after)}" if resource.after else ""
     yield f"  {number}. {resource.name} ({resource.kind}){after}"
     yield from (f"     {key}: {value}" for key, value in resource.settings.items())
-    yield (
-        f"     has {spelled(resource.start_timeout)} to start and "
-        f"{spelled(resource.stop_timeout)} to stop"
-    )
+    stop = spelled(resource.stop_timeout)
+    if resource.kind == "systemd" and resource.stop_timeout == AS_THE_UNIT_ASKS:
+        stop = f"the unit's own time, at most {stop},"
+    yield f"     has {spelled(resource.start_timeout)} to start and {stop} to stop"
     yield from (f"     check: {check}" for check in resource.checks)
     here = f"up to {resource.restarts} restarts here within {spelled(resource.restarts_within)}"
     yield f"     when it fails: {f'{here}, then ' if resource.restarts else ''}the group moves"

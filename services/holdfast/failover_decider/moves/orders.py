@@ -81,7 +81,9 @@ def note(turn: Turn, answer: OrderAnswered) -> None:
         return
     if view.boot != order.boot or view.report(order.group) is None:
         return
-    stopped = GroupReport(group=order.group, epoch=order.epoch, state="stopped")
+    stopped = GroupReport(
+        group=order.group, epoch=order.epoch, state="stopped", kill=answer.reply.kill
+    )
     others = [one for one in view.hands.groups if one.group != order.group]
     hands = msgspec.structs.replace(view.hands, groups=[*others, stopped])
     turn.set_node(replace(view, hands=hands))

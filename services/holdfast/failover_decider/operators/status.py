@@ -194,6 +194,11 @@ def _group(state: State, view: GroupView, now: float) -> GroupStatus:
         stopped_by_operator=disabled.stays_down(state, view),
         unmanaged=report.unmanaged if report else [],
         unready=_unready(state, view.group, now),
+        kills={
+            name: there.kill
+            for name, node in state.nodes.items()
+            if (there := node.report(view.group)) is not None and there.kill is not None
+        },
     )
 
 

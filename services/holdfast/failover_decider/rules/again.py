@@ -17,6 +17,8 @@ FIRST, LONGEST = 10.0, 300.0
 """Seconds between two rounds; each pause is twice the one before."""
 WELL_FOR = 600.0
 """Seconds for which a group must have run well, that what failed before counts no more."""
+LEFTOVERS_STOP = 120.0
+"""The most seconds that are counted for stopping a resource before its start."""
 MORE, ALONE, MOST = 60.0, 300.0, 3600.0
 """Seconds that a start may take beyond its time-out, while it lives and no node is better; more at
 once where no other is left that could be tried again. Four times as much in each round, for to
@@ -73,7 +75,7 @@ def outwaited(state: State, view: GroupView, now: float) -> bool:
     It was given longer when there was none: a node that returns is not kept waiting for it.
     """
     resources = state.cluster.groups[view.group].resources.values()
-    allowed = sum(resource.start_timeout + resource.stop_timeout for resource in resources)
+    allowed = sum(one.start_timeout + min(one.stop_timeout, LEFTOVERS_STOP) for one in resources)
     if view.record.phase != Phase.STARTING or now - view.phase_since <= allowed + MORE:
         return False
     return patience(state, view, now) == 0

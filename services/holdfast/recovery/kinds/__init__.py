@@ -1,1 +1,1 @@
-"""What recovery wraps around a kind: the lease, a changed section, `managed = false`."""
+"""What recovery wraps around a kind: the footprint, a changed section, `managed = false`."""

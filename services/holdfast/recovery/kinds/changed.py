@@ -5,11 +5,12 @@ Until its next start two configurations may be what runs: stopped is what both s
 
 from collections.abc import Awaitable, Callable
 
-from holdfast.kinds.base import ActionFailed, Kind, Running, Stopped
+from holdfast.kinds.base import ActionFailed, Kind, Running, Severable, Stopped
 from holdfast.kinds.command.running import CommandKind
 from holdfast.recovery.journal import JournalError
 from holdfast.recovery.messages import RunAction
 from holdfast.recovery.state import ResourceState
+from holdfast.workloads.footprint import Footprint, Traceable
 
 
 class ChangedKind:
@@ -30,8 +31,7 @@ class ChangedKind:
         return await self._now.start(action)
 
     async def stop(self, action: RunAction) -> Stopped:
-        """Both ways. Of commands the new ones first: they may mend the old ones. What neither has
-        stopped is ended last."""
+        """Both ways. Of commands the new ones first: they may mend the old ones."""
         if self._former is None:
             return await self._now.stop(action)
         ways = [self._former, self._now]
@@ -40,15 +40,23 @@ class ChangedKind:
         found, failures = list[Stopped](), list[ActionFailed]()
         for kind in ways:
             try:
-                if isinstance(kind, CommandKind) and kind is not ways[-1]:
-                    found.append(await kind.by_commands(action))
-                else:
-                    found.append(await kind.stop(action))
+                found.append(await kind.stop(action))
             except ActionFailed as error:
                 failures.append(error)
         if failures:
             raise failures[0]
-        return Stopped(any(one.found for one in found), any(one.killed for one in found))
+        killed, within = any(one.killed for one in found), min(one.within for one in found)
+        return Stopped(any(one.found for one in found), killed, within)
+
+    async def footprint(self, known: ResourceState) -> Footprint:
+        """Of what runs."""
+        kind = self._former or self._now
+        return await kind.footprint(known) if isinstance(kind, Traceable) else Footprint()
+
+    def sever(self) -> None:
+        """Cut off what runs."""
+        if isinstance(kind := self._former or self._now, Severable):
+            kind.sever()
 
     def alive(self, known: ResourceState) -> bool:
         """As what runs sees it."""

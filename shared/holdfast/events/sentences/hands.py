@@ -57,6 +57,9 @@ def _(data: hands.GroupVerified) -> str:
 
 @say.register
 def _(data: hands.GroupStopped) -> str:
+    if data.killed:
+        killed = f"{', '.join(data.killed)} had to be killed"
+        return f"All of {data.group} stopped on {data.node} in {seconds(data.took)}, but {killed}"
     if data.confirmed:
         return f"{data.node} confirms that no part of {data.group} is running there"
     return f"All of {data.group} stopped cleanly on {data.node} in {seconds(data.took)}"

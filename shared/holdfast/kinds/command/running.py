@@ -5,6 +5,7 @@ import errno
 import math
 from collections.abc import Callable
 from pathlib import Path
+from typing import ClassVar
 
 from holdfast import clock
 from holdfast.checks import probe
@@ -25,12 +26,12 @@ from holdfast.local import cgroup
 from holdfast.local.cgroup import Cgroup
 from holdfast.local.child_log import last_line, size
 from holdfast.local.environment import of_resource
-from holdfast.workloads import processes
+from holdfast.workloads import footprint, logins, processes
 from holdfast.workloads.children import Child
 from holdfast.workloads.deadman import DeadMan
+from holdfast.workloads.footprint import Footprint
 from holdfast.workloads.launcher import HANGS, Launcher
 from holdfast.workloads.processes import Process, Workload
-from holdfast.workloads.termination import NotEnded, terminate
 
 KILL_GRACE = 2.0
 LAST_LOOK = 1.5
@@ -47,9 +48,13 @@ class CommandKind:
 
     A command that was given up and does not end may still do what it was for, so nothing is
     believed before it has ended. A start command, and what it leaves running, is under the dead
-    man's switch; `spawned` is told of it, so that a restart of this service finds it. Where there
-    are control groups, what it left is ended once the probe says that the resource is stopped.
+    man's switch; `spawned` is told of it, so that a restart of this service finds it.
     """
+
+    may_be_half_up: ClassVar[bool] = False
+    """Whether the probe also says "stopped" of a resource of which only a part has ended."""
+    cannot_stop: ClassVar[frozenset[int]] = frozenset()
+    """With `may_be_half_up`: exit codes of a stop command that found nothing to act on."""
 
     def __init__(
         self,
@@ -123,18 +128,15 @@ class CommandKind:
         return answer is not Answer.STOPPED
 
     async def stop(self, action: RunAction) -> Stopped:
-        """By its commands; then what its start command left is ended."""
-        deadline = clock.monotonic() + action.timeout
+        """By its commands. What they leave running is part of its footprint."""
         stopped = await self.by_commands(action)
-        group = cgroup.of_log(self._log)
-        try:
-            left = Workload(None, "", cgroup=group)
-            found, killed = await terminate(left, max(LAST_LOOK, deadline - clock.monotonic()))
-        except NotEnded as error:
-            raise ActionFailed(f"of what its start command left: {error}") from error
-        await asyncio.to_thread(group.remove)
-        killed |= self._dead_man.drop(action.known.token)
-        return Stopped(found=stopped.found or found or killed, killed=killed)
+        killed = self._dead_man.drop(action.known.token)
+        return Stopped(found=stopped.found or killed, killed=killed)
+
+    async def footprint(self, known: ResourceState) -> Footprint:
+        """What its commands start."""
+        held = self._dead_man.held(known.token)
+        return footprint.of_programs(cgroup.of_log(self._log), self._log, held)
 
     async def by_commands(self, action: RunAction) -> Stopped:
         """Probe; if it runs, or the probe does not know, stop it, and probe until it is gone.
@@ -149,7 +151,7 @@ class CommandKind:
         answer, said = await self._ask(action, first)
         known = action.known
         # What was begun and never seen to run may come up yet: it is told to stop in any case.
-        coming = known.may_run and known.state != "running"
+        coming = known.may_run and (known.state != "running" or self.may_be_half_up)
         if answer is Answer.STOPPED and not coming:
             return Stopped(found=False)
         if answer is Answer.ABSENT and not known.may_run:
@@ -158,11 +160,12 @@ class CommandKind:
             return Stopped(found=False)
         found = answer is Answer.RUNNING or (known.may_run and answer is not Answer.STOPPED)
         code, how = await self._run(self._config.stop, action, deadline - clock.monotonic())
+        doubted = self.may_be_half_up and known.may_run and code not in {0, *self.cannot_stop}
         pause = ASK_AGAIN
         while True:
             left = deadline - clock.monotonic()
             answer, said = await self._ask(action, max(left, LAST_LOOK))
-            if answer is Answer.STOPPED:
+            if answer is Answer.STOPPED and not doubted:
                 return Stopped(found=found)
             if code is not None and code != 0:
                 # It said that it did not do it.
@@ -272,4 +275,4 @@ class CommandKind:
 
     def _environment(self, action: RunAction) -> dict[str, str]:
         ours = of_resource(action.group, action.resource, action.epoch, self._node)
-        return ours | self._config.environment
+        return ours | {logins.VARIABLE: logins.of_log(self._log)} | self._config.environment

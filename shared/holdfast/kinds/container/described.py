@@ -1,12 +1,15 @@
 """What an engine says of containers and images, as far as it is needed. Pure."""
 
 import re
+import signal
 from typing import Any
 
 import msgspec
 
 PROJECT, SERVICE = "com.docker.compose.project", "com.docker.compose.service"
 """Labels by which Compose marks what it makes."""
+KILLED = 128 + signal.SIGKILL
+"""The exit code of what did not end when it was asked to."""
 
 
 class _Said(msgspec.Struct, rename="pascal"):
@@ -47,6 +50,8 @@ class Config(_Said):
     healthcheck: Healthcheck | None = None
     volumes: dict[str, Any] | None = None
     stop_timeout: int | None = None
+    image: str = ""
+    cmd: list[str] | None = None
 
 
 class RestartPolicy(_Said):
@@ -84,6 +89,7 @@ class Container(_Said):
 
     id: str
     name: str = ""
+    created: str = "1970-01-01T00:00:00Z"
     state: State = msgspec.field(default_factory=State)
     config: Config = msgspec.field(default_factory=Config)
     host_config: HostConfig = msgspec.field(default_factory=HostConfig)

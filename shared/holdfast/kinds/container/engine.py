@@ -51,7 +51,14 @@ class Engine:
 
     async def labelled(self, label: str) -> list[Container]:
         """All containers with a label, `key` or `key=value`, in the order of their names."""
-        filters = msgspec.json.encode({"label": [label]}).decode()
+        return await self._listed({"label": [label]})
+
+    async def running(self) -> list[Container]:
+        """All containers that run, in the order of their names."""
+        return await self._listed({"status": ["running"]})
+
+    async def _listed(self, wanted: dict[str, list[str]]) -> list[Container]:
+        filters = msgspec.json.encode(wanted).decode()
         listed = await self._call("GET", "/containers/json", all=1, filters=filters)
         found = [await self.container(one["Id"]) for one in _read(listed, list[dict[str, Any]])]
         return sorted((one for one in found if one is not None), key=lambda one: one.name)

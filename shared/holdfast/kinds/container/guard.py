@@ -14,8 +14,9 @@ from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.container.connection import Refused
 from holdfast.kinds.container.described import Container
 from holdfast.kinds.container.engine import Engine, find
-from holdfast.kinds.container.grip import Grip
+from holdfast.kinds.container.footprint import of_containers, whole
 from holdfast.kinds.container.members import Members
+from holdfast.workloads.footprint import Footprint
 
 LOOK_ANYWAY = 60.0
 """Seconds without news after which it is looked all the same."""
@@ -35,8 +36,10 @@ class Guard:
         self._members, self._socket, self._stop_timeout = members, socket, stop_timeout
         self._task: asyncio.Task[None] | None = None
         self._turn = asyncio.Lock()
-        self.grips: list[Grip] = []
-        """What runs, for who must kill it without the engine."""
+        self.footprint = Footprint()
+        """Of what runs, for who must do without the engine."""
+        self._whole: list[bool] = []
+        """For each container that runs, whether the kernel shows all of it."""
 
     @property
     def allowed(self) -> bool:
@@ -76,12 +79,13 @@ class Guard:
 
     def hold(self, containers: list[Container]) -> None:
         """These run now."""
-        self.grips = [Grip(one) for one in containers if one.up]
+        running = [one for one in containers if one.up]
+        self.footprint, self._whole = of_containers(running), [whole(one) for one in running]
 
     @property
     def over(self) -> bool:
         """Whether all that ran here was seen to end, without the engine's word."""
-        return bool(self.grips) and all(one.over for one in self.grips)
+        return bool(self._whole) and all(self._whole) and not self.footprint.populated()
 
     def _begin(self) -> None:
         if self._task is None or self._task.done():
@@ -113,14 +117,14 @@ class Guard:
                 return
             for one in found:
                 if one.up:
-                    if not self.grips:  # else it ran here in order, and ends with the lease
+                    if not self._whole:  # else it ran here in order, and ends with the lease
                         _log.warning(
                             "%s was started here, where its group does not run: it is "
                             "stopped. To move the group: holdfast switchover GROUP",
                             one.called,
                         )
                     await engine.stop(one.id, self._stop_timeout)
-            self.grips = []
+            self.hold([])
 
 
 async def calm(engine: Engine, containers: list[Container]) -> None:

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import signal
 import threading
 
 from holdfast import clock
@@ -17,18 +16,19 @@ from holdfast.kinds.base import (
     epoch_instance,
 )
 from holdfast.kinds.container.connection import NoEngine, Refused, Unsure
+from holdfast.kinds.container.described import KILLED
 from holdfast.kinds.container.engine import Engine, find
 from holdfast.kinds.container.findings import explain
+from holdfast.kinds.container.footprint import of_containers
 from holdfast.kinds.container.guard import Guard, calm, fixed_policy
 from holdfast.kinds.container.members import Members, layers
 from holdfast.kinds.container.readiness import bring_up, ended
 from holdfast.kinds.container.section import ContainerResource
+from holdfast.workloads.footprint import Footprint
 
 KILL_GRACE = 4.0
 """Seconds for what SIGKILL ends to be gone, and for the engine to say so."""
 LOOK_AGAIN = 0.2
-KILLED = 128 + signal.SIGKILL
-"""The exit code of what did not end when it was asked to."""
 
 
 def make(config: ContainerResource, host: Host) -> "ContainerKind":
@@ -98,6 +98,11 @@ class ContainerKind:
                 raise
         return Stopped(found=False)
 
+    async def footprint(self, known: ResourceState) -> Footprint:
+        """Of all its containers that have a process, whatever the engine calls their state."""
+        found = await self._members.find(find(self._config.engine))
+        return self._guard.footprint | of_containers(found)
+
     def alive(self, known: ResourceState) -> bool:
         """The engine knows, and the monitor hears it."""
         return bool(known.instance)
@@ -110,10 +115,8 @@ class ContainerKind:
             self._guard.trust()
 
     def sever(self) -> None:
-        """By the kernel, where it can be reached; and by the engine, in a thread of its own."""
+        """By the engine, in a thread of its own: the kernel may not show its footprint here."""
         self._guard.forbid()
-        for grip in self._guard.grips:
-            grip.kill()
         if self._killer is None or not self._killer.is_alive():
             self._killer = threading.Thread(target=self._kill, name="kill containers", daemon=True)
             self._killer.start()

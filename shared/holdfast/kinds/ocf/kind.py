@@ -3,11 +3,13 @@
 import asyncio
 
 from holdfast.config.problem import did_you_mean
-from holdfast.kinds.base import RunAction, Running, Unable
+from holdfast.kinds.base import ResourceState, RunAction, Running, Unable
 from holdfast.kinds.command.running import CommandKind
 from holdfast.kinds.ocf.metadata import Agent, describe
 from holdfast.kinds.ocf.section import OcfResource
 from holdfast.kinds.site import Site
+from holdfast.kinds.vm.qemu import qemu_footprint
+from holdfast.workloads.footprint import Footprint
 
 _OF_EVERY_AGENT = ("trace_ra", "trace_dir", "trace_file", "OCF_CHECK_LEVEL")
 """Parameters that the agents' shell library reads, and their metadata does not list."""
@@ -15,6 +17,9 @@ _OF_EVERY_AGENT = ("trace_ra", "trace_dir", "trace_file", "OCF_CHECK_LEVEL")
 
 class OcfKind(CommandKind):
     """Agents ignore a parameter that is mistyped, and would start with its default."""
+
+    may_be_half_up = True
+    cannot_stop = frozenset({2, 4, 5, 6, 7})
 
     def __init__(self, config: OcfResource, site: Site) -> None:
         super().__init__(
@@ -36,6 +41,26 @@ class OcfKind(CommandKind):
         if wrong:
             raise Unable(wrong)
         return await super().start(action)
+
+    async def footprint(self, known: ResourceState) -> Footprint:
+        """What the agent starts, and the domain or container that it has another daemon run."""
+        found = await super().footprint(known)
+        for claim in self._section.claims():
+            if claim.type == "domain":
+                found |= qemu_footprint(claim.name)
+            elif claim.type == "container":
+                found |= await _of_container(claim.name, self._section.program.name == "podman")
+        return found
+
+
+async def _of_container(name: str, podman: bool) -> Footprint:
+    try:
+        from holdfast.kinds.container import clients
+        from holdfast.kinds.container.footprint import of_containers
+    except ImportError:
+        return Footprint()  # without the extra `host`, no engine can be asked
+    running = await clients.containers([clients.Client(podman, names=(name,))], since=0.0)
+    return of_containers(container for _, container in running)
 
 
 def make(config: OcfResource, site: Site) -> OcfKind:

@@ -10,8 +10,9 @@ from holdfast.kinds.process.section import ProcessResource, filled
 from holdfast.local import cgroup
 from holdfast.local.cgroup import Cgroup
 from holdfast.local.child_log import last_line
-from holdfast.workloads import children, processes, proctable
+from holdfast.workloads import children, footprint, logins, processes, proctable
 from holdfast.workloads.deadman import DeadMan
+from holdfast.workloads.footprint import Footprint
 from holdfast.workloads.launcher import HANGS, Launcher
 from holdfast.workloads.processes import Process, Workload
 from holdfast.workloads.termination import NotEnded, terminate
@@ -47,6 +48,7 @@ class ProcessKind:
                 self._config.wrapped([filled(word, *fill) for word in self._config.command]),
                 environment={
                     **children.clean_environment(),
+                    logins.VARIABLE: logins.of_log(self._log),
                     **configured,
                     processes.TOKEN_VARIABLE: token,
                     processes.NAME_VARIABLE: self._name,
@@ -75,6 +77,10 @@ class ProcessKind:
         await asyncio.to_thread(self._cgroup().remove)
         by_dead_man = self._dead_man.drop(action.known.token)
         return Stopped(found=found or by_dead_man, killed=killed or by_dead_man)
+
+    async def footprint(self, known: ResourceState) -> Footprint:
+        """The program, and what it starts."""
+        return footprint.of_programs(self._cgroup(), self._log, self._dead_man.held(known.token))
 
     def alive(self, known: ResourceState) -> bool:
         """Whether the leader lives."""

@@ -6,8 +6,11 @@ empty after a boot.
 """
 
 import contextlib
+import math
 import os
 from pathlib import Path
+
+from holdfast.workloads import logins
 
 UNITS = Path("/etc/systemd/system")
 MARKS = Path("/run/holdfast/units")
@@ -17,6 +20,17 @@ _DROP_IN = """\
 # systemctl daemon-reload
 [Unit]
 AssertPathExists={mark}
+"""
+# systemd 257 skips assertions at a restart by `Restart=`, but not this condition.
+_OF_SERVICE = """\
+[Service]
+ExecCondition=+test -e {mark}
+Environment={variable}={tag}
+"""
+_STOP_TIME = """\
+# Made by Holdfast from `stop_timeout` of {owner} in the cluster file.
+[Service]
+TimeoutStopSec={milliseconds}ms
 """
 
 
@@ -31,24 +45,30 @@ class Guard:
     @property
     def text(self) -> str:
         """What the drop-in says."""
-        return _DROP_IN.format(unit=self._unit, mark=self._mark)
+        text = _DROP_IN.format(unit=self._unit, mark=self._mark)
+        if not self._unit.endswith(".service"):
+            return text
+        mark, tag = str(self._mark).replace("\\", "\\\\"), logins.tag(self._unit)
+        return text + _OF_SERVICE.format(mark=mark, variable=logins.VARIABLE, tag=tag)
 
     def install(self) -> bool:
         """Make the drop-in; whether it is new, so that systemd must be told. Raises OSError."""
-        with contextlib.suppress(FileNotFoundError):
-            if self._file.read_text("utf-8") == self.text:
-                return False
-        self._file.parent.mkdir(parents=True, exist_ok=True)
-        new = self._file.with_suffix(".new")
-        new.write_text(self.text, "utf-8")
-        new.replace(self._file)
-        return True
+        return _write(self._file, self.text)
+
+    def limit_stop(self, owner: str, seconds: float | None) -> bool:
+        """Give a service the stop time of the resource `owner`, or with None its own again.
+
+        Whether that changed anything. Raises OSError.
+        """
+        file = self._file.with_name(f"50-holdfast-stop-{owner}.conf")
+        if seconds is None or not self._unit.endswith(".service"):
+            return _delete(file)
+        return _write(file, _STOP_TIME.format(owner=owner, milliseconds=math.ceil(seconds * 1000)))
 
     def remove(self) -> bool:
-        """Delete the drop-in; whether there was one. Raises OSError."""
-        there = self._file.exists()
-        self._file.unlink(missing_ok=True)
-        return there
+        """Delete the drop-ins; whether there were any. Raises OSError."""
+        deleted = [_delete(file) for file in self._file.parent.glob("50-holdfast*.conf")]
+        return any(deleted)
 
     def allow(self) -> None:
         """It may be started here. Raises OSError."""
@@ -59,3 +79,21 @@ class Guard:
         """It may not, from now on; not by its own `Restart=` either. Never waits."""
         with contextlib.suppress(FileNotFoundError):
             os.unlink(self._mark)
+
+
+def _write(file: Path, text: str) -> bool:
+    with contextlib.suppress(FileNotFoundError):
+        if file.read_text("utf-8") == text:
+            return False
+    file.parent.mkdir(parents=True, exist_ok=True)
+    new = file.with_suffix(".new")
+    new.write_text(text, "utf-8")
+    new.replace(file)
+    return True
+
+
+def _delete(file: Path) -> bool:
+    there = file.exists()
+    if there:
+        file.unlink()
+    return there

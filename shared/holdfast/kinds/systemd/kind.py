@@ -16,10 +16,14 @@ from holdfast.kinds.base import (
     Unable,
     epoch_instance,
 )
+from holdfast.kinds.container.described import KILLED, Container
+from holdfast.kinds.container.engine import Engine
+from holdfast.kinds.container.footprint import of_containers
+from holdfast.kinds.systemd import family
 from holdfast.kinds.systemd.guard import UNITS, Guard
 from holdfast.kinds.systemd.manager import Manager, Unit, booted, manager
 from holdfast.kinds.systemd.section import SystemdResource
-from holdfast.local import cgroup
+from holdfast.workloads.footprint import Footprint
 
 NO_SYSTEMD = "systemd does not run this machine"
 KILL_GRACE = 5.0
@@ -49,10 +53,11 @@ async def missing(config: SystemdResource) -> str:
 class SystemdKind:
     """systemd's own restarts (`Restart=`) go on working while it may run here."""
 
-    def __init__(self, config: SystemdResource, guard: Guard | None = None) -> None:
-        self._unit = config.name
-        self._guard = guard or Guard(self._unit)
-        self._cgroup = cgroup.nowhere()
+    def __init__(self, config: SystemdResource) -> None:
+        self._unit, self._stop_timeout = config.name, config.given_stop_timeout
+        self._guards = {self._unit: Guard(self._unit)}
+        """Replaced, never changed: the dead man's switch reads it."""
+        self._allowed = self._reload_due = False
         self._learning: asyncio.Task[None] | None = None
 
     async def start(self, action: RunAction) -> Running:
@@ -61,45 +66,40 @@ class SystemdKind:
             raise Unable(NO_SYSTEMD)
         async with manager() as systemd:
             _usable(self._unit, await systemd.unit(self._unit))
-            await self._stand_guard(systemd)
-            try:
-                self._guard.allow()
-            except OSError as error:
-                raise _not_root(error) from error
-            unit = await systemd.unit(self._unit)
-            if not unit.up:
-                await systemd.reset_failed(self._unit)
-                result = await systemd.run("StartUnit", self._unit)
-                unit = await systemd.unit(self._unit)
-                if result != "done" or not unit.up:
-                    raise ActionFailed(self._explain(result, unit))
-            self._cgroup = cgroup.named(unit.cgroup)
+            self._allowed = True
+            needed = family.essential(await self._guarded_family(systemd))
+            if not all(unit.up for unit in needed):
+                for unit in needed:
+                    await systemd.reset_failed(unit.name)
+                result = await systemd.start(self._unit)
+                await self._until_up(systemd, result)
         return Running(epoch_instance(action))
 
     async def stop(self, action: RunAction) -> Stopped:
-        """Stop it; kill what is left when its time is over. Only `inactive` is stopped."""
+        """Stop all of its units; kill what is left when their time is over."""
         if not booted():
             return Stopped(found=False)
-        self._guard.forbid()
-        deadline = clock.monotonic() + action.timeout
-        async with manager(watch=self._unit) as systemd:
-            unit = await systemd.unit(self._unit)
-            if unit.loaded == "loaded":
-                await self._stand_guard(systemd)
-            found, killed = not unit.down, False
-            while not unit.down:
-                with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(max(0.1, deadline - clock.monotonic())):
-                        await systemd.run("StopUnit", self._unit)
-                unit = await systemd.unit(self._unit)
-                if unit.down:
-                    break
-                if killed:
-                    raise ActionFailed(f"{self._unit} is {unit.said()} after SIGKILL")
-                if clock.monotonic() >= deadline:
-                    killed, deadline = True, clock.monotonic() + KILL_GRACE
-                    await systemd.kill(self._unit)
-        return Stopped(found=found, killed=killed)
+        self._forbid()
+        began = clock.monotonic()
+        async with manager() as systemd:
+            units = await self._guarded_family(systemd)
+            self._forbid()  # also those that were not known until now
+            within = min(max(one.stop_within for one in units) or action.timeout, action.timeout)
+            containers = await family.containers(units)
+            running = [unit.name for unit in units if not unit.down]
+            killed = await self._stop_units(systemd, running, began + action.timeout)
+        killed |= await _stop_containers(containers, began + within)
+        return Stopped(found=bool(running or containers), killed=killed, within=within)
+
+    async def footprint(self, known: ResourceState) -> Footprint:
+        """Its units' processes and containers. A unit that has joined them gets its drop-in."""
+        if not booted():
+            return Footprint()
+        async with manager() as systemd:
+            units = await self._guarded_family(systemd)
+        return family.processes(units) | of_containers(
+            container for _, container in await family.containers(units)
+        )
 
     def alive(self, known: ResourceState) -> bool:
         """systemd knows, and the monitor asks it."""
@@ -109,16 +109,16 @@ class SystemdKind:
         """What runs may go on to restart itself. One that was taken over gets its drop-in."""
         if not booted():
             return
-        if known.state == "running":
+        self._allowed = known.state == "running" and not known.earlier
+        if self._allowed:
             with contextlib.suppress(OSError):
-                self._guard.allow()
+                self._guards[self._unit].allow()
         if known.state in ("running", "stopped"):  # else a stop follows, which sees to it
             self._learning = asyncio.create_task(self._learn(), name=f"group of {self._unit}")
 
     def sever(self) -> None:
-        """Kill all of its processes, and let systemd start none again."""
-        self._guard.forbid()
-        self._cgroup.kill()
+        """Let systemd start none of its units again; their processes die as its footprint."""
+        self._forbid()
 
     async def running(self) -> list[str]:
         """Its invocation, unless it is down."""
@@ -134,41 +134,111 @@ class SystemdKind:
         """systemd may start it again at will."""
         self._learning = asyncio.create_task(self._release(), name=f"release {self._unit}")
 
+    def _forbid(self) -> None:
+        self._allowed = False
+        for guard in self._guards.values():
+            guard.forbid()
+
     async def _release(self) -> None:
+        if not booted():
+            return
         try:
-            if self._guard.remove():
-                async with manager() as systemd:
+            async with manager() as systemd:
+                self._adopt(await family.read(systemd, self._unit))
+                removed = [guard.remove() for guard in self._guards.values()]
+                if any(removed):
                     await systemd.reload()
-            self._guard.forbid()  # a mark left behind would open the next drop-in
+            self._forbid()  # a mark left behind would open the next drop-in
         except (ActionFailed, OSError) as error:
             _log.error("the drop-in of %s may still keep it from starting: %s", self._unit, error)
 
     async def _learn(self) -> None:
         try:
             async with manager() as systemd:
-                unit = await systemd.unit(self._unit)
-                if unit.cgroup:
-                    self._cgroup = cgroup.named(unit.cgroup)
-                if unit.loaded == "loaded":
-                    await self._stand_guard(systemd)
+                await self._guarded_family(systemd)
         except ActionFailed as error:
             _log.error("%s may be unguarded until its next start or stop: %s", self._unit, error)
 
-    async def _stand_guard(self, systemd: Manager) -> None:
-        """Before it is started here, and as soon as it is seen to be installed here."""
+    def _adopt(self, units: list[Unit]) -> None:
+        """Not the service of one connection: it can only be started by its socket."""
+        passing = {name for unit in units if unit.accepts for name in unit.parts}
+        names = [self._unit, *(unit.name for unit in units[1:] if unit.name not in passing)]
+        self._guards = {name: Guard(name) for name in names}
+
+    async def _guarded_family(self, systemd: Manager) -> list[Unit]:
+        """Its units, each with its drop-in, and with a mark while the resource may run."""
+        units = await family.read(systemd, self._unit)
+        if units[0].loaded != "loaded":
+            return units
+        self._adopt(units)
+        changed = False
         try:
-            if self._guard.install():
-                await systemd.reload()
+            for guard in self._guards.values():
+                if self._allowed:
+                    guard.allow()
+                changed |= guard.install() | guard.limit_stop(self._unit, self._stop_timeout)
         except OSError as error:
             raise _not_root(error) from error
+        self._reload_due |= changed
+        if not self._reload_due:
+            return units
+        await systemd.reload()
+        self._reload_due = False  # only now: the caller may be cancelled meanwhile
+        return await family.read(systemd, self._unit)
 
-    def _explain(self, result: str, unit: Unit) -> str:
-        if unit.active == "inactive" and result == "done":
-            return (
-                f"{self._unit} was started and is {unit.said()}: a unit that ends at once needs "
-                "RemainAfterExit=yes to count as running"
-            )
-        return f"{self._unit} is {unit.said()}: see `journalctl --unit {self._unit}`"
+    async def _stop_units(self, systemd: Manager, running: list[str], deadline: float) -> bool:
+        """Until all are down; whether Holdfast or systemd had to kill. Raises ActionFailed."""
+        names, killed = running, False
+        while names:
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(max(0.1, deadline - clock.monotonic())):
+                    await systemd.stop_all(names)
+            units = await family.read(systemd, self._unit)
+            left = [unit for unit in units if not unit.down]
+            if not left:
+                timed_out = (one for one in units if one.result == "timeout" and one.kills)
+                return killed or any(one.name in running for one in timed_out)
+            names = [unit.name for unit in left]
+            if killed:
+                raise ActionFailed(f"{left[0].name} is {left[0].said()} after SIGKILL")
+            if clock.monotonic() >= deadline:
+                killed, deadline = True, clock.monotonic() + KILL_GRACE
+                for name in names:
+                    await systemd.kill(name)
+        return False
+
+    async def _until_up(self, systemd: Manager, result: str) -> None:
+        """After the start's job, which need not wait for those of the units that it wants."""
+        while True:
+            needed = family.essential(await family.read(systemd, self._unit))
+            lacking = [unit for unit in needed if not unit.up]
+            if result == "done" and not lacking:
+                return
+            if failed := [one for one in lacking if not one.job] or (result != "done" and needed):
+                raise ActionFailed(_explain(result, failed[0]))
+            await systemd.changed()
+
+
+async def _stop_containers(containers: list[tuple[Engine, Container]], deadline: float) -> bool:
+    """By their engine, which would restart a container that is only killed. Whether one was."""
+
+    async def stop(engine: Engine, container: Container) -> bool:
+        with contextlib.suppress(ActionFailed):  # the kernel has the last word
+            await engine.stop(container.id, deadline - clock.monotonic())
+            ended = await engine.container(container.id)
+            return ended is not None and ended.state.exit_code == KILLED
+        return False
+
+    return any(await asyncio.gather(*(stop(*one) for one in containers)))
+
+
+def _explain(result: str, unit: Unit) -> str:
+    if unit.active == "inactive" and result == "done":
+        return (
+            f"{unit.name} was started and is {unit.said()}: a unit that ends at once needs "
+            "RemainAfterExit=yes to count as running"
+        )
+    return f"{unit.name} is {unit.said()}: see `journalctl --unit {unit.name}`"
 
 
 def _not_root(error: OSError) -> Unable:

@@ -3,11 +3,12 @@
 import asyncio
 import contextlib
 import signal
+from collections import Counter
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from pathlib import Path
-from typing import Any, Literal
+from typing import Any
 
 from dbus_fast import BusType, DBusError, Message, MessageType
 from dbus_fast.aio import MessageBus
@@ -19,6 +20,7 @@ SERVICE = "org.freedesktop.systemd1"
 ROOT = "/org/freedesktop/systemd1"
 PROPERTIES = "org.freedesktop.DBus.Properties"
 UNNAMED = "org.freedesktop.DBus.Error.Failed"
+MAX_JOBS = 1024
 ANSWER_WITHIN = 10.0
 """systemd answers within milliseconds, and now and then takes seconds when it loads all units."""
 
@@ -40,6 +42,27 @@ class Unit:
     result: str
     job: bool
     """Whether systemd is about to start or stop it."""
+    name: str = ""
+    """Its own name, if it was asked for by an alias."""
+    parts: tuple[str, ...] = ()
+    """Units that stop with it, and units that it triggers."""
+    wants: tuple[str, ...] = ()
+    wanted_by: tuple[str, ...] = ()
+    daemon: bool = False
+    """Whether it is a service whose process stays."""
+    skipped: bool = False
+    """Whether a condition kept it from starting."""
+    accepts: bool = False
+    """Whether it is a socket that starts a service for each connection."""
+    slice: str = ""
+    stop_within: float = 0.0
+    """`TimeoutStopSec=`, in seconds; 0 if it has none."""
+    kills: bool = True
+    """Whether systemd kills its processes when that time is over."""
+    commands: tuple[tuple[str, ...], ...] = ()
+    directory: str = "/"
+    began: float = 0.0
+    """The wall time at which its last start began."""
 
     @property
     def up(self) -> bool:
@@ -65,6 +88,10 @@ class Manager:
         self._changed = asyncio.Event()
         self._jobs: dict[str, str] = {}
         """How jobs ended, by their path: what ends before its number is known is not missed."""
+        self._paths: dict[str, str] = {}
+        """Of the units that are watched, by name."""
+        self._failing: set[str] = set()
+        self._crashes = Counter[str]()
         bus.add_message_handler(self._hear)
         # One for the connection's whole life: to give up waiting for its end would end it.
         self._lost = asyncio.ensure_future(bus.wait_for_disconnect())  # type: ignore[no-untyped-call]
@@ -81,6 +108,19 @@ class Manager:
             cgroup=values.get("ControlGroup", ""),
             result=values.get("Result", ""),
             job=values["Job"][0] != 0,
+            name=values["Id"],
+            parts=_names(values, "ConsistsOf", "PropagatesStopTo", "Triggers"),
+            wants=_names(values, "Wants", "Requires", "BindsTo", "Upholds"),
+            wanted_by=_names(values, "WantedBy", "RequiredBy", "BoundBy", "UpheldBy"),
+            daemon=values["Id"].endswith(".service") and values.get("Type") != "oneshot",
+            skipped=bool(values["ConditionTimestamp"]) and not values["ConditionResult"],
+            accepts=values.get("Accept", False),
+            slice=values.get("Slice", ""),
+            stop_within=values.get("TimeoutStopUSec", 0) / 1e6,
+            kills=values.get("SendSIGKILL", True) and values.get("KillMode") != "none",
+            commands=tuple(tuple(one[1]) for one in values.get("ExecStart", ())),
+            directory=values.get("WorkingDirectory", "").lstrip("!") or "/",
+            began=values["InactiveExitTimestamp"] / 1e6,
         )
 
     async def properties(self, name: str) -> dict[str, Any]:
@@ -92,30 +132,43 @@ class Manager:
             found = more | found
         return {key: one.value for key, one in found.items()}
 
-    async def run(self, verb: Literal["StartUnit", "StopUnit"], name: str) -> str:
-        """Start or stop it; how the job ended: `done`, `failed`, `canceled`, `timeout`, …"""
-        (job,) = await self._ask(ROOT, MANAGER, verb, "ss", name, "replace")
+    async def start(self, name: str) -> str:
+        """Start it; how the job ended: `done`, `failed`, `canceled`, `timeout`, …"""
+        (job,) = await self._ask(ROOT, MANAGER, "StartUnit", "ss", name, "replace")
         while job not in self._jobs:
             await self.changed()
         return self._jobs.pop(job)
 
+    async def stop_all(self, names: list[str]) -> None:
+        """Stop units in the order of their dependencies, and wait for the jobs to end."""
+        pending = set[str]()
+        for name in names:
+            try:
+                pending.update(await self._ask(ROOT, MANAGER, "StopUnit", "ss", name, "replace"))
+            except DBusError:
+                # It may be gone by now, or have `RefuseManualStop=` and stop with another one.
+                if not pending and not (await self.unit(name)).down:
+                    raise
+        while pending := pending - self._jobs.keys():
+            await self.changed()
+
     async def listen(self, name: str) -> None:
         """Hear of jobs, and of the unit `name`, if it is one."""
-        rules = [f"type='signal',sender='{SERVICE}',interface='{MANAGER}',member='JobRemoved'"]
-        if name:
-            (path,) = await self._ask(ROOT, MANAGER, "LoadUnit", "s", name)
-            rules.append(f"type='signal',sender='{SERVICE}',path='{path}'")
-        for rule in rules:
-            message = Message(
-                destination="org.freedesktop.DBus",
-                path="/org/freedesktop/DBus",
-                interface="org.freedesktop.DBus",
-                member="AddMatch",
-                signature="s",
-                body=[rule],
-            )
-            await self._bus.call(message)
+        await self._match(f"interface='{MANAGER}',member='JobRemoved'")
+        await self.watch(*filter(None, [name]))
         await self._ask(ROOT, MANAGER, "Subscribe", "")
+
+    async def watch(self, *names: str) -> bool:
+        """Hear of every change of these units, too. Whether one of them was not watched yet."""
+        new = [name for name in names if name not in self._paths]
+        for name in new:
+            (self._paths[name],) = await self._ask(ROOT, MANAGER, "LoadUnit", "s", name)
+            await self._match(f"path='{self._paths[name]}'")
+        return bool(new)
+
+    def crashes(self, name: str) -> int:
+        """How often a watched unit has ended with an error since the last call."""
+        return self._crashes.pop(self._paths[name], 0)
 
     async def kill(self, name: str) -> None:
         """SIGKILL to all of its processes."""
@@ -149,9 +202,29 @@ class Manager:
             return
         if message.member == "JobRemoved":
             self._jobs[message.body[1]] = message.body[3]
-            while len(self._jobs) > 256:
+            while len(self._jobs) > MAX_JOBS:
                 del self._jobs[next(iter(self._jobs))]
+        elif message.member == "PropertiesChanged" and "Result" in message.body[1]:
+            # From the signal itself: with a short `RestartSec=` the result is reset before a query.
+            path = message.path or ""
+            if message.body[1]["Result"].value == "success":
+                self._failing.discard(path)
+            elif path not in self._failing:
+                self._failing.add(path)
+                self._crashes[path] += 1
         self._changed.set()
+
+    async def _match(self, rule: str) -> None:
+        message = Message(
+            destination="org.freedesktop.DBus",
+            path="/org/freedesktop/DBus",
+            interface="org.freedesktop.DBus",
+            member="AddMatch",
+            signature="s",
+            body=[f"type='signal',sender='{SERVICE}',{rule}"],
+        )
+        async with asyncio.timeout(ANSWER_WITHIN):
+            await self._bus.call(message)
 
     async def _ask(
         self,
@@ -206,6 +279,10 @@ async def manager(watch: str = "") -> AsyncIterator[Manager]:
 def booted() -> bool:
     """Whether this machine is run by systemd at all."""
     return Path("/run/systemd/system").is_dir()
+
+
+def _names(values: dict[str, Any], *relations: str) -> tuple[str, ...]:
+    return tuple(name for relation in relations for name in values.get(relation, ()))
 
 
 def _interface(name: str) -> str:

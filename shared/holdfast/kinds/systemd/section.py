@@ -8,7 +8,10 @@ from msgspec import Meta
 
 from holdfast.kinds import adoptable, claiming
 from holdfast.kinds.section import Claim, Fault
+from holdfast.sections import Positive
 
+AS_THE_UNIT_ASKS = 3600.0
+"""The default of `stop_timeout`, which is then only a bound for the unit's own stop time."""
 SUFFIXES = ("service", "socket", "timer", "target", "mount", "path", "slice", "scope", "swap")
 _NAME = re.compile(r"[A-Za-z0-9:_.\\@-]+")
 
@@ -24,6 +27,12 @@ class SystemdResource(
     """A unit that is installed on the nodes: started, watched and stopped through systemd."""
 
     unit: Annotated[str, Meta(min_length=1, max_length=255)]
+    stop_timeout: Positive = AS_THE_UNIT_ASKS
+
+    @property
+    def given_stop_timeout(self) -> float | None:
+        """None if the cluster file leaves the stop time to the unit."""
+        return None if self.stop_timeout == AS_THE_UNIT_ASKS else self.stop_timeout
 
     @property
     def name(self) -> str:
@@ -64,5 +73,7 @@ MEANINGS = {
     "SystemdResource": {
         **adoptable.MEANINGS,
         "unit": "e.g. `nginx.service`; `.service` may be left out",
+        "stop_timeout": "time limit for a stop, after which its processes are killed. With the "
+        "default the unit's own `TimeoutStopSec=` applies, up to that long",
     },
 }

@@ -1,15 +1,21 @@
 """What systemd says of a running unit, when it says it."""
 
 import asyncio
+from dataclasses import dataclass
 
+from holdfast import clock
 from holdfast.events.fields import Health
 from holdfast.kinds.base import ActionFailed, Report, ResourceState
+from holdfast.kinds.systemd import family
 from holdfast.kinds.systemd.manager import Unit, manager
 from holdfast.kinds.systemd.section import SystemdResource
 
 LOOK_ANYWAY = 60.0
 """Seconds without a signal after which it is asked all the same."""
 ASK_AGAIN = 1.0
+CRASHES = 3
+STABLE_AFTER = 60.0
+"""A crash loop is CRASHES crashes, between which the unit was never up for this many seconds."""
 
 
 def make(config: SystemdResource, known: ResourceState) -> "SystemdWatcher":
@@ -17,11 +23,26 @@ def make(config: SystemdResource, known: ResourceState) -> "SystemdWatcher":
     return SystemdWatcher(config.name)
 
 
+@dataclass(frozen=True, slots=True)
+class Streak:
+    """The crashes of one unit since it was last stable."""
+
+    crashes: int = 0
+    up_since: float | None = None
+
+    def after(self, crashes: int, *, up: bool, now: float) -> "Streak":
+        """With new crashes, and the unit's state at `now`. Pure."""
+        stable = self.up_since is not None and now - self.up_since >= STABLE_AFTER
+        since = now if crashes or self.up_since is None else self.up_since
+        return Streak((0 if stable else self.crashes) + crashes, since if up else None)
+
+
 class SystemdWatcher:
     """By signals of D-Bus. While that or systemd is restarted nothing is known, and nothing bad."""
 
     def __init__(self, unit: str) -> None:
         self._unit = unit
+        self._streaks: dict[str, Streak] = {}
 
     async def run(self, report: Report) -> None:
         """Report each change."""
@@ -29,17 +50,31 @@ class SystemdWatcher:
             try:
                 async with manager(watch=self._unit) as systemd:
                     while True:
-                        report(*_seen(await systemd.unit(self._unit)))
+                        units = family.essential(await family.read(systemd, self._unit))
+                        if await systemd.watch(*(unit.name for unit in units)):
+                            continue  # it may have changed before it was watched
+                        seen = [self._seen(unit, systemd.crashes(unit.name)) for unit in units]
+                        report(*_worst(units, seen))
                         await systemd.changed(LOOK_ANYWAY)
             except ActionFailed as error:
                 report(Health.UNKNOWN, str(error))
                 await asyncio.sleep(ASK_AGAIN)
 
+    def _seen(self, unit: Unit, crashes: int) -> tuple[Health, str]:
+        """What is on its way up or down is neither: systemd may be restarting it by itself."""
+        before = self._streaks.get(unit.name, Streak())
+        streak = self._streaks[unit.name] = before.after(crashes, up=unit.up, now=clock.monotonic())
+        if unit.down:
+            return Health.FAILED, f"is {unit.said()}"
+        if streak.crashes >= CRASHES:
+            return Health.FAILED, f"is in a crash loop: see `journalctl --unit {unit.name}`"
+        return (Health.OK, unit.said()) if unit.up else (Health.DEGRADED, f"is {unit.said()}")
 
-def _seen(unit: Unit) -> tuple[Health, str]:
-    """What is on its way up or down is neither: systemd may be restarting it by itself."""
-    if unit.up:
-        return Health.OK, unit.said()
-    if unit.down:
-        return Health.FAILED, f"it is {unit.said()}"
-    return Health.DEGRADED, f"it is {unit.said()}"
+
+def _worst(units: list[Unit], seen: list[tuple[Health, str]]) -> tuple[Health, str]:
+    """`systemctl restart` of the first unit takes the others down and up: that is no failure."""
+    for bad in (Health.FAILED, Health.DEGRADED):
+        for unit, (health, text) in zip(units, seen, strict=True):
+            if health is bad and (unit is units[0] or not units[0].job):
+                return health, f"{'it' if unit is units[0] else unit.name} {text}"
+    return seen[0]

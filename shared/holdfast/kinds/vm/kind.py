@@ -21,10 +21,11 @@ from holdfast.kinds.base import (
 from holdfast.kinds.vm import definition, states
 from holdfast.kinds.vm.guard import Guard
 from holdfast.kinds.vm.memory import Memory
-from holdfast.kinds.vm.qemu import Qemu, find
+from holdfast.kinds.vm.qemu import Qemu, find, qemu_footprint
 from holdfast.kinds.vm.section import VmResource
 from holdfast.kinds.vm.states import State
 from holdfast.kinds.vm.virsh import Domain, NoAnswer, NotRunning
+from holdfast.workloads.footprint import Footprint
 
 ASK_AGAIN = 0.5
 BACK_WITHIN = 20.0
@@ -98,6 +99,10 @@ class VmKind:
             if await qemu.ends(grace):
                 return Stopped(found=True, killed=True)
         raise ActionFailed(f"QEMU of {self._name} survives SIGKILL: see whether its storage hangs")
+
+    async def footprint(self, known: ResourceState) -> Footprint:
+        """Its QEMU, which libvirt may forget."""
+        return qemu_footprint(self._name)
 
     def alive(self, known: ResourceState) -> bool:
         """Whether its QEMU is there."""

@@ -8,6 +8,9 @@ import signal
 import weakref
 from pathlib import Path
 
+from holdfast.workloads import processes
+from holdfast.workloads.footprint import Footprint
+
 PID_FILES = Path("/run/libvirt/qemu")
 
 
@@ -17,6 +20,7 @@ class Qemu:
     def __init__(self, pid: int) -> None:
         self._fd = os.pidfd_open(pid)
         weakref.finalize(self, os.close, self._fd)
+        self.process = processes.identify(pid)
 
     @property
     def ended(self) -> bool:
@@ -60,3 +64,9 @@ def find(domain: str) -> Qemu | None:
     # One that is exiting has no arguments any more, but may still have writes in flight.
     exiting = not arguments and (program.startswith(b"qemu") or program == b"kvm\n")
     return qemu if (named or exiting) and not qemu.ended else None
+
+
+def qemu_footprint(domain: str) -> Footprint:
+    """The domain's QEMU, if one runs. Raises OSError if that cannot be told."""
+    qemu = find(domain)
+    return Footprint(processes=frozenset([qemu.process] if qemu else []))

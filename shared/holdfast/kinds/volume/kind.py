@@ -16,7 +16,9 @@ from holdfast.kinds.base import (
 )
 from holdfast.kinds.site import Site
 from holdfast.kinds.volume.section import VolumeResource
+from holdfast.local import block_device
 from holdfast.wire import Acknowledged, VolumeOrder
+from holdfast.workloads.footprint import Device, Footprint
 
 LONGEST_REQUEST = 5.0
 RETRY_AFTER = 0.2
@@ -24,14 +26,18 @@ RETRY_AFTER = 0.2
 
 def make(config: VolumeResource, site: Site) -> "VolumeKind":
     """For recovery."""
-    return VolumeKind(config, node=site.node, boot=site.boot, bus=site.bus)
+    served = site.volumes.get(config.volume, "")
+    return VolumeKind(config, node=site.node, boot=site.boot, bus=site.bus, served=served)
 
 
 class VolumeKind:
     """Orders go to this node's own storage service; a refusal is final, silence is not."""
 
-    def __init__(self, config: VolumeResource, *, node: str, boot: str, bus: Bus) -> None:
+    def __init__(
+        self, config: VolumeResource, *, node: str, boot: str, bus: Bus, served: str = ""
+    ) -> None:
         self._config, self._node, self._boot, self._bus = config, node, boot, bus
+        self._served = served
 
     async def start(self, action: RunAction) -> Running:
         """Activate it."""
@@ -42,6 +48,12 @@ class VolumeKind:
         """Release it; whether it was active only the storage service's own events say."""
         await self._order("release", action)
         return Stopped(found=action.known.state != "stopped" and bool(action.known.instance))
+
+    async def footprint(self, known: ResourceState) -> Footprint:
+        """The volume's block device, if it is one. A release ends all access to a socket."""
+        number = await asyncio.to_thread(block_device.number, self._served)
+        sequence = block_device.sequence(number) if number else None
+        return Footprint(devices=frozenset([] if sequence is None else [Device(number, sequence)]))
 
     def alive(self, known: ResourceState) -> bool:
         """The storage service watches what it activated."""

@@ -1,0 +1,61 @@
+"""What the kernel knows of a block device, by its `major:minor`: links in /dev come and go."""
+
+import contextlib
+import errno
+import os
+import stat
+from pathlib import Path
+
+_BY_NUMBER = Path("/sys/dev/block")
+
+
+def number(path: str) -> str:
+    """The number of the block device at a path; "" if there is none."""
+    try:
+        found = os.stat(path)
+    except OSError:
+        return ""
+    block = stat.S_ISBLK(found.st_mode)
+    return f"{os.major(found.st_rdev)}:{os.minor(found.st_rdev)}" if block else ""
+
+
+def sequence(device: str) -> str | None:
+    """Changes when a number is used for another medium. "" before Linux 5.15; None: no device."""
+    folder = _BY_NUMBER / device
+    for file in (folder / "diskseq", folder / "../diskseq"):  # a partition has its disk's
+        with contextlib.suppress(OSError):
+            return file.read_text().strip()
+    return "" if folder.exists() else None
+
+
+def node(device: str) -> str:
+    """The kernel's own path for the device."""
+    return "/dev/" + (_BY_NUMBER / device).resolve().name.replace("!", "/")
+
+
+def held(path: str) -> bool:
+    """Whether a file system, or anything else, has the device for itself. May hang."""
+    try:
+        os.close(os.open(path, os.O_RDONLY | os.O_EXCL | os.O_CLOEXEC))
+    except OSError as error:
+        return error.errno == errno.EBUSY
+    return False
+
+
+def writers(device: str) -> list[int]:
+    """The processes that have the device open for writing."""
+    found = []
+    for pid in filter(str.isdecimal, os.listdir("/proc")):
+        with contextlib.suppress(OSError):
+            if any(_writes(f"/proc/{pid}/fd/{fd}", device) for fd in os.listdir(f"/proc/{pid}/fd")):
+                found.append(int(pid))
+    return found
+
+
+def _writes(link: str, device: str) -> bool:
+    try:
+        # Only below /dev: to stat a file of a dead NFS server hangs.
+        writable = os.lstat(link).st_mode & stat.S_IWUSR
+        return bool(writable) and os.readlink(link).startswith("/dev/") and number(link) == device
+    except OSError:
+        return False
