@@ -1,6 +1,7 @@
 """A file system on a volume that was added while recovery runs finds where that is served."""
 
 from pathlib import Path
+from types import SimpleNamespace
 from typing import Any
 
 import pytest
@@ -31,7 +32,7 @@ async def test_a_new_volumes_socket_is_known(
         bus=nobody,
         journal=Journal(tmp_path),
         dead_man=nobody,
-        recorder=nobody,
+        recorder=SimpleNamespace(record=print),
         changed=lambda: None,
         suspended=nobody,
         sockets=lambda: served,
