@@ -87,7 +87,7 @@ def test_a_device_is_mounted_and_unmounted_as_often_as_told(device: Path, tmp_pa
 
 
 def test_users_are_named_asked_and_killed_and_nobody_else(device: Path, tmp_path: Path) -> None:
-    it = files(tmp_path, device, stop_timeout=12.0)
+    it = files(tmp_path, device, stop_timeout=30.0)
     it.ok("start")
     stubborn = ("sh", "-c", "trap '' TERM; echo; while :; do sleep 0.1; done")
     with (

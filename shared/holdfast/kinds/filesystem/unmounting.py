@@ -99,7 +99,8 @@ class _Ending:
         return self._umount(there)
 
     def _end(self, found: list[User]) -> None:
-        kill = time.monotonic() >= self._kill_at
+        # On a busy machine the first search for users may outlast their time: ask them first.
+        kill = bool(self._asked) and time.monotonic() >= self._kill_at
         for one in found:
             if not one.spared and (kill or one.pid not in self._asked):
                 say(f"{'killing' if kill else 'ending'} {one}")
