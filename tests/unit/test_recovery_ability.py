@@ -21,7 +21,7 @@ from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.volume.attaching import device, file
 from holdfast.monitor.observation import Observation, Subject
 from holdfast.monitor.probes import own
-from holdfast.recovery import ability
+from holdfast.recovery import ability, inspection
 from holdfast.recovery.plan import GroupPlan
 from holdfast.recovery.state import GroupState, blank
 from holdfast.structs import replace
@@ -54,6 +54,13 @@ async def unable(**resources: Resource) -> str:
 async def test_what_is_there_can_run(tmp_path: Path) -> None:
     probe = script(tmp_path, "exit 7")
     assert await unable(one=commanded(probe), two=ProcessResource(command=["sleep", "1"])) == ""
+
+
+async def test_a_missing_check_keeps_no_group_down() -> None:
+    config = ProcessResource(command=["true"], checks=[CommandCheck(command=["no-such-check"])])
+    assert await unable(one=config) == ""
+    (obstacle,) = await inspection.obstacles(plan(one=config), idle=False)
+    assert "a check needs no-such-check" in obstacle
 
 
 async def test_a_missing_program_is_named(tmp_path: Path) -> None:

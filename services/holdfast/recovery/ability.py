@@ -58,15 +58,28 @@ async def _missing(plan: GroupPlan) -> str:
             config = replace(config, volume=None, device=disk)
         if reason := await registry.missing(config):
             return f"{name}: {reason}"
-        programs = [
-            program
-            for program in _programs(config)
-            if "{" not in program
-            and ("/" not in program or program.startswith(_INSTALLED) or _first(plan, name))
-        ]
-        if missing := await _not_found(programs, config):
+        if missing := await _not_found(_own(plan, name, _programs(config)), config):
             return f"{name} needs {missing}, which is not there or cannot be executed"
     return ""
+
+
+async def uncheckable(plan: GroupPlan, name: str) -> str:
+    """Why a check of a resource could not be run here. The resource itself could run."""
+    config = plan.resources[name]
+    named = (check.command[0] for check in config.checks if isinstance(check, CommandCheck))
+    programs = _own(plan, name, named)
+    missing = await _not_found(programs, config) if programs else ""
+    return missing and f"a check needs {missing}, which is not there or cannot be executed"
+
+
+def _own(plan: GroupPlan, name: str, programs: Iterator[str]) -> list[str]:
+    """Those programs that the node must have, because no other resource can bring them."""
+    return [
+        program
+        for program in programs
+        if "{" not in program
+        and ("/" not in program or program.startswith(_INSTALLED) or _first(plan, name))
+    ]
 
 
 def _programs(config: Resource) -> Iterator[str]:
@@ -75,9 +88,6 @@ def _programs(config: Resource) -> Iterator[str]:
         yield from (commands.start[0], commands.stop[0], commands.probe[0])
     elif isinstance(config, ProcessResource):
         yield config.command[0]
-    for check in config.checks:
-        if isinstance(check, CommandCheck):
-            yield check.command[0]
 
 
 async def _not_found(programs: list[str], config: Resource) -> str:

@@ -14,6 +14,7 @@ from holdfast.kinds import registry
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.adoptable import unmanaged
 from holdfast.kinds.base import Trial
+from holdfast.recovery.ability import uncheckable
 from holdfast.recovery.plan import GroupPlan
 
 WITHIN = 4.0
@@ -47,10 +48,12 @@ def too_slow(seconds: float) -> str:
 async def _obstacle(plan: GroupPlan, name: str, idle: bool) -> str:
     config, before = plan.resources[name], plan.startable[: plan.startable.index(name)]
     alone = all(isinstance(plan.resources[other], AddressResource) for other in before)
-    if unmanaged(config) or (plan.shares_machine and not idle):
-        return ""  # what is found would be the resource itself
     try:
         async with asyncio.timeout(WITHIN):
+            if found := await uncheckable(plan, name):
+                return found
+            if unmanaged(config) or (plan.shares_machine and not idle):
+                return ""  # what is found would be the resource itself
             found = await registry.obstacle(config, Trial(plan.node, idle, alone))
             return found or await _taken_port(plan, config)
     except TimeoutError:
