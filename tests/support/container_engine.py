@@ -61,6 +61,10 @@ class OwnEngine:
         apart = ["unshare", "--net", "sh", "-c", 'ip link set lo up; exec "$@"', "apart"]
         with (self.folder / "dockerd.log").open("ab") as log:
             self.process = subprocess.Popen([*apart, *command], stdout=log, stderr=log)
+        self._await_answer()
+
+    def _await_answer(self) -> None:
+        assert self.process is not None
         deadline = time.monotonic() + WITHIN
         while True:
             with contextlib.suppress(OSError):
@@ -136,10 +140,38 @@ class OwnEngine:
         return bool(self.state(name)["Running"])
 
 
+class OwnPodman(OwnEngine):
+    """podman's service, with storage of its own."""
+
+    def start(self) -> None:
+        """Return when it answers."""
+        settings = self.folder / "containers.conf"
+        # Its default limits are higher than some machines allow.
+        limits = '["nofile=1024:1024", "nproc=1024:1024"]'
+        settings.write_text(f"[containers]\ndefault_ulimits = {limits}\n")
+        command = ["podman", f"--root={self.folder}/data", f"--runroot={self.run}/run"]
+        command += [f"--tmpdir={self.run}/tmp", "--storage-driver=vfs", "--events-backend=file"]
+        command += ["--cgroup-manager=cgroupfs", "--runtime=runc"]
+        command += ["system", "service", "--time=0", f"unix://{self.socket}"]
+        with (self.folder / "dockerd.log").open("ab") as log:
+            environment = {**os.environ, "CONTAINERS_CONF": str(settings)}
+            self.process = subprocess.Popen(command, stdout=log, stderr=log, env=environment)
+        self._await_answer()
+
+    def end(self, number: signal.Signals = signal.SIGTERM) -> None:
+        """End the service alone."""
+        if self.process is not None:
+            self.process.send_signal(number)
+            self.process.wait(WITHIN)
+            self.process = None
+
+
 @contextmanager
-def own_engine(folder: Path, *, live_restore: bool = False) -> Iterator[OwnEngine]:
+def own_engine(
+    folder: Path, *, live_restore: bool = False, podman: bool = False
+) -> Iterator[OwnEngine]:
     """With the image IMAGE; nothing of it is left afterwards."""
-    engine = OwnEngine(folder, live_restore=live_restore)
+    engine = (OwnPodman if podman else OwnEngine)(folder, live_restore=live_restore)
     engine.start()
     try:
         engine.import_image()

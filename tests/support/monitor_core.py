@@ -29,6 +29,7 @@ class Run:
         instance: str = "1:1",
         failures: int = 1,
         hold: float = 0.0,
+        reason: str = "",
     ) -> Draft | None:
         seen = Observation(
             subject=Subject(
@@ -39,7 +40,7 @@ class Run:
                 instance=instance,
             ),
             state=state,
-            reason=f"{probe} {state}",
+            reason=reason or f"{probe} {state}",
             failures=failures,
             hold=hold,
         )

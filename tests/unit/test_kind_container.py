@@ -200,6 +200,13 @@ def test_what_the_engine_says_is_judged() -> None:
     assert judge([one("web", status="paused", running=True, paused=True)], 1)[0] is Health.DEGRADED
 
 
+@pytest.mark.parametrize("status", ["stopping", "running"])
+def test_what_podman_is_stopping_is_still_up(status: str) -> None:
+    """`Running` is false meanwhile; the status is "running" from podman 5.6 on."""
+    assert one("web", status=status).up
+    assert judge([one("web", status=status)], 1) == (Health.DEGRADED, "web is stopping")
+
+
 # --- an engine that misbehaves -------------------------------------------------------------------
 
 Answer = Callable[[asyncio.StreamWriter], Awaitable[None]]

@@ -4,6 +4,7 @@ import msgspec
 import pytest
 
 from holdfast.events.fields import Layer
+from holdfast.kinds.base import PAUSED
 from holdfast.monitor import core
 from holdfast.monitor.observation import Subject
 from holdfast.wire import MAX_MESSAGE_BYTES, MonitorPulse
@@ -39,6 +40,16 @@ def test_failures_count_only_in_a_row() -> None:
     for state in (OK, FAILED, FAILED, OK, FAILED, FAILED):
         assert run.see(state, failures=3) is None
     assert health(run.see(FAILED, failures=3)).state is FAILED
+
+
+def test_a_check_cannot_tell_while_its_resource_is_paused() -> None:
+    run = Run()
+    run.see(DEGRADED, probe="container", reason=f"{PAUSED}: db waits")
+    assert health(run.see(FAILED)).state is UNKNOWN
+    assert health(run.see(FAILED, entity="resource/g/other")).state is FAILED
+    run.see(OK, probe="container")
+    assert run.see(FAILED, failures=2) is None
+    assert health(run.see(FAILED, failures=2)).state is FAILED
 
 
 def test_one_good_look_ends_the_incident() -> None:

@@ -3,6 +3,7 @@
 import contextlib
 import os
 import socket
+import subprocess
 from dataclasses import replace
 
 import psutil
@@ -134,6 +135,17 @@ def test_data_are_what_is_open_for_writing_but_for_logs(tmp_path, monkeypatch):
         found = processes._folders(psutil.Process())
     ours = [one for one in found if processes.below(one, [tmp_path])]
     assert processes.outermost(ours) == [str(tmp_path / "db")]
+
+
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root for a mount namespace")
+def test_data_behind_a_bind_mount_are_found_by_their_path_on_the_host(tmp_path):
+    script = 'mount -t tmpfs t /mnt; mkdir /mnt/data; mount --bind "$0" /mnt/data; '
+    script += "exec 3>>/mnt/data/db 4>/mnt/private; echo; exec cat"
+    command = ["unshare", "--mount", "sh", "-ec", script, tmp_path]
+    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+    with subprocess.Popen(command, cwd="/", **pipes) as service:
+        assert service.stdout.readline()
+        assert processes.inspect([service.pid]) == ([], [str(tmp_path)])
 
 
 def group(*, managed):

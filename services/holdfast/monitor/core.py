@@ -13,6 +13,7 @@ from holdfast.events import Draft
 from holdfast.events.fields import Health
 from holdfast.events.health import HealthSignal
 from holdfast.ids import Mint
+from holdfast.kinds.base import PAUSED
 from holdfast.monitor.observation import Observation
 from holdfast.wire import SignalSummary
 
@@ -54,6 +55,7 @@ def observe(
     """Take one observation in. Returns the new state and the change it made, if any."""
     subject = seen.subject
     probes = state.entities.get(subject.entity, MappingProxyType({}))
+    seen = _unless_paused(probes, seen)
     series = _of_instance(probes.get(subject.probe, Series()), subject.instance)
     if seen.state == series.state:
         return _put(state, seen, _settled(series)), ()
@@ -105,6 +107,18 @@ def pulse_signals(state: State) -> list[SignalSummary]:
             break
         chosen.append(signal)
     return chosen
+
+
+def _unless_paused(probes: MappingProxyType[str, Series], seen: Observation) -> Observation:
+    """A check that fails could not tell, while another probe sees the resource paused."""
+    if seen.state is Health.FAILED:
+        for name, other in probes.items():
+            same = name != seen.subject.probe and other.instance == seen.subject.instance
+            said = other.shown.reason if other.shown and other.state is Health.DEGRADED else ""
+            if same and said.startswith(PAUSED):
+                reason = f"could not tell while it is paused: {seen.reason}"
+                return msgspec.structs.replace(seen, state=Health.UNKNOWN, reason=reason)
+    return seen
 
 
 def _of_instance(series: Series, instance: str) -> Series:

@@ -182,6 +182,8 @@ class Trial:
 
 UNHEALTHY = "the health check of"
 """How a reason begins that is about what runs, but says of itself that it is not well."""
+PAUSED = "it is paused"
+"""How a reason for DEGRADED begins while the resource's checks can tell nothing about it."""
 Report = Callable[[Health, str], None]
 """What is seen of a resource, and the reason, for people."""
 

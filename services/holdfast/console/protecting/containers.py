@@ -1,6 +1,7 @@
 """Finding a container, or the containers of a Compose project, on this host."""
 
 import os
+import re
 
 from holdfast.console.protecting import processes
 from holdfast.console.protecting.found import Found, Listener
@@ -20,9 +21,10 @@ async def find_container(name: str, socket: str | None) -> Found | None:
     """None if none of that name runs. Raises HoldfastError, ActionFailed."""
     if any(ContainerResource(name=name).faults()):
         return None
-    one = await find(socket).container(name)
-    # The engine also takes the first letters of an id, which `db` may happen to be.
-    if one is None or not one.up or name not in (one.called, one.id, one.id[:12]):
+    engine = find(socket)
+    # People also type the twelve digits of an id that `docker ps` shows.
+    one = await (engine.container if re.fullmatch("[0-9a-f]{12}", name) else engine.named)(name)
+    if one is None or not one.up:
         return None
     project = one.labels.get(PROJECT)
     if project == name:
@@ -43,7 +45,9 @@ async def find_project(name: str, socket: str | None) -> Found | None:
     if len(names) > 1:
         problem = f"the projects {', '.join(names)} run from it"
         raise HoldfastError(problem, place=name, cure="name one of them")
-    members = await engine.of_project(names[0])
+    members = [one for one in await engine.of_project(names[0]) if not one.one_off]
+    if not any(one.up for one in members):
+        return None
     service = ContainerResource(compose=_file(members[0]), project=names[0], engine=socket)
     return _found(f"the Compose project {names[0]}", names[0], service, members)
 
@@ -67,9 +71,8 @@ def _file(one: Container) -> str:
 def _found(title: str, name: str, service: ContainerResource, members: list[Container]) -> Found:
     running = [one for one in members if one.up]
     for one in running:
-        health = one.state.health.status if one.state.health else ""
-        if one.state.paused or one.state.restarting or health == "unhealthy":
-            cure = "repair it first: Holdfast would restart it"
+        if one.state.paused or one.state.restarting or one.stopping or one.unhealthy:
+            cure = "repair it first: Holdfast takes over only what works"
             raise HoldfastError(f"it is {one.said()}", place=one.called, cure=cure)
     mounts = [
         mount

@@ -1,7 +1,9 @@
 """What running processes listen on, and where they write."""
 
 import contextlib
+import os
 import socket
+import stat
 from collections.abc import Iterable
 from pathlib import Path, PurePosixPath
 
@@ -9,6 +11,7 @@ import psutil
 
 from holdfast.console.protecting.found import Listener
 from holdfast.errors import HoldfastError
+from holdfast.kinds.filesystem import mounts
 
 SYSTEM = ("/dev", "/proc", "/sys", "/run", "/var/run")
 _EXPENDABLE = (*SYSTEM, "/tmp", "/var/tmp", "/var/log", "/var/cache")  # noqa: S108
@@ -65,8 +68,46 @@ def _listeners(process: psutil.Process) -> list[Listener]:
 
 
 def _folders(process: psutil.Process) -> list[str]:
-    files = [one.path for one in process.open_files() if one.mode != "r"]
-    found = [str(PurePosixPath(path).parent) for path in files if not below(path, _EXPENDABLE)]
+    """By this host's paths: the process may see its files elsewhere, in a mount namespace."""
+    proc = Path(f"/proc/{process.pid}")
+    try:
+        tables = mounts.read(proc / "mountinfo"), mounts.read()
+        files = [_paths(link, *tables) for link in (proc / "fd").iterdir() if _written(link)]
+    except PermissionError as error:
+        raise psutil.AccessDenied(process.pid) from error
+    except OSError as error:
+        raise psutil.NoSuchProcess(process.pid) from error
+    kept = [paths[-1] for paths in files if paths and not below(paths[0], _EXPENDABLE)]
+    found = [str(PurePosixPath(path).parent) for path in kept]
     # Some, Redis for one, open their files only to save, but work in their data folder.
-    home = process.cwd()
-    return [*found, home] if below(home, _DATA) else found
+    home = _paths(proc / "cwd", *tables)
+    return [*found, home[-1]] if any(below(path, _DATA) for path in home) else found
+
+
+def _written(link: Path) -> bool:
+    """Whether a descriptor is of a regular file that is open for writing."""
+    try:
+        return bool(link.lstat().st_mode & stat.S_IWUSR) and stat.S_ISREG(link.stat().st_mode)
+    except FileNotFoundError:  # closed meanwhile
+        return False
+
+
+def _paths(link: Path, theirs: list[mounts.Mount], ours: list[mounts.Mount]) -> list[str]:
+    """A file's path for its process, and its path on this host; empty if it has none here."""
+    try:
+        inside, file = str(link.readlink()), link.stat()
+    except FileNotFoundError:
+        return []
+    candidates = [inside]
+    if (mount := mounts.holding(theirs, inside)) is not None:
+        within = PurePosixPath(mount.root, os.path.relpath(inside, mount.point))
+        candidates += [
+            str(PurePosixPath(one.point) / within.relative_to(one.root))
+            for one in ours
+            if one.device == mount.device and within.is_relative_to(one.root)
+        ]
+    for path in candidates:
+        with contextlib.suppress(OSError):
+            if os.path.samestat(os.stat(path), file):
+                return [inside, path]
+    return []

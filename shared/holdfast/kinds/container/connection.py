@@ -6,6 +6,9 @@ Each has a connection of its own, so one that hangs holds up no other.
 import asyncio
 import contextlib
 import json
+import os
+import socket as sockets
+import struct
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
@@ -43,6 +46,18 @@ async def call(socket: str, method: str, target: str, body: object = None) -> by
             if len(answer) > MAX_ANSWER:
                 raise Unsure(f"{socket}: an answer of more than {MAX_ANSWER} bytes")
         return bytes(answer)
+
+
+def root_of(path: str) -> str | None:
+    """The engine's root folder, if that is this process's too: not so within a container."""
+    with contextlib.suppress(OSError), sockets.socket(sockets.AF_UNIX) as connection:
+        connection.setblocking(False)
+        connection.connect(path)
+        credentials = connection.getsockopt(sockets.SOL_SOCKET, sockets.SO_PEERCRED, 12)
+        root = f"/proc/{struct.unpack('iII', credentials)[0]}/root"
+        if os.path.samefile(root, "/"):
+            return root
+    return None
 
 
 @asynccontextmanager

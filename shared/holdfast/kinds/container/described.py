@@ -6,6 +6,7 @@ from typing import Any
 
 import msgspec
 
+_COMPOSE = "com.docker.compose"
 PROJECT, SERVICE = "com.docker.compose.project", "com.docker.compose.service"
 """Labels by which Compose marks what it makes."""
 KILLED = 128 + signal.SIGKILL
@@ -20,6 +21,7 @@ class Health(_Said):
     """What the engine's own health check found."""
 
     status: str = ""
+    failing_streak: int = 0
 
 
 class State(_Said):
@@ -41,6 +43,9 @@ class Healthcheck(_Said):
     """`test` is `["CMD", ...]`, `["CMD-SHELL", "..."]`, `["NONE"]` or empty."""
 
     test: list[str] | None = None
+    timeout: int = 0
+    """Nanoseconds. Here and for `retries`, 0 stands for the engine's default."""
+    retries: int = 0
 
 
 class Config(_Said):
@@ -94,6 +99,7 @@ class Container(_Said):
     config: Config = msgspec.field(default_factory=Config)
     host_config: HostConfig = msgspec.field(default_factory=HostConfig)
     mounts: list[Mounted] | None = None
+    image: str = ""
 
     @property
     def run(self) -> str:
@@ -113,11 +119,36 @@ class Container(_Said):
     @property
     def up(self) -> bool:
         """Whether anything of it runs, or the engine is about to start it again."""
-        return self.state.running or self.state.restarting or self.state.paused
+        return self.state.running or self.state.restarting or self.state.paused or self.stopping
+
+    @property
+    def stopping(self) -> bool:
+        """Whether podman waits for its end: `Running` is false then, though its processes live."""
+        state = self.state
+        return not (state.running or state.paused) and state.status in ("stopping", "running")
+
+    @property
+    def unhealthy(self) -> bool:
+        """What the engine says; a pause or a slow start leaves that word behind, too."""
+        return self.up and self.state.health is not None and self.state.health.status == "unhealthy"
+
+    @property
+    def one_off(self) -> bool:
+        """Whether `compose run` made it. podman-compose marks that only in the name."""
+        if "io.podman.compose.project" in self.labels and re.search(r"[_-]tmp\d+$", self.name):
+            return True
+        return self.labels.get(f"{_COMPOSE}.oneoff") == "True"
+
+    @property
+    def made_by_compose(self) -> bool:
+        """Whether a label proves it: those of project and service may come from its image."""
+        return any(f"{_COMPOSE}.{key}" in self.labels for key in ("oneoff", "container-number"))
 
     def said(self) -> str:
         """What it does, for people."""
         if self.up:
+            if self.stopping or self.state.paused:
+                return "stopping" if self.stopping else "paused"
             health = f", {self.state.health.status}" if self.state.health else ""
             return f"{self.state.status}{health}"
         why = ", killed for lack of memory" if self.state.oom_killed else ""

@@ -22,6 +22,8 @@ ANSWER_WITHIN = 10.0
 STOPPING_TAKES = 10.0
 """Seconds beyond its time-out for which the engine is waited for with a stop."""
 NOT_FOUND = 404
+_OF_A_CHECK = re.compile(rb'"(?:Action|status)": ?"exec')
+"""An event of a program that is run within a container, as each health check is."""
 
 
 class Engine:
@@ -35,7 +37,7 @@ class Engine:
         await self._call("GET", "/_ping")
 
     async def container(self, name: str) -> Container | None:
-        """The one of that name or id; None if the engine has none."""
+        """The one of that id, or that the engine takes a name for; None if it has none."""
         try:
             said = await self._call("GET", f"/containers/{quote(name)}/json")
         except Refused as error:
@@ -47,7 +49,8 @@ class Engine:
 
     async def of_project(self, project: str) -> list[Container]:
         """All containers of a Compose project, in the order of their names."""
-        return await self.labelled(f"{PROJECT}={project}")
+        found = await self.labelled(f"{PROJECT}={project}")
+        return [one for one in found if one.made_by_compose or not await self._inherits(one)]
 
     async def labelled(self, label: str) -> list[Container]:
         """All containers with a label, `key` or `key=value`, in the order of their names."""
@@ -72,6 +75,27 @@ class Engine:
             if error.status == NOT_FOUND:
                 return None
             raise
+
+    async def named(self, name: str) -> Container | None:
+        """The one with exactly that name, or whole id; None if the engine has none.
+
+        Engines take a name that no container has for the beginning of an id.
+        """
+        try:
+            found = await self.container(name)
+        except Refused:
+            # The error may be that several ids begin with the name.
+            listed = _read(await self._call("GET", "/containers/json", all=1), list[dict[str, Any]])
+            if any(name in (one["Id"], *_names(one)) for one in listed):
+                raise
+            return None
+        return found if found is not None and name in (found.called, found.id) else None
+
+    async def _inherits(self, one: Container) -> bool:
+        """Whether its project's label is the image's: Compose labels the images that it builds."""
+        image = await self.image(one.image) if one.image else None
+        labels = image.config.labels if image and image.config else None
+        return (labels or {}).get(PROJECT) == one.labels.get(PROJECT)
 
     async def create(self, name: str, body: dict[str, Any]) -> None:
         """Make a container; nothing runs yet. It may take as long as the caller has time."""
@@ -174,7 +198,7 @@ class News:
             said, self._next = self._next.result(), None
             if not said:
                 raise Unsure("the container engine ended, or is restarted")
-            if not all(b'"exec_' in line for line in said.splitlines()):  # its health checks
+            if not all(map(_OF_A_CHECK.search, said.splitlines())):
                 return
 
     async def close(self) -> None:
@@ -210,6 +234,10 @@ async def _in_time(socket: str, seconds: float) -> AsyncIterator[None]:
         raise Unsure(
             f"the container engine at {socket} did not answer within {seconds:g} s: does it hang?"
         ) from error
+
+
+def _names(listed: dict[str, Any]) -> list[str]:
+    return [name.lstrip("/") for name in listed.get("Names") or []]
 
 
 def _read(said: bytes, kind: type[Any]) -> Any:

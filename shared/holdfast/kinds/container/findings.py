@@ -5,6 +5,10 @@ import re
 from holdfast.kinds.base import ActionFailed, Unable
 from holdfast.kinds.container.connection import Refused
 
+NO_FOLDER = (
+    "the folder {what} does not exist on this node: make it, or let what mounts it start before "
+    "(`after`)"
+)
 _MISSING = (
     (
         r"no such image:? *(?P<what>\S+)?",
@@ -12,8 +16,7 @@ _MISSING = (
     ),
     (
         r"bind source path does not exist: (?P<what>\S+)|statfs (?P<else>\S+): no such file",
-        "the folder {what} does not exist on this node: make it, or let what mounts it start "
-        "before (`after`)",
+        NO_FOLDER,
     ),
     (
         r"network (?P<what>\S+) not found|unable to find network with name or ID (?P<else>\S+):",

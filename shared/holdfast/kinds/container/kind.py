@@ -70,7 +70,7 @@ class ContainerKind:
             await bring_up(engine, containers, project=bool(self._config.compose))
         except Refused as error:
             raise await self._refused(engine, error) from error
-        found = await self._members.find(engine)
+        found = await self._members.services(engine)
         running = [one for one in found if one.up]
         if not running and len(found) == 1:  # it was up for a moment
             raise await ended(engine, found[0])
@@ -123,7 +123,8 @@ class ContainerKind:
 
     async def running(self) -> list[str]:
         """One id for each of its containers that is up."""
-        return [one.run for one in await self._members.find(find(self._config.engine)) if one.up]
+        found = await self._members.services(find(self._config.engine))
+        return [one.run for one in found if one.up]
 
     async def unguardable(self) -> str:
         """That the engine would start it after a boot, and cannot be told not to."""
@@ -180,7 +181,7 @@ class ContainerKind:
 
     async def _lives(self) -> bool:
         try:
-            return any(one.up for one in await self._members.find(find(self._config.engine)))
+            return bool(await self.running())
         except ActionFailed:
             return True  # nobody can tell now
 

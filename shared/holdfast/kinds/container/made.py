@@ -16,9 +16,12 @@ MOST = 256 * 1024
 _LINE = re.compile(r"([^\s=#][^=\s]*)=(.*)")
 
 
-def body(config: ContainerResource, node: str, secrets: dict[str, str]) -> dict[str, Any]:
-    """For `POST /containers/create`. Pure."""
+def body(
+    config: ContainerResource, node: str, secrets: dict[str, str], *, relabel: bool = True
+) -> dict[str, Any]:
+    """For `POST /containers/create`; without `relabel`, `:z` and `:Z` are left out. Pure."""
     mounts, ports = [mount(text) for text in config.volumes], [port(text) for text in config.ports]
+    binds = [one for one in mounts if relabel and one.relabel]
     made: dict[str, Any] = {
         "Image": config.image,
         "Env": [f"{name}={value}" for name, value in {**config.environment, **secrets}.items()],
@@ -26,8 +29,9 @@ def body(config: ContainerResource, node: str, secrets: dict[str, str]) -> dict[
         "StopTimeout": math.ceil(config.stop_timeout),  # for an engine that ends with its machine
         "ExposedPorts": {_inside(one): {} for one in ports},
         "HostConfig": {
-            # `Mounts`, not `Binds`: of those the engine makes what is missing, empty.
-            "Mounts": [_mount(one) for one in mounts],
+            # Of `Binds` the engine makes what is missing, empty; but only they can be relabelled.
+            "Mounts": [_mount(one) for one in mounts if one not in binds],
+            "Binds": [_bind(one) for one in binds],
             "PortBindings": _bindings(ports),
             "RestartPolicy": {"Name": "no"},
             "CapAdd": config.capabilities,
@@ -48,6 +52,7 @@ def body(config: ContainerResource, node: str, secrets: dict[str, str]) -> dict[
             "Interval": 5 * SECOND,
             "Timeout": 5 * SECOND,
             "Retries": 2,
+            "StartPeriod": math.ceil(config.start_timeout) * SECOND,
         }
     return made
 
@@ -100,6 +105,11 @@ def _mount(one: Mount) -> dict[str, Any]:
     if one.propagation:
         made["BindOptions"] = {"Propagation": one.propagation}
     return made
+
+
+def _bind(one: Mount) -> str:
+    options = ("ro" if one.read_only else "rw", one.relabel, one.propagation)
+    return f"{one.source}:{one.target}:{','.join(filter(None, options))}"
 
 
 def _device(path: str) -> dict[str, str]:

@@ -1,18 +1,24 @@
 """Which containers a resource consists of: one, or those of a Compose project in their order."""
 
+import asyncio
+import os
 from graphlib import CycleError, TopologicalSorter
+from typing import Any
 
 from holdfast.kinds.base import Unable
-from holdfast.kinds.container.connection import Refused
+from holdfast.kinds.container.connection import Refused, root_of
 from holdfast.kinds.container.described import PROJECT, SERVICE, Container, Image
 from holdfast.kinds.container.engine import Engine
+from holdfast.kinds.container.findings import NO_FOLDER
 from holdfast.kinds.container.made import OURS, body, read_environment, uncovered
 from holdfast.kinds.container.section import ContainerResource
+from holdfast.kinds.container.words import mount
 
 DEPENDS_ON = "com.docker.compose.depends_on"
 COMPLETED = "service_completed_successfully"
 CONFLICT = 409
 TRIES = 3
+LOOK_AGAIN = 0.2
 
 
 class Members:
@@ -32,18 +38,23 @@ class Members:
         return {"container": [self._name]}
 
     async def find(self, engine: Engine) -> list[Container]:
-        """Those that exist."""
+        """All that exist, which a stop ends."""
         if self._config.compose:
             return await engine.of_project(self._config.project_name)
-        found = await engine.container(self._name)
+        found = await engine.named(self._name)
         return [] if found is None else [found]
+
+    async def services(self, engine: Engine) -> list[Container]:
+        """Those that are started and watched: not what `compose run` has left in a project."""
+        found = await self.find(engine)
+        return [one for one in found if not (self._config.compose and one.one_off)]
 
     async def lacking(self, engine: Engine) -> str:
         """What must be on this node and is not, with the cure; "" if nothing lacks."""
         config = self._config
         if config.image:
             return _unfit(config, await engine.image(config.image))
-        found = await self.find(engine)
+        found = await self.services(engine)
         if config.compose and not found:
             return (
                 f"no container of the Compose project {config.project_name} is on this node: "
@@ -62,7 +73,10 @@ class Members:
 
         Raises Unable where nothing runs and nothing can; Refused.
         """
-        found = await self.find(engine)
+        found = await self.services(engine)
+        while any(one.stopping for one in found):  # the caller limits the time
+            await asyncio.sleep(LOOK_AGAIN)
+            found = await self.services(engine)
         if any(one.up for one in found):
             return found
         if lacking := await self.lacking(engine):
@@ -73,7 +87,16 @@ class Members:
         return found
 
     async def _make_anew(self, engine: Engine, node: str) -> None:
-        wanted = body(self._config, node, read_environment(self._config.env_file))
+        config, secrets = self._config, read_environment(self._config.env_file)
+        folders = [one for one in map(mount, config.volumes) if one.folder]
+        # A missing folder must not be made, empty. podman always makes it, docker to relabel it.
+        if (root := root_of(engine.socket)) is not None:
+            await asyncio.to_thread(_require, root, [one.source for one in folders])
+        elif any(one.relabel for one in folders):
+            await self._replace(engine, node, body(config, node, secrets, relabel=False))
+        await self._replace(engine, node, body(config, node, secrets))
+
+    async def _replace(self, engine: Engine, node: str, wanted: dict[str, Any]) -> None:
         for left in reversed(range(TRIES)):
             for one in await self.find(engine):
                 if one.labels.get(OURS) != node:
@@ -90,6 +113,17 @@ class Members:
                     raise
             else:
                 return
+
+
+def _require(root: str, folders: list[str]) -> None:
+    """Raises Unable for a folder that is missing; any other error is the engine's to meet."""
+    for folder in folders:
+        try:
+            os.stat(root + folder)
+        except FileNotFoundError as error:
+            raise Unable(NO_FOLDER.format(what=folder)) from error
+        except OSError:
+            continue
 
 
 def layers(containers: list[Container]) -> list[list[Container]]:

@@ -6,10 +6,12 @@ from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.container.connection import Refused, Unsure
 from holdfast.kinds.container.described import SERVICE, Container
 from holdfast.kinds.container.engine import Engine
+from holdfast.kinds.container.made import SECOND
 from holdfast.kinds.container.members import ending, layers
 
 LOOK_AGAIN, LOOK_AT_LEAST = 0.1, 2.0
-CHECK_WITHIN = 10.0
+CHECK_WITHIN = 30.0
+"""Seconds, as engines give a health check that names no limit."""
 START_AGAIN = 1.0
 
 
@@ -61,13 +63,23 @@ async def ended(engine: Engine, one: Container) -> ActionFailed:
 async def _works(engine: Engine, one: Container) -> bool:
     """By its health check, run here and now: the engine's first is only due after its interval,
     which is 30 s unless an image says otherwise."""
-    check = one.config.healthcheck
-    test = (check.test if check else None) or ["NONE"]
-    if test[0] == "NONE" or (one.state.health and one.state.health.status == "healthy"):
+    if one.state.health and one.state.health.status == "healthy":
         return True
-    command = ["/bin/sh", "-c", *test[1:]] if test[0] == "CMD-SHELL" else test[1:]
     try:
-        async with asyncio.timeout(CHECK_WITHIN):
+        return await passes(engine, one)
+    except Unsure:
+        return False
+
+
+async def passes(engine: Engine, one: Container) -> bool:
+    """Run the container's health check, if it has one, within the check's limit. Raises Unsure."""
+    check = one.config.healthcheck
+    if check is None or not check.test or check.test[0] == "NONE":
+        return True
+    form, *words = check.test
+    command = ["/bin/sh", "-c", *words] if form == "CMD-SHELL" else words
+    try:
+        async with asyncio.timeout(check.timeout / SECOND or CHECK_WITHIN):
             return await engine.execute(one.id, command) == 0
-    except (Refused, Unsure, TimeoutError):
+    except (Refused, TimeoutError):
         return False

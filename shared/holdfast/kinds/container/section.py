@@ -127,7 +127,8 @@ MEANINGS = {
         "command": "overrides the image's default",
         "environment": "added to the image's; everybody who reads this file sees it",
         "env_file": "a file on the nodes with lines `NAME=value`, for secrets",
-        "volumes": "`folder:/path` or `volume:/path`, with `:ro` if it is only read",
+        "volumes": "`folder:/path` or `volume:/path`, with `:ro` if it is only read, `:z` or `:Z` "
+        "to relabel it for SELinux",
         "ports": "`8080:80`, `10.0.0.10:5432:5432` or `53:53/udp`",
         "network": "a network of the engine, or `host`",
         "user": "overrides the image's default",

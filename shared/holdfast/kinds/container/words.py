@@ -30,6 +30,8 @@ class Mount:
     target: str
     read_only: bool = False
     propagation: str = ""
+    relabel: str = ""
+    """For SELinux: `z` shares the files between containers, `Z` keeps them for this one."""
 
     @property
     def folder(self) -> bool:
@@ -59,16 +61,18 @@ def mount(text: str) -> Mount:
     if not target.startswith("/") or target == "/":
         problem = f"`{target}` is not a path within the container"
         raise BadWord(problem, _MOUNT_CURE)
-    read_only, propagation = False, ""
+    read_only, propagation, relabel = False, "", ""
     for option in parts[2].split(",") if len(parts) == 3 else ():
         if option in ("ro", "rw"):
             read_only = option == "ro"
+        elif option in ("z", "Z"):
+            relabel = option
         elif option in _PROPAGATIONS and source.startswith("/"):
             propagation = option
         else:
-            cure = "use `ro`, or for a folder `rslave` or `rshared`"
+            cure = "use `ro`, `z` or `Z`, or for a folder `rslave` or `rshared`"
             raise BadWord(f"`{text}` has the option `{option}`", cure)
-    return Mount(source, target, read_only, propagation)
+    return Mount(source, target, read_only, propagation, relabel)
 
 
 def port(text: str) -> Port:
