@@ -8,14 +8,16 @@ import shutil
 
 import pytest
 
+from holdfast.console.protecting import containers
 from holdfast.events.fields import Health
 from holdfast.kinds.base import ResourceState, Unable
 from holdfast.kinds.container import members, watch
+from holdfast.kinds.container.engine import Engine
 from holdfast.kinds.container.kind import missing
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.local.stopping import end
 from tests.compose.test_kind_container import DEAF, PROJECT, SLEEPS, action, kind, shell, watched
-from tests.support.container_engine import own_engine, possible
+from tests.support.container_engine import IMAGE, own_engine, possible
 from tests.support.waiting import gone, until
 
 pytestmark = [
@@ -175,11 +177,23 @@ async def test_docker_finds_a_missing_folder_for_a_recovery_that_cannot_see_the_
 
 
 async def test_a_folder_is_relabelled(engine, tmp_path):
-    def labelled(folder):
-        return shell(engine, name="labelled", network="none", volumes=[f"{folder}:/data:ro,Z"])
-
-    await labelled(tmp_path).start(action("start"))
-    (mount,) = inspect(engine, "labelled")["Mounts"]
+    volumes = [f"{tmp_path}:/data:ro,Z"]
+    config = ContainerResource(
+        name="z", image=IMAGE, command=SLEEPS, volumes=volumes, network="none"
+    )
+    # Before its start, after which podman no longer shows the option.
+    await members.Members(config).make(Engine(str(engine.socket)), "alpha")
+    (mount,) = inspect(engine, "z")["Mounts"]
     assert (mount["Source"], mount["RW"]) == (str(tmp_path), False)
     assert "Z" in mount["Mode"]
-    await labelled(tmp_path).stop(action("stop"))
+    engine.act("start", "z")
+    engine.ask("DELETE", "/containers/z", force=1)
+
+
+async def test_protect_finds_the_data_of_the_container_that_a_unit_runs(engine, tmp_path):
+    config = {**NO_NETWORK, "Binds": [f"{tmp_path}:/data"]}
+    engine.make("quadlet", SLEEPS, Labels={containers.UNIT: "db.service"}, HostConfig=config)
+    engine.act("start", "quadlet")
+    found = await containers.of_unit("db.service", str(engine.socket))
+    assert containers.data(found) == ([str(tmp_path)], [])
+    assert await containers.of_unit("other.service", str(engine.socket)) == []

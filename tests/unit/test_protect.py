@@ -100,6 +100,12 @@ def test_data_must_be_the_same_on_every_node(here, there, accepted):
     assert not any(judging.of_data(DRAFT, CLUSTER, answers, local_data=True))
 
 
+def test_a_container_whose_mounts_are_unknown_needs_the_operators_word():
+    draft = replace(DRAFT, found=replace(FOUND, written=[], data_unknown=True))
+    assert "--local-data" in next(judging.of_data(draft, CLUSTER, {}, local_data=False))
+    assert not any(judging.of_data(draft, CLUSTER, {}, local_data=True))
+
+
 def test_what_another_group_has_is_recognised():
     assert judging.group_with(CLUSTER, SystemdResource(unit="nginx")) == "web"
     assert judging.group_with(CLUSTER, FOUND.service) is None

@@ -1,13 +1,15 @@
 """Finding a container, or the containers of a Compose project, on this host."""
 
+import contextlib
 import os
 import re
 
 from holdfast.console.protecting import processes
 from holdfast.console.protecting.found import Found, Listener
 from holdfast.errors import HoldfastError
+from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.container.described import PROJECT, Container
-from holdfast.kinds.container.engine import find
+from holdfast.kinds.container.engine import SOCKETS, Engine, find
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.structs import replace
 
@@ -74,12 +76,7 @@ def _found(title: str, name: str, service: ContainerResource, members: list[Cont
         if one.state.paused or one.state.restarting or one.stopping or one.unhealthy:
             cure = "repair it first: Holdfast takes over only what works"
             raise HoldfastError(f"it is {one.said()}", place=one.called, cure=cure)
-    mounts = [
-        mount
-        for one in members
-        for mount in one.mounts or []
-        if mount.source.startswith("/") and not processes.below(mount.source, processes.SYSTEM)
-    ]
+    written, read = data(members)
     patience = max(service.stop_timeout, *(one.config.stop_timeout or 0 for one in members))
     return Found(
         title=title,
@@ -87,9 +84,30 @@ def _found(title: str, name: str, service: ContainerResource, members: list[Cont
         service=replace(service, start_timeout=START_TIMEOUT, stop_timeout=patience),
         running=[one.run for one in running],
         listeners=sorted({listener for one in running for listener in _listeners(one)}),
-        written=sorted({mount.source for mount in mounts if mount.writable}),
-        read=sorted({mount.source for mount in mounts if not mount.writable}),
+        written=written,
+        read=read,
     )
+
+
+async def of_unit(unit: str, socket: str | None) -> list[Container]:
+    """The containers that a unit is known to run; none if no engine can be asked."""
+    found = []
+    for path in [socket] if socket else filter(os.path.exists, SOCKETS):
+        with contextlib.suppress(ActionFailed):
+            found += await Engine(path).labelled(f"{UNIT}={unit}")
+    return [one for one in found if one.up]
+
+
+def data(containers: list[Container]) -> tuple[list[str], list[str]]:
+    """The paths of this host that they may write, and those that they only read. Pure."""
+    mounts = [
+        mount
+        for one in containers
+        for mount in one.mounts or []
+        if mount.source.startswith("/") and not processes.below(mount.source, processes.SYSTEM)
+    ]
+    written = {mount.source for mount in mounts if mount.writable}
+    return sorted(written), sorted({mount.source for mount in mounts} - written)
 
 
 def _listeners(one: Container) -> list[Listener]:

@@ -18,7 +18,7 @@ async def find(name: str, sort: Sort | None, engine: str | None) -> Found:
         cure = "pip install 'holdfast[host]'"
         raise HoldfastError("it is not installed", place=str(error.name), cure=cure) from error
     finders = {
-        "unit": lambda: find_unit(name),
+        "unit": lambda: find_unit(name, engine),
         "container": lambda: find_container(name, engine),
         "compose": lambda: find_project(name, engine),
     }

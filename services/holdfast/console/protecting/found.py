@@ -34,3 +34,5 @@ class Found:
     """Paths where it keeps data."""
     read: list[str]
     """Paths that it needs and does not change."""
+    data_unknown: bool = False
+    """It runs a container whose mounts no engine has told."""

@@ -9,7 +9,6 @@ from holdfast.console.protecting.drafting import Draft
 from holdfast.console.protecting.found import ANY, Found
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.container.section import ContainerResource
-from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.section import ResourceSection
 from holdfast.local.storage import shared
 from holdfast.structs import replace
@@ -70,6 +69,11 @@ def of_data(
     draft: Draft, cluster: ClusterFile, answers: Answers, *, local_data: bool
 ) -> Iterator[str]:
     """Why its data would not be there after a move."""
+    if draft.found.data_unknown and not local_data and len(draft.nodes) > 1:
+        yield (
+            "it runs a container whose mounts could not be found: for podman, `systemctl enable "
+            "--now podman.socket`; or give --local-data if it has no data that must move"
+        )
     for path in [*draft.found.written, *draft.found.read]:
         storage = {node: answers[node].storage.get(path, "") for node in draft.nodes}
         here = storage[draft.nodes[0]]
@@ -92,8 +96,9 @@ def of_data(
 
 def _mounting(cluster: ClusterFile, path: str) -> str | None:
     for name, group in cluster.groups.items():
-        mounts = [one for one in group.resources.values() if isinstance(one, FilesystemResource)]
-        if any(PurePosixPath(path).is_relative_to(one.mountpoint) for one in mounts):
+        sections = [one.on_node(node) for one in group.resources.values() for node in group.nodes]
+        points = [c.name for one in sections for c in one.claims() if c.type == "mountpoint"]
+        if any(map(PurePosixPath(path).is_relative_to, points)):
             return name
     return None
 

@@ -16,6 +16,7 @@ from holdfast.kinds.filesystem import mounts
 SYSTEM = ("/dev", "/proc", "/sys", "/run", "/var/run")
 _EXPENDABLE = (*SYSTEM, "/tmp", "/var/tmp", "/var/log", "/var/cache")  # noqa: S108
 _DATA = ("/var/lib", "/var/spool", "/srv")
+_RUNNERS = ("conmon", "docker", "docker-compose", "nerdctl", "podman", "podman-compose")
 _EPHEMERAL = Path("/proc/sys/net/ipv4/ip_local_port_range")
 
 
@@ -43,6 +44,16 @@ def family(pid: int) -> list[int]:
         return [pid, *(child.pid for child in psutil.Process(pid).children(recursive=True))]
     except psutil.NoSuchProcess:
         return []
+
+
+def container_runners(pids: Iterable[int]) -> list[psutil.Process]:
+    """Those of the processes that run a container, as an engine's client or its monitor."""
+    found = []
+    for pid in pids:
+        with contextlib.suppress(psutil.NoSuchProcess):
+            if (process := psutil.Process(pid)).name() in _RUNNERS:
+                found.append(process)
+    return found
 
 
 def below(path: str, folders: Iterable[str]) -> bool:

@@ -2,7 +2,7 @@
 
 from typing import Any
 
-from holdfast.console.protecting import processes
+from holdfast.console.protecting import containers, processes
 from holdfast.console.protecting.found import Found
 from holdfast.errors import HoldfastError
 from holdfast.kinds.systemd.manager import booted, manager
@@ -14,7 +14,7 @@ LONGEST_TIMEOUT = 600
 BY_HAND = "write its group with `holdfast config edit`"
 
 
-async def find_unit(name: str) -> Found | None:
+async def find_unit(name: str, engine: str | None = None) -> Found | None:
     """None if no such unit runs. Raises HoldfastError if it cannot be taken over; ActionFailed."""
     wanted = SystemdResource(unit=name)
     if wanted.name.startswith(("holdfast@", "holdfast-")):
@@ -30,6 +30,11 @@ async def find_unit(name: str) -> Found | None:
     pids = cgroup.named(unit.cgroup).pids()
     _check(name, said, pids)
     listeners, folders = processes.inspect(pids)
+    inner = await containers.of_unit(name, engine)
+    written, read = containers.data(inner)
+    runners = processes.container_runners(pids)
+    if inner:  # what else its processes have open is the engine's, or within the container
+        folders = written
     declared = [f"/var/lib/{folder}" for folder in said.get("StateDirectory", [])]
     return Found(
         title=name,
@@ -42,7 +47,8 @@ async def find_unit(name: str) -> Found | None:
         running=[unit.invocation],
         listeners=listeners,
         written=processes.outermost([*folders, *declared]),
-        read=[],
+        read=read,
+        data_unknown=bool(runners) and not inner,
     )
 
 
