@@ -194,6 +194,6 @@ async def test_protect_finds_the_data_of_the_container_that_a_unit_runs(engine, 
     config = {**NO_NETWORK, "Binds": [f"{tmp_path}:/data"]}
     engine.make("quadlet", SLEEPS, Labels={containers.UNIT: "db.service"}, HostConfig=config)
     engine.act("start", "quadlet")
-    found = await containers.of_unit("db.service", str(engine.socket))
+    found = await containers.of_unit("db.service", [], str(engine.socket))
     assert containers.data(found) == ([str(tmp_path)], [])
-    assert await containers.of_unit("other.service", str(engine.socket)) == []
+    assert await containers.of_unit("other.service", [], str(engine.socket)) == []

@@ -4,10 +4,13 @@ import contextlib
 import os
 import re
 
+import psutil
+
 from holdfast.console.protecting import processes
 from holdfast.console.protecting.found import Found, Listener
 from holdfast.errors import HoldfastError
 from holdfast.kinds.base import ActionFailed
+from holdfast.kinds.container import clients
 from holdfast.kinds.container.described import PROJECT, Container
 from holdfast.kinds.container.engine import SOCKETS, Engine, find
 from holdfast.kinds.container.section import ContainerResource
@@ -89,12 +92,16 @@ def _found(title: str, name: str, service: ContainerResource, members: list[Cont
     )
 
 
-async def of_unit(unit: str, socket: str | None) -> list[Container]:
+async def of_unit(unit: str, runners: list[psutil.Process], socket: str | None) -> list[Container]:
     """The containers that a unit is known to run; none if no engine can be asked."""
     found = []
     for path in [socket] if socket else filter(os.path.exists, SOCKETS):
         with contextlib.suppress(ActionFailed):
             found += await Engine(path).labelled(f"{UNIT}={unit}")
+    for runner in runners:
+        with contextlib.suppress(ActionFailed, psutil.Error):
+            asked = clients.parse(runner.cmdline(), runner.cwd())
+            found += [one for _, one in await clients.containers(asked, runner.create_time())]
     return [one for one in found if one.up]
 
 

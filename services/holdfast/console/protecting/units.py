@@ -30,9 +30,9 @@ async def find_unit(name: str, engine: str | None = None) -> Found | None:
     pids = cgroup.named(unit.cgroup).pids()
     _check(name, said, pids)
     listeners, folders = processes.inspect(pids)
-    inner = await containers.of_unit(name, engine)
-    written, read = containers.data(inner)
     runners = processes.container_runners(pids)
+    inner = await containers.of_unit(name, runners, engine)
+    written, read = containers.data(inner)
     if inner:  # what else its processes have open is the engine's, or within the container
         folders = written
     declared = [f"/var/lib/{folder}" for folder in said.get("StateDirectory", [])]
