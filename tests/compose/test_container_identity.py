@@ -179,15 +179,15 @@ async def test_docker_finds_a_missing_folder_for_a_recovery_that_cannot_see_the_
 async def test_a_folder_is_relabelled(engine, tmp_path):
     volumes = [f"{tmp_path}:/data:ro,Z"]
     config = ContainerResource(
-        name="z", image=IMAGE, command=SLEEPS, volumes=volumes, network="none"
+        name="zz", image=IMAGE, command=SLEEPS, volumes=volumes, network="none"
     )
     # Before its start, after which podman no longer shows the option.
     await members.Members(config).make(Engine(str(engine.socket)), "alpha")
-    (mount,) = inspect(engine, "z")["Mounts"]
+    (mount,) = inspect(engine, "zz")["Mounts"]
     assert (mount["Source"], mount["RW"]) == (str(tmp_path), False)
     assert "Z" in mount["Mode"]
-    engine.act("start", "z")
-    engine.ask("DELETE", "/containers/z", force=1)
+    engine.act("start", "zz")
+    engine.ask("DELETE", "/containers/zz", force=1)
 
 
 async def test_protect_finds_the_data_of_the_container_that_a_unit_runs(engine, tmp_path):

@@ -19,7 +19,6 @@ from holdfast.kinds.container.engine import Engine, find
 PROGRAMS = ("docker", "podman", "docker-compose", "podman-compose")
 PODMAN = "/run/podman/podman.sock"
 WORKING_DIR = "com.docker.compose.project.working_dir"
-ONE_OFF = "com.docker.compose.oneoff"
 _GENERATED_NAME = re.compile(r"[a-z]+_[a-z]+[0-9]?")
 _VERBS = ("run", "start", "restart", "up")
 
@@ -60,7 +59,7 @@ async def containers(clients: Iterable[Client], since: float) -> list[tuple[Engi
 async def _of(client: Client, engine: Engine, since: float) -> list[Container]:
     if client.label:
         members = await engine.labelled(client.label)
-        return [one for one in members if one.labels.get(ONE_OFF) != "True"]
+        return [one for one in members if not one.one_off]
     if client.names:
         named = [(name, await engine.container(name)) for name in client.names]
         return [one for name, one in named if one is not None and one.called == name]

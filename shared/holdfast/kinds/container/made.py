@@ -52,7 +52,6 @@ def body(
             "Interval": 5 * SECOND,
             "Timeout": 5 * SECOND,
             "Retries": 2,
-            "StartPeriod": math.ceil(config.start_timeout) * SECOND,
         }
     return made
 
