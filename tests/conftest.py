@@ -1,15 +1,15 @@
 """Fixtures for all tests."""
 
-import contextlib
 import faulthandler
 import gc
 import os
 from collections.abc import Generator
-from pathlib import Path
 from random import Random
 
 import pytest
 from hypothesis import HealthCheck, settings
+
+from tests.support.scheduling import set_session_nice
 
 pytest_plugins = [
     "tests.support.nats",
@@ -73,8 +73,7 @@ def pytest_configure(config: pytest.Config) -> None:
     A session has a nice value of its own."""
     if hasattr(config, "workerinput"):
         os.setsid()
-        with contextlib.suppress(OSError):  # a kernel without autogroup
-            Path("/proc/self/autogroup").write_text(str(os.nice(0)))
+        set_session_nice(os.getpid(), os.nice(0))
 
 
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:

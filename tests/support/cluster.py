@@ -25,6 +25,7 @@ from holdfast.ledger.client import LedgerClient
 from holdfast.ledger.report import Report
 from holdfast.wire import GroupStatus, HandsPulse, LeadRequest, Pulse, StatusReply, StatusRequest
 from tests.support.follower import Follower, Seen, Wanted, event
+from tests.support.scheduling import LEASE_HOLDER, set_session_nice
 from tests.support.waiting import until
 
 GROUP = "ledger"
@@ -171,16 +172,8 @@ class RunningCluster:
         """
         await self.status_where(_well, "every host holds its lease, the ledger runs")
         await eventually(self._everything_runs, "every service runs, every nats-server is healthy")
-        self._prefer_places()
-
-    def _prefer_places(self) -> None:
-        """A service that restarts within its lease must not queue behind clusters that boot.
-
-        Needs root and a kernel that schedules by session; elsewhere nothing changes.
-        """
         for place in self.local.places.values():
-            with contextlib.suppress(OSError):
-                Path(f"/proc/{place.record()['session']}/autogroup").write_text("-10")
+            set_session_nice(int(place.record()["session"]), LEASE_HOLDER)
 
     async def quiescent(self) -> None:
         """No running host starts, stops or cleans up anything, as its next pulse reports.

@@ -34,6 +34,7 @@ from holdfast.wire import (
 )
 from tests.support.follower import Follower
 from tests.support.nats import NatsServer, free_ports
+from tests.support.scheduling import LEASE_HOLDER, set_session_nice
 from tests.support.waiting import until
 
 BOOT = "boot-1"
@@ -318,11 +319,13 @@ async def host(
     made.start()
     if "[volumes." in groups:
         made.start_storage()
+    nice = set_session_nice(os.getpid(), LEASE_HOLDER)
     try:
         await made.group("stopped")
         await made.leased()
         yield made
     finally:
+        set_session_nice(os.getpid(), nice)
         await made.follower.close()
         made.kill()
         made.kill_storage()
