@@ -5,7 +5,7 @@ from pathlib import Path
 
 import pytest
 
-from tests.support import systemd_boot
+from tests.support import container_engine, systemd_boot
 
 pytestmark = [
     pytest.mark.chaos,
@@ -21,3 +21,8 @@ def test_units_are_started_watched_and_stopped(tests: str, tmp_path: Path) -> No
     command = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider"]
     said = systemd_boot.run(tmp_path, [*command, f"tests/guest/{tests}"], within=280)
     assert f"{systemd_boot.ENDED} 0" in said, said
+
+
+@pytest.mark.skipif(not container_engine.possible(), reason="needs dockerd")
+def test_units_that_run_containers(tmp_path):
+    test_units_are_started_watched_and_stopped("systemd_containers.py", tmp_path)

@@ -58,6 +58,7 @@ class SystemdKind:
         self._guards = {self._unit: Guard(self._unit)}
         """Replaced, never changed: the dead man's switch reads it."""
         self._allowed = self._reload_due = False
+        self._guarding = asyncio.Lock()
         self._learning: asyncio.Task[None] | None = None
 
     async def start(self, action: RunAction) -> Running:
@@ -96,7 +97,10 @@ class SystemdKind:
         if not booted():
             return Footprint()
         async with manager() as systemd:
-            units = await self._guarded_family(systemd)
+            units = await family.read(systemd, self._unit)
+        joined = self._guardable(units) - self._guards.keys()
+        if joined and self._allowed and not self._guarding.locked():
+            self._learn_later()
         return family.processes(units) | of_containers(
             container for _, container in await family.containers(units)
         )
@@ -114,7 +118,7 @@ class SystemdKind:
             with contextlib.suppress(OSError):
                 self._guards[self._unit].allow()
         if known.state in ("running", "stopped"):  # else a stop follows, which sees to it
-            self._learning = asyncio.create_task(self._learn(), name=f"group of {self._unit}")
+            self._learn_later()
 
     def sever(self) -> None:
         """Let systemd start none of its units again; their processes die as its footprint."""
@@ -144,13 +148,17 @@ class SystemdKind:
             return
         try:
             async with manager() as systemd:
-                self._adopt(await family.read(systemd, self._unit))
+                names = self._guardable(await family.read(systemd, self._unit))
+                self._guards = {name: Guard(name) for name in names}
                 removed = [guard.remove() for guard in self._guards.values()]
                 if any(removed):
                     await systemd.reload()
             self._forbid()  # a mark left behind would open the next drop-in
         except (ActionFailed, OSError) as error:
             _log.error("the drop-in of %s may still keep it from starting: %s", self._unit, error)
+
+    def _learn_later(self) -> None:
+        self._learning = asyncio.create_task(self._learn(), name=f"group of {self._unit}")
 
     async def _learn(self) -> None:
         try:
@@ -159,32 +167,31 @@ class SystemdKind:
         except ActionFailed as error:
             _log.error("%s may be unguarded until its next start or stop: %s", self._unit, error)
 
-    def _adopt(self, units: list[Unit]) -> None:
-        """Not the service of one connection: it can only be started by its socket."""
+    def _guardable(self, units: list[Unit]) -> set[str]:
+        """Not the service of one connection: only its socket can start that."""
         passing = {name for unit in units if unit.accepts for name in unit.parts}
-        names = [self._unit, *(unit.name for unit in units[1:] if unit.name not in passing)]
-        self._guards = {name: Guard(name) for name in names}
+        return {self._unit, *(unit.name for unit in units[1:] if unit.name not in passing)}
 
     async def _guarded_family(self, systemd: Manager) -> list[Unit]:
         """Its units, each with its drop-in, and with a mark while the resource may run."""
-        units = await family.read(systemd, self._unit)
-        if units[0].loaded != "loaded":
-            return units
-        self._adopt(units)
-        changed = False
-        try:
-            for guard in self._guards.values():
-                if self._allowed:
-                    guard.allow()
-                changed |= guard.install() | guard.limit_stop(self._unit, self._stop_timeout)
-        except OSError as error:
-            raise _not_root(error) from error
-        self._reload_due |= changed
-        if not self._reload_due:
-            return units
-        await systemd.reload()
-        self._reload_due = False  # only now: the caller may be cancelled meanwhile
-        return await family.read(systemd, self._unit)
+        async with self._guarding:
+            units = await family.read(systemd, self._unit)
+            if units[0].loaded != "loaded":
+                return units
+            self._guards = {name: Guard(name) for name in self._guardable(units)}
+            try:
+                for guard in self._guards.values():
+                    if self._allowed:
+                        guard.allow()
+                    self._reload_due |= guard.install()
+                    self._reload_due |= guard.limit_stop(self._unit, self._stop_timeout)
+            except OSError as error:
+                raise _not_root(error) from error
+            if not self._reload_due:
+                return units
+            await systemd.reload()
+            self._reload_due = False  # only now: the caller may be cancelled meanwhile
+            return await family.read(systemd, self._unit)
 
     async def _stop_units(self, systemd: Manager, running: list[str], deadline: float) -> bool:
         """Until all are down; whether Holdfast or systemd had to kill. Raises ActionFailed."""
