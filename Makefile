@@ -73,6 +73,7 @@ CHAOS_PART := $(addprefix tests/integration/test_, \
 	backup.py::test_a_cluster_that_is_gone_is_set_up_again_with_its_keys \
 	config_apply.py::test_a_group_is_added_changed_and_removed_while_another_one_runs \
 	node_drain.py \
+	killed_stop.py \
 	disk_full.py \
 	policies.py::test_a_group_in_maintenance_is_not_restarted_until_it_is_over \
 	policy_admission.py \

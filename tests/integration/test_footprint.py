@@ -74,6 +74,12 @@ async def test_a_failed_stop_of_an_agent_is_not_undone_by_its_monitor(agent, tmp
             await server.stop()
 
 
+async def test_a_stop_command_reports_that_it_had_to_kill(agent, tmp_path):
+    with supervised(agent("server", "true", "echo killed: a worker"), tmp_path) as server:
+        await server.start()
+        assert (await server.stop()).killed
+
+
 @pytest.fixture
 def lan():
     need("ip")

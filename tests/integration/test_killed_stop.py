@@ -15,7 +15,7 @@ kind = "process"
 command = ["/bin/sh", "-c", "[ {{node}} = beta ] || trap '' TERM; touch {up}; exec sleep 1000"]
 stop_timeout = 2
 """
-KILLED = "cache of group ledger did not stop in time on alpha and was killed"
+KILLED = "processes had to be killed to stop cache of group ledger on alpha"
 
 
 async def test_the_operator_is_told_of_a_kill_and_not_of_a_clean_stop(tmp_path):

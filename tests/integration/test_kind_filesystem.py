@@ -97,6 +97,7 @@ def test_users_are_named_asked_and_killed_and_nobody_else(device: Path, tmp_path
         said = it.ok("stop")
         assert f"ending sh ({inside.pid}: works in {it.root})" in said
         assert f"killing sh ({inside.pid}" in said
+        assert said.splitlines()[-1].startswith("killed: pid")
         assert inside.wait(10) == -signal.SIGKILL
         assert around.poll() is None
     assert it.there() is None

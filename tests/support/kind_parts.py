@@ -174,7 +174,7 @@ def filesystem(folder: Path) -> Iterator[Part]:
         stack.callback(writer.wait)
         stack.callback(writer.kill)
         run("umount", "--lazy", point)
-        return lambda: block_device.held(str(device))
+        return lambda: block_device.held(block_device.number(str(device)))
 
     with loop_device(image) as device, cleared(folder), contextlib.ExitStack() as stack:
         yield Part(

@@ -180,8 +180,8 @@ def _busy(signal: SignalSummary) -> bool:
 def kills(group: GroupStatus, *, incident: str = "", node: str = "") -> list[str]:
     """A sentence for each last stop of the group that had to kill; or of one incident or node."""
     return [
-        f"{', '.join(kill.resources)} of group {group.group} did not stop in time on {where} and "
-        "was killed: check its data, and raise `stop_timeout` if it needs longer"
+        f"processes had to be killed to stop {', '.join(kill.resources)} of group {group.group} on "
+        f"{where}: check the data, and raise `stop_timeout` if they need longer"
         for where, kill in group.kills.items()
         if incident in ("", kill.incident) and node in ("", where)
     ]

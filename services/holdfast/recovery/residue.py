@@ -72,7 +72,7 @@ def _users(device: Device, table: list[Mount]) -> Iterator[str]:
     elif not device.exclusive:
         if writers := block_device.writers(device.number):
             yield f"pid {', '.join(map(str, writers[:20]))} still has {path} open for writing"
-    elif block_device.number(path) == device.number and block_device.held(path):
+    elif block_device.held(device.number):
         yield f"the file system on {path} is still in use: unmounted lazily, or in a namespace"
 
 

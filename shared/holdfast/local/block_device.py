@@ -4,6 +4,7 @@ import contextlib
 import errno
 import os
 import stat
+import threading
 from pathlib import Path
 
 _BY_NUMBER = Path("/sys/dev/block")
@@ -33,10 +34,27 @@ def node(device: str) -> str:
     return "/dev/" + (_BY_NUMBER / device).resolve().name.replace("!", "/")
 
 
-def held(path: str) -> bool:
+def open_reading(device: str, flags: int) -> int:
+    """Open the device, whatever has become of its names. May hang. Raises OSError."""
+    flags |= os.O_RDONLY | os.O_CLOEXEC
+    if number(named := node(device)) == device:
+        return os.open(named, flags)
+    made = f"/dev/.holdfast-{threading.get_native_id()}"  # /run is mounted without devices
+    try:
+        os.mknod(made, stat.S_IFBLK | 0o600, os.makedev(*map(int, device.split(":"))))
+    except OSError as error:
+        raise PermissionError(errno.EPERM, f"no device file can be made: {error}") from error
+    try:
+        return os.open(made, flags)
+    finally:
+        with contextlib.suppress(OSError):
+            os.unlink(made)
+
+
+def held(device: str) -> bool:
     """Whether a file system, or anything else, has the device for itself. May hang."""
     try:
-        os.close(os.open(path, os.O_RDONLY | os.O_EXCL | os.O_CLOEXEC))
+        os.close(open_reading(device, os.O_EXCL))
     except OSError as error:
         return error.errno == errno.EBUSY
     return False

@@ -7,6 +7,8 @@ from pathlib import Path
 from typing import BinaryIO
 
 MAX_BYTES = 1024 * 1024
+KILLED = "killed:"
+"""How the last line of a stop command begins that had to kill."""
 
 
 def open_log(log: Path) -> BinaryIO:

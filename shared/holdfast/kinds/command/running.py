@@ -24,7 +24,7 @@ from holdfast.kinds.base import (
 from holdfast.kinds.command.section import CommandResource
 from holdfast.local import cgroup
 from holdfast.local.cgroup import Cgroup
-from holdfast.local.child_log import last_line, size
+from holdfast.local.child_log import KILLED, last_line, size
 from holdfast.local.environment import of_resource
 from holdfast.workloads import footprint, logins, processes
 from holdfast.workloads.children import Child
@@ -130,7 +130,7 @@ class CommandKind:
     async def stop(self, action: RunAction) -> Stopped:
         """By its commands. What they leave running is part of its footprint."""
         stopped = await self.by_commands(action)
-        killed = self._dead_man.drop(action.known.token)
+        killed = self._dead_man.drop(action.known.token) or stopped.killed
         return Stopped(found=stopped.found or killed, killed=killed)
 
     async def footprint(self, known: ResourceState) -> Footprint:
@@ -160,13 +160,14 @@ class CommandKind:
             return Stopped(found=False)
         found = answer is Answer.RUNNING or (known.may_run and answer is not Answer.STOPPED)
         code, how = await self._run(self._config.stop, action, deadline - clock.monotonic())
+        killed = last_line(self._log, self._before).startswith(KILLED)
         doubted = self.may_be_half_up and known.may_run and code not in {0, *self.cannot_stop}
         pause = ASK_AGAIN
         while True:
             left = deadline - clock.monotonic()
             answer, said = await self._ask(action, max(left, LAST_LOOK))
             if answer is Answer.STOPPED and not doubted:
-                return Stopped(found=found)
+                return Stopped(found=found, killed=killed)
             if code is not None and code != 0:
                 # It said that it did not do it.
                 failed = RunsOn if answer is Answer.RUNNING else ActionFailed

@@ -12,6 +12,7 @@ from holdfast.kinds.filesystem import notes, origin, remains
 from holdfast.kinds.filesystem.disk import Disk
 from holdfast.kinds.filesystem.mounts import NETWORK, Mount
 from holdfast.kinds.filesystem.task import Task
+from holdfast.local import block_device
 
 SECTOR = 4096
 _NEVER_WRITABLE = ("squashfs", "erofs", "iso9660", "cramfs")
@@ -79,7 +80,7 @@ def look(task: Task) -> tuple[Answer, str]:
 
 def _read(disk: str) -> None:
     """A sector from the disk itself, past every cache. Raises OSError."""
-    fd = remains.open_disk(disk, os.O_DIRECT)
+    fd = block_device.open_reading(disk, os.O_DIRECT)
     try:
         with mmap.mmap(-1, SECTOR) as room:
             os.preadv(fd, [room], 0)

@@ -4,18 +4,14 @@ Its own mount is only the first: there may be bind mounts of it, copies in other
 and users of a mount that was unmounted lazily.
 """
 
-import contextlib
-import errno
-import os
-import stat
 from collections.abc import Sequence
 from dataclasses import dataclass
-from pathlib import Path
 
 from holdfast.kinds.filesystem import mounts, notes, origin, users
 from holdfast.kinds.filesystem.mounts import NETWORK, Mount
 from holdfast.kinds.filesystem.notes import Note, Seen
 from holdfast.kinds.filesystem.task import Task
+from holdfast.local import block_device
 
 _SHARED = (*NETWORK, "btrfs")
 """Types whose independent mounts of different folders have one device number."""
@@ -77,7 +73,7 @@ def busy(note: Note) -> str:
     if notes.unmounting(note):
         return f"process {note.pid} is still unmounting it"
     if disk := disk_of(note):
-        return f"the kernel has not let go of {note.device}" if _held(disk) else ""
+        return f"the kernel has not let go of {note.device}" if block_device.held(disk) else ""
     return "it was unmounted lazily, and is still in use" if lazy_users(note) else ""
 
 
@@ -92,30 +88,3 @@ def lazy_users(note: Note) -> list[users.User]:
 def disk_of(note: Note) -> str:
     """`major:minor` of the noted disk, or "". An earlier version noted only its path."""
     return note.disk or origin.block(note.device)
-
-
-def open_disk(disk: str, flags: int) -> int:
-    """Open a block device by its number, whatever has become of its names. Raises OSError."""
-    flags |= os.O_RDONLY | os.O_CLOEXEC
-    named = f"/dev/{Path('/sys/dev/block', disk).resolve().name}"
-    if origin.block(named) == disk:
-        return os.open(named, flags)
-    node = f"/dev/.holdfast-{os.getpid()}"  # not in /run, which is mounted without devices
-    try:
-        os.mknod(node, stat.S_IFBLK | 0o600, os.makedev(*map(int, disk.split(":"))))
-    except OSError as error:
-        raise PermissionError(errno.EPERM, f"no device file can be made: {error}") from error
-    try:
-        return os.open(node, flags)
-    finally:
-        with contextlib.suppress(OSError):
-            os.unlink(node)
-
-
-def _held(disk: str) -> bool:
-    """Whether a file system, or anything else, has a disk for itself."""
-    try:
-        os.close(open_disk(disk, os.O_EXCL))
-    except OSError as error:
-        return error.errno == errno.EBUSY
-    return False

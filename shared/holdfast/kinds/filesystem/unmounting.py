@@ -15,6 +15,7 @@ from holdfast.kinds.filesystem.programs import last, run, say
 from holdfast.kinds.filesystem.remains import Placed
 from holdfast.kinds.filesystem.task import Problem, Task
 from holdfast.kinds.filesystem.users import User, users
+from holdfast.local.child_log import KILLED
 from holdfast.structs import replace
 
 USES = 0.8
@@ -37,6 +38,8 @@ def stop(task: Task) -> None:
         Disk(task).detach()
     if note is not None:
         notes.forget(task)
+    if ending.killed:
+        say(f"{KILLED} pid {', '.join(map(str, sorted(ending.killed)))}")
 
 
 class _Ending:
@@ -48,6 +51,7 @@ class _Ending:
         self._until = time.monotonic() + span
         self._kill_at = time.monotonic() + ASKED * span
         self._asked = set[int]()
+        self.killed = set[int]()
 
     def unmount(self) -> None:
         """Take it out of the table of every namespace. Raises Problem: it is in use."""
@@ -105,7 +109,7 @@ class _Ending:
             if not one.spared and (kill or one.pid not in self._asked):
                 say(f"{'killing' if kill else 'ending'} {one}")
                 _send(one, signal.SIGKILL if kill else signal.SIGTERM)
-                self._asked.add(one.pid)
+                (self.killed if kill else self._asked).add(one.pid)
 
     def _umount(self, there: Mount) -> str:
         """Never given up: it may take effect for as long as it lives."""
