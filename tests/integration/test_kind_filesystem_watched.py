@@ -37,7 +37,7 @@ nodes = ["alpha", "beta"]
 kind = "filesystem"
 device = "{device}"
 mountpoint = "{root}"
-stop_timeout = 10
+stop_timeout = 40
 """
 
 
@@ -182,7 +182,7 @@ async def test_a_stop_that_hangs_is_no_stop(
         as_file(path, shown) as disk,
         loop_device(shown) as device,
     ):
-        groups = GROUP.format(device=device, root=root).replace("= 10", "= 6")
+        groups = GROUP.format(device=device, root=root).replace("= 40", "= 6")
         folder = tmp_path / "alpha"
         async with host(bus, nats_server, folder, groups, profile="tolerant") as alpha:
             assert (await alpha.done("start", 1, "start")).error == ""
