@@ -247,3 +247,16 @@ async def test_a_switch_that_answers_for_a_former_owner_is_not_believed(service,
     ip(f"-n {former} address add {service} dev former{' nodad' if ':' in service else ''}")
     with pytest.raises(ActionFailed, match=f"the machine with {mac}"):
         await it.start(ACTION)
+
+
+async def test_an_address_that_is_away_has_longer_than_a_link_that_is_down(monkeypatch):
+    monkeypatch.setattr(watch, "LINK_BACK_WITHIN", 0.0)
+    monkeypatch.setattr(watch, "PUT_BACK_WITHIN", 600.0)
+    seen, watcher = [], watch.make(AddressResource(address=SERVICE), RUNNING)
+    watching = asyncio.create_task(watcher.run(lambda health, _: seen.append(health)))
+    await until(lambda: bool(seen))
+    assert set(seen) == {Health.DEGRADED}
+    ip("link set lan0 down")
+    add(SERVICE)
+    await until(lambda: seen[-1] is Health.FAILED)
+    await end(watching)
