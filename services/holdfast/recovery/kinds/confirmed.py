@@ -26,7 +26,7 @@ from holdfast.workloads.launcher import LATE
 from holdfast.workloads.termination import NotEnded, terminate
 
 TRACE_WITHIN = 0.5
-"""Seconds by which a manager that hangs may delay a stop."""
+"""Seconds by which a manager that hangs may delay the beginning of a stop."""
 LAST_GRACE = 1.5
 """Seconds that leftovers get even if the manager has used up the stop's time."""
 RELEASED_WITHIN = 3.0
@@ -64,7 +64,7 @@ class ConfirmedKind:
         try:
             await self._tracker.trace(known, TRACE_WITHIN)
             stopped = await self._kind.stop(action)
-            await self._tracker.trace(known, TRACE_WITHIN)
+            await self._tracker.trace(known)
             footprint = self._tracker.footprint
             deadline = began + min(action.timeout, stopped.within)
             found, killed = await _end_processes(footprint, deadline)

@@ -7,6 +7,7 @@ from dataclasses import dataclass
 from holdfast.kinds.filesystem import mounts, origin
 from holdfast.kinds.filesystem.disk import LINKS
 from holdfast.kinds.filesystem.section import FilesystemResource
+from holdfast.local import block_device
 
 _IGNORE_NOAUTO = (
     "x-systemd.automount",
@@ -73,4 +74,4 @@ def _disk(source: str) -> str:
     path = origin.path_of(source)
     if not path.startswith("/dev/") or "\0" in path:  # any other path might hang
         return ""
-    return "" if os.path.isdir(path) else origin.block(path) or os.path.realpath(path)
+    return "" if os.path.isdir(path) else block_device.number(path) or os.path.realpath(path)

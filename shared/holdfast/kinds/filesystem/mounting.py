@@ -8,6 +8,7 @@ from holdfast.kinds.filesystem import checking, content, mounts, notes, origin
 from holdfast.kinds.filesystem.disk import Disk
 from holdfast.kinds.filesystem.programs import last, run, say
 from holdfast.kinds.filesystem.task import BIND, Problem, Task
+from holdfast.local import block_device
 
 _MOST_NAMES = 3
 _DAMAGED = "structure needs cleaning"
@@ -25,7 +26,7 @@ def start(task: Task) -> None:
             raise Problem(f"{device} is not there on this node: is its disk connected?")
     hidden = _make_room(task.mountpoint)
     type = task.type
-    if number := origin.block(device):
+    if number := block_device.number(device):
         if other := next((one for one in mounts.read() if one.device == number), None):
             raise Problem(f"{device} is mounted at {other.point} already: unmount it there")
         type = _ready(task, device, hidden)
@@ -57,7 +58,7 @@ def _mounted_already(task: Task) -> bool:
 
 def _announce(task: Task, device: str) -> None:
     """Note the disk before it is mounted, for the stop after a start that is ended halfway."""
-    disk = origin.block(device)
+    disk = block_device.number(device)
     with notes.locked(task):
         notes.keep(task, notes.Note(device=device if disk else "", name=task.name, disk=disk))
 

@@ -6,7 +6,6 @@ vanish or lead to another disk while the mount lasts.
 
 import contextlib
 import os
-import stat
 from collections.abc import Sequence
 
 from holdfast.kinds.filesystem import mounts, notes
@@ -14,6 +13,7 @@ from holdfast.kinds.filesystem.disk import Disk
 from holdfast.kinds.filesystem.mounts import Mount
 from holdfast.kinds.filesystem.notes import Note, Seen
 from holdfast.kinds.filesystem.task import Task
+from holdfast.local import block_device
 from holdfast.structs import replace
 
 _TAGS = {tag: f"/dev/disk/by-{tag.lower()}/" for tag in ("UUID", "LABEL", "PARTUUID", "PARTLABEL")}
@@ -93,23 +93,12 @@ def _is_named(task: Task, mount: Mount) -> bool:
     wanted = path_of(task.device)
     if not is_local(wanted):
         return mount.source.rstrip("/") == wanted.replace("\\", "/").rstrip("/")
-    number = block(wanted)
+    number = block_device.number(wanted)
     return _disk(mount) == number if number else mount.source in (wanted, os.path.realpath(wanted))
-
-
-def block(path: str) -> str:
-    """`major:minor` of a block device; "" if there is none."""
-    try:
-        about = os.stat(path)
-    except OSError:
-        return ""
-    if not stat.S_ISBLK(about.st_mode):
-        return ""
-    return f"{os.major(about.st_rdev)}:{os.minor(about.st_rdev)}"
 
 
 def _disk(mount: Mount) -> str:
     """`major:minor` of a mount's block device, or "". btrfs has a number of its own instead."""
     if not mount.device.startswith("0:"):
         return mount.device
-    return block(mount.source) if is_local(mount.source) else ""
+    return block_device.number(mount.source) if is_local(mount.source) else ""

@@ -87,4 +87,4 @@ def lazy_users(note: Note) -> list[users.User]:
 
 def disk_of(note: Note) -> str:
     """`major:minor` of the noted disk, or "". An earlier version noted only its path."""
-    return note.disk or origin.block(note.device)
+    return note.disk or block_device.number(note.device)
