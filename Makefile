@@ -68,6 +68,7 @@ soak-part: $(STAMP)
 # One test on a whole cluster from each file that has only `chaos` tests, the longest first.
 CHAOS_PART := $(addprefix tests/integration/test_, \
 	rolling_restart.py \
+	kind_systemd.py::test_units_are_started_watched_and_stopped[systemd_stops.py] \
 	lost_records.py \
 	volume_failover.py::test_the_host_is_killed_and_returns \
 	backup.py::test_a_cluster_that_is_gone_is_set_up_again_with_its_keys \

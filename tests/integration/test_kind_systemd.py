@@ -11,7 +11,7 @@ from tests.lab.system_container import SystemContainer
 from tests.support import container_engine, systemd_boot
 
 pytestmark = [pytest.mark.chaos, pytest.mark.timeout(600)]
-PYTEST = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider"]
+PYTEST = [sys.executable, "-m", "pytest", "-q", "-p", "no:cacheprovider", "--tb=short"]
 
 
 @pytest.mark.parametrize("tests", ["systemd_units.py", "systemd_kind.py", "systemd_stops.py"])
