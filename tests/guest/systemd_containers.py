@@ -12,7 +12,8 @@ from tests.support.waiting import until
 __all__ = ["resource"]
 
 DOCKER = shutil.which("docker")
-RUN = f"{DOCKER} run --network none"
+RUN = f"{DOCKER} run --network none --privileged"  # within a container, no device can be denied
+AS_RUN = {"NetworkMode": "none", "Privileged": True}
 ONCE = "Type=oneshot\nRemainAfterExit=yes"
 SERVICES = {
     "named": f"Environment=NAME=shop\nExecStart={RUN} --rm --name ${{NAME}} {IMAGE} {WORKER}",
@@ -27,7 +28,7 @@ def engine(tmp_path_factory):
     with own_engine(tmp_path_factory.mktemp("engine")) as started:
         Path("/run/docker.sock").unlink(missing_ok=True)
         Path("/run/docker.sock").symlink_to(started.socket)
-        started.make("bystander", ["sleep", "1000"], HostConfig={"NetworkMode": "none"})
+        started.make("bystander", ["sleep", "1000"], HostConfig=AS_RUN)
         started.act("start", "bystander")
         yield started
 

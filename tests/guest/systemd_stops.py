@@ -72,6 +72,8 @@ SET_UPS = {
         "KillMode=process"
     },
     "kill-mode-none": {"none.service": f"[Service]\nExecStart={WORKER}\nKillMode=none"},
+    "confined": {"jail.service": f"[Service]\nExecStart={WORKER}\nTemporaryFileSystem=/run"},
+    "escaped-name": {r"a\x2db.service": f"[Service]\nExecStart={WORKER}\nUser=nobody"},
     "no-sigkill": {"maria.service": f"[Service]\n{DEAF}\nSendSIGKILL=no\nTimeoutStopSec=1"},
     "umbrella": {
         "db.service": f"[Unit]\nWants=db@main.service\n{UMBRELLA}",

@@ -15,7 +15,7 @@ from pyroute2 import AsyncIPRoute
 from holdfast.events.fields import Health
 from holdfast.kinds.address.changes import changes
 from holdfast.kinds.address.kind import AddressKind, obstacle
-from holdfast.kinds.address.network import Link, Network, present
+from holdfast.kinds.address.network import Link, Network
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.address.watch import make
 from holdfast.kinds.base import ActionFailed, ResourceState, RunAction, Trial, Unable
@@ -24,7 +24,7 @@ from holdfast.recovery.returns import Returns
 from tests.support.buses import MakeBus
 from tests.support.hands_host import PATIENCE, host
 from tests.support.nats import NatsServer
-from tests.support.network_namespace import neighbours
+from tests.support.network_namespace import neighbours, present
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root for a network of its own")

@@ -13,11 +13,12 @@ from pyroute2.netlink.exceptions import NetlinkDumpInterrupted
 from holdfast.events.fields import Health
 from holdfast.kinds.address import keeper, neighbours, network, watch
 from holdfast.kinds.address.kind import AddressKind, missing
-from holdfast.kinds.address.network import anywhere, present, remove_now
+from holdfast.kinds.address.network import anywhere, remove_now
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.base import ActionFailed, ResourceState, RunAction, Unable
 from holdfast.local.stopping import end
 from tests.support.network_namespace import neighbours as machines
+from tests.support.network_namespace import present
 from tests.support.waiting import until
 from tests.volumes.tools import need, run
 

@@ -6,6 +6,8 @@ from uuid import uuid4
 
 from pyroute2 import IPRoute, netns
 
+from holdfast.kinds.address.network import anywhere
+
 NO_DAD = 0x02
 """IFA_F_NODAD: an IPv6 address that can be used at once."""
 
@@ -41,3 +43,8 @@ def neighbours(here: list[str], there: list[str]) -> Iterator[str]:
     finally:
         for name in names:
             netns.remove(name)
+
+
+def present(address):
+    """Where this machine has an address as a service address, not as its own."""
+    return [one for one in anywhere(address) if one.marked]

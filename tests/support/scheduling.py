@@ -3,7 +3,7 @@
 import contextlib
 from pathlib import Path
 
-LEASE_HOLDER = -10
+LEASE_HOLDER = -3
 """Nice value of a service that must restart within its lease while other tests boot clusters."""
 
 

@@ -183,11 +183,6 @@ def anywhere(wanted: str) -> list[Held]:
     return _in_thread(lambda network: network.where(wanted))
 
 
-def present(wanted: str) -> list[Held]:
-    """Where an address is as a service address, not as the host's own. Raises OSError."""
-    return [one for one in anywhere(wanted) if one.marked]
-
-
 def remove_now(wanted: str, *, unmarked: bool = False) -> None:
     """Take a service address off every interface, from any thread. Raises OSError.
 

@@ -21,12 +21,12 @@ _DROP_IN = """\
 [Unit]
 AssertPathExists={mark}
 """
-# systemd 257 skips assertions at a restart by `Restart=`, but not this condition.
 _OF_SERVICE = """\
 [Service]
-ExecCondition=+test -e {mark}
 Environment={variable}={tag}
 """
+# systemd 257 skips assertions at a restart by `Restart=`, but not this condition.
+_CONDITION = "ExecCondition=+/usr/bin/test -e {mark}\n"
 _STOP_TIME = """\
 # Made by Holdfast from `stop_timeout` of {owner} in the cluster file.
 [Service]
@@ -42,18 +42,17 @@ class Guard:
         self._file = units / f"{unit}.d" / "50-holdfast.conf"
         self._mark = marks / unit
 
-    @property
-    def text(self) -> str:
-        """What the drop-in says."""
-        text = _DROP_IN.format(unit=self._unit, mark=self._mark)
-        if not self._unit.endswith(".service"):
-            return text
-        mark, tag = str(self._mark).replace("\\", "\\\\"), logins.tag(self._unit)
-        return text + _OF_SERVICE.format(mark=mark, variable=logins.VARIABLE, tag=tag)
+    def install(self, *, confined: bool) -> bool:
+        """Make the drop-in; whether it is new, so that systemd must be told. Raises OSError.
 
-    def install(self) -> bool:
-        """Make the drop-in; whether it is new, so that systemd must be told. Raises OSError."""
-        return _write(self._file, self.text)
+        `confined`: the unit's commands may not see the mark, not even with full privileges.
+        """
+        text = _DROP_IN.format(unit=self._unit, mark=self._mark)
+        if self._unit.endswith(".service"):
+            text += _OF_SERVICE.format(variable=logins.VARIABLE, tag=logins.tag(self._unit))
+            if not confined:
+                text += _CONDITION.format(mark=str(self._mark).replace("\\", "\\\\"))
+        return _write(self._file, text)
 
     def limit_stop(self, owner: str, seconds: float | None) -> bool:
         """Give a service the stop time of the resource `owner`, or with None its own again.

@@ -179,11 +179,12 @@ class SystemdKind:
             if units[0].loaded != "loaded":
                 return units
             self._guards = {name: Guard(name) for name in self._guardable(units)}
+            confined = {self._unit if u is units[0] else u.name for u in units if u.confined}
             try:
-                for guard in self._guards.values():
+                for name, guard in self._guards.items():
                     if self._allowed:
                         guard.allow()
-                    self._reload_due |= guard.install()
+                    self._reload_due |= guard.install(confined=name in confined)
                     self._reload_due |= guard.limit_stop(self._unit, self._stop_timeout)
             except OSError as error:
                 raise _not_root(error) from error

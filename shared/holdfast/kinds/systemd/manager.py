@@ -54,6 +54,8 @@ class Unit:
     """Whether a condition kept it from starting."""
     accepts: bool = False
     """Whether it is a socket that starts a service for each connection."""
+    confined: bool = False
+    """Whether its commands have another root, or folders that hide the host's."""
     slice: str = ""
     stop_within: float = 0.0
     """`TimeoutStopSec=`, in seconds; 0 if it has none."""
@@ -115,6 +117,7 @@ class Manager:
             daemon=values["Id"].endswith(".service") and values.get("Type") != "oneshot",
             skipped=bool(values["ConditionTimestamp"]) and not values["ConditionResult"],
             accepts=values.get("Accept", False),
+            confined=any(map(values.get, ("RootDirectory", "RootImage", "TemporaryFileSystem"))),
             slice=values.get("Slice", ""),
             stop_within=values.get("TimeoutStopUSec", 0) / 1e6,
             kills=values.get("SendSIGKILL", True) and values.get("KillMode") != "none",
