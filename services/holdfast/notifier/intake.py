@@ -6,6 +6,7 @@ that work goes on. If this notifier ends, the server gives the message to the ne
 """
 
 import asyncio
+import contextlib
 import dataclasses
 import logging
 from collections.abc import Callable
@@ -67,6 +68,8 @@ class Intake:
         self._at_work = False
         self._unread: JetStreamContext.PullSubscription | None = None
         """Of a work that was ended: what had come by then, nobody has seen."""
+        self._fetch: asyncio.Task[list[Msg]] | None = None
+        """Until its messages are taken. It outlives the work: cancelled, it drops what it has."""
 
     async def run(self) -> None:
         """Take events until cancelled; waits for the stream and comes back after every loss."""
@@ -113,12 +116,16 @@ class Intake:
     async def _rest(self) -> list[Msg]:
         if self._unread is None or not self._bus.connected:
             return []
+        rest: list[Msg] = []
         try:
-            return await self._unread.fetch(2 * BATCH, timeout=REST_WITHIN)
-        except TimeoutError:
-            return []
+            if self._fetch is not None:
+                with contextlib.suppress(TimeoutError):
+                    rest += await asyncio.wait_for(self._fetch, REST_WITHIN)
+            with contextlib.suppress(TimeoutError):
+                rest += await self._unread.fetch(2 * BATCH, timeout=REST_WITHIN)
         finally:
             await self._unread.unsubscribe()
+        return rest
 
     async def _consume(self) -> None:
         js = self._bus.jetstream(timeout=FETCH_TIMEOUT)
@@ -132,8 +139,10 @@ class Intake:
             while self._bus.connected:
                 for held in self._gate.look(_now()):
                     self._take(held)
+                self._fetch = asyncio.create_task(subscription.fetch(there, timeout=FETCH_TIMEOUT))
+                self._fetch.add_done_callback(lambda done: done.cancelled() or done.exception())
                 try:
-                    messages = await subscription.fetch(there, timeout=FETCH_TIMEOUT)
+                    messages = await asyncio.shield(self._fetch)
                 except TimeoutError:  # nats-py raises its own or asyncio's
                     there = 1
                     continue
@@ -143,6 +152,7 @@ class Intake:
                     continue
                 there = max(1, min(BATCH, messages[-1].metadata.num_pending or 0))
                 await self._close_gate(js, messages)
+                self._fetch = None
                 for message in messages:
                     number = message.metadata.sequence.stream
                     for next_ in self._gate.take(number, message, again=_again(message)):
