@@ -29,33 +29,39 @@ settings.load_profile("holdfast")
 CLEAN_UP = 240
 """Seconds for the clean-up of a test, above what its own deadlines add up to."""
 
+LANES = {
+    "test_docs.py": "first",
+    "test_adoption.py": "first",
+    "test_told_to_others.py": "first",
+    "test_trace_of_a_failover.py": "first",
+    "test_cannot_start.py": "first",
+    "test_up.py": "second",
+    "test_failover_kills.py": "second",
+    "test_bad_input.py": "second",
+    "test_try.py": "second",
+}
+"""Files that boot whole clusters. Each lane has one worker: more than two clusters at a time starve
+each other, and then also take longer in sum."""
 LONG = (
-    "test_docs.py",
+    *LANES,
     "test_seeds_1.py",
-    "test_up.py",
     "test_seeds_2.py",
     "test_seeds_3.py",
     "test_seeds_4.py",
-    "test_failover_kills.py",
-    "test_bad_input.py",
     "test_recovery.py",
     "test_recovery_changed.py",
-    "test_adoption.py",
     "test_kinds.py",
     "test_recovery_retired.py",
     "test_volume_membership.py",
     "test_volume_founding.py",
     "test_volumes.py",
     "test_subscribers.py",
-    "test_told_to_others.py",
-    "test_trace_of_a_failover.py",
     "test_data_path_replicated.py",
     "test_kind_filesystem_watched.py",
     "test_service.py",
     "test_recovery_hung.py",
     "test_recovery_watchdog.py",
     "test_members.py",
-    "test_try.py",
     "test_lease_model.py",
 )
 """Files that take longest, in the order in which they are handed out to workers."""
@@ -64,6 +70,9 @@ LONG = (
 def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--order", type=int, metavar="SEED", help="shuffle the files, and the tests of each file"
+    )
+    parser.addoption(
+        "--lanes", action="store_true", help="with --dist loadgroup: two whole clusters at most"
     )
 
 
@@ -76,11 +85,15 @@ def pytest_configure(config: pytest.Config) -> None:
         set_session_nice(os.getpid(), os.nice(0))
 
 
+@pytest.hookimpl(tryfirst=True)  # xdist reads the groups in the same hook
 def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item]) -> None:
     """The long files first, or the order of a seed, which is the same for any subset of tests.
 
     The tests of a file stay together, so that they share their module's fixtures.
     """
+    if config.getoption("lanes"):
+        for item in items:
+            item.add_marker(pytest.mark.xdist_group(LANES.get(item.path.name, item.path.stem)))
     seed = config.getoption("order")
     if seed is None:
         order = {name: number for number, name in enumerate(LONG)}
@@ -91,6 +104,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
         return Random(f"{seed}/{name}").random()
 
     items.sort(key=lambda item: (draw(item.nodeid.partition("::")[0]), draw(item.nodeid)))
+    items.sort(key=lambda item: item.path.name not in LANES)
 
 
 def pytest_collection_finish() -> None:
