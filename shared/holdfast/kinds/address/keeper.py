@@ -121,9 +121,8 @@ class Keeper:
             changed = await news.next(timeout=left)
             if changed is None or self.place is None or not settled:
                 return
-            if (changed.index if isinstance(changed, Link) else changed.link) == self.place[
-                0
-            ].index:
+            index = changed.index if isinstance(changed, Link) else changed.link
+            if index == self.place[0].index:
                 return
 
 
