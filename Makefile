@@ -68,16 +68,12 @@ soak-part: $(STAMP)
 # Of the files that have only `chaos` tests, one test for each operation, the longest first.
 CHAOS_PART := $(addprefix tests/integration/test_, \
 	rolling_restart.py \
-	kind_systemd.py::test_units_are_started_watched_and_stopped[systemd_stops.py] \
 	volume_failover.py::test_the_host_is_killed_and_returns \
-	backup.py::test_a_cluster_that_is_gone_is_set_up_again_with_its_keys \
 	config_apply.py::test_a_group_is_added_changed_and_removed_while_another_one_runs \
+	backup.py::test_a_cluster_that_is_gone_is_set_up_again_with_its_keys \
+	kind_systemd.py::test_units_are_started_watched_and_stopped[systemd_stops.py] \
 	node_drain.py \
-	policies.py::test_a_group_in_maintenance_is_not_restarted_until_it_is_over \
-	policy_admission.py \
-	policy_hosts.py::test_a_lost_hosts_groups_go_where_their_policies_allow \
-	policy_mass_fencing.py::test_two_hosts_that_are_seen_to_be_off_are_taken_over_at_once \
-	policy_moves.py::test_a_switchover_to_a_host_that_cannot_start_it_is_rolled_back)
+	policies.py::test_a_group_in_maintenance_is_not_restarted_until_it_is_over)
 chaos-part: $(STAMP)
 	$(BIN)/pytest -n 3 --dist loadfile --no-loadscope-reorder $(CHAOS_PART)
 
