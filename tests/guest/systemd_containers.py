@@ -12,8 +12,7 @@ from tests.support.waiting import until
 __all__ = ["resource"]
 
 DOCKER = shutil.which("docker")
-RUN = f"{DOCKER} run --network none --privileged"  # within a container, no device can be denied
-AS_RUN = {"NetworkMode": "none", "Privileged": True}
+RUN = f"{DOCKER} run --network none"
 ONCE = "Type=oneshot\nRemainAfterExit=yes"
 SERVICES = {
     "named": f"Environment=NAME=shop\nExecStart={RUN} --rm --name ${{NAME}} {IMAGE} {WORKER}",
@@ -28,7 +27,7 @@ def engine(tmp_path_factory):
     with own_engine(tmp_path_factory.mktemp("engine")) as started:
         Path("/run/docker.sock").unlink(missing_ok=True)
         Path("/run/docker.sock").symlink_to(started.socket)
-        started.make("bystander", ["sleep", "1000"], HostConfig=AS_RUN)
+        started.make("bystander", ["sleep", "1000"], HostConfig={"NetworkMode": "none"})
         started.act("start", "bystander")
         yield started
 
@@ -41,13 +40,12 @@ async def test_the_container_ends_with_its_unit(engine, resource, name, by):
     await unit.start()
     await until(workers, within=WITHIN)
     if by == "lease":
-        await until(
-            lambda: any("docker" in one for one in unit.tracker.footprint.cgroups), within=WITHIN
-        )
+        await until(lambda: len(engine.ask("GET", "/containers/json")) == 2, within=WITHIN)
+        await unit.tracker.trace(unit.known)  # now, instead of at its next turn
         unit.restart_recovery()
         (first,) = workers()
         unit.end_lease()
-        await until(lambda: first not in workers(), within=WITHIN)
+        await until(lambda: first not in workers(), within=20)
     assert (await unit.stop()).killed
     assert not workers()
     assert [one["Names"] for one in engine.ask("GET", "/containers/json")] == [["/bystander"]]

@@ -22,7 +22,7 @@ mount -t overlay overlay -o lowerdir=/,upperdir=up,workdir=work root
 sh "$here/fresh-systemd" "$room/root"
 SYSTEMD_NSPAWN_TMPFS_TMP=0 exec systemd-nspawn --directory=root --register=no --keep-unit \
     --link-journal=no --resolv-conf=off --console=read-only --capability=CAP_NET_ADMIN "$@" \
-    --boot -- --unit=lab.service --show-status=no
+    --system-call-filter="@keyring bpf" --boot -- --unit=lab.service --show-status=no
 """
 _LIMITS = ("NOFILE", "MEMLOCK", "NPROC", "SIGPENDING")
 

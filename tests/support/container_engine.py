@@ -56,6 +56,8 @@ class OwnEngine:
         command += ["--iptables=false", "--ip-masq=false", "--shutdown-timeout=10"]
         command += ["--config-file", str(self.folder / "daemon.json")]
         (self.folder / "daemon.json").write_text("{}")
+        if Path("/run/systemd/container").exists():  # a machine of the lab
+            command += ["--bridge=none", "--storage-driver=vfs"]
         if self._live_restore:
             command.append("--live-restore")
         apart = ["unshare", "--net", "sh", "-c", 'ip link set lo up; exec "$@"', "apart"]
