@@ -52,6 +52,13 @@ def boot_id() -> str:
     return f"{kernel}.{process_start_ticks(1)}"
 
 
+def uptime() -> float | None:
+    """Seconds since the boot that `boot_id` names began; None for a simulated host."""
+    if os.environ.get("HOLDFAST_BOOT_ID"):
+        return None
+    return max(0.0, monotonic() - process_start_ticks(1) / os.sysconf("SC_CLK_TCK"))
+
+
 def process_start_ticks(pid: int) -> int:
     """Start time of a process in clock ticks since boot; with the pid it identifies a process.
 

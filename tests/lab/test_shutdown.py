@@ -1,4 +1,4 @@
-"""A reboot under a real systemd, with the shipped units: groups first, in order, and a goodbye."""
+"""A slow boot and a reboot under a real systemd, with the shipped units."""
 
 import re
 import sys
@@ -11,7 +11,7 @@ from tests.support.documents import ROOT
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(400)]
-LATER = {"storage", "drbd-graceful-shutdown", "guest", "machine-qemu", "docker-1"}
+LATER = {"nas", "storage", "drbd-graceful-shutdown", "guest", "machine-qemu", "docker-1"}
 
 
 async def test_a_reboot_stops_the_groups_in_order_and_says_so(tmp_path):

@@ -372,7 +372,7 @@ def last_pet_of_the_kernel_forgotten() -> Any:
 
 def mass_fencing_not_held() -> Any:
     """However many nodes fall silent, all of them are switched off."""
-    return patch.object(fencing, "restraint", lambda *_: "")
+    return patch.object(fencing, "restraint", lambda *_: None)
 
 
 def starts_without_its_watchdog() -> Any:

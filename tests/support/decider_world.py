@@ -154,6 +154,9 @@ class Host:
     stop_has_no_effect: bool = False
     was_valid: bool = False
     leaving: str = ""
+    booting: str = ""
+    booted: float | None = None
+    """When it booted, if its monitor says so."""
     watchdog: WatchdogReport | None = None
     looks: bool = False
     """Whether its hands know the question whether they could run a group, or stop it."""
@@ -548,6 +551,7 @@ class World:
             groups=list(self._managed(host).values()),
             watchdog=host.watchdog,
             leaving=host.leaving,
+            booting=host.booting,
             looks=host.looks,
             configuration=host.configuration,
             follows=host.follows,
@@ -563,7 +567,10 @@ class World:
         return {group: told for group, told in reports if (host.name, group) not in self.forgotten}
 
     def _monitor_beats(self, host: Host) -> None:
-        self._spread(host, MonitorPulse(node=host.name, boot=host.boot, now=self.now))
+        uptime = None if host.booted is None else self.now - host.booted
+        self._spread(
+            host, MonitorPulse(node=host.name, boot=host.boot, now=self.now, uptime=uptime)
+        )
 
     def _hears(self, host: Host, place: str) -> bool:
         """Whether a place hears a host; a copy has a cable of its own."""

@@ -8,6 +8,7 @@ import asyncio
 import subprocess
 from pathlib import Path
 
+from holdfast import clock
 from holdfast.bus.bus import Bus
 from tests.support.hands_host import PATIENCE
 from tests.support.nats import NatsServer, free_ports
@@ -49,6 +50,9 @@ service() { name=$1; shift; systemd-run -q --unit $name "$@" sh /run/told $name;
 scope() { name=$1; shift; systemd-run -q --scope --unit $name "$@" sh /run/told $name & }
 service storage -p Before=resource-agents-deps.target -p KillMode=mixed
 service drbd-graceful-shutdown -p KillMode=mixed
+systemd-run -q --no-block --unit nas -p Before=remote-fs.target -p Wants=remote-fs.target \
+    -p KillMode=mixed -p TimeoutStartSec=infinity \
+    -p ExecStartPre='sh -c "until test -e /run/mounted; do sleep 0.1; done"' sh /run/told nas
 scope guest -p Before=virt-guest-shutdown.target
 scope machine-qemu
 scope docker-1
@@ -89,9 +93,18 @@ async def main() -> None:
 
 
 async def scene(alpha: Unit) -> None:
-    """Start the group, and reboot."""
+    """Boot with a slow mount, start the group, and reboot."""
     await alpha.group("stopped")
     await alpha.leased()
+    assert "waits for remote-fs.target" in alpha.pulses[-1].booting, alpha.pulses[-1]
+    await asyncio.to_thread(systemctl, "kill", "--signal=KILL", "holdfast@recovery")
+    killed = clock.monotonic()
+    await until(lambda: alpha.pulses[-1].now > killed, within=PATIENCE, what="it is restarted")
+    await alpha.leased()
+    refused = await alpha.order("start", 1, "early")
+    assert "waits for remote-fs.target" in refused.error, refused
+    await asyncio.to_thread(Path("/run/mounted").touch)
+    await until(lambda: not alpha.pulses[-1].booting, within=PATIENCE, what="it has booted")
     await alpha.done("start", 1, "a")
     await alpha.group("active")
     say("it runs")

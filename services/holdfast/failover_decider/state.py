@@ -162,6 +162,8 @@ class NodeView(msgspec.Struct, frozen=True):
     """Since when this boot beats, holds its lease and has no complaints. 0: it is not well."""
     failures: tuple[Failure, ...] = ()
     """Of all its boots, the oldest first."""
+    booted: float | None = None
+    """When this boot began, if its monitor says so."""
 
     def copy(self, volume: str) -> VolumePulse | None:
         """What the node last said of its copy of a replicated volume."""

@@ -144,6 +144,7 @@ class Monitor:
             now=clock.monotonic(),
             signals=core.pulse_signals(self._state),
             machine=machine.described(),
+            uptime=clock.uptime(),
         )
         await self._rt.paths.beat(pulse, within=self._rt.timing.pulse_every)
 

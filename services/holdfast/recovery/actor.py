@@ -94,12 +94,13 @@ class Actor:
         recorder: Recorder,
         changed: Callable[[], None],
         suspended_until: Callable[[], float],
+        booted: asyncio.Event | None = None,
     ) -> None:
         """`changed` is called after each turn; `suspended_until`: see `core.decide`."""
         self.plan, self.state = plan, state
         self._executor, self._journal = executor, journal
         self._recorder, self._changed = recorder, changed
-        self._suspended_until = suspended_until
+        self._suspended_until, self._booted = suspended_until, booted
         self._inputs = inputs
         self._action: asyncio.Task[None] | None = None
         self._problem = ""
@@ -179,6 +180,8 @@ class Actor:
 
     async def _keep_looking(self) -> None:
         """Now and then, so that what was repaired or removed meanwhile is known."""
+        if self._booted is not None:
+            await self._booted.wait()  # until then a program may only seem to be missing
         while True:
             await self.readiness.refresh()
             with contextlib.suppress(TimeoutError):

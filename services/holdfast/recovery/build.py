@@ -41,11 +41,12 @@ class Builder:
         changed: Callable[[], None],
         suspended: Suspended,
         sockets: Callable[[], dict[str, str]],
+        booted: asyncio.Event | None = None,
     ) -> None:
         """`sockets`: where this node serves its volumes, by the cluster file in use."""
         self._bus, self._journal, self._dead_man = bus, journal, dead_man
         self._recorder, self._changed, self._suspended = recorder, changed, suspended
-        self._sockets = sockets
+        self._sockets, self._booted = sockets, booted
         self._addresses: dict[object, tuple[AddressResource, Kind]] = {}
         self._announcing: WeakSet[Announcing] = WeakSet()
         self._trackers: dict[str, list[Tracker]] = {}
@@ -83,6 +84,7 @@ class Builder:
             self._recorder,
             self._changed,
             lambda: self._suspended.until(plan.group),
+            self._booted,
         )
         resumed = self._resumed(plan, state, kinds, lease_lasts=lease_lasts)
         actor.tell(replace(resumed, alive=frozenset()) if known else resumed)

@@ -19,13 +19,14 @@ from holdfast.kinds.volume.served import sockets
 from holdfast.lease import electorate
 from holdfast.local.stopping import end
 from holdfast.recovery.actor import Actor
+from holdfast.recovery.booting import Booting
 from holdfast.recovery.build import Builder
 from holdfast.recovery.following import Follower
 from holdfast.recovery.groups import Groups
 from holdfast.recovery.journal import Journal
 from holdfast.recovery.leaseholder import LeaseHolder
 from holdfast.recovery.leaving import Leaving
-from holdfast.recovery.messages import LeaseEnded, OrderReceived
+from holdfast.recovery.messages import LeaseEnded, LookAgain, OrderReceived
 from holdfast.recovery.orders import NOT_ARMED, begins, refuse
 from holdfast.recovery.recorder import Recorder
 from holdfast.recovery.reporter import Reporter
@@ -85,6 +86,7 @@ class Hands:
         journal = Journal(rt.state)
         self._follower = Follower(self._dead_man, journal.logs)
         self._starting = 0
+        self._booting = Booting()
         self._last_pet: asyncio.TimerHandle | None = None
         config = rt.cluster.nodes[rt.place].watchdog
         self._watchdog = Watchdog(
@@ -121,6 +123,7 @@ class Hands:
             changed=self._group_changed,
             suspended=self._suspended,
             sockets=lambda: sockets(rt.cluster, rt.place, rt.state.parent),
+            booted=self._booting.over,
         )
         self._returns = Returns(rt.timing.suspect_after, builder.announce)
         self._lease.voted = self._returns.voted
@@ -128,6 +131,7 @@ class Hands:
         self._actors = self._reporter.actors = self._groups.actors
         self._leaving = Leaving(rt, self._actors, self._recorder.record, self._reporter.changed.set)
         self._reporter.leaving = lambda: self._leaving.reason
+        self._reporter.booting = lambda: self._booting.reason
         self._roles = Roles(rt, self._actors, self._lease, self._recorder)
         self._surveyor = Surveyor(Host(rt.place, rt.boot))
         rt.reconfigured = self._reconfigured
@@ -138,8 +142,12 @@ class Hands:
         """Work until stopping."""
         self._rt.paths.start(self._rt.spawn)
         self._groups.run()
+        self._rt.before_stopping = self._leaving.before_the_end
+        lease = self._rt.spawn(self._lease.run(), "lease")
+        await self._booting.look()  # before the first pulse and the first order
         tasks = [
-            self._rt.spawn(self._lease.run(), "lease"),
+            lease,
+            self._rt.spawn(self._booting.wait(self._booted), "boot"),
             self._rt.spawn(self._reporter.run_pulse(), "pulse"),
             self._rt.spawn(self._reporter.run_watch(), "watch"),
             self._rt.spawn(self._reporter.run_lease(), "lease of volumes"),
@@ -148,7 +156,6 @@ class Hands:
             self._rt.spawn(self._roles.answer(), "answers to load balancers"),
             self._rt.spawn(names.keep_known(lambda: self._rt.cluster, self._rt.place), "names"),
         ]
-        self._rt.before_stopping = self._leaving.before_the_end
         await self._rt.stopping.wait()
         await self._groups.end()
         await end(*tasks)
@@ -195,7 +202,9 @@ class Hands:
         received = OrderReceived(order, self._lease.tenure.act_until, unarmed, leaving)
         # Only for what would begin: nobody disarms what a refused order armed on an idle node.
         if not leaving and begins(actor.plan, actor.state, received, monotonic()):
-            unguarded = self._watchdog.arm(self._lease.valid_until, monotonic(), owns=self._owns())
+            unguarded = self._booting.reason or self._watchdog.arm(
+                self._lease.valid_until, monotonic(), owns=self._owns()
+            )
             received = replace(received, unguarded=unguarded)
         # Counted until the group itself says that it starts: else the watchdog had no reason.
         self._starting += 1
@@ -215,6 +224,13 @@ class Hands:
             actor.state.work is not None or not actor.state.all_stopped()
             for actor in self._actors.values()
         )
+
+    def _booted(self) -> None:
+        """What could not be probed while the machine was booting may answer now."""
+        for actor in self._actors.values():
+            if actor.state.phase == "unknown" and actor.state.action == 0:
+                actor.tell(LookAgain())
+        self._reporter.changed.set()
 
     def _reconfigured(self) -> None:
         """The cluster file is another one now."""

@@ -45,6 +45,8 @@ class Reporter:
         self.actors: Mapping[str, Actor] = {}
         self.leaving: Callable[[], str] = str
         """Why nothing is started here any more; empty: all is as ever."""
+        self.booting: Callable[[], str] = str
+        """What the boot of the machine still waits for."""
         self.changed = asyncio.Event()
         self._watch_changed = asyncio.Event()
         self._watched: list[WatchedResource] = []
@@ -115,6 +117,7 @@ class Reporter:
             looks=True,
             follows=True,
             leaving=self.leaving(),
+            booting=self.booting(),
             configuration=self._rt.configuration,
             configuration_problem=self._rt.following.problem[:1000],
             lease_until=self._lease.valid_until,

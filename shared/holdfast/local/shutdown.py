@@ -36,7 +36,7 @@ async def under_way(*, asked_to_end: bool = False) -> bool:
     if said:
         return _holds_our_boot(Path(said))
     patience = ANSWER_AT_THE_END_WITHIN if asked_to_end else ANSWER_WITHIN
-    return _on_systemd() and await _systemd_says(patience) == "stopping"
+    return await systemctl("is-system-running", patience=patience) == "stopping"
 
 
 def _on_systemd() -> bool:
@@ -51,13 +51,15 @@ def _holds_our_boot(file: Path) -> bool:
         return False
 
 
-async def _systemd_says(patience: float) -> str:
-    """`systemctl is-system-running`, which needs no message bus; empty if it does not answer."""
+async def systemctl(*words: str, patience: float = ANSWER_WITHIN) -> str | None:
+    """The output of a query, which needs no message bus; None if no systemd answers."""
+    if not _on_systemd():
+        return None
     process = None
     try:
         async with asyncio.timeout(patience):
             process = await asyncio.create_subprocess_exec(
-                *("systemctl", "is-system-running"),
+                *("systemctl", *words),
                 stdin=asyncio.subprocess.DEVNULL,
                 stdout=asyncio.subprocess.PIPE,
                 stderr=asyncio.subprocess.DEVNULL,
@@ -65,8 +67,8 @@ async def _systemd_says(patience: float) -> str:
             said, _ = await process.communicate()
         return said.decode(errors="replace").strip()
     except (OSError, TimeoutError) as error:
-        _log.warning("systemd does not say whether this machine goes down: %r", error)
-        return ""
+        _log.warning("systemd does not answer `systemctl %s`: %r", words[0], error)
+        return None
     finally:
         if process is not None and process.returncode is None:
             with contextlib.suppress(ProcessLookupError):

@@ -53,6 +53,8 @@ class MonitorPulse(Message, frozen=True, kw_only=True, tag="monitor"):
     volumes: Annotated[list[VolumePulse], Meta(max_length=64)] = []
     """The replicated volumes of which the node has a copy; only the storage service knows them."""
     machine: Machine = ""
+    uptime: Annotated[float, Meta(ge=0)] | None = None
+    """Seconds since this boot began; None if the sender does not say."""
 
 
 class Kill(msgspec.Struct, frozen=True, kw_only=True):
@@ -121,6 +123,8 @@ class HandsPulse(Message, frozen=True, kw_only=True, tag="hands"):
     """The one that recovery there has taken over; 0: the node lives from its own file."""
     configuration_problem: Reason = ""
     """Why it does not use what its place keeps."""
+    booting: Reason = ""
+    """What the boot of the machine still waits for. Nothing is started there until it is empty."""
 
 
 Pulse = MonitorPulse | HandsPulse

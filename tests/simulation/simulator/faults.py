@@ -139,7 +139,8 @@ class Faults:
             for node, view in decider.state.nodes.items():
                 if view.suspicion is None or not wanted_off(decider.state, node):
                     continue
-                if restraint(decider.state, view, decider.clock()):
+                held = restraint(decider.state, view, decider.clock())
+                if held and held[0] == "mass_fencing":
                     self._world.seen["mass fencing is held"] += 1
                     boot = view.boot or ""
                     word = FenceRequest(

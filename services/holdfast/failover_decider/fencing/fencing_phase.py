@@ -1,8 +1,9 @@
 """The phase `fencing`: the owner must be proven dead before the group starts elsewhere."""
 
 from holdfast.failover_decider.fencing import fencing, proofs
-from holdfast.failover_decider.fencing.restraint import restraint
+from holdfast.failover_decider.fencing.restraint import NOTHING_TO_GAIN, restraint
 from holdfast.failover_decider.liveness.leaving import stopped_with_it
+from holdfast.failover_decider.liveness.liveness import ending
 from holdfast.failover_decider.moves.onward import changed, confirm, owner_rebooted, start_or_hold
 from holdfast.failover_decider.moves.writing import next_intent, refuse, trail_of, write
 from holdfast.failover_decider.placement.placement import alive
@@ -28,7 +29,7 @@ def await_proof(turn: Turn, view: GroupView) -> None:
     elif not view.confirmed:
         confirm(turn, view)
     elif held := _held_back(turn, owner):
-        refuse(turn, view, Refusal("mass_fencing", held, trail_of(view)))
+        _wait(turn, view, owner, Refusal(*held, trail_of(view)))
     elif owner.suspicion is not None and owner.suspicion.failures:
         reason = f"{owner.node} may be alive: {owner.suspicion.last_answer}"
         refuse(turn, view, Refusal("fence_unproven", reason, trail_of(view)))
@@ -64,11 +65,22 @@ def _call_off(turn: Turn, view: GroupView, owner: NodeView) -> None:
         write(turn, view, changed(view, phase=Phase.ACTIVE, intent=None))
 
 
-def _held_back(turn: Turn, owner: NodeView) -> str:
-    """Why the owner's fence devices are not told to switch it off; empty if they are."""
-    seeking = owner.suspicion is not None and owner.suspicion.proof is None
+def _held_back(turn: Turn, owner: NodeView) -> tuple[str, str] | None:
+    """Why the owner's fence devices are not told to switch it off; None if they are."""
+    suspicion = owner.suspicion
+    if suspicion is None or suspicion.proof is not None or ending(suspicion):
+        return None
     devices = turn.state.cluster.nodes[owner.node].fence
-    return restraint(turn.state, owner, turn.now) if seeking and devices else ""
+    return restraint(turn.state, owner, turn.now) if devices else None
+
+
+def _wait(turn: Turn, view: GroupView, owner: NodeView, refusal: Refusal) -> None:
+    """Where only a stop failed, the group is held again, so that a later stop there counts."""
+    refuse(turn, view, refusal)
+    heard = turn.now - owner.hands_heard < turn.state.timing.suspect_after
+    if refusal.rule == NOTHING_TO_GAIN and heard and proofs.stop_failed(view.record):
+        view = turn.group(view.group)
+        write(turn, view, changed(view, phase=Phase.HELD, intent=next_intent(turn, view, "fence")))
 
 
 def _fence_although_heard(turn: Turn, view: GroupView, owner: NodeView) -> None:

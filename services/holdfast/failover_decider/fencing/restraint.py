@@ -1,4 +1,8 @@
-"""Mass fencing is held: when most of the cluster seems lost, the one who is lost may be ourselves.
+"""When a node that is to be fenced is not switched off. `holdfast fence allow` overrides each rule.
+
+`nothing_to_gain`: no other node can run any of its groups, so they would be down all the same.
+`owner_booting`: the other hosts have just booted, and this one may only be slower.
+`mass_fencing`: when most of the cluster seems lost, the one who is lost may be ourselves.
 
 Nodes that fall silent together are more often a broken network than broken nodes. So no more than
 `fence_limit` of them are switched off, or wait to be, within `fence_window`; the rest is held,
@@ -10,16 +14,52 @@ counts them from when it reads of them.
 """
 
 from holdfast.config.model import ClusterFile
+from holdfast.failover_decider.liveness.patience import BOOT_WITHIN, may_be_booting
+from holdfast.failover_decider.placement.placement import choose
+from holdfast.failover_decider.placement.redundancy import homeless
 from holdfast.failover_decider.state import NodeView, State
 from holdfast.failover_decider.turn import Turn
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.structs import replace
 
+NOTHING_TO_GAIN = "nothing_to_gain"
 
-def restraint(state: State, view: NodeView, now: float) -> str:
-    """Why this node may not be switched off now; empty if it may."""
+
+def restraint(state: State, view: NodeView, now: float) -> tuple[str, str] | None:
+    """The rule by which this node may not be switched off now, and why; None if it may."""
     if view.suspicion is not None and view.suspicion.allowed:
+        return None
+    if many := _too_many(state, view, now):
+        return "mass_fencing", many
+    allow = f"`holdfast fence allow {view.node}` switches it off"
+    if nowhere := _no_other_node(state, view, now):
+        return NOTHING_TO_GAIN, (
+            f"{view.node} is not switched off, because no other node can run its groups: "
+            f"{nowhere[:700]}. Bring {view.node} back or repair another node; {allow}"
+        )
+    if may_be_booting(state, view, now):
+        return "owner_booting", (
+            f"{view.node} may be booting, as the other hosts just have: it is waited for until "
+            f"{BOOT_WITHIN:g} s after their boot; {allow} now"
+        )
+    return None
+
+
+def _no_other_node(state: State, view: NodeView, now: float) -> str:
+    """Why none of the groups for which the node is to be fenced could run elsewhere."""
+    waiting = [
+        one.group
+        for one in state.groups.values()
+        if (one.record.phase, one.record.owner) == (Phase.FENCING, view.node)
+    ]
+    if any(choose(state, group, now, [view.boot or ""]).target for group in waiting):
         return ""
+    # A group that is tied to another one on this node has a place only when both have left.
+    lost = homeless(state, view.node, now)
+    return "; ".join(lost[group] for group in waiting) if lost.keys() >= {*waiting} else ""
+
+
+def _too_many(state: State, view: NodeView, now: float) -> str:
     if view.node in _within(state, state.switched_off, now):
         return ""  # what was begun against it may be repeated
     recent = _recently_off(state, now)

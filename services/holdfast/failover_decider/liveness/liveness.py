@@ -32,7 +32,7 @@ def on_pulse(turn: Turn, pulse: MonitorPulse | HandsPulse) -> None:
     if suspicion is not None and _to_be_fenced_although_heard(turn.state, view):
         kept = replace(suspicion, since=turn.now)
     hands, hands_heard, signals = view.hands, view.hands_heard, view.signals
-    volumes = view.volumes
+    volumes, booted = view.volumes, view.booted
     held = view.held
     match pulse:
         case HandsPulse() if hands is None or pulse.now >= hands.now:
@@ -44,6 +44,8 @@ def on_pulse(turn: Turn, pulse: MonitorPulse | HandsPulse) -> None:
             signals = {**signals, pulse.service: tuple(pulse.signals)}
             if pulse.service == "storage_replication":
                 volumes = tuple(pulse.volumes)
+            if booted is None and pulse.uptime is not None:
+                booted = turn.now - pulse.uptime
     view = replace(
         view,
         heard=turn.now,
@@ -54,6 +56,7 @@ def on_pulse(turn: Turn, pulse: MonitorPulse | HandsPulse) -> None:
         outlived=watchdog.outlived(turn.state, view, pulse),
         signals=signals,
         volumes=volumes,
+        booted=booted,
         held=held,
         machine=pulse.machine or view.machine,
         suspicion=kept,
@@ -99,10 +102,10 @@ def _counts_as_alive(view: NodeView, pulse: MonitorPulse | HandsPulse) -> bool:
         return True
     if suspicion.hands_only and not isinstance(pulse, HandsPulse):
         return False
-    return not _ending(suspicion)
+    return not ending(suspicion)
 
 
-def _ending(suspicion: Suspicion) -> bool:
+def ending(suspicion: Suspicion) -> bool:
     """Whether a device is at work to switch it off, or says that it is off."""
     switching_off = suspicion.fencing is not None and suspicion.fencing.action == "off"
     return switching_off or suspicion.said_off is not None
@@ -111,7 +114,7 @@ def _ending(suspicion: Suspicion) -> bool:
 def _beats_on(turn: Turn, view: NodeView, pulse: MonitorPulse | HandsPulse) -> NodeView:
     """What should have ended the node has not done so yet: until its next silence it is heard."""
     suspicion = view.suspicion
-    if suspicion is None or not (suspicion.hands_only or _ending(suspicion)):
+    if suspicion is None or not (suspicion.hands_only or ending(suspicion)):
         return view
     if pulse.now <= view.clock:
         return view  # repeated, or overtaken by a later one

@@ -1,6 +1,6 @@
 """How long a node's silence is waited for, and how often its fence devices are asked."""
 
-from holdfast.failover_decider.state import State, Suspicion
+from holdfast.failover_decider.state import NodeView, State, Suspicion
 from holdfast.structs import replace
 
 ASK_AGAIN = 1.0
@@ -9,6 +9,8 @@ LOOK_AGAIN_AT_MOST = 10.0
 """What those seconds grow to after it, for nothing new was learnt: a host that somebody switches
 off by hand is still noticed before he wonders, and a device is not asked all night long."""
 MAX_BACKOFF = 60.0
+BOOT_WITHIN = 300.0
+"""Seconds for which a host that boots, or may be booting, is waited for."""
 
 
 def silent_past_ttl(state: State, suspicion: Suspicion, now: float) -> bool:
@@ -19,6 +21,30 @@ def silent_past_ttl(state: State, suspicion: Suspicion, now: float) -> bool:
     """
     since = max(suspicion.since, suspicion.rebooting, state.standing.work_ended)
     return now - since >= state.timing.ttl
+
+
+def booting(view: NodeView, now: float) -> str:
+    """What the boot of a node that is heard still waits for; empty if it is complete or overdue."""
+    began = view.boot_since if view.booted is None else view.booted
+    if view.suspicion is not None or now - began >= BOOT_WITHIN:
+        return ""
+    if view.hands is not None:
+        return view.hands.booting
+    return "" if view.booted is None else "its recovery has not started yet"
+
+
+def may_be_booting(state: State, view: NodeView, now: float) -> bool:
+    """Whether all nodes that are heard have booted since this one was last heard, and recently.
+
+    One power failure may then have hit them all, and this node may only be slower to boot.
+    """
+    others = [
+        other.booted
+        for other in state.nodes.values()
+        if other.node != view.node and other.clock > 0 and other.suspicion is None
+    ]
+    since = [at for at in others if at is not None and (view.clock == 0 or at > view.heard)]
+    return 0 < len(since) == len(others) and now - min(since) < BOOT_WITHIN
 
 
 def pausing(state: State, suspicion: Suspicion, action: str, now: float) -> Suspicion:

@@ -126,6 +126,8 @@ def owner_rebooted(turn: Turn, view: GroupView, owner: NodeView, finished: str) 
         intent = next_intent(turn, view, finished)
         record = changed(view, phase=Phase.STOPPING, boot=owner.boot, intent=intent, reason="")
         write(turn, turn.group(view.group), record)
+    elif waits := reboots.owner_booting(turn.state, view, turn.now, trail_of(view)):
+        refuse(turn, view, waits)
 
 
 def confirm(turn: Turn, view: GroupView) -> None:

@@ -114,6 +114,8 @@ def _unfit(
         return "its recovery holds no valid lease"
     if view.hands.leaving:
         return view.hands.leaving
+    if view.hands.booting:
+        return f"it is booting: {view.hands.booting}"
     if view.hands.watchdog is not None and view.hands.watchdog.problem:
         return f"its watchdog cannot be armed: {view.hands.watchdog.problem}"
     if view.boot in tried:

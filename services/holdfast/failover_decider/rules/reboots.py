@@ -7,8 +7,9 @@ Hands that do not say so in time are ordered to stop it, and the record then nam
 from there on it is a stop like any other, that is confirmed, or fails, or ends in a fence.
 """
 
-from holdfast.failover_decider.rules.verdicts import Decision, Verdict, onward, owner_of
-from holdfast.failover_decider.state import GroupView, NodeView, State
+from holdfast.failover_decider.liveness.patience import booting
+from holdfast.failover_decider.rules.verdicts import Decision, Refusal, Verdict, onward, owner_of
+from holdfast.failover_decider.state import GroupView, NodeView, State, Trail
 from holdfast.ownership import OwnershipRecord, Phase
 
 HANDS_START = 20.0
@@ -33,8 +34,10 @@ def reboot_unconfirmed(state: State, view: GroupView, now: float) -> Verdict:
     reason = unconfirmed(state, view, now)
     suspicion = owner.suspicion
     after = suspicion.trail if suspicion is not None else owner.seen
-    if not reason or after is None:
+    if after is None:
         return None
+    if not reason:
+        return owner_booting(state, view, now, after)
     kind, choice = onward(state, view, now)
     return Decision(
         rule="reboot_unconfirmed",
@@ -48,10 +51,19 @@ def reboot_unconfirmed(state: State, view: GroupView, now: float) -> Verdict:
     )
 
 
+def owner_booting(state: State, view: GroupView, now: float, after: Trail) -> Refusal | None:
+    """The owner's new boot is slow, and cannot confirm yet that the group is stopped there."""
+    owner = owner_of(state, view)
+    waits = booting(owner, now)
+    if not (waits and rebooted(owner, view.record)) or now - owner.boot_since < state.timing.ttl:
+        return None
+    return Refusal("owner_booting", f"{owner.node} is booting: {waits}"[:1000], after)
+
+
 def unconfirmed(state: State, view: GroupView, now: float) -> str:
     """Why the hands of the new boot are waited for no longer; empty while they are."""
     owner = owner_of(state, view)
-    if not rebooted(owner, view.record) or confirmed(owner, view.group):
+    if not rebooted(owner, view.record) or confirmed(owner, view.group) or booting(owner, now):
         return ""
     ttl = state.timing.ttl
     patience = ttl if owner.hands_heard else max(ttl, HANDS_START)
