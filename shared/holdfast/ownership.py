@@ -74,6 +74,8 @@ class OwnershipRecord(msgspec.Struct, frozen=True, kw_only=True):
     `stopping`, why it was held before an operator asked for the stop once more."""
     avoid: Annotated[list[BootId], Meta(max_length=15)] = []
     """Boots on which the group failed: it does not move back there by itself."""
+    failed_starts: Annotated[dict[BootId, Reason], Meta(max_length=15)] = {}
+    """Why its last start failed, by boot: such a node does not count as a standby."""
     rounds: Annotated[int, Meta(ge=0)] = 0
     """How often it was tried again after it had failed on every node: so long are the pauses."""
     home: NodeName | None = None

@@ -111,7 +111,7 @@ def test_what_is_held_shows_why_it_is_held_by_now() -> None:
     (shown,) = [one for one in status(leader, world.now).groups if one.group == "g0"]
     assert shown.phase == "held"
     assert "its pulse is no longer heard" in world.record("g0").reason
-    assert shown.reason.endswith("alpha: it stays together with g1, which is on delta")
+    assert "alpha: it stays together with g1, which is on delta;" in shown.reason
 
 
 def test_a_lost_host_takes_its_groups_over_together() -> None:

@@ -14,6 +14,8 @@ from holdfast.wire import Begun, GroupReport, Refused
 from holdfast.wire.volumes import VolumePulse
 from tests.support.decider_world import World, cluster
 
+CHECK = "afterwards check with `holdfast status`"
+
 
 def on_beta() -> World:
     """A group that runs on beta, at epoch 2."""
@@ -192,7 +194,7 @@ def test_nothing_is_decided_while_the_buckets_are_lost() -> None:
     world.kill("beta")
     world.run(60.0)
     assert (world.record().owner, world.record().epoch) == ("beta", 2)
-    assert said(world, "buckets_lost") == [world.buckets_lost]
+    assert said(world, "buckets_lost") == [f"{world.buckets_lost}; {CHECK}"]
     (signal,) = [s for s in world.emitted(HealthSignal) if s.probe == "records"]
     assert (signal.state, signal.reason) == (Health.FAILED, world.buckets_lost)
     nothing_was_touched(world, since)
@@ -232,7 +234,7 @@ def test_a_decision_that_is_not_stored_is_said_and_the_buckets_are_looked_at() -
     world.run(10.0)
     (reason,) = said(world, "record_not_stored")
     assert "for 20 s" in reason
-    assert said(world, "buckets_lost") == [world.buckets_lost]
+    assert said(world, "buckets_lost") == [f"{world.buckets_lost}; {CHECK}"]
     since = world.now
     world.run(60.0)
     nothing_was_touched(world, since)

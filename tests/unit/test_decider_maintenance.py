@@ -214,7 +214,8 @@ def test_a_group_that_moves_too_often_is_quarantined_until_it_is_cleared() -> No
     owner = world.record().owner
     (began,) = world.emitted(QuarantineBegan)
     assert (began.scope, began.name, began.lasts) == ("group", "g0", None)
-    assert began.reason == "it moved 3 times within 60 s (`max_moves`)"
+    assert began.reason.startswith("it moved 3 times within 60 s (`max_moves`);")
+    assert began.command == "holdfast group clear g0"
     assert [(m.kind, m.name) for m in marks(world)] == [("quarantine", "g0")]
     refused = world.emitted(DecisionRefused)[-1]
     assert "10 s after it failed" in refused.reason
@@ -285,7 +286,8 @@ def test_a_node_on_which_much_fails_becomes_the_last_choice() -> None:
     world.run(5.0)
     (began,) = world.emitted(QuarantineBegan)
     assert (began.scope, began.name) == ("node", "alpha")
-    assert began.reason == "3 failures within 3600 s: g0 failed, g1 failed, g2 failed"
+    assert began.reason.startswith("3 failures within 3600 s: g0 failed, g1 failed, g2 failed;")
+    assert began.command == "holdfast node clear alpha"
     world.report("beta", "failed", "g0")
     world.run(5.0)
     made = [d for d in world.emitted(DecisionMade) if d.group == "g0"][-1]

@@ -185,7 +185,7 @@ def test_a_fence_that_does_not_prove_off_moves_nothing(world: World, lie: str) -
     assert world.hosts["beta"].groups["g0"].state == "stopped"
     assert all(f.outcome != "off" for f in world.emitted(FenceFinished))
     (refusal,) = world.emitted(DecisionRefused)
-    assert (refusal.rule, refusal.reason) == (
+    assert (refusal.rule, refusal.reason.partition(";")[0]) == (
         "fence_unproven",
         "alpha may be alive: off: no answer",
     )

@@ -1,51 +1,16 @@
 """What the leader tells of groups and nodes, and that an outage is one incident."""
 
 from collections.abc import Callable
-from typing import Any
 
 import pytest
 
-from holdfast.events import EventData
 from holdfast.events.incidents import IncidentOpened, IncidentResolved, IncidentUpdated
 from holdfast.events.standings import GroupFailed, GroupState, NodeState
-from holdfast.failover_decider.messages import Input
-from holdfast.failover_decider.standings.noticed import STEADY, Noticed
-from holdfast.failover_decider.standings.seen import SeenGroup
-from holdfast.failover_decider.standings.told import tell
+from holdfast.failover_decider.standings.noticed import STEADY
 from holdfast.structs import replace
-from tests.support.decider_world import World, cluster
+from tests.support.telling_world import Telling
 
 INCIDENTS = (IncidentOpened, IncidentUpdated, IncidentResolved)
-
-
-class Telling(World):
-    """Every leader tells what it sees; what was told last outlives it."""
-
-    def __init__(self, **more: Any) -> None:
-        self.told: list[EventData] = []  # type: ignore[assignment]
-        self.last: dict[str, EventData] = {}
-        self.leader_saw = ("", Noticed())
-        super().__init__(cluster(**more))
-
-    def feed(self, name: str, happened: Input) -> None:
-        super().feed(name, happened)
-        state = self.deciders[name]
-        if state is None or not state.leading or not state.records_loaded:
-            return
-        if self.leader_saw[0] != name:
-            self.leader_saw = (name, Noticed())
-        for one in self.leader_saw[1].changes(state, self.now):
-            incident = f"incident/{one.group}" if isinstance(one, SeenGroup) else ""
-            last = self.last.get(one.entity), self.last.get(incident)
-            for each in tell(one, *last, f"2026-01-01T00:00:{self.now % 60:06.3f}Z", self.mint()):
-                self.told.append(each.data)
-                self.last[each.keep] = each.data
-
-    def of(self, *kinds: type) -> list[Any]:
-        return [data for data in self.told if isinstance(data, kinds)]
-
-    def standings(self) -> list[tuple[str, str | None]]:
-        return [(data.state, data.node) for data in self.of(GroupState)]
 
 
 @pytest.fixture
@@ -57,7 +22,7 @@ def world() -> Telling:
     assert {data.node: data.state for data in made.of(NodeState)} == dict.fromkeys(
         ("alpha", "beta"), "alive"
     )
-    made.told.clear()
+    made.published.clear()
     return made
 
 

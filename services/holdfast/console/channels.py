@@ -1,16 +1,19 @@
 """Whether people are told: the state of the notification channels, read from the record."""
 
 import asyncio
+import contextlib
 from collections.abc import Iterable, Iterator
 from datetime import UTC, datetime, timedelta
 
 import msgspec
+import nats.errors
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
 from holdfast.console import times
 from holdfast.console.connection import Unreachable
 from holdfast.console.feed import replay
+from holdfast.console.permissions import NOTIFIER_CONSUMER
 from holdfast.console.verdict import Finding
 from holdfast.errors import HoldfastError
 from holdfast.events import Envelope, decode_data, decode_envelope
@@ -21,6 +24,14 @@ READ_WITHIN = 3.0
 """Seconds. The state of the cluster never waits longer for the record."""
 STATE_SINCE = timedelta(days=7)
 GIVEN_UP_SINCE = timedelta(days=1)
+NOTIFIER_WITHIN = 3.0
+"""Seconds. A notifier that has lost its consumer asks again after one."""
+ASK_EVERY = 0.1
+NO_CHANNEL = "nobody is notified of failures: add a channel under [notifications]"
+NO_NOTIFIER = (
+    "no notifier is running, so nobody is notified of failures: start one on a voter, on an "
+    "installed host with `systemctl start holdfast@notifier`"
+)
 
 
 class ChannelReport(msgspec.Struct, frozen=True, kw_only=True):
@@ -36,6 +47,38 @@ class ChannelReport(msgspec.Struct, frozen=True, kw_only=True):
     """Notifications of the last day that it never took."""
     given_up_last: str = ""
     given_up_reason: str = ""
+
+
+async def look(bus: Bus, channels: Iterable[str]) -> tuple[list[ChannelReport], list[Finding]]:
+    """The state of the channels, and what speaks against a notification reaching somebody."""
+    names = list(channels)
+    if not names:
+        return [], [Finding(NO_CHANNEL, wrong=False)]
+    try:
+        reports = await read(bus, names)
+    except HoldfastError as error:  # notifiers read the same stream
+        return [], [Finding(f"notifications may not be sent: {error.problem}")]
+    absent = [] if await _notifier_lives(bus) else [Finding(NO_NOTIFIER)]
+    return reports, [*absent, *findings(reports)]
+
+
+async def _notifier_lives(bus: Bus) -> bool:
+    """Whether a notifier waits for events at the consumer that all of them share, or takes some.
+
+    The server does not count the requests of a client that is gone, and those of one that hangs
+    expire within seconds.
+    """
+    js, delivered = bus.jetstream(timeout=1.0), set()
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(NOTIFIER_WITHIN):
+            while True:
+                with contextlib.suppress(nats.errors.Error):  # no consumer, or no leader of it
+                    info = await js.consumer_info(subjects.EVENT_STREAM, NOTIFIER_CONSUMER)
+                    delivered.add(info.delivered.consumer_seq if info.delivered else 0)
+                    if info.num_waiting or len(delivered) > 1:
+                        return True
+                await asyncio.sleep(ASK_EVERY)
+    return False
 
 
 async def read(bus: Bus, channels: Iterable[str]) -> list[ChannelReport]:

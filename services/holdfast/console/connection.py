@@ -1,6 +1,7 @@
 """The console's own connection to the bus, with a deadline."""
 
 import asyncio
+import os
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -8,6 +9,7 @@ from holdfast.bus.bus import Bus
 from holdfast.bus.certificates import CURE, ending, expired
 from holdfast.bus.credentials import bus_of
 from holdfast.config.model import ClusterFile
+from holdfast.console.here import CLUSTER_FILE
 from holdfast.errors import HoldfastError
 
 
@@ -32,9 +34,19 @@ async def connect(cluster: ClusterFile, secrets: Path, user: str, *, timeout: fl
         raise Unreachable(
             f"no nats-server accepted `{user}` within {timeout:.0f} s",
             place=", ".join(bus.servers),
-            cure="is the cluster running (`holdfast up`), and do these keys belong to it?",
+            cure=_cure(secrets),
         ) from error
     return bus
+
+
+def _cure(secrets: Path) -> str:
+    """`holdfast up` runs a cluster on one machine, and leaves a note beside the keys it made."""
+    if os.access(secrets.parent / CLUSTER_FILE, os.F_OK):
+        return "is the cluster running (`holdfast up`), and do these keys belong to it?"
+    return (
+        "are these hosts up and reachable from here, and do these keys belong to the cluster? "
+        "On a host, see `systemctl status holdfast-bus`, or `docker compose ps`"
+    )
 
 
 def _say_if_expired(bus: Bus, keys: Path, error: TimeoutError) -> None:

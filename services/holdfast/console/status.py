@@ -13,6 +13,7 @@ from rich.table import Table
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.bus.certificates import CURE, ending
+from holdfast.clock import monotonic
 from holdfast.config.model import ClusterFile
 from holdfast.console import channels, times, volume_view
 from holdfast.console.configuring.asking import newest
@@ -25,6 +26,7 @@ from holdfast.wire import NodeStatus, StatusReply, StatusRequest
 
 ASK_TIMEOUT = 3.0
 WATCH_EVERY = 1.0
+WATCH_CHANNELS_EVERY = 15.0
 
 
 async def status(
@@ -47,7 +49,7 @@ async def status(
     bus = await where.connect()
     try:
         if watch:
-            await _watch(bus, console)
+            await _watch(bus, where.cluster, console)
         reply = await ask(bus)
         reports, told = await _channels(bus, where.cluster, reply.configuration)
     finally:
@@ -75,13 +77,18 @@ async def ask(bus: Bus) -> StatusReply:
         ) from error
 
 
-async def _watch(bus: Bus, console: Console) -> None:
+async def _watch(bus: Bus, own: ClusterFile, console: Console) -> None:
     """Until Ctrl-C, which ends the command."""
+    told: list[Finding] = []
+    channels_due = 0.0
     with Live(console=console, auto_refresh=False, screen=console.is_terminal) as live:
         while True:
             try:
                 reply = await ask(bus)
-                live.update(_render(reply, list(findings(reply))), refresh=True)
+                if monotonic() >= channels_due:
+                    _, told = await _channels(bus, own, reply.configuration)
+                    channels_due = monotonic() + WATCH_CHANNELS_EVERY
+                live.update(_render(reply, [*findings(reply), *told]), refresh=True)
             except Unreachable as error:
                 live.update(escape(str(error)), refresh=True)
             await asyncio.sleep(WATCH_EVERY)
@@ -92,11 +99,10 @@ async def _channels(
 ) -> tuple[list[channels.ChannelReport], list[Finding]]:
     """How the notification channels are, and what is to be told of them."""
     try:
-        cluster = await newest(bus, own, applied)
-        reports = await channels.read(bus, cluster.notifications.channels)
+        names = (await newest(bus, own, applied)).notifications.channels
     except HoldfastError as error:
         return [], [Finding(f"the state of notifications is unknown: {error.problem}", wrong=False)]
-    return reports, list(channels.findings(reports))
+    return await channels.look(bus, names)
 
 
 def _own_keys(folder: Path) -> list[Finding]:
@@ -110,6 +116,7 @@ def _json(reply: StatusReply, found: list[Finding], reports: list[channels.Chann
     said = {
         "channels": msgspec.to_builtins(reports),
         "wrong": [one.text for one in found if one.wrong],
+        "critical": [{"text": one.text, "command": one.command} for one in found if one.command],
         "notes": [one.text for one in found if not one.wrong],
     }
     return msgspec.json.encode({**msgspec.to_builtins(reply), **said}).decode()
@@ -117,12 +124,19 @@ def _json(reply: StatusReply, found: list[Finding], reports: list[channels.Chann
 
 def _render(reply: StatusReply, found: list[Finding]) -> Group:
     notes = [f"[dim]· {escape(one.text)}[/]" for one in found if not one.wrong]
-    wrong = [f"[yellow]![/] {escape(one.text)}" for one in found if one.wrong]
+    wrong = [_wrong(one) for one in sorted(found, key=lambda one: bool(one.command)) if one.wrong]
     verdict = notes + (wrong or ["[green]healthy[/]"])
     head = f"cluster [bold]{reply.cluster}[/], led by {reply.leader} (term {reply.leader_term})"
     paths = [_paths(reply)] if reply.paths else []
     copies = [volume_view.volumes(reply.volumes)] if reply.volumes else []
     return Group(head, _nodes(reply), *paths, _groups(reply), *copies, *verdict)
+
+
+def _wrong(found: Finding) -> str:
+    """The command has a line of its own, so that no line break splits it."""
+    if not found.command:
+        return f"[yellow]![/] {escape(found.text)}"
+    return f"[bold red]! critical:[/] {escape(found.text)}\n    [bold]{escape(found.command)}[/]"
 
 
 def _nodes(reply: StatusReply) -> Table:

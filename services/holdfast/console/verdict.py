@@ -27,6 +27,8 @@ class Finding(msgspec.Struct, frozen=True):
 
     text: str
     wrong: bool = True
+    command: str = ""
+    """What a person has to type. Such a finding is critical, whatever work is announced."""
 
 
 def findings(reply: StatusReply) -> Iterator[Finding]:
@@ -46,14 +48,14 @@ def findings(reply: StatusReply) -> Iterator[Finding]:
         what = "node" if place in nodes else "witness"
         yield Finding(f"{what} {place}: {notice}", not everywhere)
     for mark in reply.marks:
-        yield Finding(_mark(mark), mark.kind != "maintenance")
+        yield Finding(_mark(mark), mark.kind != "maintenance", mark.command)
     for one in reply.scheduled:
         yield Finding(scheduling.described(one), wrong=False)
     for name in unpromised(reply):
         yield Finding(f"the lease of {name} ends before the work on the network does")
     for loss in reply.unbearable:
         text = f"the cluster could not survive the loss of {loss.node}: {loss.reason}"
-        yield Finding(text, not everywhere and not emptied)
+        yield Finding(text, bool(loss.command) or not (everywhere or emptied), loss.command)
     dead = {node.node for node in reply.nodes if node.state != "alive"}
     for node in reply.nodes:
         announced = everywhere or node.node in emptied
@@ -67,7 +69,7 @@ def findings(reply: StatusReply) -> Iterator[Finding]:
     for group in reply.groups:
         announced = everywhere or group.group in groups or group.owner in left_alone
         for found in _group(group):
-            yield replace(found, wrong=found.wrong and not announced)
+            yield replace(found, wrong=bool(found.command) or (found.wrong and not announced))
     for where, text in volume_view.complaints(reply.volumes):
         yield Finding(text, not everywhere and where not in emptied)
 
@@ -191,11 +193,18 @@ def _group(group: GroupStatus) -> Iterator[Finding]:
     why = f": {group.reason}" if group.reason else ""
     for node, obstacle in group.unready.items():
         yield Finding(f"{node} is not ready for group {group.group}: {obstacle}", wrong=False)
+    for text in group.failed_starts.values():
+        yield Finding(f"group {group.group}: {text}", wrong=False)
     for text in kills(group):
         yield Finding(text, wrong=False)
     for name in group.unmanaged:
         yield Finding(f"{name} of group {group.group} is not protected: `managed = false`")
-    if group.stopped_by_operator and group.phase == "held" and group.owner is None:
+    if group.command:
+        text = f"group {group.group} is {group.phase}, and waits for an operator{why}"
+        if group.phase == "active":
+            text = f"group {group.group} waits for an operator{why}"
+        yield Finding(text, command=group.command)
+    elif group.stopped_by_operator and group.phase == "held" and group.owner is None:
         yield Finding(f"group {group.group} is stopped{why}", wrong=False)
     elif group.phase != "active":
         yield Finding(f"group {group.group} is {group.phase}{why}")

@@ -7,13 +7,24 @@ import msgspec
 from holdfast import clock
 from holdfast.errors import HoldfastError
 from holdfast.events import Envelope, EventData, Health, Layer, event_name, event_types
-from holdfast.events.fields import CERTIFICATES_PROBE, CHECK_PROBES, PATH_PROBE, READINESS_PROBE
+from holdfast.events.audit import read
+from holdfast.events.fields import (
+    CERTIFICATES_PROBE,
+    CHECK_PROBES,
+    PATH_PROBE,
+    READINESS_PROBE,
+    REDUNDANCY_PROBE,
+)
 from holdfast.events.health import HealthSignal
 from holdfast.events.ownership import FenceFinished
 from holdfast.events.sentences import describe
+from holdfast.events.severity import command, severity
+from holdfast.events.standings import GroupState
 
 NOTABLE = frozenset(
     {
+        "incident_opened",
+        "incident_resolved",
         "node_suspected",
         "node_cleared",
         "decision_made",
@@ -39,7 +50,8 @@ NOTABLE = frozenset(
         "spool_set_aside",
     }
 )
-"""What an operator wants to hear of without being asked, besides `_serious`."""
+"""What an operator wants to hear of without being asked, besides all that is critical, and
+`_serious`."""
 
 OWN = frozenset({"notification_sent", "notification_failed", "channel_state"})
 """Never notified, whatever is configured: each notification would cause the next."""
@@ -68,6 +80,9 @@ class Line(msgspec.Struct, frozen=True, kw_only=True):
     incident: str
     source: str
     id: str
+    severity: str = "info"
+    command: str = ""
+    """What a person has to type; empty: nobody is needed."""
 
 
 def chosen(configured: Iterable[str]) -> frozenset[str] | None:
@@ -89,7 +104,9 @@ def notable(data: EventData | None, names: frozenset[str] | None) -> bool:
         return False
     if names is not None:
         return event_name(data) in names
-    return event_name(data) in NOTABLE or _serious(data)
+    if isinstance(data, GroupState):  # its incident, or a refusal, says the same
+        return False
+    return event_name(data) in NOTABLE or severity(data) == "critical" or _serious(data)
 
 
 def line(envelope: Envelope) -> Line:
@@ -102,6 +119,8 @@ def line(envelope: Envelope) -> Line:
         incident=envelope.correlationid,
         source=envelope.source,
         id=envelope.id,
+        severity=envelope.severitytext or "info",
+        command=command(read(envelope)),
     )
 
 
@@ -125,6 +144,8 @@ def _serious(data: EventData) -> bool:
     """Events that are notable for what they say."""
     match data:
         case HealthSignal():
+            if data.probe == REDUNDANCY_PROBE:
+                return True
             if data.probe.startswith(PATH_PROBE):
                 return data.state is Health.DEGRADED
             if data.probe.startswith(CHECK_PROBES):  # no restart follows that would be notified

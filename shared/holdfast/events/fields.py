@@ -11,6 +11,8 @@ CHECK_PROBES = ("tcp-", "http-", "command-")
 READINESS_PROBE = "readiness"
 """Whether a node could run a group that is stopped there."""
 CERTIFICATES_PROBE = "certificates"
+REDUNDANCY_PROBE = "redundancy"
+"""Whether the cluster could survive the loss of a node."""
 
 Name = Annotated[str, Meta(max_length=64, pattern=r"^[A-Za-z0-9][A-Za-z0-9_-]*$")]
 NodeName = Annotated[Name, Meta(description="name of a host, as in the configuration")]
@@ -42,6 +44,10 @@ WallTime = Annotated[
     ),
 ]
 Reason = Annotated[str, Meta(max_length=1000, description="human-readable reason")]
+Command = Annotated[
+    str,
+    Meta(max_length=300, description="what a person has to type; empty: nobody is needed"),
+]
 Seconds = Annotated[float, Meta(ge=0, description="duration in seconds, monotonic clock")]
 
 

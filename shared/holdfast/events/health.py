@@ -4,7 +4,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from holdfast.events.fields import BootId, Health, Layer, NodeName, Reason, Seconds
+from holdfast.events.fields import BootId, Command, Health, Layer, NodeName, Reason, Seconds
 from holdfast.events.registry import EventData, event
 
 
@@ -27,6 +27,7 @@ class HealthSignal(EventData, frozen=True, kw_only=True):
     measurements: Annotated[
         dict[str, float], Meta(max_length=32, description="what was measured, with units in names")
     ] = {}
+    command: Command = ""
 
 
 @event("node_seen")

@@ -4,7 +4,7 @@ from typing import Annotated, Literal
 
 from msgspec import Meta
 
-from holdfast.events.fields import EventId, GroupName, NodeName, Reason, Seconds, WallTime
+from holdfast.events.fields import Command, EventId, GroupName, NodeName, Reason, Seconds, WallTime
 from holdfast.events.registry import EventData, event
 from holdfast.events.standings import GroupStanding
 
@@ -25,6 +25,7 @@ class _Incident(EventData, frozen=True, kw_only=True):
         Meta(description="critical: nothing is under way that would bring the group back"),
     ]
     reason: Reason
+    command: Command = ""
 
 
 @event("incident_opened")

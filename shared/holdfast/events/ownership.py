@@ -8,6 +8,7 @@ from msgspec import Meta
 
 from holdfast.events.fields import (
     BootId,
+    Command,
     Epoch,
     EventId,
     GroupName,
@@ -88,6 +89,7 @@ class DecisionRefused(EventData, frozen=True, kw_only=True):
     rule: Annotated[str, Meta(max_length=100, description="the rule, a function of that name")]
     reason: Reason
     evidence: Annotated[list[EventId], Meta(max_length=32)] = []
+    command: Command = ""
 
 
 @event("fence_started")
@@ -202,3 +204,4 @@ class GroupHeld(EventData, frozen=True, kw_only=True):
     epoch: Epoch
     reason: Reason
     ordered: Annotated[bool, Meta(description="stopped on request: not an outage")] = False
+    command: Command = ""

@@ -5,7 +5,7 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from holdfast.events.fields import GroupName, Name, Reason, Seconds
+from holdfast.events.fields import Command, GroupName, Name, Reason, Seconds
 from holdfast.events.registry import EventData, event
 
 
@@ -54,6 +54,7 @@ class QuarantineBegan(EventData, frozen=True, kw_only=True):
     name: Name
     reason: Reason
     lasts: Lasts
+    command: Command = ""
 
 
 @event("quarantine_ended")

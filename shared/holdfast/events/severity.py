@@ -52,8 +52,16 @@ WARNING = frozenset(
 )
 
 
+def command(data: EventData | None) -> str:
+    """What a person has to type because of the event; empty if nothing waits for one."""
+    found: str = getattr(data, "command", "")
+    return found
+
+
 def severity(data: EventData) -> Severity:
     """By type, and where a type tells good and bad news, by what it says."""
+    if command(data):
+        return "critical"
     match data:
         case HealthSignal():
             return "info" if data.state is Health.OK else "warning"

@@ -5,6 +5,7 @@ from typing import Annotated, Literal
 from msgspec import Meta
 
 from holdfast.events.fields import (
+    Command,
     Epoch,
     EventId,
     GroupName,
@@ -50,6 +51,7 @@ class GroupState(EventData, frozen=True, kw_only=True):
     incident: Annotated[
         EventId | None, Meta(description="the incident that is open, as `holdfast why` takes it")
     ] = None
+    command: Command = ""
 
 
 @event("group_failed")
@@ -63,6 +65,7 @@ class GroupFailed(EventData, frozen=True, kw_only=True):
     node: NodeName
     epoch: Epoch
     reason: Reason = ""
+    command: Command = ""
 
 
 @event("node_state")

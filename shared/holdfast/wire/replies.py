@@ -5,7 +5,7 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta
 
-from holdfast.events.fields import Epoch, EventId, GroupName, Name, NodeName, Reason, Term
+from holdfast.events.fields import Command, Epoch, EventId, GroupName, Name, NodeName, Reason, Term
 from holdfast.events.policies import Scope
 from holdfast.wire.message import Message
 from holdfast.wire.pulses import Kill, SignalSummary, WatchdogReport
@@ -58,6 +58,10 @@ class GroupStatus(msgspec.Struct, frozen=True, kw_only=True):
     """By node, why a start there would or might fail."""
     kills: dict[Name, Kill] = {}
     """By node, where its last stop had to kill."""
+    failed_starts: dict[Name, str] = {}
+    """By node, why its last start there failed."""
+    command: Command = ""
+    """What a person has to type for it; `reason` says what to do before."""
 
 
 class PathStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -82,6 +86,7 @@ class MarkStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Of a node: groups are kept off it, and what runs there still is seen to as ever."""
     network: bool = False
     """The network is worked on: leases last until it is over."""
+    command: Command = ""
 
 
 class ScheduledStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -101,6 +106,7 @@ class LossStatus(msgspec.Struct, frozen=True, kw_only=True):
 
     node: NodeName
     reason: Reason
+    command: Command = ""
 
 
 class StatusReply(Message, frozen=True, kw_only=True, tag="status_reply"):

@@ -79,7 +79,9 @@ def step_failed(turn: Turn, view: GroupView, reason: str, *, lease_ended: bool =
         tried = [*record.intent.tried, *boots][-15:]
         intent = next_intent(turn, view, step, tried=tried, cause=failure.cause, failure=told)
         avoid = [*record.avoid, *boots][-15:]
-        write(turn, view, changed(view, phase=Phase.STOPPING, intent=intent, avoid=avoid))
+        starts = {**record.failed_starts, **dict.fromkeys(boots, reason[:200])}
+        failed = changed(view, avoid=avoid, failed_starts=dict(list(starts.items())[-15:]))
+        write(turn, view, replace(failed, phase=Phase.STOPPING, intent=intent))
         return
     intent = next_intent(turn, view, step, cause=failure.cause)
     spared = worth.spared_because(turn.state, view, turn.now)

@@ -50,7 +50,8 @@ def on_order_answered(turn: Turn, answer: OrderAnswered) -> None:
             step_failed(turn, view, reply.error, lease_ended=reply.lease_ended)
     elif view.record.phase == Phase.STARTING:
         runs = changed(view, phase=Phase.ACTIVE, intent=None, reason="", since=done.cause)
-        write(turn, view, runs)
+        failed = {boot: why for boot, why in runs.failed_starts.items() if boot != runs.boot}
+        write(turn, view, replace(runs, failed_starts=failed))
     else:
         start_or_hold(turn, view, "stop")
 

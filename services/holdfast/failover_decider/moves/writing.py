@@ -23,7 +23,7 @@ from holdfast.failover_decider.messages import (
     WriteDone,
 )
 from holdfast.failover_decider.moves import spoiled
-from holdfast.failover_decider.rules import again, claims, damping
+from holdfast.failover_decider.rules import again, claims, cures, damping
 from holdfast.failover_decider.rules.verdicts import Decision, Refusal, Verdict
 from holdfast.failover_decider.state import GroupView, Trail
 from holdfast.failover_decider.turn import Turn
@@ -190,6 +190,7 @@ def _decide(turn: Turn, view: GroupView, decision: Decision) -> None:
             since=record.since,
             home=record.owner if record.phase == Phase.ACTIVE else record.home,
             avoid=[] if decision.by_operator else [*record.avoid, *decision.failed][-15:],
+            failed_starts={} if decision.by_operator else record.failed_starts,
         ),
     )
 
@@ -211,7 +212,8 @@ def refuse(turn: Turn, view: GroupView, refusal: Refusal) -> None:
     """Say it, once; and see that the group is quarantined, if that is what it says."""
     if refusal.quarantine:
         damping.quarantine_group(turn, view, refusal)
-    reason = "; ".join(filter(None, [refusal.reason, refusal.outlook]))[:1000]
+    cure = cures.of_refusal(turn.state, view, refusal.rule, turn.now)
+    reason = cures.explained("; ".join(filter(None, [refusal.reason, refusal.outlook])), cure)
     said = (refusal.rule, reason)
     if view.refused == said:
         return
@@ -222,6 +224,7 @@ def refuse(turn: Turn, view: GroupView, refusal: Refusal) -> None:
             rule=refusal.rule,
             reason=reason,
             evidence=refusal.evidence,
+            command=cures.command(cure),
         ),
         group_entity(view.group),
         refusal.after,
@@ -264,11 +267,13 @@ def _adopt(turn: Turn, view: GroupView, record: OwnershipRecord, revision: int) 
         case Phase.ACTIVE if intent is not None:
             _completed(turn, fresh, view, intent)
         case Phase.HELD if (view.record.phase, view.record.owner) != (Phase.HELD, record.owner):
+            cure = cures.of_group(turn.state, fresh, turn.now)
             held = GroupHeld(
                 group=view.group,
                 epoch=record.epoch,
-                reason=record.reason,
+                reason=cures.explained(record.reason, cure),
                 ordered=record.ordered_down,
+                command=cures.command(cure),
             )
             turn.emit(held, group_entity(view.group), changed)
         case _:

@@ -93,7 +93,9 @@ def judge(
             # Stop it in order where it runs, start it on the target; if that fails, where it was.
             kind, first, not_on = MoveKind.SWITCHOVER, Phase.STOPPING, [view.record.boot or ""]
         case "start":
-            kind, first, not_on = MoveKind.START, Phase.STARTING, []
+            # What has failed at its owner is stopped there first.
+            first = Phase.STOPPING if view.record.owner else Phase.STARTING
+            kind, not_on = MoveKind.START, []
     orderly = kind == MoveKind.SWITCHOVER
     if orderly and (why := unstoppable(state, view, now)):
         return Refusal(rule, why, root)
@@ -131,11 +133,12 @@ def _impossible(state: State, view: GroupView, request: GroupRequest, now: float
         return strangers.because(view)
     if claims.above(state, view):
         return claims.told(state, view)
-    if record.phase not in wanted:
+    retry = request.action == "start" and record.phase == Phase.ACTIVE and bool(view.down_since)
+    if record.phase not in wanted and not retry:
         return f"the group is {record.phase}"
     if request.action == "start" and not state.cluster.groups[view.group].enabled:
         return DISABLED
-    if request.action == "start" and record.owner is not None:
+    if request.action == "start" and record.owner is not None and not retry:
         return f"its stop is not confirmed on {record.owner}: {record.reason}"[:1000]
     if request.action == "stop":
         if record.owner is None and record.ordered_down:

@@ -19,6 +19,7 @@ from holdfast.events.policies import (
     SwitchoverUnscheduled,
 )
 from holdfast.failover_decider.messages import Reject, StandingSeen, StandingWritten, WriteStanding
+from holdfast.failover_decider.rules import cures
 from holdfast.failover_decider.state import StandingView, State, Trail
 from holdfast.failover_decider.turn import Turn
 from holdfast.standing import MAX_MARKS, STANDING_KEY, Mark, Standing, Switchover, utc
@@ -217,8 +218,13 @@ def _say_began(turn: Turn, mark: Mark) -> None:
         )
         turn.emit(began, where, trail)
     else:
+        cure = cures.of_mark(mark)
         quarantined = QuarantineBegan(
-            scope=mark.scope, name=mark.name, reason=mark.reason, lasts=mark.left
+            scope=mark.scope,
+            name=mark.name,
+            reason=cures.explained(mark.reason, cure),
+            lasts=mark.left,
+            command=cures.command(cure),
         )
         turn.emit(quarantined, where, trail)
 

@@ -157,6 +157,6 @@ def _forgiven(view: GroupView) -> OwnershipRecord | None:
         return None
     if intent is not None and intent.tried:
         intent = msgspec.structs.replace(intent, tried=[])
-    if intent == record.intent and not record.avoid:
+    if intent == record.intent and not record.avoid and not record.failed_starts:
         return None
-    return msgspec.structs.replace(record, intent=intent, avoid=[])
+    return msgspec.structs.replace(record, intent=intent, avoid=[], failed_starts={})

@@ -9,9 +9,9 @@ from holdfast.failover_decider.liveness.boots import awaited
 from holdfast.failover_decider.operators.scheduled import obstacle
 from holdfast.failover_decider.operators.standing import left
 from holdfast.failover_decider.placement import constraints
-from holdfast.failover_decider.placement.placement import alive, choose
+from holdfast.failover_decider.placement.placement import alive, choose, failed_start
 from holdfast.failover_decider.placement.redundancy import losses
-from holdfast.failover_decider.rules import again, disabled
+from holdfast.failover_decider.rules import again, cures, disabled
 from holdfast.failover_decider.rules.verdicts import DISABLED
 from holdfast.failover_decider.state import GroupView, NodeView, State
 from holdfast.ids import moment
@@ -49,23 +49,28 @@ def status(state: State, now: float) -> StatusReply:
             for view in state.nodes.values()
             for pulse in view.volumes
         ],
-        unbearable=[
-            LossStatus(node=node, reason=reason) for node, reason in losses(state, now).items()
-        ],
+        unbearable=[_loss(state, node, why, now) for node, why in losses(state, now).items()],
     )
 
 
+def _loss(state: State, node: str, reason: str, now: float) -> LossStatus:
+    cure = cures.of_loss(state, node, now)
+    return LossStatus(node=node, reason=cures.explained(reason, cure), command=cures.command(cure))
+
+
 def _mark(state: State, mark: Mark, now: float) -> MarkStatus:
+    cure = cures.of_mark(mark)
     return MarkStatus(
         kind=mark.kind,
         scope=mark.scope,
         name=mark.name,
-        reason=mark.reason,
+        reason=cures.explained(mark.reason, cure),
         operator=mark.operator,
         incident=mark.incident,
         left=left(state.standing, mark, now),
         drained=mark.drained,
         network=mark.network,
+        command=cures.command(cure),
     )
 
 
@@ -180,16 +185,21 @@ def _group(state: State, view: GroupView, now: float) -> GroupStatus:
     record = view.writing or view.record
     owner = state.nodes.get(record.owner) if record.owner else None
     report = owner.report(view.group) if owner else None
+    cure = cures.of_group(state, view, now)
+    # A refusal that has the cure is newer than the record's reason.
+    refused = view.refused[1]
+    first = refused if cure is not None and f"`{cure.command}`" in refused else record.reason
+    reason = _held_by(state, view, now) or first or refused or (report.reason if report else "")
+    nodes = state.cluster.groups[view.group].nodes
     return GroupStatus(
         group=view.group,
         owner=record.owner,
         epoch=record.epoch,
         phase=record.phase,
         reported=report.state if report else "",
-        reason=_held_by(state, view, now)
-        or record.reason
-        or view.refused[1]
-        or (report.reason if report else ""),
+        reason=cures.explained(reason, cure),
+        command=cures.command(cure),
+        failed_starts={n: why for n in nodes if (why := failed_start(state, view.group, n))},
         since=_since(record),
         stopped_by_operator=disabled.stays_down(state, view),
         unmanaged=report.unmanaged if report else [],

@@ -4,7 +4,7 @@ import asyncio
 from collections.abc import Awaitable, Callable
 
 from holdfast import clock
-from holdfast.failover_decider.placement.placement import alive, why_not
+from holdfast.failover_decider.placement.placement import alive, failed_start, why_not
 from holdfast.failover_decider.state import NodeView, State
 from holdfast.ownership import Phase
 from holdfast.wire import Looked, Refused, Tried, TryReply, TryRequest
@@ -40,6 +40,5 @@ def _tried(state: State, group: str, node: str, said: Looked) -> Tried:
     record = state.groups[group].record
     runs = record.owner == node and record.phase == Phase.ACTIVE
     unable = said.unable if runs else why_not(state, group, node, clock.monotonic())
-    return Tried(
-        node=node, unable=unable, runs=runs, obstacles=said.obstacles, versions=said.versions
-    )
+    obstacles = [*filter(None, [failed_start(state, group, node)]), *said.obstacles]
+    return Tried(node=node, unable=unable, runs=runs, obstacles=obstacles, versions=said.versions)

@@ -11,6 +11,8 @@ from holdfast.config.volumes import CopiedVolume, ReachedVolume
 from holdfast.failover_decider.state import NodeView, State
 from holdfast.wire.volumes import MemberPulse, VolumePulse
 
+NEEDS_ACCEPTANCE = "only an operator may accept that (`--accept-loss`)"
+
 
 def forbid(state: State, group: str, view: NodeView, *, orderly: bool = False) -> str | None:
     """Why a volume of the group cannot be promoted on a node; None when nothing is known.
@@ -125,4 +127,4 @@ def _as_its_primary_sees_it(
 
 def _cure(copy: VolumePulse) -> str:
     whole = ", ".join(copy.in_sync)
-    return f"; {whole} has them all; only an operator may accept that (`--accept-loss`)"
+    return f"; {whole} has them all; {NEEDS_ACCEPTANCE}"

@@ -10,7 +10,7 @@ from holdfast.events.fields import Health, Layer, volume_entity
 from holdfast.events.ownership import Alternative
 from holdfast.events.policies import Scope
 from holdfast.failover_decider.placement import constraints, copies
-from holdfast.failover_decider.state import NodeView, State
+from holdfast.failover_decider.state import GroupView, NodeView, State
 from holdfast.ownership import Phase
 from holdfast.standing import Mark
 
@@ -90,6 +90,23 @@ def marked(state: State, kind: str, scope: Scope, name: str | None) -> Mark | No
         if (mark.kind, mark.scope, mark.name) == (kind, scope, name):
             return mark
     return None
+
+
+def failed_start(state: State, group: str, node: str) -> str:
+    """That the group's last start failed on the node's present boot, and why; else empty."""
+    why = state.groups[group].record.failed_starts.get(state.nodes[node].boot or "")
+    return "" if why is None else f"its last start on {node} failed: {why}"
+
+
+def only_failed_standbys(state: State, view: GroupView, now: float) -> str:
+    """Why the active group's start failed on every other node that may run it; else empty."""
+    record = view.record
+    if record.phase != Phase.ACTIVE or not record.failed_starts:
+        return ""
+    others = [name for name in state.cluster.groups[view.group].nodes if name != record.owner]
+    standbys = [name for name in others if not why_not(state, view.group, name, now)]
+    failed = [failed_start(state, view.group, name) for name in standbys]
+    return "; ".join(failed) if all(failed) else ""
 
 
 def why_not(state: State, group: str, node: str, now: float) -> str:

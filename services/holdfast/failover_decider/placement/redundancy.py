@@ -4,9 +4,10 @@ The answer moves nothing. It is a signal when it changes, and shown in `status`;
 says `admission = "enforce"`, a group that never ran is not started when it would make it worse.
 """
 
-from holdfast.events.fields import Health, Layer, node_entity
+from holdfast.events.fields import REDUNDANCY_PROBE, Health, Layer, node_entity
 from holdfast.events.health import HealthSignal
-from holdfast.failover_decider.placement.placement import Choice, choose
+from holdfast.failover_decider.placement.placement import Choice, choose, only_failed_standbys
+from holdfast.failover_decider.rules import cures
 from holdfast.failover_decider.rules.verdicts import Refusal
 from holdfast.failover_decider.state import GroupView, NodeView, State, Trail
 from holdfast.failover_decider.turn import Turn
@@ -23,6 +24,9 @@ def losses(state: State, now: float) -> dict[str, str]:
     found = {}
     for node in state.nodes:
         without = homeless(state, node, now)
+        for view in state.groups.values():
+            if view.record.owner == node and (why := only_failed_standbys(state, view, now)):
+                without.setdefault(view.group, f"{view.group} may start nowhere else ({why})")
         if without:
             found[node] = "; ".join(without.values())[:1000]
     return found
@@ -107,15 +111,17 @@ def _say(turn: Turn) -> None:
 
 def _signal(turn: Turn, node: str, state: Health, reason: str, after: Trail | None) -> Trail:
     degraded = state is Health.DEGRADED
+    cure = cures.of_loss(turn.state, node, turn.now) if degraded else None
     return turn.emit(
         HealthSignal(
             layer=Layer.HOST_OS,
             node=node,
             observer=turn.state.place,
-            probe="redundancy",
+            probe=REDUNDANCY_PROBE,
             state=state,
             previous=Health.OK if degraded else Health.DEGRADED,
-            reason=reason,
+            reason=cures.explained(reason, cure),
+            command=cures.command(cure),
         ),
         node_entity(node),
         after,

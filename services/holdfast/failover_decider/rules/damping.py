@@ -41,6 +41,13 @@ def too_often(
     return Refusal("moved_too_often", reason, after, [after.cause], quarantine=not healthy)
 
 
+def exceeded(state: State, view: GroupView, now: float) -> bool:
+    """Whether the group is in quarantine, or has used up its moves."""
+    if marked(state, "quarantine", Scope.GROUP, view.group) is not None:
+        return True
+    return moves(state, view, now) >= state.cluster.groups[view.group].max_moves
+
+
 def moves(state: State, view: GroupView, now: float) -> int:
     """How often its own trouble moved it within its window."""
     window = state.cluster.groups[view.group].moves_window

@@ -72,7 +72,7 @@ def say_if_stuck(turn: Turn, view: GroupView) -> None:
         f"what is decided is not stored: no compare-and-set on revision {view.revision} has "
         f"succeeded for {STUCK:g} s, and no newer record is seen; {CURE}"
     )
-    if after is not None and view.refused != ("record_not_stored", reason):
+    if after is not None and view.refused[0] != "record_not_stored":
         refuse(turn, view, Refusal("record_not_stored", reason, after))
         turn.do(PrepareStreams())
 

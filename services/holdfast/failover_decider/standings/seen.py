@@ -10,8 +10,10 @@ from holdfast.events.fields import group_entity, node_entity, volume_entity
 from holdfast.events.ownership import MoveKind
 from holdfast.events.standings import GroupStanding
 from holdfast.failover_decider.liveness.leaving import leaves
+from holdfast.failover_decider.operators import maintenance
 from holdfast.failover_decider.operators.status import life
 from holdfast.failover_decider.placement.placement import alive
+from holdfast.failover_decider.rules import cures
 from holdfast.failover_decider.state import GroupView, NodeView, State, Trail
 from holdfast.ownership import Phase
 from holdfast.structs import replace
@@ -37,6 +39,8 @@ class SeenGroup(msgspec.Struct, frozen=True):
     reason: str = ""
     unwanted: bool = False
     """It does not serve, and neither an operator nor an orderly move is why."""
+    command: str = ""
+    """What a person has to type for it."""
     steady: bool = False
     """It has served for a while."""
     after: Trail | None = None
@@ -90,7 +94,7 @@ def seen(state: State, now: float) -> Iterator[Seen]:
     """Everything of which something is known."""
     for group in state.groups.values():
         if (one := _group(state, group)) is not None:
-            yield one
+            yield _with_cure(state, group, one, now)
     young = now - state.started < state.timing.ttl
     for node in state.nodes.values():
         known = life(state, node, now)
@@ -104,6 +108,22 @@ def seen(state: State, now: float) -> Iterator[Seen]:
         }
         if copies or not young:
             yield _volume(volume, list(described.members), copies)
+
+
+def _with_cure(state: State, view: GroupView, one: SeenGroup, now: float) -> SeenGroup:
+    """What waits for a person is an incident unless it serves; announced work is none."""
+    cure = cures.of_group(state, view, now)
+    if cure is None:
+        planned = view.record.phase == Phase.ACTIVE and maintenance.over(state, view) is not None
+        return replace(one, unwanted=False) if planned else one
+    refused = view.refused[1]
+    reason = refused if f"`{cure.command}`" in refused and one.state != "down" else one.reason
+    return replace(
+        one,
+        reason=cures.explained(reason, cure),
+        command=cure.command,
+        unwanted=one.state not in ("active", "stopped"),
+    )
 
 
 def _group(state: State, view: GroupView) -> SeenGroup | None:

@@ -49,6 +49,7 @@ def tell(
                 since=since,
                 reason=seen.reason[:1000],
                 incident=open_,
+                command=seen.command,
             )
         case SeenNode():
             state = NodeState(node=seen.node, state=seen.state, since=now, reason=seen.reason)
@@ -74,7 +75,13 @@ def _failed(state: EventData, last: EventData | None) -> GroupFailed | None:
         return None
     if isinstance(last, GroupState) and last.state == "down":
         return None
-    return GroupFailed(group=state.group, node=state.node, epoch=state.epoch, reason=state.reason)
+    return GroupFailed(
+        group=state.group,
+        node=state.node,
+        epoch=state.epoch,
+        reason=state.reason,
+        command=state.command,
+    )
 
 
 def _since(seen: SeenGroup, last: EventData | None, now: str) -> str:
@@ -124,8 +131,9 @@ def _goes_wrong(
         since=last.since if last else _began(key, now),
         state=seen.state,
         node=seen.node,
-        severity="critical" if seen.state == "down" else "warning",
+        severity="critical" if seen.state == "down" or seen.command else "warning",
         reason=seen.reason[:1000],
+        command=seen.command,
     )
 
 

@@ -4,11 +4,11 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from holdfast.events import Envelope
+from holdfast.events import Envelope, EventData
 from holdfast.events.audit import read
 from holdfast.events.incidents import IncidentOpened, IncidentResolved, IncidentUpdated
 from holdfast.events.sentences import describe
-from holdfast.events.severity import CRITICAL
+from holdfast.events.severity import command, severity
 
 PATH = "/api/v2/alerts"
 _GOOD = frozenset(
@@ -40,7 +40,7 @@ def alerts(envelope: Envelope) -> bytes:
         "alertname": f"holdfast_{name}",
         "cluster": cluster,
         "entity": envelope.subject,
-        "severity": _severity(name),
+        "severity": _severity(name, data),
     }
     for key in ("group", "node", "volume"):
         if value := getattr(data, key, None):
@@ -51,6 +51,7 @@ def alerts(envelope: Envelope) -> bytes:
             "summary": describe(envelope),
             "incident": envelope.correlationid,
             "event": envelope.id,
+            **_command(data),
         },
         "startsAt": envelope.time,
     }
@@ -69,14 +70,23 @@ def _incident(
             "key": data.key,
             "severity": "critical",
         },
-        "annotations": {"summary": describe(envelope), "incident": data.key, "event": envelope.id},
+        "annotations": {
+            "summary": describe(envelope),
+            "incident": data.key,
+            "event": envelope.id,
+            **_command(data),
+        },
         "startsAt": data.since,
     }
     ends = {"endsAt": envelope.time} if isinstance(data, IncidentResolved) else {}
     return msgspec.json.encode([alert | ends])
 
 
-def _severity(name: str) -> str:
-    if name in CRITICAL:
+def _command(data: EventData | None) -> dict[str, str]:
+    return {"command": command(data)} if command(data) else {}
+
+
+def _severity(name: str, data: EventData | None) -> str:
+    if data is not None and severity(data) == "critical":
         return "critical"
     return "info" if name in _GOOD else "warning"
