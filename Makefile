@@ -8,7 +8,7 @@ STAMP := $(VENV)/.installed
 # compiles some hundred files, while its lease runs out.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo compose-demo test test-loaded test-newest test-oldest constraints check soak-part chaos-part soak-all compose-part compose chaos drills fencing network network-soak volumes postgres lab lab-all traces simulation simulate crash crash-replay soak model bench generate clean
+.PHONY: demo compose-demo test test-loaded test-newest test-oldest constraints check soak-part chaos-part soak-all compose-part compose chaos drills fencing network network-soak volumes postgres lab lab-all year year-part traces simulation simulate crash crash-replay soak model bench generate clean
 
 $(STAMP): pyproject.toml constraints.txt
 	$(PYTHON) -m venv $(VENV)
@@ -149,6 +149,16 @@ lab: $(STAMP)
 # Every scenario there: also failing disks, NTFS, the examples, installations and upgrades; two hours.
 lab-all: $(STAMP)
 	$(BIN)/pytest -m lab tests/lab
+
+# One installed cluster through STEPS steps drawn from SEED, or through ONLY='step; step' (root; it
+# names the Debian packages that it lacks). docs/evidence/year.md has the method.
+STEPS ?= 100
+year: $(STAMP)
+	$(BIN)/python -m tests.year --seed $(SEED) --steps $(STEPS) --only '$(ONLY)'
+
+# Apply a volume, reboot each host, switch the room off.
+year-part: $(STAMP)
+	$(BIN)/python -m tests.year --part
 
 # The safety core on virtual time: planted bugs and more seeds than `make test` has (0 to 399); one
 # seed as a timeline; N seeds from FIRST on in figures, also kept in a file FIGURES (.md or .json).

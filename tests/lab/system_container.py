@@ -1,6 +1,7 @@
 """A machine with systemd on this machine's kernel (Debian: systemd-container).
 
 It is several times faster than one with a kernel of its own, but has no devices, and boots once.
+A ContainerHost has both.
 """
 
 import os
@@ -29,8 +30,18 @@ _LIMITS = ("NOFILE", "MEMLOCK", "NPROC", "SIGPENDING")
 
 class SystemContainer(Machine):
     def boot(self) -> None:
-        own, room = f"{self.namespace}-{self.name}", self._folder / self.name
+        room = self._folder / self.name
         room.mkdir()
+        self._start(_BOOT, room, HERE)
+        self.booted()
+
+    def booted(self) -> None:
+        """Wait until the machine takes commands."""
+        assert self._guest is not None
+        self._guest.seen("ready", within=BOOTS_WITHIN)
+
+    def _start(self, script: str, *arguments: str | Path) -> None:
+        own = f"{self.namespace}-{self.name}"
         mounts = [line.split() for line in Path("/proc/mounts").read_text().splitlines()]
         top = next(path for _, path, kind, *_ in mounts if kind == "cgroup2")
         ours = Path("/proc/self/cgroup").read_text().partition("0::/")[2].strip()
@@ -38,7 +49,7 @@ class SystemContainer(Machine):
         self._cgroup.mkdir()
         argv = ["sh", "-ec", 'echo $$ >"$0/cgroup.procs"; exec "$@"', self._cgroup]
         argv += ["unshare", "--cgroup", "--pid", "--fork", "--mount-proc"]
-        argv += ["sh", "-ec", _BOOT, "boot", room, HERE]
+        argv += ["sh", "-ec", script, "boot", *arguments]
         argv += [f"--machine={self.name}", f"--bind-ro={self._folder}:{self._folder}:norbind"]
         for name in _LIMITS:  # no more than we have
             hard = resource.getrlimit(getattr(resource, f"RLIMIT_{name}"))[1]
@@ -54,7 +65,6 @@ class SystemContainer(Machine):
         finally:
             lab.run("ip", "netns", "del", own)  # it lasts as long as its processes
         self._guest = Guest(self._process, console)
-        self._guest.seen("ready", within=BOOTS_WITHIN)
 
     def _wire(self, own: str) -> None:
         for net in (LAN, OUT):

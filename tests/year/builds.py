@@ -1,0 +1,112 @@
+"""Wheels and installed environments, kept from one run to the next in .year/software."""
+
+import contextlib
+import fcntl
+import hashlib
+import shutil
+import subprocess
+import time
+from collections.abc import Iterator
+from dataclasses import dataclass
+from pathlib import Path
+
+from holdfast.console.deploying.installer import RELEASES
+from holdfast.console.deploying.package import read_package
+from tests.lab.software import PYTHON
+from tests.support.documents import ROOT
+
+RELEASED = "d95c622"
+CACHE = ROOT / ".year/software"
+KEPT_FOR = 24 * 3600
+_SOURCE = ("services", "shared", "pyproject.toml", "constraints.txt")
+
+
+@dataclass(frozen=True)
+class Build:
+    wheels: Path
+    environment: Path
+    """What pip would make of the wheels on a place; it takes each place a quarter of a minute."""
+    release: str
+
+
+def build(version: str) -> Build:
+    """`released` or `present`."""
+    folder = CACHE / (RELEASED if version == "released" else f"{version}-{_digest(*_SOURCE)}")
+    with _locked():
+        if not (folder / "environment/complete").exists():
+            shutil.rmtree(folder, ignore_errors=True)
+            _make(folder, version)
+        folder.touch()
+        for old in CACHE.glob("present-*"):
+            if old.stat().st_mtime < time.time() - KEPT_FOR:
+                shutil.rmtree(old)
+    wheels = folder / "wheels"
+    return Build(wheels, folder / "environment", read_package(wheels)["release"])
+
+
+def _make(folder: Path, version: str) -> None:
+    base, wheels, environment = _dependencies(), folder / "wheels", folder / "environment"
+    shutil.copytree(base / "wheels", wheels)
+    source = ROOT
+    if version == "released":
+        source = folder / "source.tar"
+        _run("git", "-C", ROOT, "archive", "--prefix=holdfast/", "--output", source, RELEASED)
+    _pip(base / "environment", "wheel", "--no-deps", "--wheel-dir", wheels, source)
+    _run("cp", "-al", base / "environment", environment)
+    _pip(environment, "install", "--no-index", "--no-deps", *wheels.glob("holdfast-*"))
+    there = RELEASES / read_package(wheels)["release"]
+    _run("sed", "-i", f"1s|.*|#!{there}/bin/python|", environment / "bin/holdfast")
+    (environment / "complete").touch()
+
+
+def _dependencies() -> Path:
+    """Wheels of all but Holdfast, and an environment with them."""
+    base = CACHE / f"dependencies-{_digest('pyproject.toml', 'constraints.txt')}"
+    if not (base / "complete").exists():
+        wheels, environment = base / "wheels", base / "environment"
+        _run(PYTHON, "-m", "venv", "--clear", environment)
+        pinned = ("--constraint", ROOT / "constraints.txt")
+        _pip(environment, "wheel", *pinned, "--wheel-dir", wheels, f"{ROOT}[host]")
+        next(wheels.glob("holdfast-*")).unlink()
+        _pip(environment, "install", "--no-index", "--no-deps", *wheels.glob("*.whl"))
+        (base / "complete").touch()
+    return base
+
+
+def package(name: str) -> Path:
+    """The Debian package, in the version that is installed here."""
+    version = _run("dpkg-query", "--show", "--showformat=${Version}", name)
+    pattern = f"{name}_{version}_*.deb"
+    with _locked():
+        for folder in (Path("/var/cache/apt/archives"), CACHE):
+            for found in folder.glob(pattern):
+                return found
+        _run("apt-get", "download", f"{name}={version}", folder=CACHE)
+        return next(CACHE.glob(pattern))
+
+
+@contextlib.contextmanager
+def _locked() -> Iterator[None]:
+    CACHE.mkdir(parents=True, exist_ok=True)
+    with (CACHE / "lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+
+
+def _digest(*paths: str) -> str:
+    digest = hashlib.sha256()
+    for path in (ROOT / one for one in paths):
+        for file in sorted(path.rglob("*")) if path.is_dir() else [path]:
+            if file.is_file() and "__pycache__" not in file.parts:
+                digest.update(str(file.relative_to(ROOT)).encode() + file.read_bytes())
+    return digest.hexdigest()[:12]
+
+
+def _pip(environment: Path, *argv: str | Path) -> None:
+    _run(environment / "bin/python", "-m", "pip", "--disable-pip-version-check", *argv)
+
+
+def _run(*argv: str | Path, folder: Path = ROOT) -> str:
+    done = subprocess.run(argv, cwd=folder, capture_output=True, text=True, timeout=600)
+    assert done.returncode == 0, f"{argv}\n{done.stdout}{done.stderr}"
+    return done.stdout

@@ -1,0 +1,228 @@
+"""The first days of the cluster, and changes of its configuration."""
+
+from dataclasses import replace
+from typing import Any
+
+import tomlkit
+
+from tests.lab.machines import OBSERVER
+from tests.support import lab
+from tests.year import outside
+from tests.year.drawing import Arguments
+from tests.year.model import (
+    ADDRESSES,
+    APPS,
+    FIRST_SIZE,
+    GROWTH,
+    HOSTS,
+    UNITS,
+    VOLUME,
+    VOTERS,
+    App,
+    Model,
+)
+from tests.year.site import Site
+from tests.year.table import each, step, when
+
+
+def fence_flag(host: str) -> str:
+    return f"--fence {host}=fence_year,ip={OBSERVER}"
+
+
+def _address(group: str) -> dict[str, str]:
+    return {"kind": "address", "address": f"{ADDRESSES[group]}/24"}
+
+
+def _put(file: Any, section: str, name: str, content: dict[str, Any]) -> None:
+    file.setdefault(section, tomlkit.table(is_super_table=True))[name] = content
+
+
+# The first days
+
+
+@step(0, released=True)
+def deploy(site: Site) -> None:
+    for name in VOTERS:
+        site.install_system(name)
+    site.boot(*VOTERS)
+    places = "--node alpha=10.9.0.1 --node beta=10.9.0.2 --witness witness=10.9.0.3"
+    fences = " ".join(map(fence_flag, HOSTS))
+    site.desk.run(f"holdfast init --name web {places} {fences} --operator alpha")
+    site.desk.describe(
+        f'[notifications.channels.team]\nkind = "webhook"\nurl = "{outside.WEBHOOK}"'
+    )
+    site.desk.run("holdfast deploy wheels")
+    site.applied = (site.desk.home / "cluster.toml").read_text()
+
+
+@step(
+    1,
+    lambda model: each(group=sorted({"nginx", "wiki"} - model.protected)),
+    lambda model, group: model.configured(protected=model.protected | {group}),
+)
+def protect(site: Site, group: str) -> None:
+    alpha, unit = site.machines["alpha"], UNITS[group]
+    site.machines["beta"].run(f"systemctl enable {unit}")
+    started = f"systemctl enable --now {unit} 2>&-; systemctl show -p InvocationID {unit}"
+    first = alpha.run(started)
+    flags = f"--address {ADDRESSES[group]}/24 --nodes alpha,beta --local-data --yes"
+    site.desk.run(f"ssh root@{alpha.address()} holdfast protect {unit} {flags}")
+    assert alpha.run(f"systemctl show -p InvocationID {unit}") == first, f"{unit} was restarted"
+    site.reread()
+
+
+@step(0, after=lambda model: model.configured(size=FIRST_SIZE))
+def add_database(site: Site) -> None:
+    """As docs/postgresql.md says."""
+    alpha, data = site.machines["alpha"], "/var/lib/postgresql"
+    alpha.run(
+        "pg_createcluster 15 main -o listen_addresses='*' -o max_wal_size=32MB -o min_wal_size=32MB"
+        " -- --no-sync --wal-segsize=4 && echo 'host all all 10.9.0.0/24 trust' "
+        ">>/etc/postgresql/15/main/pg_hba.conf && echo 'create table writes (n int)' | "
+        "runuser -u postgres -- /usr/lib/postgresql/15/bin/postgres --single "
+        f"-D /etc/postgresql/15/main postgres && mv {data}/15 {data}.before"
+    )
+    lab.run("cp", "-a", f"{alpha.root}/etc/postgresql", f"{site.folder}/")
+    for host in HOSTS:
+        prepare_for_database(site, host)
+    member = {"path": f"/var/lib/holdfast-volumes/{VOLUME}.raw", "port": 7801}
+    files = {"kind": "filesystem", "volume": VOLUME, "mountpoint": data, "type": "xfs"}
+    store = {"kind": "volume", "volume": VOLUME}
+
+    def add_volume(file: Any) -> None:
+        volume = {"driver": "replicated", "size": f"{FIRST_SIZE}MiB"}
+        _put(file, "volumes", VOLUME, {**volume, "members": dict.fromkeys(HOSTS, member)})
+        resources = {"address": _address("database"), "store": store, "files": files}
+        _put(file, "groups", "database", {"nodes": HOSTS, "resources": resources})
+
+    site.apply(add_volume)
+    site.until("mounted", lambda: alpha.does(f"mountpoint {data}")[0] == 0)
+    alpha.run(f"mountpoint {data} && cp -a {data}.before {data}/15")
+    unit = {"postgresql": {"kind": "systemd", "unit": UNITS["database"]}}
+    site.apply(
+        lambda file: file["groups"]["database"]["resources"].update(unit), "--restart database"
+    )
+
+
+def prepare_for_database(site: Site, host: str) -> None:
+    machine = site.machines[host]
+    lab.run("cp", "-a", f"{site.folder}/postgresql", f"{machine.root}/etc/")
+    machine.run("install -d -m 0700 /var/lib/holdfast-volumes && systemctl enable postgresql")
+
+
+# Changes of the configuration
+
+
+def _write_app(site: Site, app: str, flags: str = "") -> None:
+    wanted = site.model.apps[app]
+    listen, pages = f"{ADDRESSES[app]}:8081", f"/srv/{app}/{wanted.edition}"
+    command = ["/bin/busybox", "httpd", "-f", "-p", listen, "-h", pages]
+    resources = {"address": _address(app), "server": {"kind": "process", "command": command}}
+    nodes = HOSTS[::-1] if app == "app2" else HOSTS
+    group = {"nodes": nodes, "max_moves": wanted.max_moves, "resources": resources}
+    site.apply(lambda file: _put(file, "groups", app, group), flags)
+
+
+def _changed(model: Model, app: str, **changes: int) -> Model:
+    return model.with_apps({**model.apps, app: replace(model.apps[app], **changes)})
+
+
+@step(
+    6,
+    lambda model: each(app=[one for one in APPS if one not in model.apps]),
+    lambda model, app: model.with_apps({**model.apps, app: App()}),
+    released=True,
+)
+def add_group(site: Site, app: str) -> None:
+    _write_app(site, app)
+    if app in site.removed:  # the manual: a name that is used again stays stopped
+        site.desk.run(f"holdfast start {app}", code=None)
+
+
+@step(
+    6,
+    lambda model: each(app=model.apps),
+    lambda model, app: _changed(model, app, max_moves=model.apps[app].max_moves + 1),
+)
+def change_policy(site: Site, app: str) -> None:
+    _write_app(site, app)
+
+
+@step(
+    5,
+    lambda model: each(app=[one for one in model.apps if one in model.running]),
+    lambda model, app: _changed(model, app, edition=3 - model.apps[app].edition),
+)
+def change_program(site: Site, app: str) -> None:
+    site.disturbs(groups=[app])
+    _write_app(site, app, f"--restart {app}")
+
+
+@step(
+    3,
+    lambda model: each(app=model.apps if len(model.apps) > 1 else ()),
+    lambda model, app: model.with_apps({k: one for k, one in model.apps.items() if k != app}),
+)
+def remove_group(site: Site, app: str) -> None:
+    _stop_for_removal(site, app)
+    site.apply(lambda file: file["groups"].pop(app))
+
+
+def _stop_for_removal(site: Site, app: str) -> None:
+    site.disturbs(groups=[app])
+    site.removed.add(app)
+    if app in site.before.running:
+        site.desk.run(f"holdfast stop {app}")
+
+
+@step(
+    5,
+    lambda model: when(model.earlier_apps is not None),
+    lambda model: model.with_apps(model.earlier_apps),
+)
+def rollback(site: Site) -> None:
+    was, now = site.before.apps, site.model.apps
+    for app in was.keys() - now.keys():
+        _stop_for_removal(site, app)
+    site.desk.run("holdfast config rollback --yes")
+    site.reread()
+    for app in now.keys() - was.keys():
+        site.desk.run(f"holdfast start {app}", code=None)
+    for app in was.keys() & now.keys() - site.model.stopped:
+        if was[app].edition != now[app].edition:  # a program changes at its next start
+            site.disturbs(groups=[app])
+            site.desk.run(f"holdfast stop {app}; holdfast start {app}")
+
+
+@step(
+    3,
+    lambda model: when("database" in model.running),
+    lambda model: model.configured(size=model.size + GROWTH),
+)
+def grow(site: Site) -> None:
+    site.apply(lambda file: file["volumes"][VOLUME].update(size=f"{site.model.size}MiB"))
+
+
+def _settings(model: Model) -> list[Arguments]:
+    # Never `fast`: the machines share their processors.
+    profile = ["standard"] if model.profile != "standard" else []
+    return [
+        {"fence_timeout": model.fence_timeout + 5, "telemetry": not model.telemetry},
+        *each(profile=profile),
+    ]
+
+
+@step(1, _settings, lambda model, **changes: model.configured(**changes))
+def change_settings(site: Site, **_: Any) -> None:
+    """Those that need the services restarted, one place at a time."""
+    wanted = site.model
+
+    def change(file: Any) -> None:
+        file["cluster"]["profile"] = wanted.profile
+        file["nodes"]["alpha"]["fence"][0]["timeout"] = wanted.fence_timeout
+        file.pop("telemetry", None)
+        if wanted.telemetry:
+            file["telemetry"] = {"endpoint": outside.COLLECTOR}
+
+    site.disturbs(places=wanted.places)
+    site.apply(change)

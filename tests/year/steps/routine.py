@@ -1,0 +1,159 @@
+"""Routine work, as docs/operate.md describes it."""
+
+from dataclasses import replace
+
+import tomlkit
+
+from tests.year.model import (
+    HOSTS,
+    THIRD,
+    VOLUME,
+    WITNESS,
+)
+from tests.year.site import WITHIN, Site
+from tests.year.steps.accidents import lose, reboot
+from tests.year.steps.changes import fence_flag, prepare_for_database
+from tests.year.table import each, step, when
+
+
+@step(10, lambda model: each(group=model.running), released=True)
+def switchover(site: Site, group: str) -> None:
+    site.disturbs(groups=[group])
+    was = site.owner(group)
+    site.desk.run(f"holdfast switchover {group}")
+    site.check()
+    assert site.owner(group) is not was, f"{group} has not moved"
+
+
+@step(
+    4,
+    lambda model: each(group=() if model.stopped else model.running),
+    lambda model, group: replace(model, stopped=model.stopped | {group}),
+)
+def stop(site: Site, group: str) -> None:
+    site.disturbs(groups=[group])
+    site.desk.run(f"holdfast stop {group}")
+
+
+@step(
+    6,
+    lambda model: each(group=sorted(model.stopped)),
+    lambda model, group: replace(model, stopped=model.stopped - {group}),
+)
+def start(site: Site, group: str) -> None:
+    site.desk.run(f"holdfast start {group}")
+
+
+@step(3, lambda model: each(host=HOSTS, rebooted=(False, True)))
+def drain(site: Site, host: str, rebooted: bool) -> None:
+    site.disturbs(hosts=[host])
+    site.desk.run(f"holdfast node drain {host} --reason 'new power supply'")
+    site.check(replace(site.model, drained=host))
+    if rebooted:
+        reboot(site, host, slow=False)
+        site.check(replace(site.model, drained=host))
+    site.desk.run(f"holdfast node ready {host}")
+
+
+@step(5, lambda model: each(scope=("cluster", "network", *model.hosts, *model.running)))
+def maintenance(site: Site, scope: str) -> None:
+    flag = f"--node {scope}" if scope in site.model.hosts else f"--group {scope}"
+    flag = {"cluster": "", "network": "--network"}.get(scope, flag)
+    site.desk.run(f"holdfast maintenance on {flag} --for 10m --reason work")
+    site.check(replace(site.model, in_maintenance=True))
+    site.desk.run(f"holdfast maintenance off {flag}")
+
+
+@step(
+    0,
+    after=lambda model: replace(model, version="present"),
+)
+def upgrade(site: Site) -> None:
+    site.use(site.model.version)
+    site.disturbs(places=site.model.places)
+    site.desk.run("holdfast upgrade wheels")
+    release = site.builds[site.model.version].release
+    for place in site.model.places:
+        pids = "systemctl show --value -p MainPID holdfast-bus 'holdfast@*' | grep . | paste -sd,"
+        for program in site.machines[place].run(f"ps -ww -o args= -p $({pids})").splitlines():
+            assert release in program, f"{place} still runs {program}"
+
+
+@step(2)
+def renew(site: Site) -> None:
+    site.desk.run("holdfast init --renew; holdfast deploy")
+    for place in site.model.places:
+        there = site.machines[place].root / "etc/holdfast/secrets/server.pem"
+        assert there.read_text() == (site.desk.home / place / "server.pem").read_text(), place
+
+
+@step(1, lambda model: when(not model.third_host), lambda model: model.configured(third_host=True))
+def add_node(site: Site) -> None:
+    site.install_system(THIRD)
+    site.boot(THIRD)
+    site.disturbs(places=site.model.places)
+    address = site.machines[THIRD].address()
+    site.desk.run(f"holdfast node add {THIRD}={address} wheels {fence_flag(THIRD)}")
+    site.reread()
+    site.apply(lambda file: file["groups"]["nginx"]["nodes"].append(THIRD))
+    if "nginx" in site.model.running:
+        site.check()
+        site.disturbs(groups=["nginx"])
+        site.desk.run(f"holdfast switchover nginx --to {THIRD}")
+
+
+@step(1, lambda model: when(model.third_host), lambda model: model.configured(third_host=False))
+def remove_node(site: Site) -> None:
+    site.disturbs(hosts=[THIRD], places=site.before.places)
+    site.desk.run(f"holdfast node drain {THIRD}; holdfast node remove {THIRD}")
+    site.reread()
+    site.keep_journal(THIRD)
+    site.machines[THIRD].discard()
+
+
+@step(3, released=True)
+def backup(site: Site) -> None:
+    site.desk.run(
+        "rm -rf backup.tar.gz restored; holdfast backup backup.tar.gz; "
+        "holdfast restore backup.tar.gz --out restored; "
+        "holdfast audit verify --file restored/record.jsonl"
+    )
+    restored = (site.folder / "restored/cluster.toml").read_text()
+    assert tomlkit.parse(restored) == tomlkit.parse(site.applied), "the backup has another file"
+
+
+@step(
+    1,
+    lambda model: each(place=("beta", WITNESS) if "database" in model.running else ()),
+    planned=False,
+)
+def restore(site: Site, place: str) -> None:
+    """A place loses its disk, and gets its files from the backup."""
+    backup(site)
+    lose(site, place)
+    site.keep_journal(place)
+    site.install_system(place)
+    site.boot(place)
+    machine, release = site.machines[place], site.builds[site.model.version].release
+    if place in HOSTS:
+        prepare_for_database(site, place)
+        site.desk.run(f"holdfast volume members remove {VOLUME} {place}")
+    machine.run(
+        f"/opt/holdfast-releases/{release}/bin/holdfast restore {site.folder}/backup.tar.gz "
+        f"--place {place} --out /etc/holdfast"
+    )
+    site.desk.run("holdfast deploy wheels")
+    if place in HOSTS:
+        site.desk.run(f"holdfast volume members add {VOLUME} {place}")
+
+
+@step(4, lambda model: each(host=HOSTS))
+def reinstall_package(site: Site, host: str) -> None:
+    if host in site.view.runs["nginx"]:  # the package's own scripts restart it
+        site.disturbs(groups=["nginx"])
+    site.machines[host].run(f"dpkg -i {site.folder}/nginx.deb", within=WITHIN)
+
+
+@step(5, lambda model: each(place=model.places))
+def restart_network(site: Site, place: str) -> None:
+    site.machines[place].run("systemctl restart systemd-networkd && networkctl reconfigure eth0")
