@@ -10,7 +10,6 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from holdfast.console.deploying.installer import RELEASES
 from holdfast.console.deploying.package import read_package
 from tests.lab.software import PYTHON
 from tests.support.documents import ROOT
@@ -19,6 +18,10 @@ RELEASED = "d95c622"
 CACHE = ROOT / ".year/software"
 KEPT_FOR = 24 * 3600
 _SOURCE = ("services", "shared", "pyproject.toml", "constraints.txt")
+_ANYWHERE = """#!/bin/sh
+""\"exec" "$(dirname "$(readlink -f "$0")")/python" "$0" "$@" #""\"
+"""
+"""A script's first lines, for shell and Python: the environment is mounted under other names."""
 
 
 @dataclass(frozen=True)
@@ -54,8 +57,8 @@ def _make(folder: Path, version: str) -> None:
     _pip(base / "environment", "wheel", "--no-deps", "--wheel-dir", wheels, source)
     _run("cp", "-al", base / "environment", environment)
     _pip(environment, "install", "--no-index", "--no-deps", *wheels.glob("holdfast-*"))
-    there = RELEASES / read_package(wheels)["release"]
-    _run("sed", "-i", f"1s|.*|#!{there}/bin/python|", environment / "bin/holdfast")
+    command = environment / "bin/holdfast"
+    command.write_text(_ANYWHERE + command.read_text())
     (environment / "complete").touch()
 
 

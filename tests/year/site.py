@@ -87,12 +87,11 @@ class Site:
 
     def use(self, version: str) -> None:
         """The workstation gets this version's `holdfast` and wheels."""
-        build, command = self.builds[version], self.folder / "ssh/holdfast"
-        programs = build.environment / "bin"
-        command.write_text(f'#!/bin/sh\nexec {programs}/python {programs}/holdfast "$@"\n')
-        command.chmod(0o755)
-        (self.folder / "wheels").unlink(missing_ok=True)
-        (self.folder / "wheels").symlink_to(build.wheels)
+        build = self.builds[version]
+        command, wheels = self.folder / "ssh/holdfast", self.folder / "wheels"
+        for link, target in (command, build.environment / "bin/holdfast"), (wheels, build.wheels):
+            link.unlink(missing_ok=True)
+            link.symlink_to(target)
 
     def install_system(self, name: str) -> None:
         """A blank machine with the operator's packages and pages. It is off."""
@@ -100,9 +99,8 @@ class Site:
         machine.new_disk()
         lab.run("sh", "-c", _SERVER, "sh", str(machine.root), name)
         for build in self.builds.values():
-            machine.read_only[RELEASES / build.release] = build.environment
-            if name != WITNESS:  # the command's first line names the other one
-                machine.read_only[RELEASES / f"{build.release}-host"] = build.environment
+            role = "" if name == WITNESS else "-host"
+            machine.read_only[RELEASES / f"{build.release}{role}"] = build.environment
         (machine.root / RELEASES.relative_to("/")).mkdir(exist_ok=True)
 
     def boot(self, *names: str) -> None:

@@ -139,7 +139,7 @@ def restore(site: Site, place: str) -> None:
         prepare_for_database(site, place)
         site.desk.run(f"holdfast volume members remove {VOLUME} {place}")
     machine.run(
-        f"/opt/holdfast-releases/{release}/bin/holdfast restore {site.folder}/backup.tar.gz "
+        f"/opt/holdfast-releases/{release}*/bin/holdfast restore {site.folder}/backup.tar.gz "
         f"--place {place} --out /etc/holdfast"
     )
     site.desk.run("holdfast deploy wheels")
