@@ -14,6 +14,7 @@ from pathlib import Path
 import pytest
 
 from holdfast.fence_host.processes import Process, living_members, parse_stat, process
+from holdfast.local import pidfds
 
 DEADLINE = 60.0
 AGENT = [sys.executable, "-m", "holdfast.fence_host"]
@@ -135,7 +136,7 @@ def test_a_grandchild_that_outlived_the_leader_still_is_the_host(tmp_path: Path)
 
 def test_a_zombie_is_dead(tmp_path: Path) -> None:
     with host(tmp_path) as alpha:
-        pidfd = os.pidfd_open(alpha.leader.pid)
+        pidfd = pidfds.of(alpha.leader.pid)
         alpha.leader.send_signal(signal.SIGKILL)
         select.select([pidfd], [], [], DEADLINE)
         os.close(pidfd)

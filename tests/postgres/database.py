@@ -8,6 +8,7 @@ from contextlib import contextmanager
 from dataclasses import dataclass
 from pathlib import Path
 
+from holdfast.local import pidfds
 from tests.volumes.tools import run
 
 BIN = max(Path("/usr/lib/postgresql").glob("*/bin"), default=Path("/usr/lib/postgresql"))
@@ -116,7 +117,7 @@ def make(file: Path, mount: Path, server: Server) -> None:
 @contextmanager
 def _ends(pid: int) -> Iterator[None]:
     """Wait for its end after the block: pg_ctl does not, and until then it stands in its data."""
-    process = os.pidfd_open(pid)
+    process = pidfds.of(pid)
     try:
         yield
         assert select.select([process], [], [], ENDS_WITHIN)[0], f"{pid} does not end"

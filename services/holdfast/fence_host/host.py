@@ -12,6 +12,7 @@ from pathlib import Path
 
 from holdfast.fence_host.errors import FenceError
 from holdfast.fence_host.processes import Process, living_family, process
+from holdfast.local import pidfds
 
 RECORD = "host.json"
 MAX_PASSES = 50
@@ -126,7 +127,7 @@ def _kill_all(living: list[Process], deadline: float) -> bool:
 def _signal(target: Process, number: signal.Signals) -> int | None:
     """Sends it; returns a descriptor that becomes readable at its end, None if it is gone."""
     try:
-        pidfd = os.pidfd_open(target.pid)
+        pidfd = pidfds.of(target.pid)
     except ProcessLookupError:
         return None
     try:
@@ -134,7 +135,7 @@ def _signal(target: Process, number: signal.Signals) -> int | None:
         # given out again can be hit by mistake.
         now = process(target.pid)
         if now is not None and now.start_ticks == target.start_ticks:
-            signal.pidfd_send_signal(pidfd, number)
+            pidfds.send_signal(pidfd, number)
             return pidfd
     except ProcessLookupError:
         pass

@@ -16,6 +16,7 @@ from collections.abc import Sequence
 from holdfast import clock
 from holdfast.checks.result import CheckResult, printable, untold
 from holdfast.config.model import CommandCheck
+from holdfast.local import pidfds
 from holdfast.structs import replace
 
 KILL_GRACE = 1.0
@@ -115,7 +116,7 @@ class _Program:
         self._pipe = self._process.stdout
         os.set_blocking(self._pipe.fileno(), False)
         try:
-            self._pidfd = os.pidfd_open(self.pid)
+            self._pidfd = pidfds.of(self.pid)
         except OSError:
             self._process.kill()
             self._process.communicate()

@@ -8,6 +8,7 @@ import asyncio
 import os
 import subprocess
 
+from holdfast.local import pidfds
 from holdfast.local.environment import clean_environment
 from holdfast.workloads.processes import Process
 
@@ -22,7 +23,7 @@ class Child:
         self.ended = asyncio.Event()
         self._popen = popen
         self._loop = asyncio.get_running_loop()
-        self._fd = os.pidfd_open(process.pid)
+        self._fd = pidfds.of(process.pid)
         self._loop.add_reader(self._fd, self._reap)
 
     def how(self) -> str:

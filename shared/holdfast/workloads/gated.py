@@ -17,7 +17,8 @@ from holdfast.workloads.processes import Process
 
 # With vfork the interpreter stands still, all its threads with it, until the program is executed;
 # from storage that hangs, for ever. The thread that must kill when the lease ends cannot allow it.
-subprocess._USE_VFORK = False  # type: ignore[misc]
+# Python 3.14 ignores the first, and lets other threads run; its posix_spawn does not.
+subprocess._USE_VFORK = subprocess._USE_POSIX_SPAWN = False  # type: ignore[misc]
 _log = logging.getLogger("holdfast.recovery")
 
 

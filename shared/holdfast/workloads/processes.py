@@ -15,6 +15,7 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from holdfast import clock
+from holdfast.local import pidfds
 from holdfast.local.cgroup import Cgroup
 from holdfast.workloads import proctable
 from holdfast.workloads.proctable import Process, Table
@@ -116,7 +117,7 @@ def send(process: Process, number: signal.Signals) -> None:
         return
     try:
         with contextlib.suppress(ProcessLookupError):
-            signal.pidfd_send_signal(fd, number)
+            pidfds.send_signal(fd, number)
     finally:
         os.close(fd)
 
@@ -134,7 +135,7 @@ def kill(workload: Workload) -> bool:
 def open_pidfd(process: Process) -> int | None:
     """A pidfd of this very process, which the caller closes; None if it is gone."""
     try:
-        fd = os.pidfd_open(process.pid)
+        fd = pidfds.of(process.pid)
     except ProcessLookupError:
         return None
     # Only with the pidfd in hand can the pid no longer change its meaning.

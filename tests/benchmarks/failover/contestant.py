@@ -13,6 +13,7 @@ from pathlib import Path
 from typing import Protocol
 
 from holdfast.clock import monotonic
+from holdfast.local import pidfds
 from tests.benchmarks.failover.node.machine import Node
 from tests.benchmarks.failover.node.power import PowerSwitch
 from tests.benchmarks.failover.results import APPLICATION, HOST, Mark
@@ -100,9 +101,9 @@ class OnNodes:
     async def kill_application(self, host: str) -> None:
         """The process that answers, not one that only starts or stops it."""
         (pid,) = self.nodes[host].processes(SERVICE)
-        ended = os.pidfd_open(pid)
+        ended = pidfds.of(pid)
         try:
-            signal.pidfd_send_signal(ended, signal.SIGKILL)
+            pidfds.send_signal(ended, signal.SIGKILL)
             if not select.select([ended], [], [], GONE_WITHIN)[0]:
                 raise TimeoutError(f"the service on {host} outlived SIGKILL")
         finally:

@@ -3,9 +3,12 @@
 import asyncio
 import contextlib
 import os
+import subprocess
 import sys
 from collections.abc import Callable, Sequence
 from pathlib import Path
+
+from holdfast.local import pidfds
 
 MAX_LINE = 16 * 1024
 
@@ -17,7 +20,7 @@ class Session:
         self.pid = pid
         loop = asyncio.get_running_loop()
         self.ended: asyncio.Future[None] = loop.create_future()
-        self._pidfd = os.pidfd_open(pid)
+        self._pidfd = pidfds.of(pid)
         loop.add_reader(self._pidfd, self._end)
 
     def close(self) -> None:
@@ -64,24 +67,22 @@ class Lines:
 def start(argv: Sequence[str], log: Path) -> tuple[Session, int]:
     """Start this Python with `argv` in a new session. Returns it, and the end of its output.
 
-    posix_spawn keeps no handle that would have to be waited for: a place may outlive its starter.
+    A place may outlive its starter.
     """
     read, write = os.pipe()
     try:
-        pid = os.posix_spawn(
-            sys.executable,
-            [sys.executable, *argv],
-            os.environ,
-            file_actions=[
-                (os.POSIX_SPAWN_OPEN, 0, "/dev/null", os.O_RDONLY, 0),
-                (os.POSIX_SPAWN_DUP2, write, 1),
-                (os.POSIX_SPAWN_OPEN, 2, log, os.O_WRONLY | os.O_CREAT | os.O_APPEND, 0o600),
-            ],
-            setsid=True,
-        )
+        with open(log, "ab", opener=lambda path, flags: os.open(path, flags, 0o600)) as errors:
+            process = subprocess.Popen(
+                [sys.executable, *argv],
+                stdin=subprocess.DEVNULL,
+                stdout=write,
+                stderr=errors,
+                start_new_session=True,
+            )
     except OSError:
         os.close(read)
         raise
     finally:
         os.close(write)
-    return Session(pid), read
+    process.returncode = 0  # the Session reaps it: Popen must neither do that nor warn
+    return Session(process.pid), read

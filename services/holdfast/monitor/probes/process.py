@@ -6,6 +6,7 @@ import select
 
 from holdfast.clock import process_start_ticks
 from holdfast.events.fields import Health
+from holdfast.local import pidfds
 from holdfast.monitor.observation import Subject
 from holdfast.monitor.probes.base import ProbeUnavailable, Report
 
@@ -23,7 +24,7 @@ class ProcessProbe:
     async def run(self, report: Report) -> None:
         """Report it alive, and return with the report of its end."""
         try:
-            pidfd = os.pidfd_open(self._pid)
+            pidfd = pidfds.of(self._pid)
         except ProcessLookupError:
             report(self.subject.seen(Health.FAILED, f"gone: there is no process {self._pid}"))
             return

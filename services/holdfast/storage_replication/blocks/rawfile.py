@@ -85,7 +85,7 @@ class RawFile:
     def peek(self, offset: int, length: int) -> bytearray | None:
         """What `pread` would return, if that needs no waiting; else None. Raises OSError."""
         self._require_sound()
-        if not self._can_peek:
+        if not (self._can_peek and hasattr(os, "RWF_NOWAIT")):  # some builds of Python lack it
             return None
         data = bytearray(length)
         try:

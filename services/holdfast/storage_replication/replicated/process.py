@@ -10,6 +10,7 @@ import signal
 import subprocess
 from pathlib import Path
 
+from holdfast.local import pidfds
 from holdfast.local.child_log import open_log
 
 _KILL_TIMEOUT = 5.0
@@ -32,7 +33,7 @@ class Process:
             )
         self.ended = asyncio.Event()
         self._loop = asyncio.get_running_loop()
-        self._fd = os.pidfd_open(self._popen.pid)
+        self._fd = pidfds.of(self._popen.pid)
         self._loop.add_reader(self._fd, self._reap)
 
     def how(self) -> str:
@@ -64,7 +65,7 @@ async def gone(pid: int, within: float) -> bool:
 
 async def _gone(pid: int, within: float, number: signal.Signals | None) -> bool:
     try:
-        fd = os.pidfd_open(pid)
+        fd = pidfds.of(pid)
     except ProcessLookupError:
         return True
     loop = asyncio.get_running_loop()
@@ -73,7 +74,7 @@ async def _gone(pid: int, within: float, number: signal.Signals | None) -> bool:
     try:
         if number is not None:
             with contextlib.suppress(ProcessLookupError):
-                signal.pidfd_send_signal(fd, number)
+                pidfds.send_signal(fd, number)
         async with asyncio.timeout(within):
             await ended.wait()
     except TimeoutError:

@@ -15,6 +15,7 @@ from holdfast.kinds.filesystem.programs import last, run, say
 from holdfast.kinds.filesystem.remains import Placed
 from holdfast.kinds.filesystem.task import Problem, Task
 from holdfast.kinds.filesystem.users import User, users
+from holdfast.local import pidfds
 from holdfast.local.child_log import KILLED
 from holdfast.structs import replace
 
@@ -144,8 +145,8 @@ def _who(placed: Placed, found: list[User]) -> str:
 def _send(user: User, number: signal.Signals) -> None:
     """By its pidfd: its number may be somebody else's by now."""
     with contextlib.suppress(ProcessLookupError, PermissionError):
-        process = os.pidfd_open(user.pid)
+        process = pidfds.of(user.pid)
         try:
-            signal.pidfd_send_signal(process, number)
+            pidfds.send_signal(process, number)
         finally:
             os.close(process)

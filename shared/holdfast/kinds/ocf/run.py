@@ -9,6 +9,7 @@ import select
 import stat
 import subprocess
 import sys
+import threading
 
 REASON = b"ocf-exit-reason:"
 MAX_READ = 256 * 1024
@@ -80,15 +81,22 @@ def _piped(command: list[str], variables: dict[str, str]) -> tuple[int, bytes]:
     """The same without a log, in bounded memory. A child that keeps the pipe is not waited for."""
     ours, theirs = os.pipe()
     agent = subprocess.Popen(command, env=variables, stdout=theirs, stderr=theirs)
-    ended, said = os.pidfd_open(agent.pid), b""
+    ended, running = os.pipe()
+
+    def wait() -> None:  # not every build of Python has pidfds
+        agent.wait()
+        os.close(running)
+
+    threading.Thread(target=wait, daemon=True).start()
+    said = b""
     while True:
+        code = agent.returncode
         ready, _, _ = select.select([ended, ours], [], [])
         if ours in ready:
             said = (said + os.read(ours, MAX_READ))[-MAX_READ:]
-        if agent.returncode is not None:  # since before that read, so nothing is left
+        if code is not None:  # since before that read, so nothing is left
             os.write(1, said[-4096:])
-            return agent.returncode, said
-        agent.poll()
+            return code, said
 
 
 def main(action: str) -> int:

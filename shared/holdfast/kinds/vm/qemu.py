@@ -8,6 +8,7 @@ import signal
 import weakref
 from pathlib import Path
 
+from holdfast.local import pidfds
 from holdfast.workloads import processes
 from holdfast.workloads.footprint import Footprint
 
@@ -18,7 +19,7 @@ class Qemu:
     """Held by a pidfd, so a signal never reaches a later process with the same number."""
 
     def __init__(self, pid: int) -> None:
-        self._fd = os.pidfd_open(pid)
+        self._fd = pidfds.of(pid)
         weakref.finalize(self, os.close, self._fd)
         self.process = processes.identify(pid)
 
@@ -32,7 +33,7 @@ class Qemu:
     def send(self, number: signal.Signals) -> None:
         """Never waits; any thread may call it."""
         with contextlib.suppress(ProcessLookupError):
-            signal.pidfd_send_signal(self._fd, number)
+            pidfds.send_signal(self._fd, number)
 
     async def ends(self, within: float) -> bool:
         """Wait for its end; whether it came."""

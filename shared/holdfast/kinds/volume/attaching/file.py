@@ -12,7 +12,7 @@ from msgspec.structs import replace
 from holdfast.clock import monotonic, process_start_ticks
 from holdfast.kinds.volume.attaching.in_use import in_use, users
 from holdfast.kinds.volume.attaching.record import AttachError, Attachment
-from holdfast.local import io_flusher
+from holdfast.local import io_flusher, pidfds
 
 WITHIN = 20.0
 """Seconds to begin, and to end: what was written is written out then."""
@@ -118,7 +118,7 @@ def _runs(attachment: Attachment) -> bool:
 def _wait_until_gone(attachment: Attachment) -> None:
     """What it has not written yet is written before it ends."""
     try:
-        process = os.pidfd_open(attachment.pid) if attachment.pid else -1
+        process = pidfds.of(attachment.pid) if attachment.pid else -1
     except ProcessLookupError:
         return
     try:
