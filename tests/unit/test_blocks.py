@@ -94,6 +94,7 @@ async def test_a_device_is_zeroed_beside(tmp_path: Path) -> None:
         file.close()
 
 
+@pytest.mark.skipif(not hasattr(os, "RWF_NOWAIT"), reason="this Python cannot see the cache")
 async def test_what_rotted_under_the_cache_is_seen_and_the_cache_kept(tmp_path: Path) -> None:
     """A loop device has pages of its own above those of its file."""
     below = tmp_path / "below.raw"
@@ -182,6 +183,7 @@ async def test_extents_are_bounded(backing: Path, monkeypatch: pytest.MonkeyPatc
     file.close()
 
 
+@pytest.mark.skipif(not hasattr(os, "RWF_NOWAIT"), reason="this Python cannot see the cache")
 async def test_a_start_sees_the_disk_and_not_what_an_earlier_run_left_in_the_cache(
     backing: Path,
 ) -> None:
