@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from holdfast.events.fields import Health
-from holdfast.kinds.base import ActionFailed
+from holdfast.kinds.base import PAUSED, ActionFailed
 from holdfast.kinds.ocf.section import OcfResource
 from holdfast.kinds.systemd import watch
 from holdfast.kinds.systemd.section import SystemdResource
@@ -51,9 +51,9 @@ def resource(tmp_path):
 
 
 @contextlib.asynccontextmanager
-async def watched(unit):
+async def watched(unit, **keys):
     seen = []
-    watcher = watch.make(SystemdResource(unit=unit), RUNS)
+    watcher = watch.make(SystemdResource(unit=unit, **keys), RUNS)
     task = asyncio.create_task(watcher.run(lambda *report: seen.append(report)))
     try:
         await until(lambda: bool(seen), within=WITHIN)
@@ -144,7 +144,41 @@ async def test_an_instance_is_watched_waited_for_and_kept_from_starting(resource
     Path("/run/db.saved").unlink()
     await unit.stop()
     assert Path("/run/db.saved").exists()
-    assert systemctl("start", "db@main.service") != 0
+    assert systemctl("start", "db@main.service") == 0
+    assert not workers()
+
+
+async def test_an_instance_that_was_skipped_on_the_standby_is_waited_for(resource):
+    unit = resource(
+        {
+            "late.service": f"[Unit]\nWants=late@a.service\n{UMBRELLA}",
+            "late@.service": f"[Unit]\nPartOf=late.service\nAfter=late.service first.service\n"
+            f"Wants=first.service\n[Service]\nExecStart={WORKER}",
+            "first.service": "[Service]\nType=oneshot\nExecStart=sleep 1",
+        }
+    )
+    await unit.stop()
+    assert systemctl("start", "late@a.service") == 0
+    await unit.start()
+    assert state("late@a.service") == "active"
+    await unit.stop()
+
+
+@pytest.mark.parametrize("hangs", [False, True])
+async def test_checks_do_not_count_during_a_restart_unless_it_hangs(resource, hangs):
+    slow = f"ExecStartPre=sh -c 'while test -e /run/held; do sleep 0.1; done'\nExecStart={WORKER}"
+    unit = resource({"pkg.service": f"[Service]\n{slow}\nTimeoutStopSec=1"})
+    await unit.start()
+    Path("/run/held").touch()
+    async with watched("pkg.service", start_timeout=1.0 if hangs else WITHIN) as seen:
+        systemctl("restart", "--no-block", "pkg.service")
+        await until(lambda: seen[-1][1].startswith(PAUSED), within=WITHIN)
+        if hangs:
+            await until(lambda: seen[-1][1] == "it is activating (start-pre)", within=WITHIN)
+        Path("/run/held").unlink()
+        await until(lambda: seen[-1][0] is Health.OK, within=WITHIN)
+        assert not failures(seen)
+    await unit.stop()
 
 
 async def test_an_instance_that_fails_to_start_fails_the_start(resource):

@@ -59,7 +59,21 @@ async def test_nobody_starts_it_where_it_must_not_run(web: SystemdKind) -> None:
     await web.start(action("start"))
     assert systemctl("restart", UNIT) == 0, "here it may"
     await web.stop(action("stop"))
+    for verb in ("start", "restart"):
+        assert systemctl(verb, UNIT) == 0, "a package's script would fail"
+        assert state() == "inactive"
+
+
+async def test_the_guard_of_the_released_version_is_replaced(web: SystemdKind) -> None:
+    guard = Path(f"/etc/systemd/system/{UNIT}.d/50-holdfast.conf")
+    await web.stop(action("stop"))
+    released = f"[Unit]\nAssertPathExists=/run/holdfast/units/{UNIT}\n"
+    await asyncio.to_thread(guard.write_text, released)
+    systemctl("daemon-reload")
     assert systemctl("start", UNIT) != 0
+    upgraded = SystemdKind(SystemdResource(unit=UNIT))
+    upgraded.hold(ResourceState(state="stopped"))
+    await until(lambda: systemctl("start", UNIT) == 0, within=60)
     assert state() == "inactive"
 
 

@@ -140,7 +140,7 @@ def test_nginx_is_taken_over_without_a_restart_whatever_fails(tmp_path, monkeypa
         assert beta.run(invocation) == first
         site.until(beta, drop_in)
         site.until(alpha, "systemctl show -p DropInPaths nginx | grep holdfast")
-        assert alpha.does("systemctl start nginx")[0]
+        alpha.run("systemctl start nginx && ! systemctl is-active nginx")
 
         site.holdfast("switchover nginx")
         assert beta.does(invocation)[0]

@@ -2,7 +2,8 @@
 
 A unit may be enabled at boot, wanted by another one, or started by hand on the passive node: then
 it would run twice. A drop-in lets it start only while a mark of recovery's lies in /run, which is
-empty after a boot.
+empty after a boot. A start without the mark is skipped and does not fail, because a package's
+scripts start its unit, and a failure there leaves the package half configured.
 """
 
 import contextlib
@@ -19,13 +20,13 @@ _DROP_IN = """\
 # To run it without Holdfast: take it out of the cluster file, delete this file, and run
 # systemctl daemon-reload
 [Unit]
-AssertPathExists={mark}
+ConditionPathExists={mark}
 """
 _OF_SERVICE = """\
 [Service]
 Environment={variable}={tag}
 """
-# systemd 257 skips assertions at a restart by `Restart=`, but not this condition.
+# systemd 257 skips the conditions of [Unit] at a restart by `Restart=`, but not this one.
 _CONDITION = "ExecCondition=+/usr/bin/test -e {mark}\n"
 _STOP_TIME = """\
 # Made by Holdfast from `stop_timeout` of {owner} in the cluster file.

@@ -115,7 +115,9 @@ class Manager:
             wants=_names(values, "Wants", "Requires", "BindsTo", "Upholds"),
             wanted_by=_names(values, "WantedBy", "RequiredBy", "BoundBy", "UpheldBy"),
             daemon=values["Id"].endswith(".service") and values.get("Type") != "oneshot",
-            skipped=bool(values["ConditionTimestamp"]) and not values["ConditionResult"],
+            # With a job queued, the result is that of an earlier start, as on the standby.
+            skipped=bool(values["ConditionTimestamp"])
+            and not (values["ConditionResult"] or values["Job"][0]),
             accepts=values.get("Accept", False),
             confined=any(map(values.get, ("RootDirectory", "RootImage", "TemporaryFileSystem"))),
             slice=values.get("Slice", ""),

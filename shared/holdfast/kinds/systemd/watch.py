@@ -5,10 +5,10 @@ from dataclasses import dataclass
 
 from holdfast import clock
 from holdfast.events.fields import Health
-from holdfast.kinds.base import ActionFailed, Report, ResourceState
+from holdfast.kinds.base import PAUSED, ActionFailed, Report, ResourceState
 from holdfast.kinds.systemd import family
 from holdfast.kinds.systemd.manager import Unit, manager
-from holdfast.kinds.systemd.section import SystemdResource
+from holdfast.kinds.systemd.section import AS_THE_UNIT_ASKS, SystemdResource
 
 LOOK_ANYWAY = 60.0
 """Seconds without a signal after which it is asked all the same."""
@@ -20,7 +20,7 @@ STABLE_AFTER = 60.0
 
 def make(config: SystemdResource, known: ResourceState) -> "SystemdWatcher":
     """For the monitor."""
-    return SystemdWatcher(config.name)
+    return SystemdWatcher(config.name, config.start_timeout)
 
 
 @dataclass(frozen=True, slots=True)
@@ -40,8 +40,9 @@ class Streak:
 class SystemdWatcher:
     """By signals of D-Bus. While that or systemd is restarted nothing is known, and nothing bad."""
 
-    def __init__(self, unit: str) -> None:
-        self._unit = unit
+    def __init__(self, unit: str, start_within: float = 0.0) -> None:
+        self._unit, self._start_within = unit, start_within
+        self._busy_since: float | None = None
         self._streaks: dict[str, Streak] = {}
 
     async def run(self, report: Report) -> None:
@@ -54,11 +55,26 @@ class SystemdWatcher:
                         if await systemd.watch(*(unit.name for unit in units)):
                             continue  # it may have changed before it was watched
                         seen = [self._seen(unit, systemd.crashes(unit.name)) for unit in units]
-                        report(*_worst(units, seen))
-                        await systemd.changed(LOOK_ANYWAY)
+                        health, reason = _worst(units, seen)
+                        paused = self._restarting(units) and health is Health.DEGRADED
+                        report(health, f"{PAUSED} by systemd: {reason}" if paused else reason)
+                        await systemd.changed(ASK_AGAIN if paused else LOOK_ANYWAY)
             except ActionFailed as error:
                 report(Health.UNKNOWN, str(error))
                 await asyncio.sleep(ASK_AGAIN)
+
+    def _restarting(self, units: list[Unit]) -> bool:
+        """Whether a job is under way and not overdue, as for a package's `systemctl restart`.
+
+        Its checks fail meanwhile, and a local recovery would cancel that job.
+        """
+        if not any(unit.job for unit in units):
+            self._busy_since = None
+            return False
+        now = clock.monotonic()
+        self._busy_since = self._busy_since or now
+        stop_within = min(max(unit.stop_within for unit in units), AS_THE_UNIT_ASKS)
+        return now - self._busy_since < stop_within + self._start_within
 
     def _seen(self, unit: Unit, crashes: int) -> tuple[Health, str]:
         """What is on its way up or down is neither: systemd may be restarting it by itself."""
@@ -77,4 +93,6 @@ def _worst(units: list[Unit], seen: list[tuple[Health, str]]) -> tuple[Health, s
         for unit, (health, text) in zip(units, seen, strict=True):
             if health is bad and (unit is units[0] or not units[0].job):
                 return health, f"{'it' if unit is units[0] else unit.name} {text}"
+    if waiting := [unit for unit in units[1:] if not unit.up]:
+        return Health.DEGRADED, f"{waiting[0].name} is {waiting[0].said()}"
     return seen[0]
