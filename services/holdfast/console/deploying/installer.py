@@ -328,7 +328,7 @@ def leave(files: Files) -> None:
     if _shown("failover_decider", "ExecStart"):
         _run("systemctl", "disable", "--now", *map(_unit, SERVICES))
         _run("systemctl", "stop", "holdfast-workloads", codes=(0, 5))  # 5: there is no such unit
-    for file in [*UNITS.glob("holdfast*.d/*"), *UNITS.glob("*.d/holdfast.conf")]:
+    for file in [*UNITS.glob("holdfast*.d/*"), *UNITS.glob("*.d/*holdfast.conf")]:
         file.unlink(missing_ok=True)
         with contextlib.suppress(OSError):  # others have files there, too
             file.parent.rmdir()

@@ -6,6 +6,7 @@ x-holdfast: &holdfast
   network_mode: host
   pid: host # so that a restart of a container is no new boot of the machine
   restart: always
+  cpu_shares: 10240 # ten times a container's default: pulses go on when the host is overloaded
   read_only: true
   cap_drop: [ALL]
   security_opt: ["no-new-privileges:true"]
