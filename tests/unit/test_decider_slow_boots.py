@@ -77,6 +77,7 @@ def test_the_room_comes_back_slowly_and_nothing_is_switched_off(order: tuple[str
     assert switched_off(world) == []
     assert world.record().phase == Phase.ACTIVE
     assert world.active_overlaps == []
+    assert [one for one in world.emitted(DecisionRefused) if one.command] == [], "nobody is called"
 
 
 @pytest.mark.parametrize("allowed", [False, True])
@@ -139,6 +140,7 @@ def test_a_host_is_not_fenced_while_no_other_can_run_its_groups(silent: str, the
     world.run(40.0)
     assert switched_off(world) == []
     assert "nginx is not installed" in refused(world, "nothing_to_gain")
+    assert world.emitted(DecisionRefused)[-1].command == "holdfast try g0"
     if then == "heard again":
         setattr(world.hosts["alpha"], silent, False)
     elif then == "standby repaired":

@@ -31,16 +31,15 @@ def restraint(state: State, view: NodeView, now: float) -> tuple[str, str] | Non
         return None
     if many := _too_many(state, view, now):
         return "mass_fencing", many
-    allow = f"`holdfast fence allow {view.node}` switches it off"
     if nowhere := _no_other_node(state, view, now):
         return NOTHING_TO_GAIN, (
             f"{view.node} is not switched off, because no other node can run its groups: "
-            f"{nowhere[:700]}. Bring {view.node} back or repair another node; {allow}"
+            f"{nowhere[:700]}. Bring {view.node} back, or repair another node"
         )
     if may_be_booting(state, view, now):
         return "owner_booting", (
             f"{view.node} may be booting, as the other hosts just have: it is waited for until "
-            f"{BOOT_WITHIN:g} s after their boot; {allow} now"
+            f"{BOOT_WITHIN:g} s after their boot; `holdfast fence allow {view.node}` ends that"
         )
     return None
 

@@ -10,7 +10,7 @@ import msgspec
 from holdfast.events.policies import Scope
 from holdfast.failover_decider.fencing import proofs, watchdog
 from holdfast.failover_decider.liveness import boots
-from holdfast.failover_decider.liveness.patience import silent_past_ttl
+from holdfast.failover_decider.liveness.patience import booting, silent_past_ttl
 from holdfast.failover_decider.operators import maintenance
 from holdfast.failover_decider.placement import constraints, copies
 from holdfast.failover_decider.placement.placement import (
@@ -33,6 +33,7 @@ FIRST_START_WITHIN = 60.0
 _NOT_WAITING = (
     "operator_",
     "scheduled_switchover",
+    "owner_booting",
     "owner_came_back",
     "owner_runs_it_still",
     "reboot_unconfirmed",
@@ -142,6 +143,9 @@ def _owner_silent(
         return Cure(lead, f"holdfast fence confirm {owner.node}") if kept else None
     if rule in ("", "in_maintenance") or not silent_past_ttl(state, suspicion, now):
         return None
+    if rule == "nothing_to_gain":
+        nowhere = choose(state, view.group, now, []).target is None
+        return _nowhere(state, view.group, now) if nowhere else None
     if rule == "mass_fencing":
         allow = Cure(
             f"to have {owner.node} switched off, run", f"holdfast fence allow {owner.node}"
@@ -203,10 +207,12 @@ def _required(state: State, group: str, now: float) -> Cure | None:
     return of_group(state, view, now)
 
 
-def _nowhere(state: State, group: str, now: float) -> Cure:
+def _nowhere(state: State, group: str, now: float) -> Cure | None:
     """No node may run the group. What loses no data comes first."""
     nodes = [state.nodes[name] for name in state.cluster.groups[group].nodes]
     living = [node for node in nodes if alive(state, node, now)]
+    if any(booting(node, now) or boots.awaited(state, node, now) for node in nodes):
+        return None
     for node in living:
         mark = marked(state, "maintenance", Scope.NODE, node.node)
         if mark is not None and copies.forbid(state, group, node) is None:
