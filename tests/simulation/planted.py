@@ -8,7 +8,14 @@ from unittest.mock import patch
 import msgspec
 
 from holdfast.failover_decider import state
-from holdfast.failover_decider.fencing import fence_agent, fence_answers, fencing, proofs, revoking
+from holdfast.failover_decider.fencing import (
+    fence_agent,
+    fence_answers,
+    fencing,
+    proofs,
+    restraint,
+    revoking,
+)
 from holdfast.failover_decider.fencing import watchdog as watching
 from holdfast.failover_decider.leadership import leadership
 from holdfast.failover_decider.liveness import patience
@@ -370,6 +377,11 @@ def last_pet_of_the_kernel_forgotten() -> Any:
     return patch.object(watching, "counts_on_for", lambda _: 0.0)
 
 
+def fenced_in_vain() -> Any:
+    """A host is switched off although no other can run its groups."""
+    return patch.object(restraint, "_no_other_node", lambda *_: "")
+
+
 def mass_fencing_not_held() -> Any:
     """However many nodes fall silent, all of them are switched off."""
     return patch.object(fencing, "restraint", lambda *_: None)
@@ -429,7 +441,8 @@ FOUND_AT: dict[str, tuple[int, ...]] = {
     "failed_stop_counts_as_stopped": (47,),
     "overdue_stop_counts_as_stopped": (47,),
     "unknown_counts_as_stopped_at_owner": (26,),
-    "revision_ignored": (3,),
+    "revision_ignored": (11,),
+    "fenced_in_vain": (3,),
     "acts_before_it_is_stored": (0,),
     "leader_never_steps_down": (2,),
     "order_epoch_not_checked": (93,),
@@ -495,6 +508,7 @@ BUGS: list[Bug] = [
     one_outlet_of_two_is_enough,
     watchdog_petted_without_renewal,
     last_pet_of_the_kernel_forgotten,
+    fenced_in_vain,
     mass_fencing_not_held,
     starts_without_its_watchdog,
     restart_stops_what_runs,

@@ -163,6 +163,18 @@ class Invariants:
         if said_goodbye(asker.state, node, records):
             raise Violation("goodbye", f"{node} shut down in order, and is fenced for it")
         self._not_too_many(asker, node)
+        self._not_in_vain(asker, node, records)
+
+    def _not_in_vain(
+        self, asker: "DeciderService", node: str, records: list[OwnershipRecord]
+    ) -> None:
+        """Unless an operator allows it, some other node of its groups is heard and has a lease."""
+        views, groups = asker.state.nodes, asker.state.cluster.groups
+        others = {n for r in records if r.owner == node for n in groups[r.group].nodes} - {node}
+        heard = [views[n].hands for n in others if views[n].suspicion is None]
+        suspicion = views[node].suspicion
+        if not any(one and one.lease_valid for one in heard) and not suspicion.allowed:
+            raise Violation("in vain", f"{node} is fenced, and no other node can run its groups")
 
     def _not_too_many(self, asker: "DeciderService", node: str) -> None:
         """I6: mass fencing is held, unless an operator allows it."""
