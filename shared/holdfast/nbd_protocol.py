@@ -19,6 +19,10 @@ PREFERRED_BLOCK = 4096
 MAX_STRING = 4096
 ALLOCATION = b"base:allocation"
 ALLOCATION_ID = 1
+OPEN_ENDED = "+open-ended"
+"""Holdfast's own: after an export's name, it names the same export with the size OPEN_ENDED_SIZE.
+For a client that cannot learn a new size, and whose user keeps to the real one."""
+OPEN_ENDED_SIZE = 1 << 60
 
 GREETING = struct.Struct(">QQH")
 CLIENT_FLAGS = struct.Struct(">I")

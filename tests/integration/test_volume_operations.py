@@ -110,6 +110,8 @@ async def test_a_volume_grows_while_it_is_used(cluster: VolumeCluster) -> None:
     with cluster.device(other).open("rb") as copy:
         assert os.pread(copy.fileno(), BLOCK, LARGE - BLOCK) == b"n" * BLOCK
     assert await cluster.verified(other) == []
+    code, said = await cluster.command("volume", "resize", VOLUME)
+    assert (code, "nothing to grow" in said) == (1, True), said
 
 
 async def test_bit_rot_is_found_and_repaired(cluster: VolumeCluster) -> None:

@@ -128,7 +128,9 @@ class Shop(NamedTuple):
 def all_well(status: StatusReply) -> bool:
     """The group runs, and both hosts could run it."""
     roles = [one.pulse.role for one in status.volumes]
-    well = len(roles) == 2 and roles.count("primary") == 1 and not any(degraded(status.volumes))
+    count = max(1, len({one.pulse.volume for one in status.volumes}))
+    well = len(roles) == 2 * count and roles.count("primary") == count
+    well = well and not any(degraded(status.volumes))
     return well and status.groups[0].reported == "active"
 
 

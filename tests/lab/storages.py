@@ -11,6 +11,7 @@ PROBES = "probe_interval = 2\nprobe_deadline = 4\n"
 MIB = 24
 """Small: after a power cut most of it is compared, slowly while a writer has the one processor."""
 BACKING = "/dev/mapper/orders"
+_SECTORS = "$(blockdev --getsz /dev/loop0)"
 EXPORT = f"{KEPT}/orders"
 SERVER = f"10.9.{SAN}.3"
 
@@ -71,9 +72,9 @@ def local_disk(host, _=None):
     """BACKING, through the device mapper, so that it can fail."""
     host.run(f"""set -e
         modprobe -a loop dm-mod
-        truncate --size {MIB}M {KEPT}/orders.raw
+        truncate --size '>{MIB}M' {KEPT}/orders.raw
         losetup --direct-io=on /dev/loop0 {KEPT}/orders.raw
-        dmsetup create orders --noudevsync --table "0 {MIB << 11} linear /dev/loop0 0"
+        dmsetup create orders --noudevsync --table "0 {_SECTORS} linear /dev/loop0 0"
         dmsetup mknodes""")
 
 
@@ -96,8 +97,14 @@ def set_disk(host, target):
     """Put this target of the device mapper under BACKING."""
     host.run(f"""set -e
         modprobe -a dm-delay dm-flakey
-        dmsetup load orders --table "0 {MIB << 11} {target}"
+        dmsetup load orders --table "0 {_SECTORS} {target}"
         dmsetup resume --noudevsync --nolockfs orders""")
+
+
+def enlarge_disk(host, mib):
+    """BACKING, while it is in use."""
+    host.run(f"truncate --size {mib}M {KEPT}/orders.raw && losetup --set-capacity /dev/loop0")
+    set_disk(host, WELL)
 
 
 def drbd(protocol="C"):

@@ -32,6 +32,19 @@ def test_a_switchover_leaves_a_secondary_that_takes_no_writes(shop):
     assert "Read-only file system" in owner.does(WRITE)[1]
 
 
+def test_the_device_and_its_file_system_grow_with_the_disks(shop):
+    owner, other = shop.settled()
+    code, said = shop.cluster.holdfast("volume resize orders")
+    assert (code, "nothing to grow" in said) == (1, True), said
+    before = int(owner.run("stat -f -c %b /srv/orders"))
+    for host in (owner, other):
+        storages.enlarge_disk(host, 2 * storages.MIB)
+    assert "/srv/orders has grown" in shop.do("volume resize orders")
+    assert int(owner.run("stat -f -c %b /srv/orders")) > 1.8 * before
+    shop.writes(owner)
+    shop.settled()
+
+
 def test_a_copy_that_is_behind_is_promoted_by_an_operator_only(shop):
     owner, other = without_peer(shop)
     owner.cut_power()

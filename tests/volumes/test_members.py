@@ -92,7 +92,8 @@ def test_it_grows_while_it_is_used(tmp_path: Path) -> None:
         volume.settled()
         with volume.client() as old:
             volume.primary.done(Resize(id=volume.id(), size=40 * MIB))
-            assert old.write(0, b"old") == 0
+            assert old.write(0, b"old") == old.write(40 * MIB - 3, b"old") == 0
+            assert old.write(40 * MIB - 2, b"old") != 0
             with volume.client() as new:
                 assert new.write(39 * MIB, b"new") == 0
                 assert new.flush() == 0

@@ -8,11 +8,11 @@ from rich.console import Console
 from rich.markup import escape
 
 from holdfast.bus.bus import Bus
-from holdfast.config.volume_check import copied
+from holdfast.config.volume_check import copied, replicated
 from holdfast.config.volumes import CopiedVolume, DrbdVolume
 from holdfast.console import volume_view
 from holdfast.console.ask import status_where
-from holdfast.console.configuring import asking
+from holdfast.console.configuring import asking, volumes
 from holdfast.console.connection import Unreachable
 from holdfast.console.times import Patience
 from holdfast.console.volume_ask import (
@@ -24,6 +24,7 @@ from holdfast.console.volume_ask import (
     unknown,
 )
 from holdfast.console.whereabouts import HERE, Which
+from holdfast.structs import replace
 from holdfast.wire import StatusReply
 from holdfast.wire.volumes import (
     ChangeMember,
@@ -187,18 +188,31 @@ async def verify(volume: str, node: str, /, *, repair: bool = False, which: Whic
         await bus.close()
 
 
-async def resize(volume: str, /, *, which: Which = HERE) -> int:
-    """Grow a volume to the size in the cluster file, while it is used. Exit code 1: refused.
+async def resize(volume: str, /, *, timeout: Patience = 120.0, which: Which = HERE) -> int:
+    """Grow a volume and its file system, while they are used.
+
+    A replicated volume grows by itself to the `size` that was applied; this command waits for that.
+    A DRBD volume grows to the size of its disks.
+    Exit code 0: it has grown; 1: refused, not grown in time, or there is nothing to grow.
 
     Parameters
     ----------
     volume
         The volume.
+    timeout
+        How long to wait for the file system: seconds, or a duration such as 2m.
     """
+    console = Console(highlight=False, soft_wrap=True)
     bus = await which.connect()
     try:
         request = ResizeVolume(volume=volume, operator=getpass.getuser())
-        return await _carry_out(bus, await _primary(bus, volume), request)
+        if code := await _carry_out(bus, await _primary(bus, volume), request):
+            return code
+        cluster = (await asking.known(bus)).cluster()
+        if volume not in replicated(cluster):
+            return 0
+        only = replace(cluster, volumes={volume: cluster.volumes[volume]})
+        return 0 if await volumes.finish(bus, only, timeout, console) else 1
     finally:
         await bus.close()
 

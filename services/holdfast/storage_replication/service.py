@@ -8,13 +8,15 @@ from typing import Any
 from holdfast import clock
 from holdfast.bus import subjects
 from holdfast.bus.bus import BusError
-from holdfast.config.volume_check import reached_by
+from holdfast.config.volume_check import devices, reached_by
 from holdfast.config.volumes import DrbdVolume, SharedVolume
 from holdfast.errors import HoldfastError
 from holdfast.events import EventData
 from holdfast.events.fields import volume_entity
+from holdfast.kinds.filesystem.section import mounting
 from holdfast.local.stopping import end
 from holdfast.service import Runtime
+from holdfast.storage_replication import filesystems
 from holdfast.storage_replication.drbd.agent import DrbdAgent
 from holdfast.storage_replication.drbd.member import Member
 from holdfast.storage_replication.drbd.resource import Resource
@@ -24,8 +26,9 @@ from holdfast.storage_replication.keeper import Keeper
 from holdfast.storage_replication.memory import Memory
 from holdfast.storage_replication.replicated.fleet import Fleet
 from holdfast.storage_replication.under_way import UnderWay
+from holdfast.structs import replace
 from holdfast.wire import Acknowledged, MonitorPulse, VolumeOrder
-from holdfast.wire.volumes import NodeLease, VolumeAnswer, VolumePulse, VolumeRequest
+from holdfast.wire.volumes import NodeLease, ResizeVolume, VolumeAnswer, VolumePulse, VolumeRequest
 
 
 class NotANode(HoldfastError):
@@ -78,13 +81,14 @@ class Storage:
             await end(*self._tasks)
 
     def _reconfigured(self) -> None:
-        """The cluster file may have new volumes."""
+        """The cluster file may have new volumes, new sizes, or fewer volumes."""
         self._run(self._keep(self._fleet.look()), "new volumes")
 
-    def _run(self, work: Coroutine[Any, Any, None], name: str) -> None:
+    def _run(self, work: Coroutine[Any, Any, None], name: str) -> asyncio.Task[None]:
         task = self._rt.spawn(work, name)
         self._tasks.add(task)
         task.add_done_callback(self._tasks.discard)
+        return task
 
     async def _keep(self, replicated: list[str]) -> None:
         """Begin with these, and with what all nodes reach and is new in the cluster file. What is
@@ -131,7 +135,23 @@ class Storage:
     async def _asked(self, request: VolumeRequest) -> VolumeAnswer:
         if request.volume not in self._known():
             await self._rt.catch_up()
-        return await self._drbd.get(request.volume, self._fleet).asked(request)
+        answer = await self._drbd.get(request.volume, self._fleet).asked(request)
+        if answer.ok and isinstance(request, ResizeVolume) and request.volume in self._drbd:
+            return await self._drbd_resized(request.volume, answer)
+        return answer
+
+    async def _drbd_resized(self, volume: str, answer: VolumeAnswer) -> VolumeAnswer:
+        """Grow the file system, too. `answer` has no text if the device has kept its size."""
+        cluster, done = self._rt.cluster, [answer.text] if answer.text else []
+        if (files := mounting(cluster.groups, volume)) is not None:
+            files = files.on_node(self._rt.place)
+            grown, problem = await filesystems.grow(files, devices(cluster).get(volume, ""))
+            if problem:
+                text = "; ".join([*done, f"{files.mountpoint} does not grow: {problem}"])
+                return replace(answer, ok=False, text=text[:1000])
+            done += [f"{files.mountpoint} has grown"] if grown else []
+        nothing = "there is nothing to grow; enlarge its disk on both nodes first"
+        return replace(answer, ok=bool(done), text="; ".join(done) or nothing)
 
     async def _ordered(self, order: VolumeOrder | NodeLease) -> Acknowledged | None:
         if isinstance(order, NodeLease):
@@ -147,9 +167,11 @@ class Storage:
             if order.boot != self._rt.boot:
                 return None  # a copy of this machine may be there: the one that is meant answers
             return Acknowledged(ok=False, error=problem)
+        if order.volume not in self._known():
+            return self._unknown(order)
         try:
             if order.volume in self._fleet.agents:
-                return await self._fleet.agents[order.volume].order(order)
+                return await self._fleet.order(order, self._run)
             return await self._orders.answer(order)
         except HoldfastError as error:
             return Acknowledged(ok=False, error=f"it cannot be recorded: {error.problem}")
@@ -162,9 +184,17 @@ class Storage:
             return "forged", f"meant for node {order.node}, this is {self._rt.place}"
         if order.boot != self._rt.boot:
             return "stale", f"meant for boot {order.boot}, this is boot {self._rt.boot}"
-        if order.volume not in self._known():
-            return "forged", f"the cluster file has no volume {order.volume} for this node"
         return "", ""
+
+    def _unknown(self, order: VolumeOrder) -> Acknowledged:
+        known = self._memory.volumes.get(order.volume)
+        if order.action == "release" and known is not None and not known.active:
+            return Acknowledged(ok=True)  # a removed volume, and its release is repeated
+        problem = (
+            f"the configuration in use on {self._rt.place} has no volume {order.volume} for this "
+            "node: `holdfast status` shows which configuration each place uses"
+        )
+        return Acknowledged(ok=False, error=problem)
 
     async def _watch(self, keeper: Keeper) -> None:
         """Probe the volume for as long as it is active in this boot."""

@@ -81,7 +81,7 @@ MEANINGS: dict[str, dict[str, str]] = {
         "([profiles](tuning.md)), which is the default",
     },
     "ReplicatedVolume": {
-        "size": "such as `20GiB`; to grow it, raise this, then `holdfast volume resize`",
+        "size": "such as `20GiB`; applying a larger one grows the volume and its file system",
         "members": "the nodes that keep a copy, by name",
         "mode": "`sync`: acknowledged when every in-sync member has it; `async`: when the primary "
         "has it, in order and within `max_lag` elsewhere",

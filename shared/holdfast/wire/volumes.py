@@ -96,6 +96,13 @@ class VolumePulse(msgspec.Struct, frozen=True, kw_only=True):
     """Its name there; empty: it is a disk."""
     reached_for: float = 0.0
     """Of a disk that all nodes reach: seconds for which each look at it found it."""
+    filled: Count | None = None
+    """Of a primary: the size of the volume that its mounted file system was last grown to. None:
+    Holdfast has mounted none."""
+    not_grown: Reason = ""
+    """Of a primary: why the volume, or its file system, lacks the configured size."""
+    never_member: bool = False
+    """The configuration names this copy, and the record never has."""
 
 
 def split_brain(volume: str) -> str:

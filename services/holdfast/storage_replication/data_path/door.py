@@ -42,7 +42,7 @@ class Door:
                 server.abort()
 
     def resize(self, size: int) -> None:
-        """What clients are told that connect from now on."""
+        """The volume has grown."""
         if self._server is not None:
             self._server.resize(size)
 

@@ -210,6 +210,8 @@ class Orders:
 
     async def _resize(self, size: int) -> None:
         node, primary = self._node, self._node.primary
+        if node.growth is not None and node.growth.size != size and size >= primary.size:
+            node.growth = None  # as after a crash: members that have grown keep zeroes there
         if size == primary.size:
             node.door.resize(size)
             return

@@ -19,6 +19,7 @@ from holdfast.wire.volumes import (
     AcceptLoss,
     ChangeMember,
     CreateVolume,
+    ResizeVolume,
     ResolveSplit,
     VolumeAnswer,
     VolumeRequest,
@@ -60,9 +61,20 @@ async def _done(member: Member, request: VolumeRequest, trail: Trail) -> str:
             return f"the disk of {member.node} is attached"
         case ResolveSplit():
             return await _resolve(member, request.discard, trail)
+        case ResizeVolume():
+            return await _resize(member)
         case AcceptLoss():
             return await _accept_loss(member, request, trail)
     raise _refused(member, "Holdfast leaves that to DRBD", "use `drbdadm`; see docs/drbd.md")
+
+
+async def _resize(member: Member) -> str:
+    before = member.status.size
+    if not member.status.connected:
+        raise _refused(member, f"{member.peer} is not connected", "DRBD grows both copies at once")
+    await member.resource.resize()
+    size = (await member.look()).size
+    return f"it has grown to {size} bytes" if size > before else ""
 
 
 async def _create(member: Member, trail: Trail) -> str:

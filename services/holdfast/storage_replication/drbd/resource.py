@@ -158,6 +158,10 @@ class Resource:
         """Take it out of the kernel."""
         await self._run("drbdsetup", "down", self.name)
 
+    async def resize(self) -> None:
+        """Grow the device to what both disks have room for."""
+        await self._run("drbdadm", "resize", self.name)
+
     async def backing(self) -> str:
         """The disk below it."""
         return (await self._run("drbdadm", "sh-ll-dev", self.name)).strip()

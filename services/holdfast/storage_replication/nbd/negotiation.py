@@ -147,7 +147,7 @@ class Negotiation:
             return b"", Next.CLOSE
         self._settle_context(name)
         flags = self._export.flags(structured=self.structured)
-        reply = self._export.size.to_bytes(8, "big") + flags.to_bytes(2, "big")
+        reply = self._export.shown_as(name).size.to_bytes(8, "big") + flags.to_bytes(2, "big")
         if not (self._flags or 0) & Handshake.NO_ZEROES:
             reply += bytes(124)
         return reply, Next.TRANSMISSION
@@ -158,7 +158,7 @@ class Negotiation:
             return self._unknown(option)
         replies = []
         for kind in dict.fromkeys([Info.EXPORT, *asked, Info.BLOCK_SIZE]):
-            told = self._export.info(kind, structured=self.structured)
+            told = self._export.shown_as(name).info(kind, structured=self.structured)
             if told is not None:
                 replies.append(option_reply(option, OptionReply.INFO, told))
         replies.append(option_reply(option, OptionReply.ACK))

@@ -15,8 +15,9 @@ class Malformed(Exception):
     """An option's data is not what the option asks for. The text says what is wrong."""
 
 
-class Export(msgspec.Struct, frozen=True, kw_only=True):
-    """The one volume that a server offers, under its name and under the empty name."""
+class Export(msgspec.Struct, kw_only=True):
+    """The one volume that a server offers, under its name and under the empty name. All
+    connections share it, so a larger `size` holds for each at once."""
 
     name: str
     size: int
@@ -24,7 +25,13 @@ class Export(msgspec.Struct, frozen=True, kw_only=True):
 
     def is_called(self, name: bytes) -> bool:
         """Whether a client that says `name` means this export."""
-        return name in (b"", self.name.encode())
+        return name in (b"", self.name.encode(), (self.name + protocol.OPEN_ENDED).encode())
+
+    def shown_as(self, name: bytes) -> "Export":
+        """What is told to a client that calls it `name`."""
+        if name == (self.name + protocol.OPEN_ENDED).encode():
+            return msgspec.structs.replace(self, size=protocol.OPEN_ENDED_SIZE)
+        return self
 
     def flags(self, *, structured: bool) -> Transmission:
         """Multi-conn always: one process with one file serves all connections."""

@@ -30,7 +30,7 @@ class Server:
     """One volume, for as many clients as its listeners have room for."""
 
     def __init__(self, export: Export, volume: Volume) -> None:
-        self._export, self._volume = export, volume
+        self._export, self._volume = replace(export), volume
         self._listening: list[asyncio.Server] = []
         self._rooms: list[Room] = []
         self._bound: list[Path] = []
@@ -94,8 +94,8 @@ class Server:
                 connection.abort()
 
     def resize(self, size: int) -> None:
-        """Whoever connects from now on is told this size."""
-        self._export = replace(self._export, size=size)
+        """Whoever connects from now on is told this size; whoever is connected may use it."""
+        self._export.size = size
 
     def _stop_listening(self) -> None:
         for room in self._rooms:

@@ -17,6 +17,7 @@ from holdfast.storage_replication.control import Ask, Happened, Lease, State
 from holdfast.storage_replication.epochs import Mark, refusal
 from holdfast.storage_replication.memory import Memory, Remembered
 from holdfast.storage_replication.replicated.asks import Asks
+from holdfast.storage_replication.replicated.growth import Growth
 from holdfast.storage_replication.replicated.happened import tell
 from holdfast.storage_replication.replicated.place import Place
 from holdfast.storage_replication.replicated.pulse import lacking
@@ -32,6 +33,8 @@ from holdfast.wire import Acknowledged, VolumeOrder
 from holdfast.wire.volumes import NodeLease
 
 RESUME_AGAIN = 2.0
+GROW_FIRST = 2.0
+"""Seconds that an activation waits for a growth that is due: a guest sees no later one."""
 FROZEN_FOR = 1.0
 """Seconds for which writes wait before that is a fault: at each start, until members connect."""
 _log = logging.getLogger("holdfast.storage")
@@ -60,17 +63,24 @@ class Agent:
         self._role = Role(place, register, self.paths, reports, lambda: self._tenancy.valid_until)
         self._asks = Asks(self)
         self.roster = Roster(place, register, self.paths)
+        self.growth = Growth(place, register, self.paths, reports)
 
     @property
     def record(self) -> VolumeRecord | None:
         """As it was seen last."""
         return self.register.record(self.volume)
 
+    @property
+    def in_use(self) -> bool:
+        """Whether the volume is active here, or an order is being carried out."""
+        known = self._memory.of(self.volume)
+        return self._turn.locked() or (known.active and known.mark.boot == self._boot)
+
     async def run(self) -> None:
         """Until cancelled; the data path goes on (I10). Raises what any part does: one that ended
         unseen would answer nobody any more."""
         parts = (self._asks.run(), self._tenancy.run(), self.roster.run(), self._resume_again())
-        tasks = [asyncio.create_task(one) for one in (self.paths.run(), *parts)]
+        tasks = [asyncio.create_task(one) for one in (self.paths.run(), *parts, self.growth.run())]
         try:
             ended, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             for one in ended:
@@ -113,6 +123,7 @@ class Agent:
         self._memory.store(self.volume, Remembered(mark=wanted))
         trail = Trail(order.incident, order.cause)
         await self._take(wanted, trail)
+        await self.growth.settled(within=GROW_FIRST)
         data = VolumeActivated(
             volume=self.volume,
             node=order.node,
@@ -165,6 +176,7 @@ class Agent:
             case State():
                 self._look(message)
                 self.roster.look()
+                self.growth.look()
 
     def _look(self, state: State) -> None:
         record = self.record

@@ -1,26 +1,33 @@
 """All replicated volumes of which this node has a copy."""
 
+import asyncio
+import os
 from collections.abc import Callable, Coroutine
 from typing import Any
 
 from holdfast import clock
 from holdfast.bus import subjects
 from holdfast.config.volume_check import replicated
+from holdfast.config.volumes import ReplicatedVolume
 from holdfast.service import Runtime
+from holdfast.storage_replication import control
+from holdfast.storage_replication.filesystems import Follower
 from holdfast.storage_replication.memory import Memory
+from holdfast.storage_replication.replicated import leaving
 from holdfast.storage_replication.replicated.agent import Agent
 from holdfast.storage_replication.replicated.founding import Founding
 from holdfast.storage_replication.replicated.measures import measure
-from holdfast.storage_replication.replicated.place import place_of
+from holdfast.storage_replication.replicated.place import INSTANCE, Place, place_of
 from holdfast.storage_replication.replicated.pulse import pulse
 from holdfast.storage_replication.replicated.register import Register
 from holdfast.storage_replication.replicated.reports import Reports
 from holdfast.storage_replication.replicated.requests import carry_out
+from holdfast.structs import replace
 from holdfast.volumes import VolumeRecord, VolumeStore
-from holdfast.wire import HandsPulse, MonitorPulse, Pulse
+from holdfast.wire import Acknowledged, HandsPulse, MonitorPulse, Pulse, VolumeOrder
 from holdfast.wire.volumes import NodeLease, VolumeAnswer, VolumePulse, VolumeRequest
 
-Spawn = Callable[[Coroutine[Any, Any, None], str], object]
+Spawn = Callable[[Coroutine[Any, Any, None], str], asyncio.Task[None]]
 
 
 class Fleet:
@@ -32,42 +39,99 @@ class Fleet:
         self.register = Register(VolumeStore(rt.bus), self._recorded)
         self.agents: dict[str, Agent] = {}
         self._founding: dict[str, Founding] = {}
+        self._followers: dict[str, Follower] = {}
+        self._tasks: dict[str, list[asyncio.Task[None]]] = {}
         self._heard: set[str] = set()
         """Nodes whose pulses are heard."""
         self.look()
+        for name, known in memory.volumes.items():
+            active = known.active and known.mark.boot == rt.boot
+            if active and name not in self.agents and (place := leaving.kept(rt.state / name)):
+                self._add(place)
         if rt.telemetry is not None:
             measure(rt.telemetry, self.agents.values())
 
     def look(self) -> list[str]:
-        """The volumes of this node that are new in the cluster file. One that is taken out of it is
-        kept until the next start of this service: it may be in use."""
-        rt = self._rt
-        mine = {n: one for n, one in replicated(rt.cluster).items() if rt.place in one.members}
-        new = [name for name in mine if name not in self.agents]
-        for name in new:
-            place = place_of(rt.cluster, name, mine[name], rt.place, rt.state, rt.secrets)
-            agent = Agent(place, rt.boot, self.register, self._memory, self.reports)
-            agent.changed = self._changed
-            self.agents[name] = agent
-            self._founding[name] = Founding(
-                place,
-                self.register,
-                self._memory,
-                self.reports,
-                heard_for=rt.timing.suspect_after,
-                changed=self._changed,
-            )
+        """Take over the configuration: sizes, and the volumes of this node that are new, whose
+        names are returned."""
+        rt, new = self._rt, []
+        for name, config in self._configured().items():
+            if (agent := self.agents.get(name)) is None:
+                self._add(place_of(rt.cluster, name, config, rt.place, rt.state, rt.secrets))
+                new.append(name)
+            else:
+                agent.place.config = replace(agent.place.config, size=config.size)
+                agent.growth.look()
         return new
 
+    def _configured(self) -> dict[str, ReplicatedVolume]:
+        rt = self._rt
+        return {n: one for n, one in replicated(rt.cluster).items() if rt.place in one.members}
+
+    def _add(self, place: Place) -> None:
+        rt, name = self._rt, place.volume
+        agent = self.agents[name] = Agent(place, rt.boot, self.register, self._memory, self.reports)
+        agent.changed = self._changed
+        self._founding[name] = Founding(
+            place,
+            self.register,
+            self._memory,
+            self.reports,
+            heard_for=rt.timing.suspect_after,
+            changed=self._changed,
+        )
+
+        def served_size() -> int:
+            state = agent.paths.state
+            return state.size if state is not None and state.role == "primary" else 0
+
+        self._followers[name] = Follower(
+            name, rt.place, str(place.socket), lambda: rt.cluster, served_size
+        )
+        if agent.in_use:
+            leaving.keep(place)
+
     def start(self, names: list[str], spawn: Spawn) -> None:
-        """Keep the data paths of those volumes running."""
+        """Keep the data paths of those volumes running, and end those of removed volumes."""
         for name in names:
             agent = self.agents[name]
-            spawn(agent.run(), f"volume {name}")
+            for earlier in self._tasks.get(name, ()):
+                earlier.cancel()
+            self._tasks[name] = [
+                spawn(agent.run(), f"volume {name}"),
+                spawn(self._followers[name].run(), f"file system of {name}"),
+            ]
             if (record := self.register.record(name)) is not None:
                 agent.recorded(record)
         if names:
             spawn(self._found(names, spawn), f"new volumes {' '.join(names)}")
+        self.drop_removed(spawn)
+
+    def drop_removed(self, spawn: Spawn) -> None:
+        """Let go of the volumes that the configuration no longer has, unless they are in use."""
+        configured = self._configured()
+        for name, agent in list(self.agents.items()):
+            if name in self._tasks and name not in configured and not agent.in_use:
+                for task in self._tasks.pop(name):
+                    task.cancel()
+                del self.agents[name], self._founding[name], self._followers[name]
+                self.reports.forget_members(name)
+                self.reports.forget(name)
+                self._changed()
+        for socket in self._rt.state.glob(f"*/{control.SOCKET}"):
+            name = socket.parent.name
+            if name not in self.agents and name not in self._tasks:
+                self._tasks[name] = [spawn(leaving.end_data_path(socket.parent), f"end of {name}")]
+
+    async def order(self, order: VolumeOrder, spawn: Spawn) -> Acknowledged:
+        """Activate or release one of `agents`."""
+        agent = self.agents[order.volume]
+        if order.action == "activate" and not agent.in_use:
+            leaving.keep(agent.place)
+        try:
+            return await agent.order(order)
+        finally:
+            self.drop_removed(spawn)
 
     def lease(self, lease: NodeLease) -> None:
         """Recovery renewed the node's lease."""
@@ -81,13 +145,14 @@ class Fleet:
     async def _found(self, names: list[str], spawn: Spawn) -> None:
         """Once the records are seen: make what is new. Others are heard for that only."""
         await self.register.loaded.wait()
-        new = [name for name in names if self.register.record(name) is None]
+        new = [name for name in names if name in self.agents and not self.register.record(name)]
         others = {node for name in new for node in self.agents[name].place.config.members}
         for node in sorted(others - {self._rt.place} - self._heard):
             self._heard.add(node)
             await self._rt.bus.subscribe(subjects.pulse(node), Pulse, self._hear)
         for name in new:
-            spawn(self._founding[name].run(), f"new volume {name}")
+            if name in self._founding:
+                self._tasks[name].append(spawn(self._founding[name].run(), f"new volume {name}"))
 
     def _hear(self, pulse: MonitorPulse | HandsPulse) -> None:
         if isinstance(pulse, MonitorPulse):
@@ -98,17 +163,19 @@ class Fleet:
     def pulses(self) -> list[VolumePulse]:
         """How the volumes stand."""
         now = clock.wall_time()
-        return [
-            pulse(
-                agent.place,
-                agent.record,
-                agent.paths.state,
-                agent.paths.problem if agent.record else self._founding[name].problem,
-                now,
-                self._founding[name].blank,
-            )
-            for name, agent in self.agents.items()
-        ]
+        return [self._pulse(agent, now) for agent in self.agents.values()]
+
+    def _pulse(self, agent: Agent, now: str) -> VolumePulse:
+        place, record = agent.place, agent.record
+        founding, follower = self._founding[place.volume], self._followers[place.volume]
+        problem = agent.paths.problem if record else founding.problem
+        outside = record is not None and place.node not in record.members
+        return replace(
+            pulse(place, record, agent.paths.state, problem, now, founding.blank),
+            filled=follower.filled,
+            not_grown=(agent.growth.problem or follower.problem)[:500],
+            never_member=outside and not os.path.exists(place.folder / INSTANCE),
+        )
 
     def _recorded(self, record: VolumeRecord) -> None:
         if record.volume in self.agents:

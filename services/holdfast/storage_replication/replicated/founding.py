@@ -79,12 +79,15 @@ class Founding:
         self._heard: dict[str, Heard] = {}
         self._news = asyncio.Event()
         self._uuid = uuid7()
-        members = sorted(place.config.members)
-        self._own = BlankCopy(size=size_in_bytes(place.config.size), members=members)
         self.blank: BlankCopy | None = None
         """For the pulse."""
         self.problem = "its record is not known yet: the bus has not delivered it"
         """Why there is no volume yet."""
+
+    @property
+    def _own(self) -> BlankCopy:
+        config = self._place.config
+        return BlankCopy(size=size_in_bytes(config.size), members=sorted(config.members))
 
     def hear(self, node: str, pulse: VolumePulse) -> None:
         """What another member's storage service says."""

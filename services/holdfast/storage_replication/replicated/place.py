@@ -22,10 +22,12 @@ from holdfast.volumes import VolumeRecord
 INSTANCE = "instance"
 SUPERBLOCK = "superblock"
 LOG = "data_path.log"
+REMOVED = "removed"
+"""An empty file: the volume was taken out of the configuration, and has not run here since."""
 
 
-class Place(msgspec.Struct, frozen=True, kw_only=True):
-    """One member of a volume on this node."""
+class Place(msgspec.Struct, kw_only=True):
+    """One member of a volume on this node. Only the `size` of `config` changes while it is used."""
 
     volume: str
     node: str
@@ -122,6 +124,15 @@ class Place(msgspec.Struct, frozen=True, kw_only=True):
         return (
             f"{self.node} has a copy of it at epoch {found.epoch}{resyncing}, under a record that "
             f"is not there any more ({found.uuid}): see `Lost records` in docs/volumes.md"
+        )
+
+    def of_a_removed_volume(self) -> str:
+        """Why the data path may not start, if its files are those of a removed volume."""
+        if not (self.folder / REMOVED).exists():
+            return ""
+        return (
+            "a removed volume had this name, and its copy is not at `path`: restore that, or give "
+            "the new volume another name; "
         )
 
     def doubt(self) -> None:

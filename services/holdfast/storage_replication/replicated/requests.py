@@ -5,7 +5,7 @@ from holdfast.config.volumes import size_in_bytes
 from holdfast.errors import HoldfastError
 from holdfast.events.storage import VolumeCreated
 from holdfast.ids import uuid7
-from holdfast.storage_replication.control import FallBack, Resize, State, Verify
+from holdfast.storage_replication.control import FallBack, State, Verify
 from holdfast.storage_replication.replicated import membership, transitions
 from holdfast.storage_replication.replicated.agent import Agent
 from holdfast.storage_replication.replicated.client import Client
@@ -26,6 +26,7 @@ from holdfast.wire.volumes import (
 
 WITHIN = 8.0
 """Seconds for one step."""
+GROW_WITHIN = 30.0
 FALL_BACK_WITHIN = 30.0
 """Seconds: more than a data path takes to say that it goes on."""
 CREATE_WITHIN = 30.0
@@ -63,7 +64,7 @@ async def _done(agent: Agent, request: VolumeRequest, trail: Trail) -> str:
         case ChangeMember():
             return await _member(agent, request, trail)
         case ResizeVolume():
-            return await _resize(agent, trail)
+            return await _resize(agent)
         case VerifyVolume():
             return await _verify(agent, request)
         case FallBackVolume():
@@ -133,8 +134,7 @@ async def _member(agent: Agent, request: ChangeMember, trail: Trail) -> str:
             raise ChangeRefused(
                 f"the cluster file names no member {member}",
                 place=f"volume {agent.volume}",
-                cure=f"add `[volumes.{agent.volume}.members.{member}]` on every place, and "
-                "restart storage_replication",
+                cure=f"add `[volumes.{agent.volume}.members.{member}]` with `holdfast config edit`",
             )
         await agent.roster.settled(within=WITHIN)  # of an earlier membership nothing is left
         changed = await agent.register.change(
@@ -157,23 +157,30 @@ async def _member(agent: Agent, request: ChangeMember, trail: Trail) -> str:
     return f"{member} keeps its data, but is no longer a copy of the volume"
 
 
-async def _resize(agent: Agent, trail: Trail) -> str:
-    state, client, record = _primary(agent)
-    wanted = size_in_bytes(agent.place.config.size)
+async def _resize(agent: Agent) -> str:
+    """The volume grows by itself. This waits for that."""
+    _, _, record = _primary(agent)
+    wanted, place = size_in_bytes(agent.place.config.size), f"volume {agent.volume}"
     if wanted < record.size:
         raise ChangeRefused(
             f"it has {record.size} bytes, the cluster file says {wanted}",
-            place=f"volume {agent.volume}",
+            place=place,
             cure="a volume only grows: set `size` to what it has, or more",
         )
-    await client.order(lambda n: Resize(id=n, size=wanted), within=WITHIN)
-    changed = await agent.register.change(
-        agent.volume,
-        lambda now: membership.resize(now, agent.place.node, state.epoch, wanted),
-        within=WITHIN,
-    )
-    agent.reports.set_changed(changed, agent.place.node, "resized", agent.place.node, trail)
-    return f"it has {wanted} bytes; clients see it when they reconnect"
+    if not await agent.growth.settled(within=GROW_WITHIN):
+        raise ChangeRefused(
+            f"it has not grown yet: {agent.growth.problem or 'its data path does not answer'}",
+            place=place,
+            cure="every copy needs room for the new size; the volume then grows by itself",
+        )
+    if _primary(agent)[2].size == record.size and not agent.growth.unreported:
+        raise ChangeRefused(
+            f"there is nothing to grow: it has the {wanted} bytes of the configuration in use",
+            place=place,
+            cure="raise `size` with `holdfast config edit`, which also grows it",
+        )
+    agent.growth.unreported = False
+    return f"it has grown to {wanted} bytes"
 
 
 async def _verify(agent: Agent, request: VerifyVolume) -> str:

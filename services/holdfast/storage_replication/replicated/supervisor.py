@@ -15,7 +15,7 @@ from holdfast.storage_replication.control import Ask, Happened, State
 from holdfast.storage_replication.replicated import membership
 from holdfast.storage_replication.replicated.client import Client
 from holdfast.storage_replication.replicated.failures import Failures
-from holdfast.storage_replication.replicated.place import LOG, SUPERBLOCK, Place
+from holdfast.storage_replication.replicated.place import LOG, REMOVED, SUPERBLOCK, Place
 from holdfast.storage_replication.replicated.process import Process, gone, kill
 from holdfast.storage_replication.replicated.register import Register
 from holdfast.volumes import VolumeRecord
@@ -81,7 +81,8 @@ class Supervisor:
             try:
                 self.problem = await self._once()
             except (OSError, TimeoutError) as error:
-                self.problem = f"its data path cannot be started: {error or 'no answer'}"
+                why = f"its data path cannot be started: {error or 'no answer'}"
+                self.problem = self._place.of_a_removed_volume() + why
             except HoldfastError as error:
                 self.problem = error.problem
             # One that says nothing may take long to be given up: that is no good time.
@@ -114,6 +115,8 @@ class Supervisor:
             return problem
         client = await self._connect(record)
         self.client, self.problem = client, ""
+        with contextlib.suppress(OSError):
+            (self._place.folder / REMOVED).unlink()
         hearing = asyncio.create_task(client.run())
         try:
             with contextlib.suppress(TimeoutError):  # one that runs may serve all the same

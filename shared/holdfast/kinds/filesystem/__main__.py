@@ -7,7 +7,15 @@ the reason that recovery and the monitor tell.
 import os
 import sys
 
-from holdfast.kinds.filesystem import looking, mounting, mounts, namespace, trying, unmounting
+from holdfast.kinds.filesystem import (
+    growing,
+    looking,
+    mounting,
+    mounts,
+    namespace,
+    trying,
+    unmounting,
+)
 from holdfast.kinds.filesystem.programs import PATH, say
 from holdfast.kinds.filesystem.task import Problem, given
 from holdfast.structs import replace
@@ -23,6 +31,9 @@ def main(verb: str) -> int:
         match verb:
             case "start":
                 mounting.start(task)
+                growing.at_start(task)
+            case "grow":
+                growing.grow(task)
             case "stop":
                 unmounting.stop(task)
             case "try":
@@ -38,7 +49,7 @@ def main(verb: str) -> int:
         say(f"{where}{error.strerror or error}")
     else:
         return looking.Answer.THERE
-    return looking.Answer.FAILED if verb in ("start", "stop") else looking.Answer.UNCLEAR
+    return looking.Answer.FAILED if verb in ("start", "stop", "grow") else looking.Answer.UNCLEAR
 
 
 if __name__ == "__main__":

@@ -13,8 +13,10 @@ from holdfast.kinds.filesystem import mounts, notes
 from holdfast.kinds.filesystem.programs import last, run
 from holdfast.kinds.filesystem.task import SOCKET, Problem, Task
 from holdfast.kinds.volume.attaching import attach as attaching
+from holdfast.kinds.volume.attaching import disk, sizing
 from holdfast.kinds.volume.attaching.in_use import users
 from holdfast.kinds.volume.attaching.record import AttachError, Attachment, Shelf
+from holdfast.nbd_protocol import OPEN_ENDED
 
 LINKS = Path("/dev/holdfast")
 SERVED_WITHIN = 30.0
@@ -38,14 +40,20 @@ class Disk:
         """Where NBD clients find it."""
         return attaching.uri_of(self.volume, os.environ.get(SOCKET, ""))
 
+    @property
+    def replicated(self) -> bool:
+        """Whether a data path serves it; else it is a disk of this node."""
+        return not disk.is_one(os.environ.get(SOCKET, ""))
+
     def attach(self) -> str:
         """The path of the device; the same if it is there. Raises Problem."""
         path = os.environ.get(SOCKET, "")
         try:
             with self._shelf.locked(self.volume):
-                known = attaching.attach(
-                    self._shelf, self.volume, self.volume, path, self._door(path)
-                )
+                door, export = self._door(path), self.volume
+                if self.replicated and sizing.grows_online(path, export):
+                    export += OPEN_ENDED  # only nbdfuse uses this name
+                known = attaching.attach(self._shelf, self.volume, export, path, door)
         except AttachError as error:
             raise Problem(f"{error.place}: {error.problem}; {error.cure}") from error
         if known is None:
@@ -59,6 +67,35 @@ class Disk:
         new.symlink_to(found)
         new.replace(self.link)
         return found
+
+    def grow(self) -> tuple[str, int]:
+        """Give the device the volume's size; its path and that size. Raises Problem, OSError."""
+        known, devices = self._known(), self._devices()
+        if known is None or not devices:
+            raise Problem("its device is not attached")
+        if why := self.healthy():
+            raise Problem(why)
+        device, path = devices[0], os.environ.get(SOCKET, "")
+        present = sizing.device_size(device)
+        size = self._size() if self.replicated else present
+        if size <= present:
+            return device, present
+        cure = "it grows when its group is restarted or moved"
+        if known.uri != attaching.uri_of(self.volume + OPEN_ENDED, path):
+            raise Problem(f"an earlier version attached or serves its device: {cure}")
+        try:
+            (sizing.enlarge_loop if known.how == "file" else sizing.enlarge_nbd)(device, size)
+        except OSError as error:
+            raise Problem(f"{device} cannot grow in use ({error.strerror}): {cure}") from error
+        if sizing.device_size(device) != size:
+            raise Problem(f"the kernel keeps the size of {device}: {cure}")
+        return device, size
+
+    def _size(self) -> int:
+        size = sizing.served_size(os.environ.get(SOCKET, ""), self.volume)
+        if size is None:
+            raise Problem(f"the data path at {self.uri} serves another volume")
+        return size
 
     def healthy(self) -> str:
         """Why what is attached is not what this node serves now; "" if it is."""
@@ -137,7 +174,8 @@ class Disk:
             return found[0]
         # Direct: what the kernel believes to be on the disk is then in the volume, and not in a
         # cache of its own.
-        code, said = run("losetup", "--find", "--show", "--direct-io=on", file)
+        limit = f"--sizelimit={self._size()}"
+        code, said = run("losetup", "--find", "--show", "--direct-io=on", limit, file)
         if code:
             raise Problem(f"no loop device is available: {last(said)}")
         return last(said)

@@ -49,6 +49,8 @@ class Note(msgspec.Struct, frozen=True, kw_only=True):
     disk: str = ""
     """`major:minor` of its disk."""
     mount: Seen | None = None
+    filled: int = 0
+    """The size of its volume when the mount was last grown to it; 0: never."""
 
 
 def folder(task: Task) -> Path:

@@ -10,6 +10,10 @@ TASK, SOCKET = "HOLDFAST_FILESYSTEM", "HOLDFAST_VOLUME_SOCKET"
 FIRST, ALONE = "first", "alone"
 """Arguments of `try`: the group runs nowhere; no earlier resource could bring its device."""
 BIND = "bind"
+GROWABLE = ("ext3", "ext4", "xfs", "btrfs")
+"""The types that follow the size of their volume."""
+GROWN = "has grown"
+"""How the last line of `grow` ends if the file system is larger than before."""
 
 
 class Problem(Exception):
