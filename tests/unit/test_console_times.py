@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from holdfast.console.times import duration, since
 from holdfast.errors import HoldfastError
-from holdfast.typed.moments import moment, shown
+from holdfast.typed.moments import coming, moment, shown
 
 LONGEST = 31 * 86_400
 
@@ -81,3 +81,20 @@ def test_durations() -> None:
     for wrong in ("", "2", "0s", "32d", "-1h", "1,5h", "soon"):
         with pytest.raises(HoldfastError, match="--for"):
             duration(wrong, "--for", LONGEST)
+
+
+@pytest.mark.parametrize(
+    ("now", "text", "meant"),
+    [
+        ("2026-03-28T12:00+01:00", "2026-03-29 02:00", "2026-03-29T03:00+02:00"),
+        ("2026-03-28T12:00+01:00", "sunday 02:30", "2026-03-29T03:30+02:00"),
+        ("2026-03-28T12:00+01:00", "01:59", "2026-03-29T01:59+01:00"),
+        ("2026-10-24T12:00+02:00", "02:30", "2026-10-25T02:30+02:00"),
+        ("2026-10-25T02:45+02:00", "02:30", "2026-10-25T02:30+01:00"),
+        ("2026-10-25T02:15+01:00", "2026-10-25 02:30", "2026-10-25T02:30+01:00"),
+    ],
+)
+def test_a_time_that_the_clocks_skip_or_repeat_is_never_early(monkeypatch, now, text, meant):
+    monkeypatch.setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3")
+    time.tzset()
+    assert coming(text, datetime.fromisoformat(now)).isoformat(timespec="minutes") == meant

@@ -4,7 +4,7 @@ Local is what the environment of the process says (TZ, /etc/localtime).
 """
 
 import re
-from datetime import date, datetime, time, timedelta
+from datetime import UTC, date, datetime, time, timedelta
 
 from holdfast.typed.durations import in_seconds
 
@@ -41,7 +41,8 @@ def moment(text: str, now: datetime) -> datetime | None:
 def coming(text: str, now: datetime) -> datetime | None:
     """The same of the future: `02:00`, `tomorrow 02:00`, `sunday 02:00`, `in 2h`, or with a date.
 
-    A time without a date is the next that comes. A day without a time is not certain.
+    A time without a date is the next that comes. A day without a time is not certain. A local time
+    that the clocks skip is taken as if they had not changed yet; of one that they repeat, the next.
     """
     text = " ".join(text.split())
     day, _, rest = text.lower().partition(" ")
@@ -54,14 +55,15 @@ def coming(text: str, now: datetime) -> datetime | None:
     daily = _clock(text)
     at = daily or _clock(rest)
     if at is not None:
-        week = [_on(now, -ahead, at) for ahead in range(8)]
+        today = now.astimezone(at.tzinfo).date()
+        week = [_next(datetime.combine(today + timedelta(days=n), at), now) for n in range(8)]
         if day in ("today", "tomorrow"):
             return week[day == "tomorrow"]
         for one in week:
             name = _DAYS[one.weekday()]
             if one > now and (daily or day in (name, name[:3])):
                 return one
-    return _date(text) if ":" in text else None
+    return _date(text, after=now) if ":" in text else None
 
 
 def shown(when: datetime, now: datetime) -> str:
@@ -85,6 +87,15 @@ def _on(now: datetime, days_back: int, at: time) -> datetime:
     return found if found.tzinfo else found.astimezone()
 
 
+def _next(found: datetime, now: datetime) -> datetime:
+    """With its offset from UTC, and never before the local clock shows that time."""
+    if found.tzinfo:
+        return found
+    stamps = sorted(found.replace(fold=fold).timestamp() for fold in (0, 1))
+    first, second = (datetime.fromtimestamp(one, UTC).astimezone() for one in stamps)
+    return first if first > now and first.replace(tzinfo=None) == found else second
+
+
 def _clock(text: str) -> time | None:
     if not re.match(r"[0-9]{1,2}:[0-9]{2}", text):
         return None
@@ -94,11 +105,13 @@ def _clock(text: str) -> time | None:
         return None
 
 
-def _date(text: str) -> datetime | None:
+def _date(text: str, after: datetime | None = None) -> datetime | None:
     if not re.match(r"[0-9]{4}-?[0-9]{2}-?[0-9]{2}", text):
         return None
     try:
         found = datetime.fromisoformat(_UTC.sub("+00:00", text))
+        if after is not None:
+            return _next(found, after)
         return found if found.tzinfo else found.astimezone()
     except (ValueError, OverflowError):
         return None
