@@ -76,6 +76,22 @@ def test_a_recovery_of_what_was_taken_out_goes_on_with_what_depends_on_it() -> N
     assert world.last(RecoveryExhausted).entity == "resource/web/db"
 
 
+def test_a_renamed_resource_that_dies_is_restarted_under_its_new_name() -> None:
+    old = {"db": resource(), "cache": resource()}
+    world = starting(disk=resource(), **old, web=resource(after=("db",)))
+    world.settle()
+    new = {"sql": resource(), "memo": resource()}
+    restart(world, old, disk=resource(), **new, web=resource(after=("sql",)))
+    world.settle()
+    started = len(world.started)
+    world.running.pop("db")
+    world.signal("db", "it-died")
+    world.settle()
+    assert world.phase == "active"
+    assert world.running == {"disk": 5, "sql": 5, "memo": 5, "web": 5}
+    assert [name for name, _ in world.started[started:]] == ["sql", "memo", "web"]
+
+
 def test_what_was_added_to_a_stopped_group_is_looked_at_before_it_is_called_stopped() -> None:
     """The machine may have begun it by itself, and nothing else would disarm the watchdog."""
     world = starting(disk=resource())

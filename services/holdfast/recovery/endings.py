@@ -126,7 +126,8 @@ def recover(
         began=since,
         resource=resource,
     )
-    if resource not in turn.plan.startable:
+    renamed = _renamed(turn, resource)
+    if resource not in turn.plan.startable and not renamed:
         _escalate(turn, work, cause=cause, reason=f"retired: {RETIRED}", phase="failed")
         return
     rules = turn.plan.resources[resource].recovery
@@ -154,7 +155,7 @@ def recover(
         cause=cause,
         resource=resource,
     )
-    touched = turn.plan.with_dependents(resource)
+    touched = renamed or turn.plan.with_dependents(resource)
     again = tuple(name for name in touched if name not in turn.plan.retired)
     begun = Work(
         kind="recover",
@@ -169,6 +170,23 @@ def recover(
         reason=f"{resource} failed; restart {verdict.attempt} of {rules.attempts}",
     )
     steps.begin(turn, begun, phase="recovering")
+
+
+def _renamed(turn: Turn, resource: str) -> tuple[str, ...]:
+    """What to restart for a retired resource that a new one of its kind replaces; else nothing.
+
+    Nothing says which new name is whose. So all that is retired or changed stops before anything
+    new starts, and no program runs under two names.
+    """
+    plan = turn.plan
+    if resource not in plan.retired or turn.state.work is not None:
+        return ()
+    new = [name for name in plan.startable if turn.state.resource(name).state != "running"]
+    if not any(type(plan.resources[name]) is type(plan.resources[resource]) for name in new):
+        return ()
+    changed = (*plan.retired, *plan.former, *new)
+    touched = {one for name in changed for one in plan.with_dependents(name)}
+    return tuple(name for name in plan.names if name in touched)
 
 
 def _escalate(turn: Turn, work: Work, *, cause: str, reason: str, phase: Phase) -> None:
