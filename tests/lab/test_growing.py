@@ -98,6 +98,7 @@ def test_a_growth_that_the_owner_misses_is_done_by_the_next(shop, folder):
         owner.cut_power()
         said = shop.do(f"config apply --yes {resized(folder, 96)}")
     assert grown(before, sizes(other), 32), (before, sizes(other), said)
+    assert "orruption" not in other.run("dmesg"), "the earlier growth was still in the log of XFS"
     shop.reboot(owner)
     with shop.moving() as (_, back):
         shop.do("switchover shop")

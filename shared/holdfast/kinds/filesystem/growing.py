@@ -1,5 +1,6 @@
 """Growing a mounted file system to the size of its volume. The mount's note has the result."""
 
+import fcntl
 import os
 import subprocess
 
@@ -13,6 +14,7 @@ from holdfast.structs import replace
 
 AT_START = 10.0
 """Seconds that a start waits for the growth, which continues afterwards."""
+_GET_LABEL, _SET_LABEL, _LABEL_BYTES = 0x81009431, 0x41009432, 256
 
 
 def at_start(task: Task) -> None:
@@ -39,6 +41,8 @@ def grow(task: Task, within: float | None = None) -> None:
         if mount.type in GROWABLE and not task.read_only:
             _resize(task, mount.type, device, within)
         grown = os.statvfs(".").f_blocks > before
+        if grown and mount.type == "xfs":
+            _write_superblock()
     finally:
         os.chdir("/")
     with notes.locked(task):
@@ -54,6 +58,17 @@ def _mount(task: Task) -> Mount:
     if why := origin.displaced(task, found[0]):
         raise Problem(why)
     return found[0]
+
+
+def _write_superblock() -> None:
+    """Of the XFS in the working folder. Linux 6.1 keeps the old size of the last allocation group
+    when it replays a growth from the log, and then shuts the file system down as corrupt. Setting
+    the label, unchanged, writes the new size to the disk at once and needs no freeze."""
+    fd = os.open(".", os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        fcntl.ioctl(fd, _SET_LABEL, fcntl.ioctl(fd, _GET_LABEL, bytes(_LABEL_BYTES)))
+    finally:
+        os.close(fd)
 
 
 def _resize(task: Task, type: str, device: str, within: float | None) -> None:
