@@ -9,3 +9,7 @@ class HoldfastError(Exception):
         self.problem = problem
         self.place = place
         self.cure = cure
+
+    def each(self) -> "list[HoldfastError]":
+        """The errors that this one stands for."""
+        return [self]

@@ -30,7 +30,7 @@ from holdfast.events.system import (
 )
 from holdfast.local.arguments import Settings, arguments, log_to_stderr
 from holdfast.local.cluster_file import InUse, in_use
-from holdfast.local.heartbeat import Heartbeat
+from holdfast.local.heartbeat import ADDRESS, Heartbeat
 from holdfast.local.state_folder import ALIVE, StateFolder
 from holdfast.local.stopping import end, unless_stopping, until_stopped
 from holdfast.local.threads import Loop
@@ -60,10 +60,13 @@ class Runtime:
         """Why `cluster` is not what the cluster file says now; empty: it is."""
         self.config_file = settings.config
         self.home = home_of(settings)
-        self.following = Following(self.home, folder.path, config)
+        self.following = Following(
+            self.home, folder.path, config, settings.place, contained=ADDRESS not in os.environ
+        )
         self.configuration, self.config_text = config.number, config.text
         """Which of the configurations that were applied `cluster` is, and as its author wrote it.
         0: none, it is the place's own file."""
+        self.overridden = config.overridden
         self.reconfigured: Callable[[], None] | None = None
         """Called when `cluster` has become another one: see `holdfast.config.live`."""
         self.place = settings.place
@@ -150,7 +153,7 @@ class Runtime:
     def take(self, newer: InUse) -> None:
         """Go on with a newer configuration."""
         self.cluster, self.configuration = newer.cluster, newer.number
-        self.config_text = newer.text
+        self.config_text, self.overridden = newer.text, newer.overridden
         if self.reconfigured is not None:
             self.reconfigured()
 
@@ -218,7 +221,7 @@ async def _serve(
                 # A service whose events find no room must still stop groups, and still vote.
                 _log.critical("the start of this service is not on record: %s", error)
             rt.spawn(_keep_alive_file(rt), "alive")
-            rt.spawn(rt.following.run(rt.take), "configuration")
+            rt.spawn(_follow(rt), "configuration")
             failure = await until_stopped(rt.stopping, _whole(main, rt), "main", STOP_DEADLINE)
             if failure is not None:
                 rt.fail(failure)
@@ -242,6 +245,11 @@ async def _serve(
 def home_of(settings: Settings) -> Home:
     """Where this place keeps the cluster's configuration."""
     return Home(state=settings.state, secrets=settings.secrets)
+
+
+async def _follow(rt: Runtime) -> None:
+    await rt.following.run(rt.take)
+    rt.stopping.set()  # for a restart: the supervisor starts the service again
 
 
 async def _whole(main: Main, rt: Runtime) -> None:

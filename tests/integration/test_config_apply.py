@@ -4,17 +4,22 @@ import asyncio
 import contextlib
 import json
 import signal
+import socket
 from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
+from rich.console import Console
 
 from holdfast.applied.kept import FILE, Home
 from holdfast.applied.record import sign
 from holdfast.clock import wall_time
 from holdfast.console.configuring import asking
-from holdfast.console.configuring.apply import plan_, rollback
+from holdfast.console.configuring.apply import apply, plan_, rollback
+from holdfast.console.configuring.edit import edit
 from holdfast.console.configuring.history import show
+from holdfast.console.configuring.reading import read_new
+from holdfast.console.configuring.sending import send
 from holdfast.console.demo.processes import run
 from holdfast.console.group import start, stop
 from holdfast.console.status import status as show_status
@@ -80,7 +85,11 @@ async def test_a_group_is_added_changed_and_removed_while_another_one_runs(
 
         assert await ann.applies(text, reason="the new api") == 0
         assert "in use on alpha, beta after" in capsys.readouterr().out
-        assert (await ann.api()).owner == "beta"
+        status = await cluster.status_where(lambda _: True, "a leader")
+        assert [(one.owner, one.reported) for one in status.groups if one.group == "api"] == [
+            ("beta", "active")
+        ], "it returns when the group runs"
+        assert (await asking.known(cluster.operator, 1)).text == ann.own.encode(), "for a rollback"
         applied = await cluster.seen("configuration_applied", since=began, added=["api"])
         assert applied.data["reason"] == "the new api"
         first = await ann.pid()
@@ -200,14 +209,54 @@ async def test_what_cannot_be_applied_changes_nothing(
     cluster: RunningCluster, ann: Operator, capsys: pytest.CaptureFixture[str]
 ) -> None:
     before = (await asking.known(cluster.operator)).number
-    text = ann.own.replace('profile = "tolerant"', 'profile = "standard"')
-    assert text != ann.own
-    assert await ann.applies(text) == 1
-    assert "Change the profile" in capsys.readouterr().out
+    assert await ann.applies(ann.own + '[witnesses.other]\naddress = "127.0.0.9"\n') == 1
+    assert "holdfast witness add" in capsys.readouterr().out
+    missing = '[[nodes.beta.fence]]\nagent = "fence_not_installed"\n'
+    assert await ann.applies(ann.own + missing) == 1
+    assert "refused: witness: fence_not_installed is missing" in capsys.readouterr().out
     half = ann.writes(ann.own[: ann.own.index("command = [") + 15])
     code, said = await run([*cluster.holdfast("config", "apply"), str(half), "--yes"], timeout=30)
     assert code == 2, said
     assert (await asking.known(cluster.operator)).number == before
+
+
+async def test_a_stale_copy_is_refused_until_the_present_one_was_seen(
+    cluster: RunningCluster, ann: Operator, capfd: pytest.CaptureFixture[str], monkeypatch
+) -> None:
+    assert await ann.applies(ann.own) == 0
+    monkeypatch.setenv(
+        "VISUAL",
+        """sh -c 'echo "[notifications.channels.x]" >>$0; \
+        echo kind=\\"log\\" >>$0'""",
+    )
+    assert await edit(yes=True, which=ann.which) == 0
+    number = (await asking.known(cluster.operator)).number
+    assert await ann.applies(ann.own) == 1
+    assert "undoes later changes of notifications.channels.x" in capfd.readouterr().out
+    assert (await asking.known(cluster.operator)).number == number
+    assert await show(which=ann.which) == 0
+    assert await ann.applies(ann.own) == 0
+
+
+@pytest.mark.timeout(600)
+async def test_settings_that_need_restarts_are_carried_out_and_resumed(
+    cluster: RunningCluster, ann: Operator, capsys: pytest.CaptureFixture[str]
+) -> None:
+    before, pid = services(cluster), await pid_of_ledger(cluster)
+    (port,) = free_ports(1)
+    text = ann.own.replace("[cluster]", f"[cluster]\ngroup_port = {port}")
+    where, now = ann.which.find(), await asking.known(cluster.operator)
+    # As a command leaves it that is interrupted before its first restart.
+    assert await send(cluster.operator, where, read_new(ann.writes(text)), now, "", Console())
+    await until_said(ann, "must restart to use the applied cluster.group_port", capsys)
+    assert await apply(yes=True, which=ann.which) == 0
+    assert "- restarts recovery on alpha" in capsys.readouterr().out
+    socket.create_connection((where.cluster.nodes["alpha"].address, port), timeout=5).close()
+    restarted = {key for key, one in services(cluster).items() if one != before[key]}
+    assert restarted == {("alpha", "recovery"), ("beta", "recovery")}
+    assert await pid_of_ledger(cluster) == pid
+    await cluster.healthy()
+    assert await rollback(yes=True, which=ann.which) == 0
 
 
 async def test_a_new_volume_is_made_and_its_group_starts(
@@ -225,6 +274,12 @@ async def test_a_new_volume_is_made_and_its_group_starts(
         "the depot runs",
     )
     assert services(cluster) == before, "no service was restarted"
+    await cluster.local.place("alpha").stop()
+    await cluster.local.place("alpha").start()
+    number = (await asking.known(cluster.operator)).number
+    await cluster.healthy()
+    status = await cluster.status_where(lambda _: True, "a leader")
+    assert [one.configuration for one in status.nodes] == [number, number], "it outlives a reboot"
 
 
 async def test_the_record_proves_it_and_a_replay_is_exact(cluster: RunningCluster) -> None:

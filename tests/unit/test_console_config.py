@@ -5,13 +5,19 @@ from typing import Any
 import msgspec
 import pytest
 
-from holdfast.config.live import LIVE, fixed, with_live
-from holdfast.config.model import ClusterFile, ProcessResource, Thresholds
+from holdfast.config.live import fixed, with_live
+from holdfast.config.model import ClusterFile, CommandResource, ProcessResource, Thresholds, Witness
+from holdfast.console.configuring.copies import undone
 from holdfast.console.configuring.differences import differences
 from holdfast.console.configuring.plan import plan
+from holdfast.console.deploying.restarts import needed
 from holdfast.failover_decider.inputs.codec import Snapshot
 from holdfast.failover_decider.whatif.prediction import predict
+from holdfast.structs import replace
+from holdfast.wire.configurations import Loaded, PlaceReply
 from tests.support.decider_world import World, cluster
+
+SCRIPT = CommandResource(start=["on"], stop=["off"], probe=["is"])
 
 
 def foreseen(world: World, new: ClusterFile) -> dict[str, Any]:
@@ -81,6 +87,41 @@ def test_every_section_is_live_or_names_its_way(section: str) -> None:
     }
     new = msgspec.structs.replace(old, **{section: strange.get(section, getattr(other, section))})
     found = fixed(old, new)
-    assert bool(found) == (new != old and section not in LIVE)
+    assert bool(found) == (section == "nodes")
     assert all(one.cure for one in found)
     assert not fixed(old, with_live(old, new))
+
+
+def test_the_plan_names_what_is_stopped_and_removed() -> None:
+    both = {"resources": {"p": ProcessResource(command=["p"]), "old": SCRIPT}}
+    new = {"g0": {"resources": {"p": ProcessResource(command=["p"])}}}
+    new["g1"] = {"resources": {"script": SCRIPT}, "enabled": False}
+    told = effects({"g0": both}, cluster(policies=new))
+    assert "stops script of g1 if already running on alpha or beta" in told
+    assert "removes old from g0, to be stopped at the group's next stop" in told
+
+
+def test_a_copy_is_stale_if_it_undoes_what_came_after_it() -> None:
+    first, now = cluster(policies={"g0": {}}), cluster(policies={"g0": {}, "g1": {}})
+    edited = {"g0": {"max_moves": 7}}
+    assert undone(now, {1: first}, cluster(policies=edited)) == (1, ["groups.g1"])
+    assert undone(now, {1: first}, cluster(policies={**edited, "g1": {}})) is None
+    assert undone(now, {1: first}, cluster(policies={"g0": {}, "g1": {"max_moves": 7}})) is None
+    assert undone(now, {}, first) is None
+
+
+def test_only_services_that_read_a_setting_at_their_start_are_restarted() -> None:
+    old = replace(cluster(groups=1), witnesses={"witness": Witness(address="10.0.0.9")})
+    loaded = Loaded(instance="1", number=1)
+    on_hosts = PlaceReply(services=dict.fromkeys(["failover_decider", "recovery"], loaded))
+    replies = {"alpha": on_hosts, "witness": PlaceReply(services={"failover_decider": loaded})}
+
+    def after(**changes: Any) -> dict[str, list[str]]:
+        return needed(old, replace(old, cluster=replace(old.cluster, **changes)), replies)
+
+    assert after(time_zone="Europe/Berlin") == {}
+    assert after(group_port=9000) == {"alpha": ["recovery"]}
+    assert list(after(profile="tolerant").items()) == [
+        ("witness", ["failover_decider"]),
+        ("alpha", ["failover_decider", "recovery"]),
+    ]

@@ -92,7 +92,7 @@ def test_it_is_refused_when_it_changes_who_votes_or_what_a_loss_costs() -> None:
     assert state is not None
     voters = msgspec.structs.replace(world.file.cluster, voters=["alpha", "beta", "delta"])
     other = msgspec.structs.replace(world.file, cluster=voters)
-    assert "docs/voters.md" in objection(state, world.file, other)
+    assert "holdfast voters set" in objection(state, world.file, other)
     room = {"alpha": {"capacity": 8}, "beta": {"capacity": 7}}
     strict = {"g0": {"load": 4}}
     before = cluster(policies=strict, of_nodes=room)

@@ -49,9 +49,10 @@ async def test_a_write_without_an_answer(
 
     runtime: Any = SimpleNamespace(
         home=home,
-        following=Following(home, tmp_path, used),
+        following=Following(home, tmp_path, used, "alpha"),
         cluster=used.cluster,
         config_text=used.text,
+        config_file=tmp_path / "cluster.toml",
         emit=lambda data, **_: said.append(type(data)) or "0190",
     )
     world = World(cluster(groups=1))
@@ -84,8 +85,9 @@ async def test_after_a_lost_bucket_no_number_is_given_that_a_node_uses(tmp_path:
     world.run(2.0)
     runtime: Any = SimpleNamespace(
         home=home,
-        following=Following(home, tmp_path, used),
+        following=Following(home, tmp_path, used, "alpha"),
         config_text=used.text,
+        config_file=tmp_path / "cluster.toml",
         configuration=0,
     )
     store: Any = None

@@ -8,9 +8,10 @@ import sys
 
 import pytest
 
+from holdfast.config.live import fixed
 from holdfast.console import cli
 from holdfast.console.deploying import bundle, drafting, installer, remote
-from holdfast.console.deploying.doubts import disturbed, doubts, not_rolling
+from holdfast.console.deploying.doubts import disturbed, doubts
 from holdfast.console.deploying.flags import Fencing
 from holdfast.console.deploying.home import Home, locked
 from holdfast.console.deploying.installer import as_text
@@ -114,9 +115,9 @@ def test_a_damaged_bundle_is_refused(init, tmp_path):
 
 def test_only_what_cannot_be_applied_asks_for_a_restart(init, tmp_path):
     init(f"{PLACES} --watchdog")
-    texts = (WEB, WEB.replace("nginx", "caddy"), WEB.replace("10.0.9.2", "10.0.9.7"))
-    first, group, fence = (Home(tmp_path).bundle(one, "alpha")["bundle.json"] for one in texts)
-    assert first == group != fence
+    texts = (WEB, WEB.replace("nginx", "caddy"), WEB.replace("10.0.0.2", "10.0.0.7"))
+    first, group, address = (Home(tmp_path).bundle(one, "alpha")["bundle.json"] for one in texts)
+    assert first == group != address
 
 
 def test_one_command_at_a_time_changes_a_cluster(init, tmp_path):
@@ -137,13 +138,13 @@ def test_a_package_is_one_whole_wheel(tmp_path, versions):
     ("old", "new", "refused"),
     [
         ("10.0.9.2", "10.0.9.7", []),
-        ("10.0.0.2", "10.0.0.7", ["nodes.beta"]),
-        ("beta", "gamma", ["cluster.voters", "nodes.beta"]),
-        ("[cluster]", '[cluster]\nprofile = "fast"', ["cluster.profile"]),
+        ("10.0.0.2", "10.0.0.7", ["nodes.beta.address"]),
+        ("beta", "gamma", ["cluster.voters", "nodes.beta", "nodes.gamma"]),
+        ("[cluster]", '[cluster]\nprofile = "fast"', []),
     ],
 )
-def test_voters_addresses_and_leases_do_not_change_place_by_place(old, new, refused):
-    found = not_rolling(bundle.parsed(WEB), bundle.parsed(WEB.replace(old, new)))
+def test_voters_and_addresses_are_the_layout(old, new, refused):
+    found = fixed(bundle.parsed(WEB), bundle.parsed(WEB.replace(old, new)))
     assert [one.key for one in found] == refused
 
 

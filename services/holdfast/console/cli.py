@@ -246,5 +246,6 @@ def _say(error: HoldfastError) -> None:
     from rich.markup import escape
 
     console = Console(stderr=True, soft_wrap=True, highlight=False)
-    console.print(f"[bold red]error:[/] {escape(f'{error.place}: {error.problem}')}")
-    console.print(f"[bold]cure:[/] {escape(error.cure)}")
+    for one in error.each():
+        console.print(f"[bold red]error:[/] {escape(f'{one.place}: {one.problem}')}")
+        console.print(f"[bold]cure:[/] {escape(one.cure)}")

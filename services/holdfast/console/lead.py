@@ -41,7 +41,7 @@ async def lead(
     where = which.find()
     bus = await where.connect()
     try:
-        await _hand_over(bus, place)
+        await hand_over(bus, place)
         if streams:
             await _move_streams(bus, where.cluster, place)
     finally:
@@ -54,7 +54,8 @@ async def lead(
     return 0
 
 
-async def _hand_over(bus: Bus, place: str) -> None:
+async def hand_over(bus: Bus, place: str) -> None:
+    """Returns when that place leads. Raises HoldfastError."""
     deadline = monotonic() + TAKE_OVER_TIMEOUT
     request = LeadRequest(place=place, operator=getpass.getuser())
     while monotonic() < deadline:

@@ -56,6 +56,12 @@ def findings(reply: StatusReply) -> Iterator[Finding]:
     for loss in reply.unbearable:
         text = f"the cluster could not survive the loss of {loss.node}: {loss.reason}"
         yield Finding(text, bool(loss.command) or not (everywhere or emptied), loss.command)
+    if reply.overridden:
+        text = (
+            f"the cluster file of {reply.leader} overrides the applied configuration in "
+            f"{', '.join(reply.overridden)}: `holdfast config apply` makes that the cluster's"
+        )
+        yield Finding(text, wrong=False)
     dead = {node.node for node in reply.nodes if node.state != "alive"}
     for node in reply.nodes:
         announced = everywhere or node.node in emptied
@@ -139,7 +145,7 @@ def _configured(node: NodeStatus, leaders: int) -> str:
     uses = f"configuration {node.configuration}" if node.configuration else "its own cluster file"
     other = f"configuration {leaders}" if leaders else "the file of its place"
     why = node.configuration_problem or (
-        "it has not arrived there yet, or differs in settings that need a restart"
+        "it has not arrived there yet, or an edit of a local cluster file overrides it"
     )
     return f"node {node.node} uses {uses}, the leader {other}: {why}"
 

@@ -118,6 +118,8 @@ class Configured(msgspec.Struct, frozen=True):
     cluster: ClusterFile
     number: int
     records: list[RecordSeen]
+    new_devices: list[str] = []
+    """Nodes whose fence devices have changed, if only in options, which `cluster` lacks."""
 
 
 class FenceDone(msgspec.Struct, frozen=True):

@@ -47,6 +47,7 @@ from holdfast.local.cluster_file import Watched
 from holdfast.record.spool import SpoolError
 from holdfast.service import Runtime
 from holdfast.standing import Standing
+from holdfast.timing import PROFILES
 from holdfast.wire import (
     AdminRequest,
     Pulse,
@@ -175,6 +176,7 @@ class Decider:
             problem = self._configurations.problem or rt.following.problem or problem
             problem = problem or self._configurations.stranger
             self._voter.notice = problem[:1000]
+            await self._voter.allow(PROFILES[rt.cluster.cluster.profile].ttl)
             await asyncio.sleep(LOOK_AT_FILE_EVERY)
 
     def _look_at_the_calendar(self) -> None:
@@ -273,7 +275,8 @@ class Decider:
         cluster = without_options(self._rt.cluster)
         new = [name for name in cluster.groups if name not in self._state.groups]
         records = [self._records[name] for name in new if name in self._records]
-        self.feed(Configured(cluster, self._rt.configuration, records))
+        changed = self._fences.use(self._rt.cluster)
+        self.feed(Configured(cluster, self._rt.configuration, records, changed))
 
     def _on_record(self, record: Any, revision: int) -> None:
         seen = self._records[record.group] = RecordSeen(record, revision)

@@ -1,15 +1,21 @@
 """A service follows the configuration of its cluster while it runs."""
 
 import asyncio
+import contextlib
 import logging
 from collections.abc import Callable
 from pathlib import Path
 
+import msgspec
+
+from holdfast import ids
+from holdfast.applied import restarts
 from holdfast.applied.kept import Home
-from holdfast.applied.record import named, unpack
-from holdfast.config.live import fixed
+from holdfast.applied.record import unpack
+from holdfast.config.live import differing, layout, needing_restart, read_at_start
 from holdfast.errors import HoldfastError
-from holdfast.local.cluster_file import InUse, in_words, keep
+from holdfast.local.cluster_file import InUse, in_words, keep, with_overrides
+from holdfast.wire.configurations import Loaded
 
 LOOK_EVERY = 0.5
 """Seconds."""
@@ -19,9 +25,15 @@ _log = logging.getLogger("holdfast.config")
 class Following:
     """What the place keeps, held against what the service uses."""
 
-    def __init__(self, home: Home, folder: Path, used: InUse) -> None:
+    def __init__(
+        self, home: Home, folder: Path, used: InUse, place: str, *, contained: bool = False
+    ) -> None:
         """`folder` is the service's own: what it uses is kept there for its next start."""
         self._home, self._folder, self._used = home, folder, used
+        self._place, self._service = place, folder.name
+        self._started = read_at_start(used.cluster, place, self._service)
+        self._loaded = Loaded(instance=ids.uuid7(), number=0, contained=contained)
+        self._published: Loaded | None = None
         self._seen: tuple[int, ...] = ()
         self.problem = ""
         """Why it does not use what the place keeps."""
@@ -32,10 +44,25 @@ class Following:
         """Set with the end of the next look."""
 
     async def run(self, take: Callable[[InUse], None]) -> None:
-        """Call `take` with each newer one that can be taken over. Runs until cancelled."""
-        while True:
-            await self.once(take)
-            await asyncio.sleep(LOOK_EVERY)
+        """Call `take` with each newer one that can be taken over.
+
+        Returns when the service needs a restart and is asked for it.
+        """
+        state = self._home.state
+        try:
+            while True:
+                await self.once(take)
+                loaded = msgspec.structs.replace(self._loaded, number=self._considered)
+                if loaded != self._published:
+                    with contextlib.suppress(OSError):  # a full disk is reported by the decider
+                        await asyncio.to_thread(restarts.publish, state, self._service, loaded)
+                        self._published = loaded
+                if loaded.pending and restarts.requested(state, loaded.instance):
+                    _log.warning("restarting for %s", ", ".join(loaded.pending))
+                    return
+                await asyncio.sleep(LOOK_EVERY)
+        finally:
+            restarts.withdraw(state, self._service)
 
     async def once(self, take: Callable[[InUse], None]) -> None:
         """Look now."""
@@ -81,6 +108,10 @@ class Following:
         if newer is not None:
             self._used = newer
             keep(newer.text, self._folder)
+            wanted = read_at_start(newer.cluster, self._place, self._service)
+            self._started = wanted | self._started  # a new volume is read now
+            pending = needing_restart(self._started, wanted)
+            self._loaded = msgspec.structs.replace(self._loaded, pending=pending)
         return newer
 
     def _newer(self) -> InUse | None:
@@ -90,14 +121,6 @@ class Following:
         configuration = kept.configuration
         self._read = configuration.number
         cluster = self._home.judged(configuration)
-        if differing := fixed(self._used.cluster, cluster):
-            first = differing[0]
-            if self._used.number == 0:
-                # The place's own file may be the newer one: that is how such things are changed.
-                _log.warning("%s is not loaded: %s differs", named(configuration), first.key)
-                return None
-            raise HoldfastError(
-                f"{first.key} {first.problem}", place=named(configuration), cure=first.cure
-            )
-        text = unpack(configuration.packed)
-        return InUse(cluster, text=text, number=configuration.number)
+        applied = InUse(cluster, text=unpack(configuration.packed), number=configuration.number)
+        keys = differing(layout(cluster), layout(self._used.cluster))
+        return with_overrides(applied, self._used, keys)

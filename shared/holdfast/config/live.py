@@ -1,69 +1,112 @@
-"""What of a cluster file can be changed while the cluster runs, and what needs its own way. Pure.
+"""How each setting of a cluster file is changed while the cluster runs. Pure.
 
-Who votes, how long a lease lasts and where each place is reached must be the same everywhere at any
-moment. That no service takes over by itself: it would change what a lease means while one is held.
+- The layout says who the places are, who votes, and how they are reached. The bus and the
+  certificates are made from it, so it changes only with the files of the places.
+- A few settings are read once, when a service starts. They change when that service restarts.
+- Everything else changes at once.
 """
 
-from collections.abc import Iterator
+from collections.abc import Mapping
 
 import msgspec
 
-from holdfast.config.model import Cluster, ClusterFile
+from holdfast.config.model import ClusterFile
 from holdfast.config.problem import Problem
-from holdfast.config.volumes import SharedVolume, Volume
+from holdfast.config.volumes import CopiedVolume, NasVolume, ReplicatedVolume
 
-LIVE = ("groups", "notifications", "monitor", "volumes")
-"""The sections that every service takes over as it runs; of volumes, those that are new."""
-_ELSEWHERE = "copy the file to every place and restart the services one place at a time"
+Key = tuple[str, ...]
+
+LIVE = ("groups", "notifications", "monitor")
+"""The sections that only `config apply` changes, never a place's own file."""
+_OF_CLUSTER, _OF_PLACE = ("name", "voters", "next_voters"), ("address", "addresses", "bus")
 _WAYS = {
     "cluster.name": "a cluster keeps its name: set a new one up with docs/install.md",
-    "cluster.voters": "follow docs/voters.md",
-    "cluster.next_voters": "follow docs/voters.md",
-    "cluster.profile": "follow `Change the profile` in docs/tuning.md",
-    "nodes": "follow `Add a host` or `Remove a node` in docs/operate.md",
-    "witnesses": "follow `Replace the witness` in docs/operate.md, or docs/voters.md",
+    "cluster": "use `holdfast voters set`",
+    "nodes": "use `holdfast node add` or `holdfast node remove`",
+    "witnesses": "use `holdfast witness add`, `replace` or `remove`",
     "networks": "follow `Add a second network` in docs/networks.md",
-    "volumes": f"{_ELSEWHERE}; docs/volumes.md has the order",
 }
 
 
+def layout(cluster: ClusterFile) -> dict[Key, object]:
+    """The places, their addresses and their votes, key by key."""
+    found: dict[Key, object] = {("cluster", k): getattr(cluster.cluster, k) for k in _OF_CLUSTER}
+    found |= {("networks", name): True for name in cluster.networks}
+    for name, place in cluster.places().items():
+        table = ("nodes" if name in cluster.nodes else "witnesses", name)
+        found[table] = True
+        found |= {(*table, key): getattr(place, key) for key in _OF_PLACE}
+    return found
+
+
+def settings(cluster: ClusterFile) -> dict[Key, object]:
+    """What is neither the layout nor in `LIVE`, key by key."""
+    found: dict[Key, object] = {("telemetry",): cluster.telemetry, ("audit",): cluster.audit}
+    found |= _fields(("cluster",), cluster.cluster, but=_OF_CLUSTER)
+    for name, node in cluster.nodes.items():
+        found |= _fields(("nodes", name), node, but=_OF_PLACE)
+    return found | {("volumes", name): volume for name, volume in cluster.volumes.items()}
+
+
+def _fields(table: Key, section: msgspec.Struct, *, but: tuple[str, ...]) -> dict[Key, object]:
+    fields = msgspec.structs.asdict(section)
+    return {(*table, key): value for key, value in fields.items() if key not in but}
+
+
+def differing(old: Mapping[Key, object], new: Mapping[Key, object]) -> list[Key]:
+    """The keys whose values differ; a table that one side lacks is one key."""
+    keys = [key for key in dict.fromkeys([*old, *new]) if old.get(key) != new.get(key)]
+    return [key for key in keys if key[:-1] not in keys]
+
+
 def fixed(old: ClusterFile, new: ClusterFile) -> list[Problem]:
-    """Every difference that cannot be taken over live, with the way to make it; none: it can."""
-    return list(_fixed(old, new))
+    """Every difference of the layout, with the command that makes it."""
+    return [_problem(key) for key in differing(layout(old), layout(new))]
 
 
-def _fixed(old: ClusterFile, new: ClusterFile) -> Iterator[Problem]:
-    for field in Cluster.__struct_fields__:
-        if getattr(old.cluster, field) != getattr(new.cluster, field):
-            yield _problem(f"cluster.{field}")
-    for name in dict.fromkeys([*old.volumes, *new.volumes]):
-        if not _live(old.volumes.get(name), new.volumes.get(name)):
-            yield _problem(f"volumes.{name}")
-    for section in ClusterFile.__struct_fields__:
-        before, after = getattr(old, section), getattr(new, section)
-        if section in ("cluster", *LIVE) or before == after:
-            continue
-        if not isinstance(before, dict):
-            yield _problem(section)
-            continue
-        for name in dict.fromkeys([*before, *after]):
-            if before.get(name) != after.get(name):
-                yield _problem(f"{section}.{name}")
-
-
-def _live(old: Volume | None, new: Volume | None) -> bool:
-    """Whether a volume is the same, or new, or one that all nodes reach, and is taken out.
-
-    What became of the copies of a replicated one has to be seen to first.
-    """
-    return old == new or old is None or (new is None and isinstance(old, SharedVolume))
+def _problem(key: Key) -> Problem:
+    name = ".".join(key)
+    way = _WAYS.get(name) or _WAYS["networks" if key[2:] == ("addresses",) else key[0]]
+    return Problem(key=name, problem="cannot be changed by a new configuration", cure=way)
 
 
 def with_live(old: ClusterFile, new: ClusterFile) -> ClusterFile:
-    """`old` with what can be changed while it runs as `new` has it."""
-    return msgspec.structs.replace(old, **{name: getattr(new, name) for name in LIVE})
+    """`new`; if its layout is another, `old` with the groups and volumes of `new`."""
+    if layout(old) == layout(new):
+        return new
+    return msgspec.structs.replace(old, **{key: getattr(new, key) for key in (*LIVE, "volumes")})
 
 
-def _problem(key: str) -> Problem:
-    way = _WAYS.get(key) or _WAYS.get(key.partition(".")[0], _ELSEWHERE)
-    return Problem(key=key, problem="cannot be changed while the cluster runs", cure=way)
+def read_at_start(cluster: ClusterFile, place: str, service: str) -> dict[str, object]:
+    """The settings that a service reads only once: at its start, or when a volume is new."""
+    found: dict[str, object] = {
+        "cluster.profile": cluster.cluster.profile,
+        "telemetry": cluster.telemetry,
+    }
+    node = cluster.nodes.get(place)
+    if service == "failover_decider":
+        found["audit"] = cluster.audit
+    elif service == "recovery" and node is not None:
+        found["cluster.group_port"] = cluster.cluster.group_port
+        found[f"nodes.{place}.watchdog"] = node.watchdog
+    elif service == "storage_replication" and node is not None:
+        for name, volume in cluster.volumes.items():
+            if isinstance(volume, ReplicatedVolume):
+                found[f"volumes.{name}"] = msgspec.structs.replace(volume, size="")
+            elif isinstance(volume, NasVolume):  # its mount options depend on the fencing
+                found[f"volumes.{name}"] = volume, bool(node.fence or node.watchdog)
+            else:
+                found[f"volumes.{name}"] = volume
+    return found
+
+
+def needing_restart(started: Mapping[str, object], wanted: Mapping[str, object]) -> list[str]:
+    """The keys of `read_at_start` for which a service must restart.
+
+    A shared volume that is taken out needs none: nothing runs for it once its group has stopped.
+    """
+    return [
+        key
+        for key, value in started.items()
+        if (wanted[key] != value if key in wanted else isinstance(value, CopiedVolume))
+    ]

@@ -33,6 +33,10 @@ class ConfigError(HoldfastError):
         self.problems = problems
         self.args = ("\n".join([str(self), *(_line(file, other) for other in others)]),)
 
+    def each(self) -> list[HoldfastError]:
+        """One error for each problem."""
+        return [ConfigError(self.file, [one]) for one in self.problems]
+
 
 def _line(file: str, problem: Problem) -> str:
     return f"{_place(file, problem)}: {problem.problem}\n  cure: {problem.cure}"

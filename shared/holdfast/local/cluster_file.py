@@ -3,9 +3,8 @@
 What was loaded last is kept, whole, in the service's state folder. A service that starts while the
 file cannot be used goes on with that: a typo must not cost what runs. Only a first start fails.
 
-Once somebody applied a configuration to the cluster (`holdfast.applied`), that is what counts, and
-the place's own file no longer does: but for what cannot be taken over live. Whoever changes that,
-copies a file to every place and restarts it; so a file that differs there is the newer one.
+Once somebody applied a configuration to the cluster (`holdfast.applied`), that is what counts.
+`holdfast.applied.overrides` says what the place's own file still decides.
 """
 
 import logging
@@ -13,11 +12,13 @@ from pathlib import Path
 
 import msgspec
 
-from holdfast.applied.kept import Home
+from holdfast.applied.kept import Home, Kept
+from holdfast.applied.overrides import merged, overridden
 from holdfast.applied.record import digest, named, unpack
+from holdfast.applied.restarts import outstanding
 from holdfast.config import ClusterFile, claims
-from holdfast.config.live import fixed
-from holdfast.config.load import load
+from holdfast.config.live import LIVE, Key
+from holdfast.config.load import load, understood
 from holdfast.config.problem import ConfigError, Problem
 from holdfast.errors import HoldfastError
 from holdfast.local.durable import replace_durably
@@ -40,6 +41,8 @@ class InUse(msgspec.Struct, frozen=True):
     """That of the configuration which was applied; 0: it is the place's own file."""
     over: int = 0
     """That of the configuration over which the place's own file counts."""
+    overridden: tuple[str, ...] = ()
+    """The keys in which it does."""
 
 
 def in_use(
@@ -51,8 +54,9 @@ def in_use(
     """
     own, wrong = _own(file, place, on_hosts=on_hosts)
     try:
-        applied = _applied(home)
-        used = own if applied is None else _newer(file, applied, own, wrong)
+        used = _applied(home, own) or own
+        if used is not None and wrong is not None:
+            used = msgspec.structs.replace(used, problem=in_words(wrong))
         if used is not None:
             _has(used.cluster, place, str(file), on_hosts=on_hosts)
     except HoldfastError as error:
@@ -64,6 +68,9 @@ def in_use(
     if not used.number and (conflicts := _new_conflicts(used.cluster, folder)):
         wrong = ConfigError(str(file), conflicts)
         return _last(folder, wrong) or _although(None, wrong)
+    if used.overridden:
+        keys = ", ".join(used.overridden)
+        _log.warning("%s overrides configuration %d in %s", file, used.over, keys)
     if conflict := _conflict(used.cluster):
         _log.warning("%s", conflict)
     keep(used.text, folder)
@@ -97,26 +104,39 @@ def _conflict(cluster: ClusterFile) -> str:
     return ""
 
 
-def _applied(home: Home | None) -> InUse | None:
-    """What was applied to the cluster, if anything was. Raises HoldfastError."""
+def _applied(home: Home | None, own: InUse | None) -> InUse | None:
+    """What was applied to the cluster, if anything was, with what `own` overrides.
+
+    Raises HoldfastError.
+    """
     kept = home.read() if home is not None else None
     if home is None or kept is None:
         return None
     cluster = home.judged(kept.configuration)
     text = unpack(kept.configuration.packed)
-    return InUse(cluster, text=text, number=kept.configuration.number)
-
-
-def _newer(file: Path, applied: InUse, own: InUse | None, wrong: HoldfastError | None) -> InUse:
-    """Of what was applied and the file: the file only if it differs in what needs a restart."""
-    if own is None:
-        return msgspec.structs.replace(applied, problem=in_words(wrong) if wrong else "")
-    differing = [one.key for one in fixed(applied.cluster, own.cluster)]
-    if not differing:
+    applied = InUse(cluster, text=text, number=kept.configuration.number)
+    if own is None or not own.text:
         return applied
-    keys = ", ".join(differing[:5])
-    _log.warning("%s counts, not configuration %d: it differs in %s", file, applied.number, keys)
-    return msgspec.structs.replace(own, over=applied.number)
+    return with_overrides(applied, own, overridden(cluster, own.cluster, _base(kept, own)))
+
+
+def with_overrides(applied: InUse, own: InUse, keys: list[Key]) -> InUse:
+    """`applied` with these keys as `own` has them. Raises ConfigError if they do not fit in."""
+    if not keys:
+        return applied
+    cluster, text = merged(applied.text, own.text, keys)
+    named_keys = tuple(".".join(key) for key in keys)
+    return InUse(cluster, text=text, over=applied.number, overridden=named_keys)
+
+
+def _base(kept: Kept, own: InUse) -> ClusterFile | None:
+    """The place's file as it was when the kept configuration arrived, if that is known."""
+    if digest(own.text) == kept.own:
+        return own.cluster
+    try:
+        return understood(unpack(kept.own_packed), KEPT).cluster
+    except HoldfastError:
+        return None
 
 
 def _last(folder: Path, error: HoldfastError) -> InUse | None:
@@ -173,29 +193,33 @@ class Watched:
         self._problem = ""
 
     def problem(self) -> str:
-        """What is wrong with it, and the cure; empty if services could start with it."""
+        """What is wrong with it, or which restarts are outstanding, and the cure; else empty."""
         seen = (*self._look(), *(self._home.look() if self._home else ()))
         if seen != self._seen:
             try:
-                own = usable(self._file, self._place, on_hosts=self._on_hosts)
-                self._problem = self._edited() or _conflict(self._in_use(own))
+                cluster, text = _whole(self._file, self._place, on_hosts=self._on_hosts)
+                own = InUse(cluster, text=text)
+                used = self._in_use(own)
+                self._problem = self._edited(own, used) or _conflict(used.cluster)
             except HoldfastError as error:
                 self._problem = f"{in_words(error)}; {MEANWHILE}"
             self._seen = seen
-        return self._problem
+        return self._problem or (outstanding(self._home.state) if self._home else "")
 
-    def _in_use(self, own: ClusterFile) -> ClusterFile:
+    def _in_use(self, own: InUse) -> InUse:
         try:
-            applied = _applied(self._home)
+            return _applied(self._home, own) or own
         except HoldfastError:
             return own  # each service reports that it cannot use what was applied
-        return own if applied is None else applied.cluster
 
-    def _edited(self) -> str:
+    def _edited(self, own: InUse, used: InUse) -> str:
         """That somebody changed it, and did not apply it. What was applied elsewhere is no fault
-        of a file that is as it was then."""
+        of a file that is as it was then, and neither is an edit that overrides."""
         kept = self._home.read() if self._home else None
-        if kept is None or digest(_bytes(self._file)) in (kept.own, kept.configuration.digest):
+        if kept is None or digest(own.text) in (kept.own, kept.configuration.digest):
+            return ""
+        unedited = [_live(one) for one in (used.cluster, _base(kept, own)) if one is not None]
+        if used.overridden and _live(own.cluster) in unedited:
             return ""
         return (
             f"{self._file} was changed, but {named(kept.configuration)} is in use: "
@@ -210,6 +234,10 @@ class Watched:
         except OSError as error:
             return (error.errno or 0,)
         return found.st_dev, found.st_ino, found.st_size, found.st_mtime_ns, found.st_ctime_ns
+
+
+def _live(cluster: ClusterFile) -> list[object]:
+    return [getattr(cluster, section) for section in LIVE]
 
 
 def recall(folder: Path) -> ClusterFile | None:

@@ -76,3 +76,33 @@ class AppliedReply(Message, frozen=True, kw_only=True, tag="applied"):
 
     number: int
     incident: EventId
+
+
+class Loaded(msgspec.Struct, frozen=True, kw_only=True):
+    """What one running service has loaded."""
+
+    instance: str
+    """Different at each start of the service."""
+    number: int
+    """The newest configuration that the service has read."""
+    pending: list[str] = []
+    """The keys that take effect only when the service restarts."""
+    contained: bool = False
+    """No service manager supervises it, as in a container: its children may end with it."""
+
+
+class PlaceRequest(Message, frozen=True, kw_only=True, tag="place"):
+    """What the services of one place have loaded; its decider replies, leading or not."""
+
+    place: Name
+    check: Configuration | None = None
+    """A configuration that is about to be applied, for a check of this place's devices."""
+    restart: Annotated[list[Name], Meta(max_length=16)] = []
+    """Services to restart, if the configuration in use needs that."""
+
+
+class PlaceReply(Message, frozen=True, kw_only=True, tag="place_reply"):
+    """`problems`: why `check` or `restart` cannot be used here, each with its cure."""
+
+    services: dict[str, Loaded]
+    problems: list[str] = []

@@ -127,6 +127,8 @@ class StatusReply(Message, frozen=True, kw_only=True, tag="status_reply"):
     unbearable: list[LossStatus] = []
     configuration: int = 0
     """The one that the leader uses."""
+    overridden: list[str] = []
+    """The keys in which the file of the leader's place overrides the applied configuration."""
     volumes: list[VolumeStatus] = []
 
 

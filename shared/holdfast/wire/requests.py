@@ -7,7 +7,7 @@ from msgspec import Meta
 from holdfast.events.fields import BootId, GroupName, Name, NodeName, Reason
 from holdfast.events.policies import Scope
 from holdfast.standing import UnixTime
-from holdfast.wire.configurations import ApplyRequest, ConfigurationRequest
+from holdfast.wire.configurations import ApplyRequest, ConfigurationRequest, PlaceRequest
 from holdfast.wire.message import Message
 from holdfast.wire.surveys import SurveyRequest
 
@@ -116,4 +116,5 @@ AdminRequest = (
     | FenceRequest
     | ApplyRequest
     | ConfigurationRequest
+    | PlaceRequest
 )

@@ -2,23 +2,50 @@
 
 import asyncio
 import sys
+from dataclasses import dataclass
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, NamedTuple
 
 from cyclopts import Parameter
 from rich.console import Console
 from rich.text import Text
 
+from holdfast.bus.bus import Bus
 from holdfast.config import ClusterFile
-from holdfast.console.configuring import asking
-from holdfast.console.configuring.preparing import as_json, prepare, show
+from holdfast.console.configuring import asking, copies, volumes
+from holdfast.console.configuring.history import known
+from holdfast.console.configuring.preparing import Prepared, as_json, prepare, show
 from holdfast.console.configuring.reading import New, read_new
 from holdfast.console.configuring.restarting import restart
 from holdfast.console.configuring.sending import send
+from holdfast.console.configuring.waiting import fulfilled
+from holdfast.console.deploying import networks
+from holdfast.console.deploying.installer import as_text
+from holdfast.console.deploying.restarts import restart_all
+from holdfast.console.deploying.rollout import Options
+from holdfast.console.deploying.running import Running
+from holdfast.console.files import write
 from holdfast.console.times import Patience
-from holdfast.console.whereabouts import HERE, Which
+from holdfast.console.whereabouts import HERE, Whereabouts, Which
 from holdfast.console.why_asked import Why
 from holdfast.errors import HoldfastError
+from holdfast.structs import replace
+
+Yes = Annotated[bool, Parameter(name=["--yes", "-y"])]
+
+
+@Parameter(name="*")
+@dataclass(frozen=True, kw_only=True)
+class Steps:
+    """The options of every command that applies a configuration."""
+
+    move: bool = False
+    """Switch groups over where a restart of Holdfast's services could stop them."""
+    wait: Annotated[bool, Parameter(negative="--no-wait")] = True
+    """Wait until the groups and volumes are as the plan says."""
+
+
+USUAL = Steps()
 
 
 async def plan_(
@@ -26,6 +53,7 @@ async def plan_(
     /,
     *,
     json: bool = False,
+    move: bool = False,
     timeout: Patience = 120.0,
     which: Which = HERE,
 ) -> int:
@@ -40,6 +68,8 @@ async def plan_(
         The new cluster file.
     json
         Print the plan as JSON.
+    move
+        The plan of `config apply --move`.
     timeout
         How long the prediction may take: seconds, or a duration such as 2m.
     """
@@ -47,7 +77,7 @@ async def plan_(
     new = read_new(file)
     bus = await where.connect()
     try:
-        prepared = await prepare(bus, where, new, timeout)
+        prepared = await prepare(bus, where, new, timeout, move=move)
     finally:
         await bus.close()
     console = Console(highlight=False, soft_wrap=True)
@@ -59,48 +89,51 @@ async def plan_(
 
 
 async def apply(
-    file: Path,
+    file: Path | None = None,
     /,
     *,
-    yes: Annotated[bool, Parameter(name=["--yes", "-y"])] = False,
+    yes: Yes = False,
     if_: Annotated[str, Parameter(name="--if")] = "",
     reason: Why = "",
     restart: list[str] = [],  # noqa: B006 (cyclopts takes a list; nobody changes it)
     timeout: Patience = 120.0,
+    steps: Steps = USUAL,
     which: Which = HERE,
 ) -> int:
-    """Make a cluster file the cluster's configuration. Every place loads it within seconds.
+    """Make a cluster file the cluster's configuration, and carry out the steps that this needs.
 
-    It shows the plan and asks you to confirm. No service is restarted, and a changed group changes
-    at its next start. A place that is down gets the file when it returns.
-    Exit code 0: loaded by every live place; 1: refused, or not loaded everywhere.
+    It shows the plan and asks you to confirm. A changed group changes at its next start. A place
+    that is down gets the file when it returns. If the command is interrupted, run it again.
+    Exit code 0: all that the plan says has happened; 1: refused, or not all has happened.
 
     Parameters
     ----------
     file
-        The new cluster file.
+        The new cluster file: default the configuration in use, whose steps are finished.
     yes
         Do not ask.
     if_
         Only if this is the configuration in use, by the first characters of its digest, which
-        `config plan` and `config history` show.
+        `config plan` and `config history` show. A file that looks stale is then applied, too.
     reason
         Why, for the record and for `config history`.
     restart
         A group to stop and start on its node, so that it changes now. May be given several times.
     timeout
-        How long to wait for the plan, and for each restart: seconds, or a duration such as 2m.
+        How long to wait for the plan, and for each step: seconds, or a duration such as 2m.
     """
-    return await _apply(which, read_new(file), yes, if_, reason, restart, timeout)
+    new = read_new(file) if file is not None else _as_new(await known(which, 0))
+    return await apply_new(which, new, Asked(yes, if_, reason, restart, timeout, steps))
 
 
 async def rollback(
     number: int | None = None,
     /,
     *,
-    yes: Annotated[bool, Parameter(name=["--yes", "-y"])] = False,
+    yes: Yes = False,
     reason: Why = "",
     timeout: Patience = 120.0,
+    steps: Steps = USUAL,
     which: Which = HERE,
 ) -> int:
     """Apply an earlier configuration again, as a new one.
@@ -116,7 +149,7 @@ async def rollback(
     reason
         Why, for the record and for `config history`.
     timeout
-        How long to wait for the plan: seconds, or a duration such as 2m.
+        How long to wait for the plan, and for each step: seconds, or a duration such as 2m.
     """
     bus = await which.connect()
     try:
@@ -131,48 +164,109 @@ async def rollback(
         found = await asking.known(bus, number or before[0])
     finally:
         await bus.close()
-    new = New(name=found.name, text=found.text, cluster=found.cluster())
     why = reason or f"back to configuration {found.number}"
-    return await _apply(which, new, yes, now.digest, why, [], timeout)
+    return await apply_new(which, _as_new(found), Asked(yes, now.digest, why, [], timeout, steps))
 
 
-async def _apply(
-    which: Which,
-    new: New,
-    yes: bool,
-    if_: str,
-    reason: str,
-    restarts: list[str],
-    timeout: float,
-) -> int:
+def _as_new(found: asking.Known) -> New:
+    """A configuration of the cluster, to be applied."""
+    return New(name=found.name, text=found.text, cluster=found.cluster())
+
+
+class Asked(NamedTuple):
+    """The options of `config apply`."""
+
+    yes: bool
+    if_: str
+    reason: str
+    restart: list[str]
+    timeout: float
+    steps: Steps
+
+
+async def apply_new(which: Which, new: New, asked: Asked) -> int:
+    """Show the plan, ask, and carry it out. Returns the exit code; raises HoldfastError."""
     console = Console(highlight=False, soft_wrap=True)
-    _check_options(new.cluster, restarts, yes=yes)
+    _check_options(new.cluster, asked.restart, yes=asked.yes)
     where = which.find()
     bus = await where.connect()
     try:
-        prepared = await prepare(bus, where, new, timeout)
-        show(prepared, console)
-        if if_ and not prepared.now.digest.startswith(if_):
-            said = f"{prepared.now.digest[:12]} is in use, not {if_}: it was changed meanwhile"
-            console.print(Text(f"refused: {said}", "bold red"))
+        prepared = await prepare(bus, where, new, asked.timeout, move=asked.steps.move)
+        show(prepared, console, asked.restart)
+        if not await asyncio.to_thread(_permitted, prepared, asked, where, console):
             return 1
-        if prepared.problems:
-            return 1
-        in_use = new.text == prepared.now.text and prepared.now.number > 0
-        if in_use and not restarts:
-            return 0
-        question = f"Restart {', '.join(restarts)}?" if in_use else "Apply it?"
-        if not yes and not await asyncio.to_thread(confirmed, console, question):
-            return 1
-        if not in_use and not await send(bus, where, new, prepared.now, reason, console):
+        if not await _carry_out(bus, where, prepared, asked, console):
             return 1
     finally:
         await bus.close()
-    groups = new.cluster.groups
+    groups, timeout = new.cluster.groups, asked.timeout
     codes = [
-        await restart(name, groups[name].nodes, timeout=timeout, which=which) for name in restarts
+        await restart(name, groups[name].nodes, timeout=timeout, which=which)
+        for name in asked.restart
     ]
     return max(codes, default=0)
+
+
+def _permitted(prepared: Prepared, asked: Asked, where: Whereabouts, console: Console) -> bool:
+    """Whether nothing speaks against the plan, and the operator agrees."""
+    now = prepared.now
+    if asked.if_ and not now.digest.startswith(asked.if_):
+        said = f"{now.digest[:12]} is in use, not {asked.if_}: it was changed meanwhile"
+        console.print(Text(f"refused: {said}", "bold red"))
+        return False
+    if prepared.stale and prepared.stale.unseen and not asked.if_:
+        _offer_present(prepared, where, console, ask=not asked.yes)
+        return False
+    if prepared.problems:
+        return False
+    if prepared.in_use and not (asked.restart or prepared.restarts or prepared.networks):
+        return True
+    return asked.yes or confirmed(console, "Go on?" if prepared.in_use else "Apply it?")
+
+
+def _offer_present(prepared: Prepared, where: Whereabouts, console: Console, *, ask: bool) -> None:
+    file, now = Path(prepared.new.name), prepared.now
+    console.print(Text(f"refused: {file} is stale, and you have not seen {now.name}", "bold red"))
+    kept = file.with_name(f"{file.name}.stale")
+    if ask and confirmed(console, f"Replace it with {now.name}, and keep yours as {kept.name}?"):
+        write(kept, prepared.new.text)
+        write(file.resolve(), now.text)
+        copies.note(where.secrets, now.text)
+        console.print(Text(f"{file} is current: make your change there, and apply it"))
+        return
+    said = (
+        "make your change in the present one: `holdfast config edit`, or `holdfast config show`; "
+        f"to undo those changes on purpose, add `--if {now.digest[:12]}`"
+    )
+    console.print(Text(said))
+
+
+async def _carry_out(
+    bus: Bus, where: Whereabouts, prepared: Prepared, asked: Asked, console: Console
+) -> bool:
+    """Each step goes by what the cluster reports, so a second run does what is left."""
+    new, timeout, move = prepared.new, asked.timeout, asked.steps.move
+    if prepared.networks:
+        options = Options(state=where.secrets, move=move, timeout=timeout)
+        await networks.change(as_text(new.text), options)
+        return True
+    if not prepared.in_use and not await send(bus, where, new, prepared.now, asked.reason, console):
+        return False
+    cluster = Running(bus, replace(where, cluster=new.cluster), "config apply", timeout)
+    status = await cluster.status()
+    if prepared.restarts:
+        await restart_all(cluster, new.cluster, status.configuration, move=move)
+    if not asked.steps.wait:
+        return True
+    promised = prepared.plan.promised
+    if prepared.in_use:  # groups that have never run are still to start
+        unstarted = {one.group for one in status.groups if not one.epoch}
+        promised = {
+            n: True for n, one in new.cluster.groups.items() if one.enabled and n in unstarted
+        }
+    if not await fulfilled(bus, promised, timeout, console):
+        return False
+    return await volumes.finish(bus, new.cluster, timeout, console)
 
 
 def _check_options(cluster: ClusterFile, restarts: list[str], *, yes: bool) -> None:
@@ -183,6 +277,11 @@ def _check_options(cluster: ClusterFile, restarts: list[str], *, yes: bool) -> N
             raise HoldfastError(
                 "there is no such group", place=f"--restart {group}", cure=f"the file has: {known}"
             )
+    need_terminal(yes=yes)
+
+
+def need_terminal(*, yes: bool) -> None:
+    """Raises HoldfastError if the operator can neither be asked nor has said yes."""
     if not yes and not sys.stdin.isatty():
         raise HoldfastError(
             "there is no terminal to confirm on",

@@ -9,15 +9,24 @@ from pathlib import Path
 
 from rich.console import Console
 
-from holdfast.console.configuring import asking
-from holdfast.console.configuring.apply import apply
+from holdfast.console.configuring.apply import USUAL, Asked, Steps, Yes, apply_new, need_terminal
+from holdfast.console.configuring.history import known
+from holdfast.console.configuring.reading import read_new
 from holdfast.console.times import Patience
 from holdfast.console.whereabouts import HERE, Which
 from holdfast.console.why_asked import Why
 from holdfast.errors import HoldfastError
+from holdfast.structs import replace
 
 
-async def edit(*, reason: Why = "", timeout: Patience = 120.0, which: Which = HERE) -> int:
+async def edit(
+    *,
+    yes: Yes = False,
+    reason: Why = "",
+    timeout: Patience = 120.0,
+    steps: Steps = USUAL,
+    which: Which = HERE,
+) -> int:
     """Change the configuration in use with $VISUAL or $EDITOR, then apply it, as `apply` does.
 
     Your changes are kept in a file if they are not applied.
@@ -25,16 +34,15 @@ async def edit(*, reason: Why = "", timeout: Patience = 120.0, which: Which = HE
 
     Parameters
     ----------
+    yes
+        Do not ask.
     reason
         Why, for the record and for `config history`.
     timeout
-        How long to wait for the plan: seconds, or a duration such as 2m.
+        How long to wait for the plan, and for each step: seconds, or a duration such as 2m.
     """
-    bus = await which.connect()
-    try:
-        now = await asking.known(bus)
-    finally:
-        await bus.close()
+    need_terminal(yes=yes)
+    now = await known(which, 0)
     folder = Path(tempfile.mkdtemp(prefix="holdfast-"))  # nobody else may read what is in it
     file = folder / "cluster.toml"
     applied = False
@@ -45,7 +53,8 @@ async def edit(*, reason: Why = "", timeout: Patience = 120.0, which: Which = HE
             Console(highlight=False).print("nothing was changed")
             applied = True
             return 0
-        code = await apply(file, if_=now.digest, reason=reason, timeout=timeout, which=which)
+        new = replace(read_new(file), in_file=False)
+        code = await apply_new(which, new, Asked(yes, now.digest, reason, [], timeout, steps))
         applied = code == 0
         return code
     finally:

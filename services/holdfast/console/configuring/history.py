@@ -10,7 +10,7 @@ from rich.table import Table
 from rich.text import Text
 
 from holdfast.console import times
-from holdfast.console.configuring import asking
+from holdfast.console.configuring import asking, copies
 from holdfast.console.configuring.reading import read_new
 from holdfast.console.whereabouts import HERE, Which
 
@@ -23,9 +23,10 @@ async def show(number: int = 0, /, *, which: Which = HERE) -> int:
     number
         An earlier one: `config history` lists them.
     """
-    found = await _known(which, number)
+    found = await known(which, number)
     sys.stdout.buffer.write(found.text)
     sys.stdout.flush()
+    copies.note(which.find().secrets, found.text)
     return 0
 
 
@@ -39,7 +40,7 @@ async def diff(file: Path | None = None, /, *, which: Which = HERE) -> int:
     file
         A cluster file: default the configuration that was in use before.
     """
-    now = await _known(which, 0)
+    now = await known(which, 0)
     if file is not None:
         one, other, names = now.text, read_new(file).text, (now.name, str(file))
     else:
@@ -47,7 +48,7 @@ async def diff(file: Path | None = None, /, *, which: Which = HERE) -> int:
         if not before:
             Console(highlight=False).print(f"there is none before {now.name}")
             return 0
-        earlier = await _known(which, before[0])
+        earlier = await known(which, before[0])
         one, other, names = earlier.text, now.text, (earlier.name, now.name)
     lines = list(difflib.unified_diff(_lines(one), _lines(other), *names, lineterm=""))
     console = Console(highlight=False, soft_wrap=True)
@@ -64,7 +65,7 @@ async def history(*, json: bool = False, which: Which = HERE) -> int:
     json
         Print them as JSON: in_use, and number, digest, operator, reason and signed_at of each.
     """
-    now = await _known(which, 0)
+    now = await known(which, 0)
     console = Console(highlight=False)
     if json:
         told = {"in_use": {"number": now.number, "digest": now.digest}, "history": now.history}
@@ -88,7 +89,8 @@ def _lines(text: bytes) -> list[str]:
     return text.decode(errors="replace").splitlines()
 
 
-async def _known(which: Which, number: int) -> asking.Known:
+async def known(which: Which, number: int) -> asking.Known:
+    """The configuration of that number; 0: the one in use. Raises HoldfastError."""
     bus = await which.connect()
     try:
         return await asking.known(bus, number)

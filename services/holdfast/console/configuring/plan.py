@@ -1,15 +1,15 @@
 """What a new configuration would do, in sentences: from its differences and the deciders' answer to
 `whatif`. Pure."""
 
-from collections.abc import Iterator
+from collections.abc import Iterator, Sequence
 from typing import Any
 
 import msgspec
 
 from holdfast.config import ClusterFile
-from holdfast.config.model import Group, VolumeResource
+from holdfast.config.model import Group, ProcessResource, VolumeResource
 from holdfast.console.configuring.differences import Difference, differences
-from holdfast.kinds.adoptable import AdoptableSection
+from holdfast.kinds.adoptable import AdoptableSection, unmanaged
 from holdfast.structs import replace
 
 
@@ -19,21 +19,75 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     differences: list[Difference]
     effects: list[str]
     later: list[str]
+    promised: dict[str, bool] = {}
+    """The groups that it starts or moves (True) and stops (False)."""
 
 
-def plan(old: ClusterFile, new: ClusterFile, answer: dict[str, Any] | None) -> Plan:
-    """`answer`: that of `whatif`; None: it could not be asked."""
+def plan(
+    old: ClusterFile,
+    new: ClusterFile,
+    answer: dict[str, Any] | None,
+    steps: Sequence[str] = (),
+    *,
+    moves: bool = False,
+) -> Plan:
+    """`answer`: that of `whatif`; None: it could not be asked.
+
+    `steps`: what the command itself does. `moves`: these steps move groups.
+    """
     found = differences(old, new)
     if answer is None:
-        return Plan(differences=found, effects=[], later=[])
+        return Plan(differences=found, effects=list(steps), later=[])
     later = list(_later(old, new, answer))
-    effects = [*_decided(answer), *_unserved(old, new, answer)]
+    effects = [*steps, *_taken_over(old, new), *_decided(answer), *_unserved(old, new, answer)]
     effects += [f"changes {name} at its next start, not now" for name in later]
-    effects += [f"removes {name}" for name in old.groups if name not in new.groups]
-    quiet = [verb for verb, happens in _disturbing(answer) if not happens]
+    effects += _removed(old, new)
+    quiet = [verb for verb, happens in _disturbing(answer, moves=moves) if not happens]
     if quiet:
         effects.append(", ".join(f"{verb} nothing" for verb in quiet))
-    return Plan(differences=found, effects=effects, later=later)
+    promised = {name: True for name in new.groups if _new_volumes(old, new, name)}
+    promised |= {one["group"]: one["target"] is not None for one in answer["decisions"]}
+    return Plan(differences=found, effects=effects, later=later, promised=promised)
+
+
+def _taken_over(old: ClusterFile, new: ClusterFile) -> Iterator[str]:
+    """Resources that a node looks after from now on: it stops one that runs without an order."""
+    for name, group in new.groups.items():
+        before = old.groups.get(name)
+        by_nodes: dict[str, list[str]] = {}
+        for key, resource in group.resources.items():
+            if isinstance(resource, ProcessResource | VolumeResource) or unmanaged(resource):
+                continue
+            known = before.nodes if before is not None and key in before.resources else []
+            if nodes := [node for node in group.nodes if node not in known]:
+                by_nodes.setdefault(" or ".join(nodes), []).append(key)
+        for where, keys in by_nodes.items():
+            yield f"stops {', '.join(keys)} of {name} if already running on {where}"
+
+
+def _removed(old: ClusterFile, new: ClusterFile) -> Iterator[str]:
+    for name, group in old.groups.items():
+        if name not in new.groups:
+            yield f"removes {name}"
+        elif gone := [key for key in group.resources if key not in new.groups[name].resources]:
+            yield f"removes {', '.join(gone)} from {name}, to be stopped at the group's next stop"
+    for name in old.notifications.channels:
+        if name not in new.notifications.channels:
+            yield f"removes the notification channel {name}"
+    for name, node in new.nodes.items():
+        if name in old.nodes and old.nodes[name].fence != node.fence:
+            yield (
+                f"checks the fence devices of {name} on every voter, then uses them"
+                if node.fence
+                else f"removes the fence devices of {name}"
+            )
+
+
+def _new_volumes(old: ClusterFile, new: ClusterFile, name: str) -> list[str]:
+    """Those for which a new, enabled group waits."""
+    if name in old.groups or not new.groups[name].enabled:
+        return []
+    return sorted(_volumes(new.groups[name]) - old.volumes.keys())
 
 
 def _decided(answer: dict[str, Any]) -> Iterator[str]:
@@ -55,7 +109,7 @@ def _unserved(old: ClusterFile, new: ClusterFile, answer: dict[str, Any]) -> Ite
     reasons = {one["group"]: one["reason"] for one in answer["refusals"]}
     for name in new.groups:
         if name not in old.groups and new.groups[name].enabled and not ends[name]["served"]:
-            if made := sorted(_volumes(new.groups[name]) - old.volumes.keys()):
+            if made := _new_volumes(old, new, name):
                 yield f"makes the volume {' and '.join(made)}, then starts {name}"
                 continue
             why = reasons.get(name) or ends[name]["reason"] or "no decision would be made"
@@ -91,8 +145,8 @@ def _as_started(group: Group) -> list[tuple[str, object]]:
     ]
 
 
-def _disturbing(answer: dict[str, Any]) -> Iterator[tuple[str, bool]]:
+def _disturbing(answer: dict[str, Any], *, moves: bool) -> Iterator[tuple[str, bool]]:
     """What operators fear, and whether it would happen."""
-    moves = any(one["source"] not in (None, one["target"]) for one in answer["decisions"])
+    moves = moves or any(one["source"] not in (None, one["target"]) for one in answer["decisions"])
     yield "moves", moves
     yield "fences", any("fence" in one["phases"] for one in answer["moves"])

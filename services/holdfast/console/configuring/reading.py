@@ -17,6 +17,8 @@ class New(msgspec.Struct, frozen=True, kw_only=True):
     text: bytes
     cluster: ClusterFile
     notes: list[str] = []
+    in_file: bool = False
+    """The operator keeps this text in a file of his own."""
 
 
 def read_new(file: Path) -> New:
@@ -35,4 +37,4 @@ def read_new(file: Path) -> New:
     notes = [*read.notes, *volume_check.weaknesses(cluster)]
     if cluster.cluster.admission != "enforce":
         notes += weaknesses(cluster)
-    return New(name=str(file), text=text, cluster=cluster, notes=notes)
+    return New(name=str(file), text=text, cluster=cluster, notes=notes, in_file=True)

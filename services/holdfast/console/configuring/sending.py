@@ -9,14 +9,15 @@ from rich.text import Text
 from holdfast.applied.record import sign
 from holdfast.bus.bus import Bus
 from holdfast.clock import monotonic
+from holdfast.config import ClusterFile
 from holdfast.console.ask import status_where
-from holdfast.console.configuring import asking
+from holdfast.console.configuring import asking, copies, places
 from holdfast.console.configuring.reading import New
 from holdfast.console.credentials import seed_file
 from holdfast.console.whereabouts import Whereabouts
 from holdfast.signed_word import OPERATOR
 from holdfast.wire import Refused, StatusReply
-from holdfast.wire.configurations import ApplyRequest
+from holdfast.wire.configurations import ApplyRequest, Configuration
 
 TAKEN_WITHIN = 15.0
 """Seconds in which every living place has a new configuration; most take one."""
@@ -25,22 +26,40 @@ TAKEN_WITHIN = 15.0
 async def send(
     bus: Bus, where: Whereabouts, new: New, now: asking.Known, reason: str, console: Console
 ) -> bool:
-    """Sign it, give it to the leader, and wait until every living place has it."""
+    """Sign it, give it to the leader, and wait until every living place has it.
+
+    A file in use that nobody applied is stored first, so that a rollback finds it.
+    """
     began = monotonic()
-    configuration = sign(
-        seed_file(where.secrets, OPERATOR),
-        new.text,
-        cluster=new.cluster.cluster.name,
-        number=now.latest + 1,
-        replaces=now.digest,
-        operator=getpass.getuser(),
-        reason=reason,
-        now=datetime.now(UTC),
-    )
+
+    def signed(text: bytes, number: int, why: str) -> Configuration:
+        return sign(
+            seed_file(where.secrets, OPERATOR),
+            text,
+            cluster=new.cluster.cluster.name,
+            number=number,
+            replaces=now.digest,
+            operator=getpass.getuser(),
+            reason=why,
+            now=datetime.now(UTC),
+        )
+
+    first = not now.number and now.text != new.text
+    configuration = signed(new.text, now.latest + 1 + first, reason)
+    if unusable := await _unusable(bus, now.cluster(), new.cluster, configuration):
+        console.print(Text("\n".join(f"refused: {one}" for one in unusable), "bold red"))
+        return False
+    if first:
+        # If this one is refused, the new one is judged by itself: it may be the cure.
+        before = signed(now.text, now.latest + 1, "the places' own cluster file")
+        await asking.apply(bus, ApplyRequest(configuration=before))
     reply = await asking.apply(bus, ApplyRequest(configuration=configuration))
     if isinstance(reply, Refused):
         console.print(Text(f"refused: {reply.reason}", "bold red"))
         return False
+    copies.note(where.secrets, new.text if new.in_file else None)
+    if not new.in_file:
+        copies.follow(where.secrets, now.text, new.text)
     number = reply.number
     console.print(Text(f"configuration {number} is stored; incident {reply.incident}", "dim"))
 
@@ -59,6 +78,17 @@ async def send(
     named = "; ".join(_late(late, number)) if late else "the leader does not answer"
     console.print(Text(f"not everywhere within {TAKEN_WITHIN:.0f} s: {named}", "bold red"))
     return False
+
+
+async def _unusable(
+    bus: Bus, old: ClusterFile, new: ClusterFile, configuration: Configuration
+) -> list[str]:
+    """What the places have against changed fence devices and watchdogs."""
+    before = {name: (node.fence, node.watchdog) for name, node in old.nodes.items()}
+    if before == {name: (node.fence, node.watchdog) for name, node in new.nodes.items()}:
+        return []
+    replies = await places.ask_all(bus, new.places(), configuration)
+    return [f"{name}: {problem}" for name, reply in replies.items() for problem in reply.problems]
 
 
 def _late(status: StatusReply, number: int) -> list[str]:

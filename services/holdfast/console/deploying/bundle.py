@@ -9,9 +9,10 @@ import zlib
 from pathlib import Path
 
 import msgspec
+from msgspec import UNSET
 
 from holdfast.applied.record import digest
-from holdfast.config.live import LIVE
+from holdfast.config.live import layout
 from holdfast.config.load import understood
 from holdfast.config.model import ClusterFile
 from holdfast.console.bus_config import monitor_host
@@ -52,7 +53,7 @@ def make(text: str, place: str, secrets: Files, image: str | None) -> Files:
     cluster = parsed(text)
     here, wanted = cluster.places()[place], services(cluster, place)
     supervision = _project(place, wanted, image) if image else _units()
-    fixed = {key: one for key, one in msgspec.structs.asdict(cluster).items() if key not in LIVE}
+    fixed = {".".join(key): value for key, value in layout(cluster).items() if value is not UNSET}
     node = cluster.nodes.get(place)
     manifest = Manifest(
         format=FORMAT,

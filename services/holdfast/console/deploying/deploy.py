@@ -2,12 +2,14 @@
 
 from pathlib import Path
 
-from holdfast.config.live import fixed, with_live
+from holdfast.applied.overrides import overridden
+from holdfast.config.live import LIVE, fixed
 from holdfast.config.problem import ConfigError
+from holdfast.console.configuring import asking, copies
 from holdfast.console.deploying.bundle import parsed
-from holdfast.console.deploying.doubts import not_rolling
 from holdfast.console.deploying.installer import CLUSTER
 from holdfast.console.deploying.package import read_package
+from holdfast.console.deploying.restarts import planned, restart_all
 from holdfast.console.deploying.rollout import USUAL, Options, Rollout, begin
 from holdfast.console.deploying.running import say
 from holdfast.errors import HoldfastError
@@ -17,8 +19,8 @@ async def deploy(package: Path | None = None, /, *, options: Options = USUAL) ->
     """Install and start every place over ssh, and wait until the cluster is healthy.
 
     In a running cluster it sets up places that are blank or have a new Python, and brings renewed
-    certificates and changed fence devices to the others, one at a time. It can be run again at any
-    time.
+    certificates to the others. Changed settings in the folder's cluster file are applied.
+    It can be run again at any time.
 
     Parameters
     ----------
@@ -30,10 +32,12 @@ async def deploy(package: Path | None = None, /, *, options: Options = USUAL) ->
         await rollout.survey()
         voters = parsed(rollout.text).cluster.voters
         if sum(one.runs for one in rollout.places if one.name in voters) * 2 > len(voters):
-            rollout.text = await _wanted(rollout)
+            rollout.text, changed = await _wanted(rollout, options)
             await rollout.prepare(software)
             await rollout.permit()
             await rollout.change()
+            if changed:
+                await _apply(rollout, options)
         else:
             _require_one_file(rollout)
             await rollout.prepare(software)
@@ -67,24 +71,40 @@ async def upgrade(package: Path, /, *, options: Options = USUAL) -> int:
     return 0
 
 
-async def _wanted(rollout: Rollout) -> str:
-    """The folder's file may be older than the cluster's, so it never changes groups."""
+async def _wanted(rollout: Rollout, options: Options) -> tuple[str, bool]:
+    """The file for the places, and whether it changes settings.
+
+    The folder's file may be older than the cluster's, so it never changes groups.
+    """
     in_use, file = await rollout.in_use(), str(rollout.home.path / CLUSTER)
     old, new = parsed(in_use), parsed(rollout.text)
-    if not fixed(old, new):
+    cluster = await rollout.cluster()
+    bus = cluster.bus
+    earlier = await copies.earlier(bus, await asking.known(bus)) if rollout.tells else {}
+    base = copies.undone(old, earlier, new)
+    if not overridden(old, new, earlier[base[0]] if base else None):
         if old != new:
-            say(f"the groups in use stay; the file that differs is kept as {file}.before")
-        return in_use
-    if problems := list(not_rolling(old, new)):
+            say(f"the configuration in use stays; the file that differs is kept as {file}.before")
+        return in_use, False
+    if problems := fixed(old, new):
         raise ConfigError(file, problems)
-    rollout.need_systemd()
-    if with_live(old, new) != old:
+    if base or any(getattr(old, key) != getattr(new, key) for key in (*LIVE, "volumes")):
         raise HoldfastError(
-            "its groups, volumes, notifications or monitor are not those in use",
+            "is stale, or its groups, volumes, notifications or monitor are not those in use",
             place=file,
-            cure="begin with the file of `holdfast config show`; `config apply` changes those",
+            cure="begin with the file of `holdfast config show`, and use `holdfast config apply`",
         )
-    return rollout.text
+    steps = await planned(bus, await cluster.status(), old, new, move=options.move)
+    if steps.problems:
+        raise ConfigError(file, steps.problems)
+    return rollout.text, True
+
+
+async def _apply(rollout: Rollout, options: Options) -> None:
+    cluster = await rollout.cluster()
+    await cluster.record(rollout.text)
+    number = (await cluster.status()).configuration
+    await restart_all(cluster, parsed(rollout.text), number, move=options.move)
 
 
 def _require_one_file(rollout: Rollout) -> None:

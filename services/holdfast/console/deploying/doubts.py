@@ -2,25 +2,29 @@
 
 from collections.abc import Collection, Iterator
 
-from holdfast.config.live import fixed
 from holdfast.config.model import ClusterFile
 from holdfast.config.problem import Problem
 from holdfast.console.verdict import degradations
-from holdfast.events.fields import CERTIFICATES_PROBE
+from holdfast.events.fields import CERTIFICATES_PROBE, group_entity, volume_entity
 from holdfast.lease.voter import NO_MEMORY
 from holdfast.structs import replace
 from holdfast.wire import SignalSummary, StatusReply
 
 _BEING_CURED = (CERTIFICATES_PROBE, "fence", "cluster-file")
 """Probes whose complaints a deployment may be meant to end."""
-_ROLLING = ("cluster.fenc", "cluster.time_zone", "cluster.admission", "cluster.group_port")
 
 
-def doubts(status: StatusReply, absent: Collection[str] = ()) -> list[str]:
-    """What is wrong, maintenance or not. `absent`: places that are known to be away."""
+def doubts(
+    status: StatusReply, absent: Collection[str] = (), ignored: Collection[str] = ()
+) -> list[str]:
+    """What is wrong, maintenance or not. `absent`: places that are known to be away.
+
+    `ignored`: probes, groups (`group/NAME`) and volumes (`volume/NAME`) that are left out.
+    """
 
     def counts(signal: SignalSummary) -> bool:
-        return signal.probe not in _BEING_CURED and signal.node not in absent
+        known = signal.probe in _BEING_CURED or signal.node in absent
+        return not known and signal.entity not in ignored and signal.probe not in ignored
 
     relevant = replace(
         status,
@@ -28,7 +32,12 @@ def doubts(status: StatusReply, absent: Collection[str] = ()) -> list[str]:
         unbearable=[],
         notices={place: said for place, said in status.notices.items() if said == NO_MEMORY},
         silent_voters=[one for one in status.silent_voters if one not in absent],
-        volumes=[one for one in status.volumes if one.node not in absent],
+        groups=[one for one in status.groups if group_entity(one.group) not in ignored],
+        volumes=[
+            one
+            for one in status.volumes
+            if one.node not in absent and volume_entity(one.pulse.volume) not in ignored
+        ],
         nodes=[
             replace(node, signals=list(filter(counts, node.signals)))
             for node in status.nodes
@@ -37,6 +46,14 @@ def doubts(status: StatusReply, absent: Collection[str] = ()) -> list[str]:
     )
     leaving = [f"node {one.node}: {one.leaving}" for one in relevant.nodes if one.leaving]
     return [*degradations(relevant), *leaving]
+
+
+def in_maintenance(status: StatusReply, absent: Collection[str] = ()) -> Iterator[Problem]:
+    """Maintenances, which a restart would end with its own."""
+    for mark in status.marks:
+        if mark.kind == "maintenance" and mark.name not in absent:
+            cure = "end it with `holdfast maintenance off`, or wait until it expires"
+            yield Problem(key=mark.name, problem=f"is in maintenance: {mark.reason}", cure=cure)
 
 
 def disturbed(before: StatusReply, after: StatusReply) -> list[str]:
@@ -55,16 +72,3 @@ def heard(status: StatusReply, cluster: ClusterFile, place: str) -> bool:
     if place in cluster.witnesses:
         return place in cluster.cluster.all_voters() and place not in status.silent_voters
     return any(one.node == place and one.state == "alive" for one in status.nodes)
-
-
-def not_rolling(old: ClusterFile, new: ClusterFile) -> Iterator[Problem]:
-    """The differences that `holdfast deploy` does not make."""
-    for problem in fixed(old, new):
-        section, _, name = problem.key.partition(".")
-        if section == "nodes" and name in new.nodes:
-            after = new.nodes[name]
-            before = old.nodes.get(name, after)
-            if (before.all_addresses(), before.bus) != (after.all_addresses(), after.bus):
-                yield problem
-        elif section not in ("telemetry", "audit") and not problem.key.startswith(_ROLLING):
-            yield problem

@@ -145,7 +145,7 @@ async def replace_witness(
             await _require_reached(rollout, in_use, name, gone=gone)
             cluster.absent.add(name)
             await cluster.settled()
-            await rollout.relieve(name)
+            await cluster.relieve(name, parsed(rollout.text))
             await _retire(rollout, in_use, name, options, gone=gone)
             cluster.absent.remove(name)
         await rollout.change()

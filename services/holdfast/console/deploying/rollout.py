@@ -8,23 +8,26 @@ import asyncio
 from collections.abc import AsyncIterator, Awaitable, Iterable
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass, field
+from functools import partial
 from pathlib import Path
 from typing import Annotated, TypeVar
 
 from cyclopts import Parameter
 
+from holdfast.applied.overrides import overridden
+from holdfast.config import ClusterFile
 from holdfast.config.live import fixed
 from holdfast.console.configuring import asking
 from holdfast.console.deploying import installer
 from holdfast.console.deploying.bundle import parsed
-from holdfast.console.deploying.doubts import disturbed, heard, owned
+from holdfast.console.deploying.doubts import heard, in_maintenance, owned
 from holdfast.console.deploying.home import Home, locked
 from holdfast.console.deploying.installer import Files, Found, Package
 from holdfast.console.deploying.remote import NoAnswer, Remote
 from holdfast.console.deploying.running import AGAIN, Running, say
-from holdfast.console.lead import lead
 from holdfast.console.times import Patience
 from holdfast.errors import HoldfastError
+from holdfast.events.fields import group_entity, volume_entity
 from holdfast.wire import StatusReply
 
 T = TypeVar("T")
@@ -76,6 +79,13 @@ class Rollout:
         self._extends: dict[str, bool] = {}
         self._applied: int | None = None
         """The configuration that `text` rests on; None: the leader's version knows none."""
+        self._fallen_back = False
+        """Some place lives from its own file, although a configuration was applied."""
+
+    @property
+    def tells(self) -> bool:
+        """Whether the leader's version tells its configurations; known after `in_use`."""
+        return self._applied is not None
 
     async def cluster(self) -> Running:
         """Connects at the first call."""
@@ -115,6 +125,13 @@ class Rollout:
                     return leader.found["text"]
         known = await asking.known(cluster.bus)
         self._applied = known.number
+        self._fallen_back = bool(known.latest) and not all(
+            [known.number, *(one.configuration for one in status.nodes if one.state == "alive")]
+        )
+        if known.history and not known.number:
+            known = _not_fallen_back(
+                known, await asking.known(cluster.bus, known.history[0].number)
+            )
         return installer.as_text(known.text)
 
     async def survey(self) -> None:
@@ -162,10 +179,8 @@ class Rollout:
         cluster, wanted = await self.cluster(), parsed(self.text)
         status = await cluster.status()
         restarted = [one.name for one in self.places if one.runs and one.stale]
-        for mark in status.marks if restarted else ():
-            if mark.kind == "maintenance" and mark.name not in cluster.absent:
-                cure = "end it with `holdfast maintenance off`, or wait until it expires"
-                raise HoldfastError(f"is in maintenance: {mark.reason}", place=mark.name, cure=cure)
+        for found in in_maintenance(status, cluster.absent) if restarted else ():
+            raise HoldfastError(found.problem, place=found.key, cure=found.cure)
         if not self._options.move:
             for place in self.places:
                 if place.name in restarted and place.name in wanted.nodes:
@@ -202,6 +217,8 @@ class Rollout:
         cluster, wanted = await self.cluster(), parsed(self.text)
         missing = [one for one in self.places if not one.runs]
         await self._no_twins(missing)
+        if self._fallen_back:
+            cluster.ignored |= {name for one in self.places for name in _lacking(one, wanted)}
         # Voters first: a restart must leave a majority. Other hosts last, when all know them.
         late = [one for one in missing if one.name not in wanted.cluster.all_voters()]
         cluster.absent |= {one.name for one in late}
@@ -212,6 +229,7 @@ class Rollout:
             say("places that run in containers are left as they are: see docs/containers.md")
         await self.start(late)
         cluster.absent -= {one.name for one in late}
+        cluster.ignored = set()
 
     async def finish(self, *, record: bool = True) -> None:
         """See that all is healthy, and bring the folder up to date."""
@@ -255,35 +273,15 @@ class Rollout:
             if gains[place.name] < 0:
                 await cluster.streams_left(place.name, self.home.path / place.name)
 
-    async def relieve(self, name: str) -> None:
-        """If this place leads, let another one."""
-        cluster = await self.cluster()
-        if (await cluster.status()).leader == name:
-            others = [one for one in parsed(self.text).cluster.voters if one != name]
-            await lead(others[-1], which=self.home.which)
-            await cluster.settled()
-
     async def _turn(self, place: Place) -> None:
-        await self.relieve(place.name)
-        cluster, wanted = await self.cluster(), parsed(self.text)
+        cluster = await self.cluster()
         status = await cluster.status()
         if self._applied and status.configuration > self._applied:
             raise HoldfastError("was changed meanwhile", place="the configuration", cure=AGAIN)
-        if place.name not in wanted.nodes:
-            await self._restart(place, place.stale)
-        elif self._options.move or not owned(status, place.name):
-            async with cluster.spared(place.name):
-                await cluster.empty(place.name)
-                await self._restart(place, place.stale)
-        else:
+        move, restart = self._options.move, partial(self._restart, place)
+        if not move:
             await self._must_keep_lease(place, status)
-            # A voter that restarts during announced work cannot be released from its promises,
-            # which would delay a failover afterwards. So the announcement is for recovery alone.
-            others = [one for one in place.stale if one != "recovery"]
-            await self._restart(place, others)
-            if "recovery" in place.stale:
-                async with cluster.spared(None):
-                    await self._restart(place, ["recovery"])
+        await cluster.turn(place.name, parsed(self.text), place.stale, restart, move=move)
 
     async def _restart(self, place: Place, services: list[str]) -> None:
         if not services:
@@ -298,10 +296,7 @@ class Rollout:
             await self._go_back(place, services, error)
             raise
         # No going back from here: the trouble may be elsewhere, and need this place's vote.
-        if groups := disturbed(before, await cluster.settled()):
-            cure = "see `holdfast incidents` for the cause, and run this command again to resume"
-            problem = f"moved or restarted while {place.name} was restarted"
-            raise HoldfastError(problem, place=", ".join(groups), cure=cure)
+        await cluster.undisturbed(before, place.name)
 
     async def _go_back(self, place: Place, services: list[str], error: HoldfastError) -> None:
         if parsed(self.text).cluster.next_voters:
@@ -323,6 +318,31 @@ async def begin(options: Options, reason: str) -> AsyncIterator[Rollout]:
     """`reason` is for the record. Raises HoldfastError."""
     async with AsyncExitStack() as stack:
         yield Rollout(stack.enter_context(locked(options.state)), options, reason, stack)
+
+
+def _not_fallen_back(own: asking.Known, applied: asking.Known) -> asking.Known:
+    """Of the leader's own file and the last applied configuration, the one that is meant.
+
+    Earlier versions fall back to a place's own file when that lacks an applied volume.
+    """
+    ours, theirs = own.cluster(), applied.cluster()
+    if not overridden(theirs, ours, None):
+        return applied
+    if ours.groups.keys() != theirs.groups.keys():
+        raise HoldfastError(
+            f"has other groups and other settings than {applied.name}",
+            place="the cluster file in use",
+            cure=f"make one file of `holdfast config show` and `holdfast config show "
+            f"{applied.number}`, and apply it",
+        )
+    return own
+
+
+def _lacking(place: Place, wanted: ClusterFile) -> list[str]:
+    """The groups and volumes that the place's own file lacks."""
+    own = parsed(place.found["text"]) if place.found["text"] else wanted
+    groups = map(group_entity, wanted.groups.keys() - own.groups.keys())
+    return [*groups, *map(volume_entity, wanted.volumes.keys() - own.volumes.keys())]
 
 
 def _votes(place: Place, text: str) -> bool:

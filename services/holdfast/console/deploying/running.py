@@ -1,7 +1,7 @@
 """The running cluster, as a deployment watches and steers it."""
 
 import getpass
-from collections.abc import AsyncIterator
+from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
 
@@ -10,15 +10,17 @@ from rich.console import Console
 from holdfast.bus.bus import Bus
 from holdfast.bus.members import keepers
 from holdfast.clock import monotonic
+from holdfast.config import ClusterFile
 from holdfast.console import maintenance
 from holdfast.console.ask import ASK_TIMEOUT, status_where
 from holdfast.console.configuring import asking
 from holdfast.console.configuring.reading import New
 from holdfast.console.configuring.sending import send
 from holdfast.console.deploying.bundle import parsed
-from holdfast.console.deploying.doubts import doubts, owned
+from holdfast.console.deploying.doubts import disturbed, doubts, owned
 from holdfast.console.deploying.installer import as_bytes
 from holdfast.console.group import see_through
+from holdfast.console.lead import hand_over
 from holdfast.console.whereabouts import Whereabouts
 from holdfast.errors import HoldfastError
 from holdfast.events.policies import Scope
@@ -37,14 +39,16 @@ class Running:
     """`timeout` is in seconds, for each wait. Every method raises HoldfastError."""
 
     def __init__(self, bus: Bus, where: Whereabouts, reason: str, timeout: float) -> None:
-        self.bus, self._where, self._reason, self._timeout = bus, where, reason, timeout
+        self.bus, self._where, self._reason, self.timeout = bus, where, reason, timeout
         self._cluster = where.cluster.cluster
         self.absent: set[str] = set()
         """Places that are not waited for."""
+        self.ignored: set[str] = set()
+        """Entities and probes that are not waited for until the last place has restarted."""
 
     async def status(self) -> StatusReply:
         """What the leader sees."""
-        status = await status_where(self.bus, lambda _: True, self._timeout)
+        status = await status_where(self.bus, lambda _: True, self.timeout)
         if status is None:
             raise HoldfastError("no decider answers", place=self._cluster.name, cure=AGAIN)
         return status
@@ -60,22 +64,62 @@ class Running:
 
         def well(status: StatusReply) -> bool:
             nonlocal since, answered, wrong
-            now, found = monotonic(), doubts(status, self.absent)
+            now, found = monotonic(), doubts(status, self.absent, self.ignored)
             if found or now - answered > ASK_TIMEOUT:
                 since, wrong = now, found or wrong
             answered = now
             return now - since >= steady
 
-        status = await status_where(self.bus, well, self._timeout + steady)
+        status = await status_where(self.bus, well, self.timeout + steady)
         if status is None:
             problem = f"is not healthy: {'; '.join(wrong)}"
             raise HoldfastError(problem, place=self._cluster.name, cure=AGAIN)
         return status
 
+    async def turn(
+        self,
+        place: str,
+        file: ClusterFile,
+        services: list[str],
+        restart: Callable[[list[str]], Awaitable[None]],
+        *,
+        move: bool,
+    ) -> None:
+        """Have `restart` restart a place's services, so that no lease is lost meanwhile."""
+        await self.relieve(place, file)
+        if place not in file.nodes:
+            await restart(services)
+        elif move or not owned(await self.status(), place):
+            async with self.spared(place):
+                await self.empty(place)
+                await restart(services)
+        else:
+            # A voter that restarts during announced work cannot be released from its promises,
+            # which would delay a failover afterwards. So the announcement is for recovery alone.
+            await restart([one for one in services if one != "recovery"])
+            if "recovery" in services:
+                async with self.spared(None):
+                    await restart(["recovery"])
+
+    async def relieve(self, place: str, file: ClusterFile) -> None:
+        """If this place leads, let another one."""
+        if (await self.status()).leader == place:
+            successor = [one for one in file.cluster.voters if one != place][-1]
+            await hand_over(self.bus, successor)
+            say(f"{successor} leads")
+            await self.settled()
+
+    async def undisturbed(self, before: StatusReply, place: str) -> None:
+        """After a restart at a place: wait for a healthy cluster in which no group has moved."""
+        if groups := disturbed(before, await self.settled()):
+            cure = "see `holdfast incidents` for the cause, and run this command again to resume"
+            problem = f"moved or restarted while {place} was restarted"
+            raise HoldfastError(problem, place=", ".join(groups), cure=cure)
+
     async def streams_left(self, place: str, secrets: Path) -> None:
         """Wait until the leader has moved the records of a former voter to the others."""
         say(f"{place}: handing its records over")
-        deadline = monotonic() + self._timeout
+        deadline = monotonic() + self.timeout
         while place in (found := await keepers(self.bus.servers, secrets)) or not found:
             if monotonic() > deadline:
                 cure = (
@@ -93,7 +137,7 @@ class Running:
             request = GroupRequest(
                 action="switchover", group=group, operator=getpass.getuser(), reason=self._reason
             )
-            outcome = await see_through(self.bus, request, self._timeout, quiet=True, itself=False)
+            outcome = await see_through(self.bus, request, self.timeout, quiet=True, itself=False)
             if not outcome.done:
                 raise HoldfastError(f"did not move: {outcome.reason}", place=group, cure=AGAIN)
 
@@ -139,9 +183,12 @@ class Running:
             raise HoldfastError(outcome["reason"], place=place, cure=AGAIN)
 
     async def record(self, text: str) -> None:
-        """If the places' files have superseded an applied configuration, make them the next one."""
+        """Make `text` the next configuration, unless the one in use already says the same.
+
+        A cluster to which nothing was ever applied lives from the files of its places.
+        """
         now = await asking.known(self.bus)
-        if now.latest and not now.number:
-            new = New(name=self._reason, text=as_bytes(text), cluster=parsed(text))
+        if now.cluster() != parsed(text) or (now.latest and not now.number):
+            new = New(name=self._reason, text=as_bytes(text), cluster=parsed(text), in_file=True)
             if not await send(self.bus, self._where, new, now, self._reason, _console):
                 raise HoldfastError("is not stored", place="the new cluster file", cure=AGAIN)

@@ -57,6 +57,19 @@ def on_checked(turn: Turn, checked: DevicesChecked) -> None:
     _keep(turn, checked.node, known)
 
 
+def on_new_devices(turn: Turn, node: str) -> None:
+    """A node's devices have changed: ask them now, or end the complaint if none is left."""
+    known = turn.state.checkups.get(node)
+    if known is None:
+        return
+    if turn.state.cluster.nodes[node].fence:
+        _keep(turn, node, replace(known, due=turn.now))
+        return
+    if known.said is not None:
+        _signal(turn, turn.node(node), "", known.said)
+    _keep(turn, node, Checkup(due=turn.now))
+
+
 def liars(state: State, proof: FencedOff) -> bool:
     """Whether every device behind a proof said off of this node when it lived."""
     known = state.checkups.get(proof.node)

@@ -30,6 +30,11 @@ class FenceRuns:
         self._running: dict[str, tuple[RunFence, asyncio.Task[FenceResult]]] = {}
         self._checking: asyncio.Task[tuple[DeviceAnswer, ...]] | None = None
 
+    def use(self, cluster: ClusterFile) -> list[str]:
+        """Later runs use these devices. Returns the nodes whose devices have changed."""
+        before, self._cluster = self._cluster.nodes, cluster
+        return [name for name, node in cluster.nodes.items() if node.fence != before[name].fence]
+
     async def check_devices(self) -> None:
         """Say at once what would fail in need. It also spares the first fencing the metadata."""
         checked = await check_devices(self._cluster)

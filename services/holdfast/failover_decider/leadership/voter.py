@@ -253,6 +253,21 @@ class Voter:
             await asyncio.to_thread(voter_store.store_pledge, self._path, pledge)
             self._pledge = pledge
 
+    async def allow(self, ttl: float) -> None:
+        """Grant leases of this length from now on, too: a holder may restart with a new profile
+        before this voter does. The length is on disk first, so that a restart waits it out."""
+        if ttl <= self._state.max_ttl:
+            return
+        async with self._lock:
+            pledge = replace(self._pledge, longest_ttl=max(ttl, self._pledge.longest_ttl))
+            try:
+                await asyncio.to_thread(voter_store.store_pledge, self._path, pledge)
+            except voter_store.VoterStoreError as error:
+                _log.warning("%s", error)
+                return
+            self._pledge = pledge
+            self._state = replace(self._state, max_ttl=ttl, longest_ttl=pledge.longest_ttl)
+
     async def _settled(self) -> None:
         """This boot has the seat: a restart of this service makes it no newcomer."""
         async with self._lock:

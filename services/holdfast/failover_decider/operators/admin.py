@@ -20,6 +20,7 @@ from holdfast.failover_decider.messages import (
     StandingAsked,
 )
 from holdfast.failover_decider.operators.configurations import Configurations
+from holdfast.failover_decider.operators.place import answer
 from holdfast.failover_decider.operators.status import status
 from holdfast.failover_decider.operators.surveying import survey
 from holdfast.failover_decider.operators.trying import try_group
@@ -27,6 +28,7 @@ from holdfast.failover_decider.placement.placement import alive
 from holdfast.failover_decider.state import State
 from holdfast.service import Runtime
 from holdfast.signed_word import WordError, verify
+from holdfast.structs import replace
 from holdfast.wire import (
     AdminRequest,
     Begun,
@@ -50,10 +52,12 @@ from holdfast.wire.configurations import (
     ApplyRequest,
     ConfigurationReply,
     ConfigurationRequest,
+    PlaceReply,
+    PlaceRequest,
 )
 from holdfast.wire.surveys import SurveyReply, SurveyRequest
 
-Applying = AppliedReply | ConfigurationReply
+Applying = AppliedReply | ConfigurationReply | PlaceReply
 Reply = StatusReply | Begun | Refused | SnapshotReply | TryReply | SurveyReply | Applying
 
 
@@ -90,11 +94,14 @@ class Admin:
                 return None  # the decider meant answers
             now = clock.monotonic()
             return pack(Snapshot(state=self._state(), voter=self._voter.state, now=now))
+        if isinstance(request, PlaceRequest):
+            return await answer(self._rt, request) if request.place == self._rt.place else None
         if not self._state().leading:
             return None  # whoever leads answers
         match request:
             case StatusRequest():
-                return status(self._state(), clock.monotonic())
+                reply = status(self._state(), clock.monotonic())
+                return replace(reply, overridden=list(self._rt.overridden))
             case GroupRequest():
                 await self._ask_first(request)
                 number = next(self._numbers)

@@ -33,6 +33,7 @@ from holdfast.local.cluster_file import in_words
 from holdfast.record.spool import SpoolError
 from holdfast.service import Runtime
 from holdfast.signed_word import lately
+from holdfast.structs import replace
 from holdfast.wire import Refused
 from holdfast.wire.configurations import (
     SLOTS,
@@ -70,6 +71,7 @@ class Configurations:
         self._writing: tuple[Configuration, ConfigurationApplied, str] | None = None
         """Being stored, with what the record says when it shows, and the incident."""
         self._applying = asyncio.Lock()
+        self._own_at_start = self._own()
         self.problem = self.stranger = ""
         """Why this place does not keep the newest one; and why it does not count here."""
 
@@ -261,12 +263,20 @@ class Configurations:
             kept = None
         if kept is not None and kept.configuration.number >= latest.number:
             return
-        # The place's own file is no stranger if it is what was in use, or what was replaced before.
-        known = {digest(self._rt.config_text), latest.digest}
-        before = kept.own if kept is not None else ""
-        known |= {before, kept.configuration.digest} if kept is not None else set()
+        # A file that was edited since this decider started is still to take effect.
+        known = {digest(self._own_at_start), latest.digest}
+        known |= {kept.own, kept.configuration.digest} if kept is not None else set()
+        new = Kept(configuration=latest)
+        if (own := self._own()) and digest(own) in known:
+            new = replace(new, own=digest(own))
+            with contextlib.suppress(NotApplicable):
+                new = replace(new, own_packed=pack(own, "this place's cluster file"))
+        elif kept is not None:
+            new = replace(kept, configuration=latest)
+        self._rt.home.store(new)
+
+    def _own(self) -> bytes:
         try:
-            own = digest(self._rt.config_file.read_bytes())
+            return self._rt.config_file.read_bytes()
         except OSError:
-            own = before
-        self._rt.home.store(Kept(configuration=latest, own=own if own in known else before))
+            return b""

@@ -5,6 +5,7 @@ bucket may hold a record, of a group that had its name before: the shell gives i
 """
 
 from holdfast.config.live import with_live
+from holdfast.failover_decider.fencing import checkups
 from holdfast.failover_decider.messages import Configured
 from holdfast.failover_decider.moves import writing
 from holdfast.failover_decider.state import GroupView
@@ -30,5 +31,7 @@ def on_configured(turn: Turn, happened: Configured) -> None:
         windows=state.windows & groups.keys(),
         redundancy=replace(state.redundancy, review_at=0.0),
     )
+    for node in happened.new_devices:
+        checkups.on_new_devices(turn, node)
     for seen in happened.records:
         writing.on_record_seen(turn, seen)
