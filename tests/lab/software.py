@@ -27,10 +27,10 @@ class Software:
     def present(self) -> Path:
         return self._wheels("present", f"{ROOT}[host]")
 
-    def released(self) -> Path:
+    def released(self, commit: str = RELEASED) -> Path:
         source = self.folder / "source.tar"
-        _run("git", "-C", ROOT, "archive", "--prefix=holdfast/", "--output", source, RELEASED)
-        return self._wheels("released", str(source))
+        _run("git", "-C", ROOT, "archive", "--prefix=holdfast/", "--output", source, commit)
+        return self._wheels("released" if commit == RELEASED else commit, str(source))
 
     def next(self) -> Path:
         """Another build of this source."""

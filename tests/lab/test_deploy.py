@@ -22,6 +22,8 @@ INIT = (
     "holdfast init --node alpha=10.9.0.1 --node beta=10.9.0.2 --witness witness=10.9.0.3 "
     "--lease-only"
 )
+FORGETS = "d95c622"
+"""A release whose places forget an applied volume when they restart."""
 GROUP = """
 [groups.work]  # the author's comment
 nodes = ["alpha", "beta"]
@@ -217,6 +219,46 @@ def undisturbed(folder, software, fourth="gamma", flags=""):
         assert places[0].run(WORKLOAD) == workload
         assert not desk.status(bool)["marks"]
         assert "the author's comment" in desk.run("holdfast config show")
+
+
+@pytest.mark.parametrize("restarted", [["beta"], PLACES], ids=["standby", "all"])
+def test_an_upgrade_brings_back_what_an_earlier_version_forgot(tmp_path, software, restarted):
+    old, new = map(software.preinstalled, (software.released(FORGETS), software.present()))
+    earlier = (
+        f"unshare --mount sh -ec 'mount --bind {software.releases.parent} /opt; exec \"$@\"' sh"
+    )
+    release = f"{RELEASES}/{read_package(old)['release']}-host"
+    with site(tmp_path, software, *PLACES) as (desk, *places):
+        desk.run(f"{INIT}; {earlier} {release}/bin/holdfast deploy {old}")
+        desk.describe(LEDGER.replace("RELEASE", release).replace("256MiB", "16MiB"))
+        desk.run("holdfast config apply web/cluster.toml --yes")
+        for one in places:
+            if one.name in restarted:
+                one.run("systemctl restart 'holdfast@*'")
+        desk.status(lambda now: not now["nodes"][1]["configuration"])
+        desk.run(f"holdfast upgrade {new}")
+        status = desk.status()
+        assert [one["configuration"] for one in status["nodes"]] == [2, 2]
+        assert [(one["group"], one["reported"]) for one in status["groups"]] == [
+            ("ledger", "active")
+        ]
+        desk.run("holdfast switchover ledger")
+
+
+def test_a_second_network_and_a_longer_lease_are_applied(tmp_path, software):
+    with undisturbed(tmp_path, software) as (desk, alpha, *_):
+        tables = ("nodes.alpha", "nodes.beta", "witnesses.witness")
+        addresses = [f'[{one}.addresses]\nsecond = "10.9.3.{n}"' for n, one in enumerate(tables, 1)]
+        desk.describe("\n".join(["[networks.second]", *addresses]))
+        assert "over ssh" in desk.run("holdfast config apply web/cluster.toml --yes")
+        desk.status(lambda now: not now["wrong"] and len(now["paths"]) == 4)
+
+        desk.run("""sed -i '/^.cluster.$/a profile = "tolerant"' web/cluster.toml""")
+        assert "which keeps work" in desk.run("holdfast config apply web/cluster.toml --yes")
+        desk.status(lambda now: all(one["lease_lasts"] > 10 for one in now["nodes"]))
+        before = alpha.run(SERVICES)
+        desk.run("holdfast deploy")
+        assert alpha.run(SERVICES) == before
 
 
 def test_a_host_is_added_and_removed(tmp_path, software):
