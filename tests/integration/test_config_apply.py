@@ -118,6 +118,7 @@ async def test_it_goes_back_and_the_comments_are_as_they_were(
 ) -> None:
     text = ann.own + API.format(seconds=1003)
     assert await ann.applies(text) == 0
+    assert b"- leaves api stopped, as before" in capfdbinary.readouterr().out
     assert await start("api", which=ann.which) == 0, "it had been stopped by an operator"
     assert await stop("api", which=ann.which) == 0
     assert await ann.applies(ann.own) == 0

@@ -39,6 +39,7 @@ from holdfast.failover_decider.messages import (
 from holdfast.failover_decider.operators.admin import Admin
 from holdfast.failover_decider.operators.calendar import open_windows
 from holdfast.failover_decider.operators.configurations import Configurations
+from holdfast.failover_decider.rules.disabled import stopped_by_operator
 from holdfast.failover_decider.standings import gauges
 from holdfast.failover_decider.standings.teller import Teller
 from holdfast.failover_decider.state import initial
@@ -81,7 +82,9 @@ class Decider:
         self._teller = Teller(runtime, lambda: self._state)
         if runtime.telemetry is not None:
             gauges.measure(runtime.telemetry, lambda: self._state)
-        self._configurations = Configurations(runtime, self._store, lambda: self._state)
+        self._configurations = Configurations(
+            runtime, self._store, lambda: self._state, self._stopped
+        )
         runtime.reconfigured = self._reconfigured
         self._recorder = Recorder(
             runtime.state / "inputs",
@@ -277,6 +280,14 @@ class Decider:
         records = [self._records[name] for name in new if name in self._records]
         changed = self._fences.use(self._rt.cluster)
         self.feed(Configured(cluster, self._rt.configuration, records, changed))
+
+    def _stopped(self) -> list[str]:
+        """The removed groups whose record holds an operator's stop."""
+        return [
+            name
+            for name, seen in self._records.items()
+            if name not in self._state.groups and stopped_by_operator(seen.record)
+        ]
 
     def _on_record(self, record: Any, revision: int) -> None:
         seen = self._records[record.group] = RecordSeen(record, revision)

@@ -69,6 +69,8 @@ class ConfigurationReply(Message, frozen=True, kw_only=True, tag="configuration_
     """The highest number given out; the next one is above it."""
     history: Annotated[list[Applied], Meta(max_length=SLOTS)] = []
     """The newest first."""
+    stopped: list[Name] = []
+    """Removed groups that an operator had stopped: a new group of such a name stays stopped."""
 
 
 class AppliedReply(Message, frozen=True, kw_only=True, tag="applied"):

@@ -38,6 +38,7 @@ class Known(msgspec.Struct, frozen=True, kw_only=True):
     text: bytes
     latest: int
     history: list[Applied]
+    stopped: list[str] = []
 
     @property
     def name(self) -> str:
@@ -61,6 +62,7 @@ async def known(bus: Bus, number: int = 0) -> Known:
         text=unpack(reply.packed),
         latest=reply.latest,
         history=reply.history,
+        stopped=reply.stopped,
     )
 
 

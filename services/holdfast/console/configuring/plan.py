@@ -1,7 +1,7 @@
 """What a new configuration would do, in sentences: from its differences and the deciders' answer to
 `whatif`. Pure."""
 
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import Any
 
 import msgspec
@@ -30,22 +30,29 @@ def plan(
     steps: Sequence[str] = (),
     *,
     moves: bool = False,
+    stopped: Collection[str] = (),
 ) -> Plan:
     """`answer`: that of `whatif`; None: it could not be asked.
 
-    `steps`: what the command itself does. `moves`: these steps move groups.
+    `steps`: what the command itself does. `moves`: these steps move groups. `stopped`: removed
+    groups that an operator had stopped, of which `whatif` knows nothing.
     """
     found = differences(old, new)
     if answer is None:
         return Plan(differences=found, effects=list(steps), later=[])
+    held = [name for name in new.groups if name in stopped]
+    answer = {**answer, "decisions": [d for d in answer["decisions"] if d["group"] not in held]}
     later = list(_later(old, new, answer))
     effects = [*steps, *_taken_over(old, new), *_decided(answer), *_unserved(old, new, answer)]
+    effects += [f"leaves {name} stopped, as before: `holdfast start {name}`" for name in held]
     effects += [f"changes {name} at its next start, not now" for name in later]
     effects += _removed(old, new)
     quiet = [verb for verb, happens in _disturbing(answer, moves=moves) if not happens]
     if quiet:
         effects.append(", ".join(f"{verb} nothing" for verb in quiet))
-    promised = {name: True for name in new.groups if _new_volumes(old, new, name)}
+    promised = {
+        name: True for name in new.groups if name not in held and _new_volumes(old, new, name)
+    }
     promised |= {one["group"]: one["target"] is not None for one in answer["decisions"]}
     return Plan(differences=found, effects=effects, later=later, promised=promised)
 

@@ -74,7 +74,7 @@ async def prepare(
         answer = await foreseen(bus, where.cluster, new.text, timeout)
         problems = [_running(group, owner) for group, owner in answer["removed"].items() if owner]
     sentences = [*steps.sentences, *volumes.steps(old, new.cluster)]
-    wanted = plan(old, new.cluster, answer, sentences, moves=steps.moves)
+    wanted = plan(old, new.cluster, answer, sentences, moves=steps.moves, stopped=now.stopped)
     return Prepared(
         new=new,
         now=now,

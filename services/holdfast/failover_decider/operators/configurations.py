@@ -53,6 +53,7 @@ SHOWN_WITHIN = 4.0
 TAKEN_WITHIN = 2.0
 """Seconds in which this decider itself takes over what was applied last; less than is waited for
 an answer."""
+MOST_STOPPED = 100
 DOUBTFUL = "it may or may not be stored: check `holdfast config history`"
 _log = logging.getLogger("holdfast.decider")
 
@@ -60,8 +61,14 @@ _log = logging.getLogger("holdfast.decider")
 class Configurations:
     """Those of the bucket, by slot."""
 
-    def __init__(self, runtime: Runtime, store: OwnershipStore, state: Callable[[], State]) -> None:
-        self._rt, self._store, self._state = runtime, store, state
+    def __init__(
+        self,
+        runtime: Runtime,
+        store: OwnershipStore,
+        state: Callable[[], State],
+        stopped: Callable[[], list[str]] = list,
+    ) -> None:
+        self._rt, self._store, self._state, self._stopped = runtime, store, state, stopped
         self._revisions: dict[int, int] = {}
         self._known: dict[int, Configuration] = {}
         """Those that count, by number."""
@@ -150,6 +157,7 @@ class Configurations:
                 packed=pack(text, "the cluster file in use"),
                 latest=latest,
                 history=history,
+                stopped=self._stopped()[-MOST_STOPPED:],
             )
         found = self._known.get(wanted)
         if found is None:

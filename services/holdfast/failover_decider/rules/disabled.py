@@ -12,7 +12,7 @@ from holdfast.failover_decider.rules.verdicts import (
     owner_of,
 )
 from holdfast.failover_decider.state import GroupView, State
-from holdfast.ownership import Phase
+from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.structs import replace
 
 AGAIN = 10.0
@@ -21,10 +21,12 @@ AGAIN = 10.0
 
 def stays_down(state: State, view: GroupView) -> bool:
     """Whether nothing starts it: the file says so now, or an operator did."""
-    intent = view.record.intent
-    if not state.cluster.groups[view.group].enabled:
-        return True
-    return view.record.ordered_down and not (intent is not None and intent.by_file)
+    return not state.cluster.groups[view.group].enabled or stopped_by_operator(view.record)
+
+
+def stopped_by_operator(record: OwnershipRecord) -> bool:
+    """Whether the record holds a stop that an operator ordered, not the cluster file."""
+    return record.ordered_down and not (record.intent is not None and record.intent.by_file)
 
 
 def disabled(state: State, view: GroupView, now: float) -> Verdict:
