@@ -53,6 +53,8 @@ class Intent(msgspec.Struct, frozen=True, kw_only=True):
     """Why it failed last in this move, or what began it."""
     by_file: bool = False
     """Of a stop: the cluster file disabled the group, so it starts once the file enables it."""
+    unplanned: bool = False
+    """Of a start: the group ran, and was ended by a crash of its host or the end of a lease."""
     wish: Reason = ""
     """Why an operator wanted it, in his words."""
     spent: Annotated[dict[str, float], Meta(max_length=16)] = {}

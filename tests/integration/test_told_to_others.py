@@ -13,6 +13,7 @@ import pytest_asyncio
 from holdfast.bus import subjects
 from holdfast.clock import wall_time
 from holdfast.console.demo.processes import run
+from holdfast.events.sentences import seconds
 from tests.support.cluster import GROUP, HOSTS, RunningCluster, eventually
 from tests.support.cluster_fixture import running
 from tests.support.follower import event
@@ -117,7 +118,9 @@ async def test_a_lost_host_is_one_incident_and_its_return_is_none(told: Told) ->
     assert await told.last_state() == ("active", other)
     code, why = await run(told.holdfast("why", opened.data["key"]), timeout=60)
     assert code == 0
-    assert GROUP in why
+    assert f"Outage of {GROUP}: {seconds(resolved.data['lasted'])}" in why
+    moved = await told.seen("move_completed", since=began, group=GROUP)
+    assert resolved.data["lasted"] == pytest.approx(moved.data["total"], abs=0.5)
     returned = wall_time()
     await told.local.place(lost).start()
     await told.healthy()

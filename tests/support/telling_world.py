@@ -1,5 +1,6 @@
 """The decider's world, with the states and incidents that its leader publishes."""
 
+from datetime import UTC, datetime
 from typing import Any
 
 from holdfast.events import EventData
@@ -30,9 +31,18 @@ class Telling(World):
         for one in self.leader_saw[1].changes(state, self.now):
             incident = f"incident/{one.group}" if isinstance(one, SeenGroup) else ""
             last = self.last.get(one.entity), self.last.get(incident)
-            for each in tell(one, *last, f"2026-01-01T00:00:{self.now % 60:06.3f}Z", self.mint()):
+            for each in tell(one, *last, self.wall(), self.mint()):
                 self.published.append(each.data)
                 self.last[each.keep] = each.data
+
+    def mint(self) -> str:
+        """Ids that tell the virtual time, as real ones tell the wall time."""
+        stamp = f"{round(self.now * 1000):012x}"
+        return f"{stamp[:8]}-{stamp[8:]}{super().mint()[13:]}"
+
+    def wall(self) -> str:
+        now = datetime.fromtimestamp(self.now, UTC)
+        return now.isoformat(timespec="microseconds").replace("+00:00", "Z")
 
     def of(self, *kinds: type) -> list[Any]:
         return [data for data in self.published if isinstance(data, kinds)]

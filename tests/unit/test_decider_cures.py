@@ -7,16 +7,18 @@ import pytest
 
 from holdfast.console.verdict import Finding, findings
 from holdfast.events import EventData
+from holdfast.events.ownership import DecisionRefused
 from holdfast.events.sentences import sentence
 from holdfast.events.severity import command, severity
 from holdfast.failover_decider.operators.status import status
 from holdfast.failover_decider.operators.trying import _tried
 from holdfast.failover_decider.rules import cures
-from holdfast.failover_decider.state import GroupView
+from holdfast.failover_decider.state import GroupView, NodeView
 from holdfast.notifier.core import notable
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.structs import replace
 from holdfast.wire import Begun, Looked, WatchdogReport
+from tests.support.decider_world import cluster
 from tests.support.telling_world import Telling
 from tests.unit import test_decider_copies as copies
 
@@ -205,7 +207,11 @@ def test_a_failed_start_on_one_of_two_standbys_is_a_note() -> None:
 def test_without_a_copy_in_sync_the_command_accepts_the_loss_and_says_so() -> None:
     state = copies.state(copies.cluster(), None, copies.copy("behind", in_sync=["alpha"]))
     held = GroupView("g", OwnershipRecord(group="g", epoch=4, phase=Phase.HELD))
-    cure = cures.of_group(replace(state, groups={"g": held}), held, copies.NOW)
+    state = replace(state, groups={"g": held})
+    assert cures.command(cures.of_group(state, held, copies.NOW)) == "holdfast try g"
+
+    state = replace(state, nodes={**state.nodes, "alpha": NodeView("alpha")})
+    cure = cures.of_group(state, held, copies.NOW)
     assert cure is not None
     assert cure.command == "holdfast start g --on beta --accept-loss"
     assert cure.lead.startswith("bring back a node whose copy is in sync")
@@ -215,3 +221,22 @@ def test_a_long_reason_does_not_push_the_command_out() -> None:
     text = cures.explained("x" * 2000, cures.Cure("run", "holdfast start g"))
     assert len(text) == cures.MAX_REASON
     assert text.endswith("; run `holdfast start g`")
+
+
+def test_a_new_group_raises_no_warning_while_its_nodes_look_for_it() -> None:
+    world = started()
+    since = world.now
+    world.configure(cluster(policies={"g0": {}, "g1": {}, "g2": {"requires": ["g1"]}}))
+    world.run(20.0)
+    assert world.record("g2").phase == Phase.ACTIVE
+    assert world.emitted(DecisionRefused, since) == []
+
+
+def test_an_owner_that_is_not_worth_fencing_names_what_frees_the_standby() -> None:
+    world = started()
+    world.maintain("node", "beta")
+    world.fence_says["alpha"] = lambda _: ("on", "")
+    world.kill("alpha")
+    world.run(20.0)
+    assert world.emitted(DecisionRefused)[-1].rule == "nothing_to_gain"
+    assert {command(one) for one in notified(world)} == {"", "holdfast maintenance off --node beta"}

@@ -5,10 +5,16 @@ from collections.abc import Callable
 import pytest
 
 from holdfast.events.incidents import IncidentOpened, IncidentResolved, IncidentUpdated
+from holdfast.events.ownership import DecisionMade, GroupHeld, MoveCompleted
+from holdfast.events.severity import severity
 from holdfast.events.standings import GroupFailed, GroupState, NodeState
-from holdfast.failover_decider.standings.noticed import STEADY
+from holdfast.failover_decider.standings.noticed import BLOCKED_AFTER, STEADY, Noticed
+from holdfast.failover_decider.standings.seen import SeenVolume
+from holdfast.failover_decider.standings.told import tell
 from holdfast.structs import replace
+from tests.support.decider_world import TIMING
 from tests.support.telling_world import Telling
+from tests.unit import test_decider_copies as copies
 
 INCIDENTS = (IncidentOpened, IncidentUpdated, IncidentResolved)
 
@@ -131,3 +137,52 @@ def test_a_silent_host_that_comes_back_is_none(world: Telling) -> None:
     world.run(3.0)
     assert world.standings() == [("unknown", "alpha"), ("active", "alpha")]
     assert world.of(*INCIDENTS) == []
+
+
+def test_an_outage_counts_from_the_last_sign_of_life_as_the_move_does(world: Telling) -> None:
+    world.kill("alpha")
+    world.run(30.0)
+    (resolved,) = world.of(IncidentResolved)
+    moved = world.emitted(MoveCompleted)[-1]
+    assert moved.phases["suspect"] >= TIMING.suspect_after
+    assert resolved.lasted == pytest.approx(moved.total, abs=0.002)
+
+
+def test_a_host_that_crashes_and_boots_at_once_is_an_outage(world: Telling) -> None:
+    world.fence_says["alpha"] = lambda _: ("on", "")
+    world.kill("alpha")
+    killed = world.now
+    world.run(3.0)
+    world.boot("alpha")
+    world.run(30.0)
+    assert world.emitted(DecisionMade)[-1].rule == "owner_rebooted"
+    (resolved,) = world.of(IncidentResolved)
+    (served,) = [
+        at for at, _, draft in world.drafts if isinstance(draft.data, MoveCompleted) and at > killed
+    ]
+    assert resolved.lasted == pytest.approx(served - killed, abs=0.5)
+
+
+def test_to_wait_for_a_required_group_in_a_shutdown_is_no_incident() -> None:
+    world = Telling(policies={"g0": {}, "g1": {"requires": ["g0"]}})
+    world.run(15.0)
+    world.shut_down("alpha")
+    world.run(30.0)
+    (held,) = world.emitted(GroupHeld)
+    assert severity(held) == "info"
+    assert world.record("g1").owner == "beta"
+    assert world.of(*INCIDENTS) == []
+
+
+def test_a_frozen_volume_is_critical_only_when_that_lasts() -> None:
+    frozen = copies.copy("in_sync", role="primary", in_sync=["alpha"], frozen="beta is silent")
+    state, noticed = copies.state(copies.cluster(), frozen, None), Noticed()
+
+    def published(now: float) -> list[str]:
+        heard = replace(state, nodes={n: replace(v, heard=now) for n, v in state.nodes.items()})
+        volumes = [one for one in noticed.changes(heard, now) if isinstance(one, SeenVolume)]
+        return [severity(told.data) for one in volumes for told in tell(one, None, None, "", "")]
+
+    assert published(copies.NOW) == ["info"]
+    assert published(copies.NOW + BLOCKED_AFTER - 1) == []
+    assert published(copies.NOW + BLOCKED_AFTER) == ["critical"]

@@ -18,6 +18,8 @@ from holdfast.config.meanings import MEANINGS
 from holdfast.config.model import ClusterFile
 from holdfast.console import generate
 from holdfast.console.deploying.installer import SERVICES
+from holdfast.events.severity import CRITICAL
+from holdfast.notifier.core import NOTABLE
 from holdfast.timing import PROFILES
 from tests.network.page import page
 from tests.network.runs import read
@@ -167,3 +169,9 @@ def _text(page: str) -> str:
 
 def test_the_network_soaks_page_says_what_its_runs_say() -> None:
     assert _text("evidence/network-soak.md") == page(read(DOCS / "evidence/network-soak.json"))
+
+
+def test_the_manual_lists_the_default_notifications() -> None:
+    page = (DOCS / "status.md").read_text()
+    listed = page.partition("## Notifications")[2].partition("## Outages")[0]
+    assert [name for name in sorted(NOTABLE | CRITICAL) if f"`{name}`" not in listed] == []

@@ -1,5 +1,6 @@
 """The pure parts of a file system: the mount table, whose users are whose, and what is refused."""
 
+import os
 from pathlib import Path
 
 import pytest
@@ -8,7 +9,7 @@ from hypothesis import strategies as st
 
 from holdfast.checks.result import CheckResult
 from holdfast.events.fields import Health
-from holdfast.kinds.filesystem import fstab, mounts, users, watch
+from holdfast.kinds.filesystem import fstab, looking, mounts, users, watch
 from holdfast.kinds.filesystem.mounts import Mount, at, below, holding, parse
 from holdfast.kinds.filesystem.section import FilesystemResource
 
@@ -228,3 +229,18 @@ def test_what_lies_upon_a_mount_and_what_hides_it():
     assert mounts.hiding([*TABLE, cover], ORDERS) is None
     assert mounts.hiding([*TABLE, cover], INSIDE) == cover
     assert mounts.hiding([*TABLE, above], INSIDE) == above
+
+
+@pytest.mark.parametrize(
+    ("blocks", "free", "inodes", "free_inodes", "said"),
+    [
+        (2**18, 0, 5000, 4000, "0.0 MiB free"),
+        (2**18, 2**17, 5000, 0, "0 inodes free"),
+        (2**18, 2**13, 5000, 4000, ""),
+        (2**32, 2**20, 0, 0, ""),
+    ],
+)
+def test_what_is_full(blocks: int, free: int, inodes: int, free_inodes: int, said: str) -> None:
+    about = os.statvfs_result((4096, 4096, blocks, free, free, inodes, 0, free_inodes, 0, 255))
+    assert looking.full(about) == said
+    assert watch.judge(looked(looking.Answer.FULL), 0.0)[0] is Health.DEGRADED

@@ -128,7 +128,7 @@ async def start(
     json: bool = False,
     which: Which = HERE,
 ) -> int:
-    """Start a group that is held or was stopped by an operator.
+    """Start a group that is held, has failed, or was stopped by an operator.
 
     Exit code 0: it runs; 1: refused or not finished in time.
 

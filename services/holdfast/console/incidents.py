@@ -5,17 +5,24 @@ from datetime import UTC, datetime, timedelta
 
 import msgspec
 from rich.console import Console
-from rich.table import Table
+from rich.padding import Padding
 from rich.text import Text
 
 from holdfast.console import times
 from holdfast.console.feed import replay
 from holdfast.console.whereabouts import HERE, Which
-from holdfast.events import Envelope, MalformedEvent, decode_envelope
+from holdfast.events import Envelope, Health, MalformedEvent, decode_envelope, event_type
 from holdfast.events.audit import group_of, read
 from holdfast.events.hands import RecoveryExhausted, RecoverySucceeded
 from holdfast.events.health import HealthSignal
-from holdfast.events.ownership import DecisionRefused, GroupHeld, MoveCompleted, MoveFailed
+from holdfast.events.incidents import IncidentResolved
+from holdfast.events.ownership import (
+    DecisionMade,
+    DecisionRefused,
+    GroupHeld,
+    MoveCompleted,
+    MoveFailed,
+)
 from holdfast.events.registry import EventData
 from holdfast.events.sentences import describe, seconds
 from holdfast.events.system import OperatorRequest
@@ -23,6 +30,9 @@ from holdfast.events.system import OperatorRequest
 DEFAULT_SINCE = timedelta(days=30)
 SHORT_ID = 18
 """Characters of an id: its time and a few random ones, enough for `why`."""
+_RESTARTS = ("owner_rebooted", "owner_stopped_it", "owner_lost_track", "tried_again")
+"""Rules that start a group because it has ended unplanned."""
+_STYLES = {"cured": "green", "open": "bold red"}
 
 
 class Summary(msgspec.Struct, frozen=True, kw_only=True):
@@ -34,9 +44,11 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     what: str
     """What it began with, in a sentence."""
     outage: float | None
-    """Seconds for which the group was not served; None: it is not, or was not, served again."""
+    """Seconds from the last sign of life until the group served again. None: it does not yet, or
+    the work was planned."""
     outcome: str
-    """cured, ordered, open, or cured later: by what another incident tells of."""
+    """cured, open, or cured later: by what another incident tells of. No outages: ordered (a
+    stop), planned (a start or an orderly move), refused (a request)."""
 
 
 async def incidents(
@@ -73,7 +85,7 @@ async def incidents(
     if json:
         console.out(msgspec.json.encode({"incidents": listed}).decode())
     elif listed:
-        console.print(_table(listed))
+        _show(listed, console)
         console.print("`holdfast why INCIDENT` explains one", style="dim")
     else:
         console.print("no incidents in this period")
@@ -85,6 +97,7 @@ def summaries(record: Iterable[Envelope]) -> list[Summary]:
     by_incident: dict[str, dict[str, Envelope]] = {}
     for envelope in record:
         by_incident.setdefault(envelope.correlationid, {})[envelope.id] = envelope
+    ends = _ends(event for events in by_incident.values() for event in events.values())
     found: list[Summary] = []
     for incident, events in by_incident.items():
         steps = sorted(events.values(), key=_when)
@@ -92,18 +105,42 @@ def summaries(record: Iterable[Envelope]) -> list[Summary]:
         groups = dict.fromkeys(group for step, data in told if (group := group_of(step, data)))
         for group in groups:
             own = [data for step, data in told if group_of(step, data) == group]
-            began = next((s for s, data in told if _begins(s, data, group)), steps[0])
+            first = next(step for step, data in told if group_of(step, data) == group)
+            began = next((s for s, data in told if _begins(s, data, group)), first)
             if (made := _summary(incident, began, group, own)) is not None:
-                found.append(made)
+                found.append(_as_resolved(made, ends.get((incident, group), [])))
     found.sort(key=lambda one: (one.began, one.incident), reverse=True)
     served: set[str] = set()
     """Groups that a later incident brought back."""
     for index, one in enumerate(found):
         if one.outcome == "open" and one.group in served:
             found[index] = msgspec.structs.replace(one, outcome="cured later")
-        if one.outcome == "cured":
+        if one.outcome in ("cured", "planned"):
             served.add(one.group)
     return found
+
+
+def _ends(record: Iterable[Envelope]) -> dict[tuple[str, str], list[IncidentResolved]]:
+    """By incident and group. Whatever ended an incident may belong to a later one."""
+    ends: dict[tuple[str, str], list[IncidentResolved]] = {}
+    for envelope in record:
+        resolved = envelope.type == event_type(IncidentResolved)
+        if resolved and isinstance(end := read(envelope), IncidentResolved):
+            ends.setdefault((end.key, end.group), []).append(end)
+    return ends
+
+
+def _as_resolved(made: Summary, ends: list[IncidentResolved]) -> Summary:
+    """With the figure of `incident_resolved`, which also counts waiting and failed attempts."""
+    if not ends:
+        return made
+    outcome = {"open": "cured later", "planned": "cured"}.get(made.outcome, made.outcome)
+    return msgspec.structs.replace(
+        made,
+        began=min(end.since for end in ends),
+        outage=sum(end.lasted for end in ends),
+        outcome=outcome if ends[-1].state == "active" else "ordered",
+    )
 
 
 def _summary(
@@ -115,12 +152,16 @@ def _summary(
         match data:
             case MoveCompleted(kind="stop"):
                 outcome = "ordered"
+            case MoveCompleted() if not any(map(_unplanned, own)):
+                outcome = "planned"
             case MoveCompleted():
                 outage, outcome = outage + data.total, "cured"
             case RecoverySucceeded():
                 outage, outcome = outage + data.took, "cured"
             case GroupHeld() if _was_stopped(own):
                 outcome = "ordered"
+            case DecisionRefused() if data.rule.startswith(("operator_", "in_maintenance")):
+                outcome = outcome or "refused"
             case MoveFailed() | RecoveryExhausted() | GroupHeld() | DecisionRefused():
                 outcome = "open"
             case _:
@@ -137,9 +178,18 @@ def _summary(
     )
 
 
+def _unplanned(data: EventData | None) -> bool:
+    """Whether the event shows that a failure caused the move, or disturbed it."""
+    if isinstance(data, DecisionMade) and data.rule in _RESTARTS:
+        return True
+    return isinstance(data, MoveFailed) or getattr(data, "kind", "") in ("failover", "relocate")
+
+
 def _begins(step: Envelope, data: EventData | None, group: str) -> bool:
     """Whether this is what people would say it began with: the first signal or request."""
     about = group_of(step, data) in (None, group)
+    if isinstance(data, HealthSignal) and data.state is Health.OK:
+        return False  # that its node was heard, maybe weeks ago
     return about and isinstance(data, HealthSignal | OperatorRequest)
 
 
@@ -159,17 +209,17 @@ def _decoded(raw: bytes) -> Envelope | None:
         return None  # `audit verify` tells of it
 
 
-def _table(listed: list[Summary]) -> Table:
-    table = Table("began", "group", "what", "outage", "outcome", "incident")
-    styles = {"cured": "green", "open": "bold red"}
+def _show(listed: list[Summary], console: Console) -> None:
+    """Two lines each, because the cause is a sentence and needs the whole width."""
+    rows = [("began", "group", "outage", "outcome", "incident")]
     for one in listed:
-        table.add_row(
-            times.told(one.began),
-            one.group,
-            Text(one.what),
-            seconds(one.outage) if one.outage is not None else "",
-            Text(one.outcome, styles.get(one.outcome, "")),
-            one.incident[:SHORT_ID],
+        outage = seconds(one.outage) if one.outage is not None else ""
+        rows.append(
+            (times.told(one.began), one.group, outage, one.outcome, one.incident[:SHORT_ID])
         )
-    table.columns[-1].no_wrap = table.columns[0].no_wrap = True
-    return table
+    widths = [max(map(len, column)) for column in zip(*rows, strict=True)]
+    head, *lines = ("  ".join(map(str.ljust, row, widths)).rstrip() for row in rows)
+    console.print(Text(head, "bold"), soft_wrap=True)
+    for one, line in zip(listed, lines, strict=True):
+        console.print(Text(line, _STYLES.get(one.outcome, "")), soft_wrap=True)
+        console.print(Padding(Text(one.what, "dim"), (0, 0, 0, 2), expand=False))

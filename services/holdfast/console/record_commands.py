@@ -33,11 +33,13 @@ async def explain(
         Columns to use: default those of the terminal.
     """
     console = Console(highlight=False, width=width, force_terminal=True if width else None)
-    found = why.explain(await _whole_record(which), wanted)
+    events = await _whole_record(which)
+    found = why.explain(events, wanted)
+    now = why.standing(events, found)
     if json:
-        console.out(msgspec.json.encode(why.to_json(found)).decode(), highlight=False)
+        console.out(msgspec.json.encode(why.to_json(found, now)).decode(), highlight=False)
     else:
-        why.show(found, console)
+        why.show(found, console, now)
     return 0
 
 

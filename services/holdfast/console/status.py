@@ -37,6 +37,9 @@ async def status(
 ) -> int:
     """Show nodes and groups. Exit code 0: healthy, 1: degraded, 2: no decider answers.
 
+    Healthy means that every group is served and could move, and that a failure would be notified.
+    Where a person is needed, the command to type is shown.
+
     Parameters
     ----------
     json

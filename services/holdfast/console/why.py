@@ -19,6 +19,7 @@ from holdfast.events.audit import (
     group_of,
     incident,
     of_group,
+    read,
 )
 from holdfast.events.audit.causes import references
 from holdfast.events.hands import RecoveryStarted
@@ -30,7 +31,7 @@ from holdfast.events.ownership import (
     LeaderElected,
     LeaseRevoked,
 )
-from holdfast.events.sentences import describe
+from holdfast.events.sentences import describe, seconds, sentence
 from holdfast.events.standings import GroupState, NodeState, VolumeState
 from holdfast.events.system import NotificationFailed, NotificationSent
 
@@ -68,17 +69,47 @@ def explain(record: Iterable[Envelope], wanted: str | None) -> Incident:
     return of_group(found, wanted) if wanted is not None and wanted in concerned else found
 
 
-def show(found: Incident, console: Console) -> None:
-    """Print the incident: heading, tree, timeline."""
+class Standing(msgspec.Struct, frozen=True):
+    """What the rest of the record says of an incident's groups."""
+
+    outages: dict[str, float] = {}
+    """Seconds by group, of those that serve again."""
+    waiting: list[GroupState] = []
+    """The groups that wait for a person now."""
+
+
+def standing(record: Iterable[Envelope], found: Incident) -> Standing:
+    """The outages of the incident, and what a person has to do for its groups now."""
+    groups = {group_of(step.envelope, step.data) for step in found.steps()}
+    outages: dict[str, float] = {}
+    latest: dict[str, GroupState] = {}
+    for envelope in sorted((one for one in record if one.type in BESIDE), key=lambda e: e.time):
+        match read(envelope):
+            case GroupState() as state if state.group in groups:
+                latest[state.group] = state
+            case IncidentResolved() as end if end.group in groups and end.key == found.id:
+                outages[end.group] = outages.get(end.group, 0.0) + end.lasted
+            case _:
+                pass
+    return Standing(outages, [state for state in latest.values() if state.command])
+
+
+def show(found: Incident, console: Console, now: Standing | None = None) -> None:
+    """Print the incident: heading, tree, timeline, and what is left to do."""
     width = max(MIN_WIDTH, min(console.width, MAX_WIDTH))
     console.print(_heading(found), width=width)
     console.print(_tree(found), width=width)
     lines = timeline.timelines(found)
     if lines:
         console.print(timeline.render(lines, width), width=width)
+    for group, lasted in now.outages.items() if now else ():
+        console.print(Text(f"\nOutage of {group}: {seconds(lasted)}", "bold"), width=width)
+    for state in now.waiting if now else ():
+        text = Text.assemble(("\ncritical: ", "bold red"), sentence(state, ""))
+        console.print(text.append(f"\n    {state.command}", "bold"), width=width)
 
 
-def to_json(found: Incident) -> dict[str, Any]:
+def to_json(found: Incident, now: Standing | None = None) -> dict[str, Any]:
     """The same for programs: envelopes as they are, nested by cause, plus the sentences."""
     return {
         "incident": found.id,
@@ -87,6 +118,11 @@ def to_json(found: Incident) -> dict[str, Any]:
         "roots": [_node(step) for step in found.roots],
         "elsewhere": {key: _plain(envelope) for key, envelope in found.elsewhere.items()},
         "timelines": timeline.to_json(timeline.timelines(found)),
+        "outages": now.outages if now else {},
+        "critical": [
+            {"text": sentence(state, ""), "command": state.command}
+            for state in (now.waiting if now else ())
+        ],
     }
 
 

@@ -216,6 +216,8 @@ class GroupView(msgspec.Struct, frozen=True):
     """When the need for the decision now being stored arose."""
     decide_took: float = 0.0
     """Seconds from there until it was stored: the phase `decide` of the account of time."""
+    store_took: float = 0.0
+    """Seconds that storing a later phase took; they count as part of that phase."""
     ordered_at: float = 0.0
     order: Trail | None = None
     """The order_sent event of the current phase."""

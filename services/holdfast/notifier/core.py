@@ -33,6 +33,7 @@ NOTABLE = frozenset(
         "move_failed",
         "group_held",
         "quarantine_began",
+        "recovery_started",
         "recovery_succeeded",
         "recovery_exhausted",
         "role_command_failed",
@@ -41,8 +42,6 @@ NOTABLE = frozenset(
         "volume_refused",
         "volume_member_lost",
         "volume_member_joined",
-        "volume_frozen",
-        "volume_thawed",
         "volume_loss_accepted",
         "volume_disk_failed",
         "volume_data_path_ended",
@@ -63,6 +62,8 @@ _BELOW = frozenset({Layer.HARDWARE, Layer.HYPERVISOR, Layer.STORAGE})
 _SERVICES = frozenset({"vote", "voters", "monitor"})
 """A voter that is silent, a place that votes among others than its cluster file names, a node of
 which only the hands beat."""
+_SPACE = frozenset({"disk", "filesystem"})
+"""Probes that say `degraded` of a file system that is nearly full."""
 _NAMES = frozenset(event_name(cls) for cls in event_types().values())
 
 
@@ -145,6 +146,8 @@ def _serious(data: EventData) -> bool:
     match data:
         case HealthSignal():
             if data.probe == REDUNDANCY_PROBE:
+                return True
+            if data.probe in _SPACE and data.state is Health.DEGRADED:
                 return True
             if data.probe.startswith(PATH_PROBE):
                 return data.state is Health.DEGRADED

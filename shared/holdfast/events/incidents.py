@@ -17,7 +17,7 @@ Key = Annotated[
 class _Incident(EventData, frozen=True, kw_only=True):
     group: GroupName
     key: Key
-    since: Annotated[WallTime, Meta(description="when its first signal was seen")]
+    since: Annotated[WallTime, Meta(description="the last sign of life, or the first signal")]
     state: Annotated[GroupStanding, Meta(description="the group's current state")]
     node: NodeName | None
     severity: Annotated[
@@ -44,7 +44,7 @@ class IncidentResolved(EventData, frozen=True, kw_only=True):
 
     group: GroupName
     key: Key
-    since: Annotated[WallTime, Meta(description="when its first signal was seen")]
+    since: Annotated[WallTime, Meta(description="the last sign of life, or the first signal")]
     state: Annotated[GroupStanding, Meta(description="the group's current state")]
     node: NodeName | None
-    lasted: Seconds
+    lasted: Annotated[Seconds, Meta(description="the outage: from `since` until it served again")]

@@ -8,6 +8,7 @@ from holdfast.events.health import HealthSignal
 from holdfast.events.incidents import IncidentOpened, IncidentUpdated
 from holdfast.events.ownership import FenceFinished, GroupHeld
 from holdfast.events.registry import EventData, event_name
+from holdfast.events.standings import VolumeState
 from holdfast.events.system import ChannelState
 
 Severity = Literal["info", "warning", "critical"]
@@ -23,7 +24,6 @@ CRITICAL = frozenset(
         "move_failed",
         "recovery_exhausted",
         "volume_disk_failed",
-        "volume_frozen",
     }
 )
 """A service is down, or about to be."""
@@ -71,8 +71,10 @@ def severity(data: EventData) -> Severity:
             return "info" if data.works else "warning"
         case ResourceStopped(killed=True):
             return "warning"
-        case GroupHeld(ordered=True):
+        case GroupHeld(ordered=True) | GroupHeld(passing=True):
             return "info"
+        case VolumeState(blocked=True):
+            return "critical"
         case IncidentOpened() | IncidentUpdated():
             return data.severity
     name = event_name(data)

@@ -97,3 +97,4 @@ class VolumeState(EventData, frozen=True, kw_only=True):
     behind: Annotated[list[NodeName], Meta(max_length=15)] = []
     since: Since
     reason: Reason = ""
+    blocked: Annotated[bool, Meta(description="it has been frozen for 10 s or more")] = False

@@ -93,7 +93,10 @@ class VolumeMemberJoined(_Replicated, frozen=True, kw_only=True):
 
 @event("volume_frozen")
 class VolumeFrozen(_Replicated, frozen=True, kw_only=True):
-    """Writes are blocked: a member is missing, and its loss is not recorded yet."""
+    """Writes are blocked: a member is missing, and its loss is not recorded yet.
+
+    Every promotion begins like this. If it lasts, `volume_state` says `blocked`.
+    """
 
     members: Nodes
 

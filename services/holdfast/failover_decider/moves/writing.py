@@ -125,7 +125,7 @@ def spent(view: GroupView, phase: str, now: float) -> dict[str, float]:
     before = dict(intent.spent) if intent else {}
     if view.decide_took:
         before["decide"] = round(view.decide_took, 4)
-    before[phase] = round(before.get(phase, 0.0) + now - view.phase_since, 4)
+    before[phase] = round(before.get(phase, 0.0) + view.store_took + now - view.phase_since, 4)
     return before
 
 
@@ -172,6 +172,7 @@ def _decide(turn: Turn, view: GroupView, decision: Decision) -> None:
         failure=decision.failure[:1000],
         origin=record.owner if decision.kind in ORDERLY else None,
         by_file=decision.by_file or _by_file_still(record, decision),
+        unplanned=decision.unplanned,
         wish=decision.wish or _wish_still(record, decision),
         spent={"suspect": round(decision.suspected_for, 4)} if decision.suspected_for else {},
     )
@@ -256,6 +257,7 @@ def _adopt(turn: Turn, view: GroupView, record: OwnershipRecord, revision: int) 
         confirmed=True,
         phase_since=turn.now,
         decide_took=turn.now - view.deciding_since if view.deciding_since else 0.0,
+        store_took=0.0 if view.deciding_since else turn.now - view.writing_since,
         changed=changed,
         moved_at=view.moved_at,
     )
@@ -273,6 +275,7 @@ def _adopt(turn: Turn, view: GroupView, record: OwnershipRecord, revision: int) 
                 epoch=record.epoch,
                 reason=cures.explained(record.reason, cure),
                 ordered=record.ordered_down,
+                passing=cures.passing(turn.state, fresh, turn.now),
                 command=cures.command(cure),
             )
             turn.emit(held, group_entity(view.group), changed)

@@ -10,7 +10,7 @@ import msgspec
 from holdfast.events.policies import Scope
 from holdfast.failover_decider.fencing import proofs, watchdog
 from holdfast.failover_decider.liveness import boots
-from holdfast.failover_decider.liveness.patience import booting, silent_past_ttl
+from holdfast.failover_decider.liveness.patience import booting, may_be_booting, silent_past_ttl
 from holdfast.failover_decider.operators import maintenance
 from holdfast.failover_decider.placement import constraints, copies
 from holdfast.failover_decider.placement.placement import (
@@ -66,6 +66,11 @@ def explained(reason: str, cure: Cure | None) -> str:
     return "; ".join(filter(None, [reason[: MAX_REASON - len(words) - 2], words]))
 
 
+def refuses(view: GroupView) -> bool:
+    """Whether the group's last refusal says that nothing can be done for it."""
+    return bool(view.refused[0]) and not view.refused[0].startswith(_NOT_WAITING)
+
+
 def of_refusal(state: State, view: GroupView, rule: str, now: float) -> Cure | None:
     """What a person has to do about a group for which `rule` refuses now."""
     if rule.startswith(_NOT_WAITING):
@@ -75,8 +80,7 @@ def of_refusal(state: State, view: GroupView, rule: str, now: float) -> Cure | N
 
 def of_group(state: State, view: GroupView, now: float) -> Cure | None:
     """What a person has to do for a group; None if it runs, is on its way, or is to be down."""
-    record, rule = view.record, view.refused[0]
-    rule = "" if rule.startswith(_NOT_WAITING) else rule
+    record, rule = view.record, view.refused[0] if refuses(view) else ""
     if state.buckets_lost or (rule == "record_not_stored" and view.writing is not None):
         return _RECORDS
     if view.writing is not None:
@@ -96,6 +100,14 @@ def of_group(state: State, view: GroupView, now: float) -> Cure | None:
     if record.phase != Phase.ACTIVE or not rule or maintenance.over(state, view):
         return None
     return _at_owner(state, view, owner, rule, now)
+
+
+def passing(state: State, view: GroupView, now: float) -> bool:
+    """Whether a held group only waits for required groups that need no person either."""
+    record = view.record
+    if record.phase != Phase.HELD or record.owner is not None or record.ordered_down:
+        return False
+    return bool(constraints.missing(state, view.group)) and of_group(state, view, now) is None
 
 
 def of_mark(mark: Mark) -> Cure | None:
@@ -143,14 +155,17 @@ def _owner_silent(
         return Cure(lead, f"holdfast fence confirm {owner.node}") if kept else None
     if rule in ("", "in_maintenance") or not silent_past_ttl(state, suspicion, now):
         return None
-    if rule == "nothing_to_gain":
-        nowhere = choose(state, view.group, now, []).target is None
-        return _nowhere(state, view.group, now) if nowhere else None
+    if rule in ("mass_fencing", "nothing_to_gain") and suspicion.allowed:
+        return None
+    allow = Cure(f"to have {owner.node} switched off, run", f"holdfast fence allow {owner.node}")
     if rule == "mass_fencing":
-        allow = Cure(
-            f"to have {owner.node} switched off, run", f"holdfast fence allow {owner.node}"
-        )
-        return None if suspicion.allowed else allow
+        return allow
+    if rule == "nothing_to_gain":
+        if choose(state, view.group, now, []).target is not None:
+            return None
+        # A loss can be accepted only when the owner is off.
+        cure = _nowhere(state, view.group, now)
+        return allow if command(cure).endswith("--accept-loss") else cure
     if watchdog.armed(state, owner) and not suspicion.hands_only:
         return None  # the watchdog's proof follows
     if view.record.phase == Phase.ACTIVE and maintenance.over(state, view):
@@ -211,14 +226,20 @@ def _nowhere(state: State, group: str, now: float) -> Cure | None:
     """No node may run the group. What loses no data comes first."""
     nodes = [state.nodes[name] for name in state.cluster.groups[group].nodes]
     living = [node for node in nodes if alive(state, node, now)]
-    if any(booting(node, now) or boots.awaited(state, node, now) for node in nodes):
-        return None
+    for node in nodes:
+        if booting(node, now) or boots.awaited(state, node, now):
+            return None
+        if node not in living and may_be_booting(state, node, now):
+            return None
     for node in living:
         mark = marked(state, "maintenance", Scope.NODE, node.node)
         if mark is not None and copies.forbid(state, group, node) is None:
             end = "node ready" if mark.drained else "maintenance off --node"
             return Cure(f"to let it run on {node.node}, run", f"holdfast {end} {node.node}")
-    for node in living:
+    # A living node that has not reported on its copy yet may have all writes.
+    volumes = [name for name, _ in copies.volumes(state, group)]
+    known = all(node.copy(name) for node in living for name in volumes)
+    for node in living if known else ():
         if why_not(state, group, node.node, now).endswith(copies.NEEDS_ACCEPTANCE):
             return Cure(
                 "bring back a node whose copy is in sync; or, to lose the writes that the copy on "

@@ -47,17 +47,19 @@ def start_stopped(state: State, view: GroupView, now: float) -> Verdict:
         return None
     tried = record.intent.tried if record.phase == Phase.HELD and record.intent else []
     waited = now - state.leading_since >= WAIT_FOR_PREFERRED
+    # The nodes first look for what runs of a new group, and its volumes are being made.
+    overdue = waited and (record.epoch > 0 or now - state.configured_at >= WAIT_FOR_PREFERRED)
     missing = constraints.missing(state, view.group)
     if missing:
-        return _requires(state, record.phase, missing) if waited else None
+        return _requires(state, record.phase, missing) if overdue else None
     running = claims.runs_somewhere(state, view, now)
     if running:
-        return _runs(running, state.election) if waited and state.election else None
+        return _runs(running, state.election) if overdue and state.election else None
     choice = choose(state, view.group, now, tried)
     if choice.target is None:
         if tried:
             return again.tried_again(state, view, now, view.changed, Phase.STARTING)
-        if waited and record.phase == Phase.STOPPED and state.election is not None:
+        if overdue and record.phase == Phase.STOPPED and state.election is not None:
             return nowhere("start_stopped", choice, state.election)
         return None
     if record.epoch == 0 and not waited and _may_find_better(state, view.group, choice.target):
@@ -261,7 +263,7 @@ def _start_again(state: State, view: GroupView, now: float, rule: str, after: Tr
     choice = choose(state, view.group, now, [])
     if choice.target is None:
         return nowhere(rule, choice, after)
-    return chosen(rule, MoveKind.START, Phase.STARTING, choice, after)
+    return replace(chosen(rule, MoveKind.START, Phase.STARTING, choice, after), unplanned=True)
 
 
 def _emptied(

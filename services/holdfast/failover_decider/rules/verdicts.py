@@ -39,6 +39,8 @@ class Decision(msgspec.Struct, frozen=True):
     """Of a stop: it is one only as long as the cluster file has the group disabled."""
     wish: str = ""
     """Why an operator wants it."""
+    unplanned: bool = False
+    """Of a start: the group ran, and nobody asked for it to stop."""
     again: bool = False
     """Every node was tried before, in vain."""
 

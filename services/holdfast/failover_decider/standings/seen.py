@@ -15,7 +15,7 @@ from holdfast.failover_decider.operators.status import life
 from holdfast.failover_decider.placement.placement import alive
 from holdfast.failover_decider.rules import cures
 from holdfast.failover_decider.state import GroupView, NodeView, State, Trail
-from holdfast.ownership import Phase
+from holdfast.ownership import Intent, Phase
 from holdfast.structs import replace
 from holdfast.wire.volumes import VolumePulse
 
@@ -43,6 +43,10 @@ class SeenGroup(msgspec.Struct, frozen=True):
     """What a person has to type for it."""
     steady: bool = False
     """It has served for a while."""
+    silent_for: float = 0.0
+    """Seconds between its node's last sign of life and the signal that began `after`."""
+    serves_by: str = ""
+    """The event with which it became active, if known; its id tells the time."""
     after: Trail | None = None
 
     @property
@@ -74,6 +78,8 @@ class SeenVolume(msgspec.Struct, frozen=True):
     epoch: int
     in_sync: list[str]
     behind: list[str]
+    blocked: bool = False
+    """It has been frozen for a while."""
     after: Trail | None = None
 
     @property
@@ -114,6 +120,8 @@ def _with_cure(state: State, view: GroupView, one: SeenGroup, now: float) -> See
     """What waits for a person is an incident unless it serves; announced work is none."""
     cure = cures.of_group(state, view, now)
     if cure is None:
+        if cures.passing(state, view, now):
+            return replace(one, state="starting", unwanted=_forced(view.record.intent))
         planned = view.record.phase == Phase.ACTIVE and maintenance.over(state, view) is not None
         return replace(one, unwanted=False) if planned else one
     refused = view.refused[1]
@@ -133,20 +141,27 @@ def _group(state: State, view: GroupView) -> SeenGroup | None:
         return _owned(state, view)
     if record.epoch == 0 and record.phase == Phase.STOPPED:
         return None
+    if record.phase == Phase.HELD and view.writing is not None:
+        return None  # why it is held is outdated, and what follows is being stored
     after = view.changed or (Trail(intent.incident, intent.cause) if intent else None)
     standing = _PHASES[record.phase]
     if record.ordered_down and record.phase == Phase.HELD:
         standing = "stopped"
-    moved = intent is not None and (intent.kind in FORCED or bool(intent.tried))
     return SeenGroup(
         group=view.group,
         state=standing,
         node=record.owner,
         epoch=record.epoch,
         reason=record.reason or (intent.failure if intent else ""),
-        unwanted=not record.ordered_down and (record.phase == Phase.HELD or moved),
+        unwanted=not record.ordered_down and (record.phase == Phase.HELD or _forced(intent)),
+        silent_for=intent.spent.get("suspect", 0.0) if intent else 0.0,
         after=after,
     )
+
+
+def _forced(intent: Intent | None) -> bool:
+    """Whether a failure is the reason for the move, or for its going on."""
+    return intent is not None and (intent.kind in FORCED or intent.unplanned or bool(intent.tried))
 
 
 def _owned(state: State, view: GroupView) -> SeenGroup | None:
@@ -159,18 +174,22 @@ def _owned(state: State, view: GroupView) -> SeenGroup | None:
         return None
     if owner.suspicion is not None:
         silent = f"{owner.node} is silent"
-        return _of_owner(view, "unknown", silent, unwanted=False, after=owner.suspicion.trail)
+        unknown = _of_owner(view, "unknown", silent, unwanted=False, after=owner.suspicion.trail)
+        return replace(unknown, silent_for=owner.suspicion.raised - owner.suspicion.since)
     after = Trail(report.incident, report.event) if report.incident and report.event else None
     match report.state:
         case "active":
-            return _of_owner(view, "active", "", unwanted=False, after=view.changed or after)
+            active = _of_owner(view, "active", "", unwanted=False, after=view.changed or after)
+            # UUIDv7s sort by time: the later of the move's end and a local restart's.
+            ends = [view.changed.cause if view.changed else "", report.event or ""]
+            return replace(active, serves_by=max(ends))
         case "starting":  # the confirmation of the start has overtaken the owner's next pulse
             return _of_owner(view, "starting", "", unwanted=False, after=after)
         case "unknown":
             return _of_owner(view, "unknown", report.reason, unwanted=False, after=after)
         case "stopped" | "stopping" if leaves(owner):
             return _of_owner(view, "stopping", owner_leaves(owner), unwanted=False, after=after)
-        case "stopped" | "failed" if view.refused[0]:  # what can be done is decided: nothing
+        case "stopped" | "failed" if cures.refuses(view):  # what can be done is decided: nothing
             reason = "; ".join(filter(None, [report.reason, view.refused[1]]))
             return _of_owner(view, "down", reason, unwanted=True, after=after)
         case "stopped" | "failed":

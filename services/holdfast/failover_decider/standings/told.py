@@ -6,6 +6,7 @@ whoever leads by then and whatever brought it back.
 """
 
 from collections.abc import Iterator
+from datetime import timedelta
 
 import msgspec
 
@@ -38,7 +39,7 @@ def tell(
     match seen:
         case SeenGroup():
             since = _since(seen, last, now)
-            open_, told = _incident(seen, incident, now, fresh, since)
+            open_, told = _incident(seen, incident, _began(seen, last, now), fresh, since)
             if told is not None:
                 yield Told(told, seen.after, f"incident/{seen.group}")
             state: EventData = GroupState(
@@ -62,6 +63,8 @@ def tell(
                 in_sync=seen.in_sync,
                 behind=seen.behind,
                 since=now,
+                reason="writes are blocked: see `holdfast status`" if seen.blocked else "",
+                blocked=seen.blocked,
             )
     if not _repeats(state, last):
         yield Told(state, seen.after, seen.entity)
@@ -88,17 +91,24 @@ def _since(seen: SeenGroup, last: EventData | None, now: str) -> str:
     """Since when the group stands as it does."""
     if not isinstance(last, GroupState):
         return now
-    same = (last.state, last.node, last.epoch) == (seen.state, seen.node, seen.epoch)
-    return last.since if same else now
+    if (last.state, last.node, last.epoch) == (seen.state, seen.node, seen.epoch):
+        return last.since
+    if seen.state == "unknown" and seen.silent_for:
+        return _began(seen, None, now)
+    served = _time_of(seen.serves_by)
+    return served if served and served > last.since else now
 
 
 def _incident(
-    seen: SeenGroup, told: EventData | None, now: str, fresh: str, since: str
+    seen: SeenGroup, told: EventData | None, began: str, fresh: str, since: str
 ) -> tuple[str | None, EventData | None]:
-    """The key of the open incident, and what there is to tell of it. `since`: it stands so."""
+    """The key of the open incident, and what there is to tell of it.
+
+    `began`: when an outage began that opens one now. `since`: since when the group stands so.
+    """
     last = told if isinstance(told, OpenIncident) else None
     if seen.unwanted:
-        return _goes_wrong(seen, last, now, fresh)
+        return _goes_wrong(seen, last, began, fresh)
     if last is None:
         return None, None
     if seen.state != "stopped" and not seen.steady:
@@ -115,7 +125,7 @@ def _incident(
 
 
 def _goes_wrong(
-    seen: SeenGroup, last: OpenIncident | None, now: str, fresh: str
+    seen: SeenGroup, last: OpenIncident | None, began: str, fresh: str
 ) -> tuple[str, EventData | None]:
     if last is not None and (last.state, last.node, last.reason) == (
         seen.state,
@@ -128,7 +138,7 @@ def _goes_wrong(
     return key, kind(
         group=seen.group,
         key=key,
-        since=last.since if last else _began(key, now),
+        since=last.since if last else began,
         state=seen.state,
         node=seen.node,
         severity="critical" if seen.state == "down" or seen.command else "warning",
@@ -137,9 +147,24 @@ def _goes_wrong(
     )
 
 
-def _began(key: str, now: str) -> str:
-    made = moment(key)
-    return made.isoformat(timespec="milliseconds").replace("+00:00", "Z") if made else now
+def _began(seen: SeenGroup, last: EventData | None, now: str) -> str:
+    """The group's last sign of life: that of its silent node, or else the first signal."""
+    if isinstance(last, GroupState) and last.state in ("unknown", "stopping", "starting"):
+        return last.since
+    signal = _time_of(seen.after.incident, seen.silent_for) if seen.after else ""
+    if isinstance(last, GroupState) and signal < last.since and not seen.silent_for:
+        return now  # not a signal, but an old event such as the one that greeted its node
+    return signal or now
+
+
+def _time_of(event: str, less: float = 0.0) -> str:
+    """When an event was made, less so many seconds; empty if its id does not tell."""
+    made = moment(event)
+    if made is None:
+        return ""
+    return (
+        (made - timedelta(seconds=less)).isoformat(timespec="microseconds").replace("+00:00", "Z")
+    )
 
 
 def _repeats(state: EventData, last: EventData | None) -> bool:

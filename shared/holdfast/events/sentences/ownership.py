@@ -98,4 +98,6 @@ def _(data: ownership.MoveFailed) -> str:
 def _(data: ownership.GroupHeld) -> str:
     if data.ordered:
         return f"{data.group} is stopped, as ordered: {data.reason}"
+    if data.passing:
+        return f"{data.group} waits: {data.reason}"
     return f"{data.group} stays down: {data.reason}"

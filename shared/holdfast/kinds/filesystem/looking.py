@@ -28,6 +28,8 @@ class Answer(IntEnum):
     THERE = 0
     FAILED = 1
     UNCLEAR = 2
+    FULL = 3
+    """Only of `look`: it works, but has no room left."""
     GONE = 7
 
 
@@ -75,7 +77,19 @@ def look(task: Task) -> tuple[Answer, str]:
     if writable and (why := _unwritable(there)):
         return Answer.FAILED, f"{task.mountpoint} takes no writes: {why}"
     free = about.f_bavail * about.f_frsize
+    if writable and (lack := full(about)):
+        return Answer.FULL, f"{task.mountpoint} is full: {lack}"
     return Answer.THERE, f"mounted, {free / 2**30:.1f} GiB free"
+
+
+def full(about: os.statvfs_result) -> str:
+    """What has run out; empty if nothing. One percent of a very large disk is still room. Pure."""
+    free = about.f_bavail * about.f_frsize
+    if 100 * about.f_bavail < about.f_blocks and free < 2**30:
+        return f"{free / 2**20:.1f} MiB free"
+    if 100 * about.f_favail < about.f_files and about.f_favail < 1000:
+        return f"{about.f_favail} inodes free"
+    return ""
 
 
 def _read(disk: str) -> None:

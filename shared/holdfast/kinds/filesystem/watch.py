@@ -29,6 +29,7 @@ HANGS = 30.0
 _HEALTH: dict[int, Health] = {
     Answer.THERE: Health.OK,
     Answer.FAILED: Health.FAILED,
+    Answer.FULL: Health.DEGRADED,
     Answer.GONE: Health.FAILED,
 }
 
