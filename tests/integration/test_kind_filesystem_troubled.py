@@ -188,10 +188,10 @@ def test_a_file_system_that_the_kernel_has_shut_down_has_failed(tmp_path, type, 
         stopped(task, tmp_path)
 
 
-def test_a_full_file_system_has_not_failed(task):
+def test_a_full_file_system_is_reported_and_has_not_failed(task):
     with pytest.raises(OSError, match=os.strerror(errno.ENOSPC)):
         Path(task.mountpoint, "all").write_bytes(bytes(16 << 20))
-    assert looking.look(task)[0] is Answer.THERE
+    assert looking.look(task)[0] is Answer.FULL
 
 
 def test_without_nameless_files_only_the_access_time_is_written(task):

@@ -19,6 +19,8 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
 from holdfast.bus.streams import ensure_streams
 from holdfast.config.model import LogChannel, WebhookChannel
+from holdfast.console.channels import NO_NOTIFIER, look
+from holdfast.console.permissions import inbox
 from holdfast.events import Envelope, Health, Layer, decode_data, encode_envelope, event_types
 from holdfast.events.examples import examples, record
 from holdfast.events.health import HealthSignal
@@ -54,6 +56,7 @@ ACKS_TO_COME = "feature_flags { js_ack_fc_v2: true }"
 @pytest.fixture
 def server(make_nats: MakeServers, tmp_path: Path, request: pytest.FixtureRequest) -> NatsServer:
     users = ["notifier@alpha", "notifier@beta", "failover_decider@alpha", "monitor@alpha"]
+    users.append("operator")
     extra = f"{authorization(users, tmp_path)}\n{getattr(request, 'param', '')}"
     return make_nats(["alpha"], extra)[0]
 
@@ -63,8 +66,7 @@ async def bus_as(server: NatsServer, tmp_path: Path) -> AsyncIterator[Callable[[
     made: list[Bus] = []
 
     async def connect(user: str) -> Bus:
-        inbox = f"_INBOX_{user.replace('@', '_')}"
-        bus = Bus([server.url], name=user, inbox=inbox, seed=tmp_path / f"{user}.nk")
+        bus = Bus([server.url], name=user, inbox=inbox(user), seed=tmp_path / f"{user}.nk")
         made.append(bus)
         await bus.connect()
         return bus
@@ -159,6 +161,24 @@ async def test_waits_for_the_stream_then_tells_every_channel_of_what_is_notable_
     assert [line["id"] for line in lines] == [e.id for e in NOTABLE]
     assert "beta is suspected: silent for 1.50 s" in [line["text"] for line in lines]
     assert all(isinstance(data, NotificationSent) and data.about == e.id for data, e in reports)
+
+
+async def test_status_fails_while_no_notifier_takes_events(
+    bus_as: Callable[[str], Any], tmp_path: Path
+) -> None:
+    bus, operator = await bus_as("notifier@alpha"), await bus_as("operator")
+    await ensure_streams(await bus_as("failover_decider@alpha"), 1)
+
+    async def wrong(*names: str) -> list[str]:
+        _, found = await look(operator, names)
+        return [one.text for one in found if one.wrong]
+
+    assert await wrong() == [], "no channel is a hint"
+    log = delivery(tmp_path, "log", LogChannel(path=str(tmp_path / "notes")), Reports())
+    async with running(bus, [log]):
+        assert await wrong("log") == []
+        await bus.close()
+        assert await wrong("log") == [NO_NOTIFIER]
 
 
 async def test_replayed_and_redelivered_events_are_not_told_again(

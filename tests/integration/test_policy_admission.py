@@ -62,7 +62,7 @@ async def test_a_group_that_breaks_n_plus_1_waits_until_it_does_not(
     assert code == 1
     (second,) = [group for group in status["groups"] if group["group"] == "second"]
     assert (second["owner"], second["epoch"]) == (None, 0)
-    assert second["reason"] == refused.data["reason"]
+    assert second["reason"].startswith(refused.data["reason"])
     assert status["unbearable"] == [], "what runs could bear any loss"
 
     began = wall_time()

@@ -71,7 +71,10 @@ async def test_a_lost_hosts_groups_go_where_their_policies_allow(hosts: PolicyCl
         assert await asyncio.to_thread(ledger.wait_acknowledged, WRITES, WRITES_WITHIN)
     kept_apart = await hosts.is_held("left", because="it must run apart from right, which is there")
     full = await hosts.is_held("big", because="of its capacity of 64 only [0-9]+ is free")
-    assert full.endswith("and it takes 32")
+    assert full.endswith(
+        "and it takes 32; it starts by itself once a node may run it; to see what each lacks, "
+        "run `holdfast try big`"
+    )
 
     serves = await hosts.seen("ownership_changed", since=began, group="db", phase="active")
     ordered = await hosts.seen("order_sent", since=began, group="app", node="beta", action="start")

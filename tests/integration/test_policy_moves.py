@@ -67,6 +67,12 @@ async def test_a_switchover_to_a_host_that_cannot_start_it_is_rolled_back(
         assert code == 0
         assert ENDED in " ".join(why.split())
 
+        code, status = await moving.command("status")
+        assert code == 1
+        assert "holdfast group clear ledger" in [one["command"] for one in status["critical"]]
+        _, tried = await run(moving.holdfast("try", "ledger", "--json"), timeout=60)
+        assert f"its last start on {target} failed" in tried
+
         moving.broken(target).unlink()
         code, said = await moving.command("switchover", "ledger", "--to", target)
         assert code == 0, said
@@ -83,7 +89,8 @@ async def test_a_group_that_dies_again_and_again_is_quarantined_until_an_operato
     moving.kill_process_of("restless")
     quarantined = await moving.seen("quarantine_began", since=began, name="restless", timeout=60)
     assert quarantined.data["scope"] == "group"
-    assert quarantined.data["reason"] == f"it moved {MOVES} times within 3600 s (`max_moves`)"
+    assert quarantined.data["reason"].startswith(f"it moved {MOVES} times within 3600 s")
+    assert quarantined.data["command"] == "holdfast group clear restless"
     assert quarantined.data["lasts"] is None
     for node in HOSTS:
         await moving.seen("recovery_started", since=began, group="restless", node=node)
