@@ -5,6 +5,7 @@ import pytest
 from holdfast.events.fields import Health
 from holdfast.events.health import HealthSignal
 from holdfast.events.ownership import DecisionMade, FenceStarted, OrderSent
+from holdfast.events.severity import severity
 from holdfast.failover_decider.operators.status import status
 from holdfast.ownership import Phase
 from tests.support.decider_world import TIMING, World, cluster
@@ -168,6 +169,9 @@ def test_the_one_that_is_left_waits_for_an_operator_who_is_told_so():
 
     assert alpha().boot == "boot-alpha-1"
     assert any("holdfast fence confirm alpha" in one.reason for one in alpha().signals)
+    assert [one.command for one in alarms(world)] == ["", "holdfast fence confirm alpha"]
+    assert {severity(one) for one in alarms(world)} == {"critical"}
+    assert alpha().command == "holdfast fence confirm alpha"
     world.vouch("confirm", "alpha")
     world.run(20.0)
     assert (alpha().boot, alpha().state) == ("boot-alpha-1-copy", "alive")

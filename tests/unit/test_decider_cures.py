@@ -113,6 +113,22 @@ def standby_does_not_start(world: Telling) -> None:
     world.run(20.0)
 
 
+def only_the_copy_is_left(world: Telling) -> None:
+    world.clone("alpha")
+    world.run(5.0)
+    world.kill("alpha")
+
+
+def standby_does_not_start_after_a_reboot(world: Telling) -> None:
+    """The loss of redundancy is then on record already, without a command."""
+    world.kill("beta")
+    world.run(20.0)
+    world.boot("beta")
+    while status(leader(world), world.now).unbearable:
+        world.run(0.1)
+    standby_does_not_start(world)
+
+
 def nothing(_: Telling) -> None:
     pass
 
@@ -134,6 +150,8 @@ def nothing(_: Telling) -> None:
             "holdfast group clear g0",
         ),
         ({}, standby_does_not_start, 5, starts_again, "holdfast group clear g0"),
+        ({}, standby_does_not_start_after_a_reboot, 5, starts_again, "holdfast group clear g0"),
+        ({"device": False}, only_the_copy_is_left, 20, nothing, "holdfast fence confirm alpha"),
     ],
 )
 def test_status_and_the_notification_name_the_command_that_cures_it(

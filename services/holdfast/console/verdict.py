@@ -71,7 +71,10 @@ def findings(reply: StatusReply) -> Iterator[Finding]:
             wrong = (applied or bool(node.configuration_problem)) and not announced
             yield Finding(_configured(node, reply.configuration), wrong)
         for found in _node(node, dead):
-            yield replace(found, wrong=found.wrong and not announced)
+            if node.command and f"`{node.command}`" in found.text:
+                yield replace(found, command=node.command)
+            else:
+                yield replace(found, wrong=found.wrong and not announced)
     for group in reply.groups:
         announced = everywhere or group.group in groups or group.owner in left_alone
         for found in _group(group):

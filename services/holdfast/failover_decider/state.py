@@ -117,6 +117,8 @@ class Newcomer(msgspec.Struct, frozen=True):
     """When a majority had given the known boot's lease away, to this one or to nobody."""
     said: Trail | None = None
     """The alarm about the two."""
+    command: str = ""
+    """What that alarm asked a person to type."""
 
 
 class NodeView(msgspec.Struct, frozen=True):
@@ -300,6 +302,8 @@ class Redundancy(msgspec.Struct, frozen=True):
     """Since when these are the nodes."""
     said: dict[str, Trail] = msgspec.field(default_factory=dict)
     """The signals about them, by node."""
+    commands: dict[str, str] = msgspec.field(default_factory=dict)
+    """What those signals asked a person to type."""
 
 
 class State(msgspec.Struct, frozen=True):

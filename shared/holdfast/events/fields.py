@@ -11,6 +11,8 @@ CHECK_PROBES = ("tcp-", "http-", "command-")
 READINESS_PROBE = "readiness"
 """Whether a node could run a group that is stopped there."""
 CERTIFICATES_PROBE = "certificates"
+TWINS_PROBE = "boots"
+"""Whether two machines run under the name of one node."""
 REDUNDANCY_PROBE = "redundancy"
 """Whether the cluster could survive the loss of a node."""
 

@@ -2,7 +2,7 @@
 
 from typing import Literal
 
-from holdfast.events.fields import Health
+from holdfast.events.fields import TWINS_PROBE, Health
 from holdfast.events.hands import ResourceStopped
 from holdfast.events.health import HealthSignal
 from holdfast.events.incidents import IncidentOpened, IncidentUpdated
@@ -63,6 +63,8 @@ def severity(data: EventData) -> Severity:
     if command(data):
         return "critical"
     match data:
+        case HealthSignal(state=Health.FAILED) if data.probe == TWINS_PROBE:
+            return "critical"  # a person has to shut one of them down
         case HealthSignal():
             return "info" if data.state is Health.OK else "warning"
         case FenceFinished():

@@ -37,6 +37,8 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     configuration: int = 0
     """The one that its recovery uses; 0: the file of its place."""
     configuration_problem: Reason = ""
+    command: Command = ""
+    """What a person has to type for a machine that waits under its name."""
 
 
 class GroupStatus(msgspec.Struct, frozen=True, kw_only=True):

@@ -4,14 +4,15 @@ A copy of a host, a backup or a snapshot of it, was booted beside the original. 
 newcomer out, whoever was there first.
 """
 
-from holdfast.events.fields import Health, Layer, node_entity
+from holdfast.events.fields import TWINS_PROBE, Health, Layer, node_entity
 from holdfast.events.health import HealthSignal
+from holdfast.failover_decider.rules import cures
 from holdfast.failover_decider.state import Newcomer, NodeView, State, Trail
 from holdfast.failover_decider.turn import Turn
 from holdfast.structs import replace
 from holdfast.wire import SignalSummary
 
-PROBE = "boots"
+PROBE = TWINS_PROBE
 GONE_AFTER = 30.0
 """Seconds of silence after which a newcomer is taken to be gone."""
 
@@ -28,6 +29,17 @@ def on_tick(turn: Turn) -> None:
         elif newcomer.beside and newcomer.said is None and turn.state.leading:
             said = _signal(turn, view.node, newcomer, Health.FAILED, _reason(view, newcomer), None)
             turn.set_node(replace(view, newcomer=replace(newcomer, said=said)))
+        elif turn.state.leading and newcomer.said is not None and not newcomer.command:
+            _say_left_alone(turn, view, newcomer)
+
+
+def _say_left_alone(turn: Turn, view: NodeView, newcomer: Newcomer) -> None:
+    """Once the first is silent for good, only an operator lets the second one in."""
+    cure = cures.of_node(turn.state, view, turn.now)
+    if cure is not None and view.suspicion is not None:
+        reason = cures.explained(_left_alone(view, newcomer), cure)
+        _signal(turn, view.node, newcomer, Health.FAILED, reason, newcomer.said, cure.command)
+        turn.set_node(replace(view, newcomer=replace(newcomer, command=cure.command)))
 
 
 def over(turn: Turn, newcomer: Newcomer, node: str) -> None:
@@ -60,7 +72,9 @@ def shown(view: NodeView) -> list[SignalSummary]:
 def unsaid(state: State) -> State:
     """Whoever leads next says it anew."""
     nodes = {
-        name: replace(view, newcomer=replace(view.newcomer, said=None)) if view.newcomer else view
+        name: replace(view, newcomer=replace(view.newcomer, said=None, command=""))
+        if view.newcomer
+        else view
         for name, view in state.nodes.items()
     }
     return replace(state, nodes=nodes)
@@ -90,7 +104,13 @@ def _named(boot: str, machine: str) -> str:
 
 
 def _signal(
-    turn: Turn, node: str, newcomer: Newcomer, health: Health, reason: str, after: Trail | None
+    turn: Turn,
+    node: str,
+    newcomer: Newcomer,
+    health: Health,
+    reason: str,
+    after: Trail | None,
+    command: str = "",
 ) -> Trail:
     failed = health is Health.FAILED
     return turn.emit(
@@ -103,6 +123,7 @@ def _signal(
             previous=Health.OK if failed else Health.FAILED,
             reason=reason,
             instance=newcomer.boot,
+            command=command,
         ),
         node_entity(node),
         after,

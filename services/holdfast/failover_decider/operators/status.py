@@ -120,6 +120,7 @@ def _node(state: State, view: NodeView, now: float) -> NodeStatus:
         leaving=view.hands.leaving if view.hands else "",
         configuration=view.hands.configuration if view.hands else 0,
         configuration_problem=view.hands.configuration_problem if view.hands else "",
+        command=cures.command(cures.of_node(state, view, now)),
         lease_kept_for=_kept_for(state, view, now),
         lease_lasts=max(0.0, view.hands.lease_until - view.hands.now) if view.hands else 0.0,
         # What a silent node last said of itself is over.

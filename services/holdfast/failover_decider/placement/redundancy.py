@@ -100,13 +100,14 @@ def _at_home(view: GroupView, node: str | None) -> GroupView:
 def _say(turn: Turn) -> None:
     known = turn.state.redundancy
     said = dict(known.said)
+    commands = {n: cures.command(cures.of_loss(turn.state, n, turn.now)) for n in known.losses}
     for node, reason in known.losses.items():
-        if node not in said:
+        if node not in said or commands[node] not in ("", known.commands.get(node)):
             told = f"the cluster could not survive its loss: {reason}"
-            said[node] = _signal(turn, node, Health.DEGRADED, told[:1000], None)
+            said[node] = _signal(turn, node, Health.DEGRADED, told[:1000], said.get(node))
     for node in [node for node in said if node not in known.losses]:
         _signal(turn, node, Health.OK, "the cluster could survive its loss", said.pop(node))
-    turn.state = replace(turn.state, redundancy=replace(known, said=said))
+    turn.state = replace(turn.state, redundancy=replace(known, said=said, commands=commands))
 
 
 def _signal(turn: Turn, node: str, state: Health, reason: str, after: Trail | None) -> Trail:

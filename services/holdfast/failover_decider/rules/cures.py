@@ -110,6 +110,16 @@ def passing(state: State, view: GroupView, now: float) -> bool:
     return bool(constraints.missing(state, view.group)) and of_group(state, view, now) is None
 
 
+def of_node(state: State, node: NodeView, now: float) -> Cure | None:
+    """A machine that waits under a node's name: for its twin's end, or its earlier boot's."""
+    suspicion, twin = node.suspicion, node.newcomer
+    if node.hands is not None and node.hands.lease_kept_for and suspicion is None:
+        return _earlier_boot(node.node)
+    if suspicion is None or twin is None or twin.said is None or proofs.is_off(node.proof):
+        return None
+    return _earlier_boot(node.node) if silent_past_ttl(state, suspicion, now) else None
+
+
 def of_mark(mark: Mark) -> Cure | None:
     """A quarantine that does not end by itself waits for a person."""
     if mark.kind != "quarantine" or mark.left is not None:
@@ -133,6 +143,11 @@ def _confirm(node: str) -> Cure:
     return Cure(f"make sure that {node} is off, then run", f"holdfast fence confirm {node}")
 
 
+def _earlier_boot(node: str) -> Cure:
+    lead = f"if the earlier boot of {node} is surely off, run"
+    return Cure(lead, f"holdfast fence confirm {node}")
+
+
 def _record_lost(state: State, view: GroupView) -> Cure:
     for name in state.cluster.groups[view.group].nodes:
         node = state.nodes[name]
@@ -151,8 +166,7 @@ def _owner_silent(
         return None
     if boots.awaited(state, owner, now):
         kept = owner.revocation is not None and owner.revocation.kept_for
-        lead = f"if the earlier boot of {owner.node} is surely off, run"
-        return Cure(lead, f"holdfast fence confirm {owner.node}") if kept else None
+        return _earlier_boot(owner.node) if kept else None
     if rule in ("", "in_maintenance") or not silent_past_ttl(state, suspicion, now):
         return None
     if rule in ("mass_fencing", "nothing_to_gain") and suspicion.allowed:
