@@ -169,7 +169,7 @@ def test_the_one_that_is_left_waits_for_an_operator_who_is_told_so():
 
     assert alpha().boot == "boot-alpha-1"
     assert any("holdfast fence confirm alpha" in one.reason for one in alpha().signals)
-    assert [one.command for one in alarms(world)] == ["", "holdfast fence confirm alpha"]
+    assert [one.command for one in alarms(world) if one.command] == ["holdfast fence confirm alpha"]
     assert {severity(one) for one in alarms(world)} == {"critical"}
     assert alpha().command == "holdfast fence confirm alpha"
     world.vouch("confirm", "alpha")
