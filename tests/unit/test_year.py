@@ -11,7 +11,7 @@ from tests.year.model import (
     Disturbs,
     Model,
     View,
-    exit_codes,
+    exit_code,
     misconfigured,
     restarted,
     unserved,
@@ -41,7 +41,9 @@ def differences(model=MODEL, view=VIEW):
 
 def test_a_hundred_steps_have_every_kind():
     for seed in range(100):
-        assert {step.name for step in plans.year(seed, 100)} == set(TABLE), seed
+        assert {step.name for step in plans.year(seed, 100)} == set(TABLE) - {"change_profile"}, (
+            seed
+        )
 
 
 def test_a_shorter_run_replays_the_beginning_and_another_seed_does_not():
@@ -89,5 +91,5 @@ def test_only_what_a_step_disturbs_may_restart():
 
 
 def test_status_is_healthy_only_with_every_place():
-    assert exit_codes(MODEL) == (0,)
-    assert 0 not in exit_codes(replace(MODEL, away="witness"))
+    assert exit_code(MODEL) == 0
+    assert exit_code(replace(MODEL, away="witness")) == 1

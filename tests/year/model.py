@@ -44,7 +44,6 @@ class Model:
     """The place that is off, within a step."""
     drained: str = ""
     """The host that is to be empty, within a step."""
-    in_maintenance: bool = False
 
     @property
     def hosts(self) -> tuple[str, ...]:
@@ -169,8 +168,6 @@ def restarted(before: View, after: View, allowed: Disturbs) -> Iterator[str]:
             yield f"the healthy {unit} on {place} was restarted"
 
 
-def exit_codes(model: Model) -> tuple[int, ...]:
-    """Those that `status` may have while every group is served."""
-    if model.away:
-        return (1,)
-    return (0, 1) if model.drained or model.in_maintenance else (0,)
+def exit_code(model: Model) -> int:
+    """Of `status`, while every group is served."""
+    return 1 if model.away else 0

@@ -28,7 +28,7 @@ from tests.year.model import (
     Disturbs,
     Model,
     View,
-    exit_codes,
+    exit_code,
     misconfigured,
     restarted,
     unserved,
@@ -161,7 +161,7 @@ class Site:
             if not wrong or now - asked > 3:
                 code, status = self.status()
                 asked = time.monotonic()
-                if not wrong and code in exit_codes(model):
+                if not wrong and code == exit_code(model):
                     break
                 wrongly_healthy = (wrongly_healthy or now) if wrong and code == 0 else None
                 assert now - (wrongly_healthy or now) < NOTICED_WITHIN, f"healthy, but {wrong}"

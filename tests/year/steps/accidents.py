@@ -38,7 +38,7 @@ def _bear(site: Site, place: str, told: int, person: str = CLEAR) -> None:
     )
 
 
-@step(7, lambda model: each(place=model.places, slow=(False, False, False, True)))
+@step(6, lambda model: each(place=model.places, slow=(False, False, False, True)))
 def reboot(site: Site, place: str, slow: bool) -> None:
     site.loses(place)
     if slow:
@@ -47,7 +47,7 @@ def reboot(site: Site, place: str, slow: bool) -> None:
     site.boot(place)
 
 
-@step(4, lambda model: each(host=model.hosts, back=("soon", "later")), planned=False)
+@step(3, lambda model: each(host=model.hosts, back=("soon", "later")), planned=False)
 def power_cut(site: Site, host: str, back: str) -> None:
     if back == "later":
         lose(site, host)
@@ -106,7 +106,7 @@ def room_off(site: Site, order: str, apart: int, slow: str) -> None:
     site.booted(*places)
 
 
-@step(3, lambda model: each(moved=model.running), planned=False)
+@step(2, lambda model: each(moved=model.running), planned=False)
 def witness_away(site: Site, moved: str) -> None:
     lose(site, WITNESS)
     site.disturbs(groups=[moved])

@@ -80,8 +80,9 @@ def add_database(site: Site) -> None:
         " -- --no-sync --wal-segsize=4 && echo 'host all all 10.9.0.0/24 trust' "
         ">>/etc/postgresql/15/main/pg_hba.conf && echo 'create table writes (n int)' | "
         "runuser -u postgres -- /usr/lib/postgresql/15/bin/postgres --single "
-        f"-D /etc/postgresql/15/main postgres && mv {data}/15 {data}.before"
+        f"-D /etc/postgresql/15/main postgres"
     )
+    lab.run("mv", f"{alpha.root}{data}/15", f"{site.folder}/data")
     lab.run("cp", "-a", f"{alpha.root}/etc/postgresql", f"{site.folder}/")
     for host in HOSTS:
         prepare_for_database(site, host)
@@ -96,8 +97,14 @@ def add_database(site: Site) -> None:
         _put(file, "groups", "database", {"nodes": HOSTS, "resources": resources})
 
     site.apply(add_volume)
-    site.until("mounted", lambda: alpha.does(f"mountpoint {data}")[0] == 0)
-    alpha.run(f"mountpoint {data} && cp -a {data}.before {data}/15")
+
+    def mounted() -> list[str]:
+        return [one for one in HOSTS if site.machines[one].does(f"mountpoint {data}")[0] == 0]
+
+    if site.model.version == "released":  # its `apply` does not wait
+        site.until("mounted", mounted)
+    assert len(hosts := mounted()) == 1, f"`apply` has returned, and {data} is mounted on {hosts}"
+    site.machines[hosts[0]].run(f"cp -a {site.folder}/data {data}/15")
     unit = {"postgresql": {"kind": "systemd", "unit": UNITS["database"]}}
     site.apply(
         lambda file: file["groups"]["database"]["resources"].update(unit), "--restart database"
@@ -203,26 +210,24 @@ def grow(site: Site) -> None:
     site.apply(lambda file: file["volumes"][VOLUME].update(size=f"{site.model.size}MiB"))
 
 
-def _settings(model: Model) -> list[Arguments]:
-    # Never `fast`: the machines share their processors.
-    profile = ["standard"] if model.profile != "standard" else []
-    return [
-        {"fence_timeout": model.fence_timeout + 5, "telemetry": not model.telemetry},
-        *each(profile=profile),
-    ]
+@step(2, after=lambda model: model.configured(fence_timeout=model.fence_timeout + 1))
+def change_fence_device(site: Site) -> None:
+    timeout = site.model.fence_timeout
+    site.apply(lambda file: file["nodes"]["alpha"]["fence"][0].update(timeout=timeout))
 
 
-@step(1, _settings, lambda model, **changes: model.configured(**changes))
-def change_settings(site: Site, **_: Any) -> None:
-    """Those that need the services restarted, one place at a time."""
-    wanted = site.model
-
+@step(1, after=lambda model: model.configured(telemetry=not model.telemetry))
+def change_telemetry(site: Site) -> None:
     def change(file: Any) -> None:
-        file["cluster"]["profile"] = wanted.profile
-        file["nodes"]["alpha"]["fence"][0]["timeout"] = wanted.fence_timeout
-        file.pop("telemetry", None)
-        if wanted.telemetry:
+        if not file.pop("telemetry", None):
             file["telemetry"] = {"endpoint": outside.COLLECTOR}
 
-    site.disturbs(places=wanted.places)
+    site.disturbs(places=site.model.places)
     site.apply(change)
+
+
+# In no deck: it takes minutes, and `tolerant` slows down every later step.
+@step(0, after=lambda model, profile: model.configured(profile=profile))
+def change_profile(site: Site, profile: str) -> None:
+    site.disturbs(places=site.model.places)
+    site.apply(lambda file: file["cluster"].update(profile=profile))

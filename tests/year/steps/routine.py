@@ -44,7 +44,7 @@ def start(site: Site, group: str) -> None:
     site.desk.run(f"holdfast start {group}")
 
 
-@step(3, lambda model: each(host=HOSTS, rebooted=(False, True)))
+@step(2, lambda model: each(host=HOSTS, rebooted=(False, True)))
 def drain(site: Site, host: str, rebooted: bool) -> None:
     site.disturbs(hosts=[host])
     site.desk.run(f"holdfast node drain {host} --reason 'new power supply'")
@@ -60,7 +60,7 @@ def maintenance(site: Site, scope: str) -> None:
     flag = f"--node {scope}" if scope in site.model.hosts else f"--group {scope}"
     flag = {"cluster": "", "network": "--network"}.get(scope, flag)
     site.desk.run(f"holdfast maintenance on {flag} --for 10m --reason work")
-    site.check(replace(site.model, in_maintenance=True))
+    site.check()
     site.desk.run(f"holdfast maintenance off {flag}")
 
 
@@ -79,7 +79,7 @@ def upgrade(site: Site) -> None:
             assert release in program, f"{place} still runs {program}"
 
 
-@step(2)
+@step(1)
 def renew(site: Site) -> None:
     site.desk.run("holdfast init --renew; holdfast deploy")
     for place in site.model.places:
@@ -137,14 +137,14 @@ def restore(site: Site, place: str) -> None:
     machine, release = site.machines[place], site.builds[site.model.version].release
     if place in HOSTS:
         prepare_for_database(site, place)
-        site.desk.run(f"holdfast volume members remove {VOLUME} {place}")
     machine.run(
         f"/opt/holdfast-releases/{release}*/bin/holdfast restore {site.folder}/backup.tar.gz "
         f"--place {place} --out /etc/holdfast"
     )
     site.desk.run("holdfast deploy wheels")
     if place in HOSTS:
-        site.desk.run(f"holdfast volume members add {VOLUME} {place}")
+        for action in ("remove", "add"):
+            site.desk.run(f"holdfast volume members {action} {VOLUME} {place}")
 
 
 @step(4, lambda model: each(host=HOSTS))
