@@ -11,7 +11,7 @@ import pytest
 from holdfast.config.live import fixed
 from holdfast.console import cli
 from holdfast.console.deploying import bundle, drafting, installer, remote
-from holdfast.console.deploying.doubts import disturbed, doubts
+from holdfast.console.deploying.doubts import disturbed, doubts, lost_copies
 from holdfast.console.deploying.flags import Fencing
 from holdfast.console.deploying.home import Home, locked
 from holdfast.console.deploying.installer import as_text
@@ -163,6 +163,12 @@ def test_a_maintenance_hides_no_doubt(trouble):
     status = replace(REPLY, marks=[MarkStatus(kind="maintenance", left=60, **about)])
     assert not doubts(status)
     assert doubts(replace(status, **trouble))
+
+
+def test_a_deployment_does_not_wait_for_the_copy_of_a_blank_host():
+    cluster = bundle.parsed((DOCS / "examples/postgresql.toml").read_text())
+    assert lost_copies(cluster, ["beta"]) == [("orders", "beta")]
+    assert lost_copies(cluster, ["witness"]) == []
 
 
 def test_a_group_that_was_started_anew_was_disturbed():

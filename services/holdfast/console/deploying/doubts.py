@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterator
 
 from holdfast.config.model import ClusterFile
 from holdfast.config.problem import Problem
+from holdfast.config.volumes import ReplicatedVolume
 from holdfast.console.verdict import degradations
 from holdfast.events.fields import CERTIFICATES_PROBE, group_entity, volume_entity
 from holdfast.lease.voter import NO_MEMORY
@@ -46,6 +47,20 @@ def doubts(
     )
     leaving = [f"node {one.node}: {one.leaving}" for one in relevant.nodes if one.leaving]
     return [*degradations(relevant), *leaving]
+
+
+def lost_copies(cluster: ClusterFile, blank: Collection[str]) -> list[tuple[str, str]]:
+    """Volume and node of each replicated copy on a machine that is set up anew.
+
+    Only an operator replaces such a copy, so a deployment cannot wait for its volume.
+    """
+    return [
+        (name, node)
+        for name, volume in cluster.volumes.items()
+        if isinstance(volume, ReplicatedVolume)
+        for node in volume.members
+        if node in blank
+    ]
 
 
 def in_maintenance(status: StatusReply, absent: Collection[str] = ()) -> Iterator[Problem]:

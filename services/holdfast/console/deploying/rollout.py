@@ -20,7 +20,7 @@ from holdfast.config.live import fixed
 from holdfast.console.configuring import asking
 from holdfast.console.deploying import installer
 from holdfast.console.deploying.bundle import parsed
-from holdfast.console.deploying.doubts import heard, in_maintenance, owned
+from holdfast.console.deploying.doubts import heard, in_maintenance, lost_copies, owned
 from holdfast.console.deploying.home import Home, locked
 from holdfast.console.deploying.installer import Files, Found, Package
 from holdfast.console.deploying.remote import NoAnswer, Remote
@@ -229,7 +229,17 @@ class Rollout:
             say("places that run in containers are left as they are: see docs/containers.md")
         await self.start(late)
         cluster.absent -= {one.name for one in late}
-        cluster.ignored = set()
+        blank = [one.name for one in missing if not one.found["environment"]]
+        repaired = [one.name for one in missing if one.found.get("broken")]
+        lost = lost_copies(wanted, set(blank) - set(repaired))
+        cluster.ignored = {volume_entity(volume) for volume, _ in lost}
+        for volume, node in lost:
+            members = f"holdfast volume members %s {volume} {node}"
+            say(
+                f"{node}: if its copy of {volume} was lost with its disk, run "
+                f"`{members % 'remove'}` and `{members % 'add'}` afterwards",
+                style="yellow",
+            )
 
     async def finish(self, *, record: bool = True) -> None:
         """See that all is healthy, and bring the folder up to date."""
