@@ -175,6 +175,19 @@ async def test_a_voter_that_restarts_with_a_shorter_profile_keeps_the_promises_o
         await votes.kill("a")
 
 
+async def test_a_voter_grants_the_lease_of_an_applied_profile_and_keeps_that_promise(
+    votes: Votes, make_bus: MakeBus, nats_server: NatsServer
+) -> None:
+    bus, longer = await make_bus([nats_server], "asker"), PROFILES["tolerant"].ttl
+    votes.remembers("a")
+    voter = await votes.start("a")
+    assert "is longer than" in (await ask(bus, "a", claim(1, ttl=longer))).reason
+    await voter.allow(longer)
+    assert "is longer than" not in (await ask(bus, "a", claim(1, ttl=longer))).reason
+    await votes.kill("a")
+    assert (await votes.start("a")).state.bound == longer
+
+
 async def test_a_memory_of_unknown_profile_may_have_promised_for_the_longest(
     votes: Votes, make_bus: MakeBus, nats_server: NatsServer
 ) -> None:

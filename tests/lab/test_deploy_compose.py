@@ -52,6 +52,12 @@ def test_each_place_is_a_project_of_its_own(tmp_path):
         containers = alpha.docker("ps", "--quiet")
         desk.run("holdfast deploy")
         assert alpha.docker("ps", "--quiet") == containers
-        alpha.kill()
-        desk.active_on("beta")
-        assert beta.runs("workload")
+
+        desk.run("sed -i s/tolerant/standard/ web/cluster.toml")
+        apply = "holdfast config apply web/cluster.toml --yes"
+        assert "a restart of its containers would stop work" in desk.run(apply, code=1)
+        desk.run(f"{apply} --move")
+        assert all(one["lease_lasts"] < 7 for one in desk.active_on("beta")["nodes"])
+        beta.kill()
+        desk.active_on("alpha")
+        assert alpha.runs("workload")

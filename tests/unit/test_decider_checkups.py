@@ -4,6 +4,7 @@ from holdfast.events.fields import Health
 from holdfast.events.health import HealthSignal
 from holdfast.events.ownership import DecisionMade, FenceStarted, LeaseRevoked
 from holdfast.failover_decider.fencing.checkups import AGAIN, APART, FIRST
+from holdfast.failover_decider.messages import Configured
 from holdfast.failover_decider.operators.status import status
 from holdfast.ownership import Phase
 from tests.support.decider_world import World, cluster
@@ -43,6 +44,16 @@ def test_one_that_fails_is_an_alarm_of_each_place_and_taken_back() -> None:
     world.fence_says["alpha"] = lambda _: ("on", "")
     world.run(AGAIN + ALL_ASKED)
     assert {state for _, state in signals(world, since)} == {Health.OK}
+
+
+def test_changed_devices_are_asked_at_once() -> None:
+    world = world_whose_devices_say("failed", "wrong password")
+    since = world.now
+    world.fence_says["alpha"] = lambda _: ("on", "")
+    for place in world.deciders:
+        world.feed(place, Configured(world.file, 1, [], ["alpha"]))
+    world.run(5.0)
+    assert [state for _, state in signals(world, since)] == [Health.OK] * 3
 
 
 def test_one_that_says_off_of_a_living_node_is_not_believed_alone() -> None:

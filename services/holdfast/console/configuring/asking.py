@@ -90,13 +90,17 @@ async def newest(bus: Bus, own: ClusterFile, applied: int) -> ClusterFile:
 
 async def apply(bus: Bus, request: ApplyRequest) -> AppliedReply | Refused:
     """What the leader says to a new one. Raises Unreachable."""
-    try:
-        reply: AppliedReply | Refused = await bus.request(
-            subjects.admin("decider"), request, AppliedReply | Refused, timeout=ASK_TIMEOUT
-        )
-    except BusError as error:
-        raise _unanswered(error) from error
-    return reply
+    deadline = monotonic() + KNOWN_WITHIN
+    while True:
+        try:
+            reply: AppliedReply | Refused = await bus.request(
+                subjects.admin("decider"), request, AppliedReply | Refused, timeout=ASK_TIMEOUT
+            )
+        except BusError as error:
+            raise _unanswered(error) from error
+        if not (isinstance(reply, Refused) and reply.transient and monotonic() < deadline):
+            return reply
+        await asyncio.sleep(PAUSE)
 
 
 def _unanswered(error: BusError) -> Unreachable:

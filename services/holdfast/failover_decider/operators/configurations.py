@@ -176,7 +176,7 @@ class Configurations:
         wanted = request.configuration
         async with self._applying:
             if unsettled := await self._unsettled():
-                return Refused(reason=unsettled)
+                return Refused(reason=unsettled, transient=not self.problem)
             try:
                 new = await asyncio.to_thread(self._rt.home.judged, wanted)
             except HoldfastError as error:
