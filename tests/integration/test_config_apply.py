@@ -301,6 +301,6 @@ async def until_said(ann: Operator, words: str, capsys: pytest.CaptureFixture[st
             capsys.readouterr()
             with contextlib.suppress(Exception):
                 await show_status(which=ann.which)
-            if words in capsys.readouterr().out.replace("\n", " "):
+            if words in " ".join(capsys.readouterr().out.split()):
                 return
             await asyncio.sleep(0.2)
