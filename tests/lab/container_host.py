@@ -110,12 +110,6 @@ class ContainerHost(SystemContainer):
             self._end()
             self.powered = False
 
-    def pull_cables(self) -> None:
-        """The others hear nothing more, not even that its connections are closed."""
-        for net in (LAN, SAN, OUT):
-            gone = ["ip", "-n", self.namespace, "link", "del", self._tap(net)]
-            subprocess.run(gone, capture_output=True, timeout=lab.COMMAND_TIMEOUT)
-
     def has_processes(self, unit: str) -> bool:
         """Whether a unit has any, as the kernel sees it from outside."""
         name, template, _ = unit.partition("@")
@@ -127,7 +121,7 @@ class ContainerHost(SystemContainer):
             return False
 
     def _wire(self, own: str) -> None:
-        self.pull_cables()
+        self._on_ports("del")
         for net in (LAN, SAN, OUT):
             link, port, card = ("ip", "-n", self.namespace, "link"), self._tap(net), f"eth{net}"
             peer = ("peer", card, "address", f"fe:fd:0:0:{net}:{self.octet}", "netns", own)
@@ -136,11 +130,17 @@ class ContainerHost(SystemContainer):
         lab.run("ip", "-n", own, "address", "add", f"{self.address(OUT)}/24", "dev", f"eth{OUT}")
         lab.run("ip", "-n", own, "link", "set", f"eth{OUT}", "up")
 
+    def _on_ports(self, verb: str, *more: str) -> None:
+        """On those that are left: the kernel removes them some time after the machine's end."""
+        for net in (LAN, SAN, OUT):
+            argv = ["ip", "-n", self.namespace, "link", verb, self._tap(net), *more]
+            subprocess.run(argv, capture_output=True, timeout=lab.COMMAND_TIMEOUT)
+
     def _end(self) -> None:
         with self._switch:
             if self._guest is None:
                 return
-            self.unplug(LAN, SAN)
+            self._on_ports("set", "nomaster")  # nobody hears that its connections are closed
             super().cut_power()
             if self._mounts is not None:
                 os.close(self._mounts)

@@ -22,7 +22,7 @@ def step(
     released: bool = False,
     planned: bool = True,
 ) -> Callable[[Callable[..., None]], Callable[..., None]]:
-    """`Kind` explains the parameters. All cards together must stay below 93, for each to occur in 100 steps."""
+    """`Kind` explains the parameters. More than 92 cards in all do not fit into 100 steps."""
 
     def add(act: Callable[..., None]) -> Callable[..., None]:
         TABLE[act.__name__] = Kind(act, cards, choices, after, released, planned)

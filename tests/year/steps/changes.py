@@ -8,7 +8,6 @@ import tomlkit
 from tests.lab.machines import OBSERVER
 from tests.support import lab
 from tests.year import outside
-from tests.year.drawing import Arguments
 from tests.year.model import (
     ADDRESSES,
     APPS,
@@ -80,7 +79,7 @@ def add_database(site: Site) -> None:
         " -- --no-sync --wal-segsize=4 && echo 'host all all 10.9.0.0/24 trust' "
         ">>/etc/postgresql/15/main/pg_hba.conf && echo 'create table writes (n int)' | "
         "runuser -u postgres -- /usr/lib/postgresql/15/bin/postgres --single "
-        f"-D /etc/postgresql/15/main postgres"
+        "-D /etc/postgresql/15/main postgres"
     )
     lab.run("mv", f"{alpha.root}{data}/15", f"{site.folder}/data")
     lab.run("cp", "-a", f"{alpha.root}/etc/postgresql", f"{site.folder}/")
@@ -103,7 +102,8 @@ def add_database(site: Site) -> None:
 
     if site.model.version == "released":  # its `apply` does not wait
         site.until("mounted", mounted)
-    assert len(hosts := mounted()) == 1, f"`apply` has returned, and {data} is mounted on {hosts}"
+    hosts = mounted()
+    assert len(hosts) == 1, f"`apply` has returned, and {data} is mounted on {hosts}"
     site.machines[hosts[0]].run(f"cp -a {site.folder}/data {data}/15")
     unit = {"postgresql": {"kind": "systemd", "unit": UNITS["database"]}}
     site.apply(
