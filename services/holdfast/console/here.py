@@ -29,5 +29,6 @@ def read_here(state: Path) -> Here:
         raise LaunchError(
             "no cluster was started from this folder",
             place=str(state.absolute()),
-            cure="give --state, or start one with `holdfast up -c FILE`",
+            cure="give --state or set HOLDFAST_HOME: for an installed cluster, to the folder of "
+            "`holdfast init`. To try one on this machine, start it with `holdfast up -c FILE`",
         ) from error
