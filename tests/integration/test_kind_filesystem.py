@@ -1,6 +1,7 @@
 """File systems that are really mounted: of devices, of folders, and of volumes by nbdfuse."""
 
 import os
+import shutil
 import signal
 import subprocess
 from collections.abc import Iterator
@@ -11,8 +12,11 @@ import pytest
 
 from holdfast.kinds.filesystem import notes
 from holdfast.kinds.filesystem.disk import LINKS, loops
+from holdfast.kinds.filesystem.kind import supported
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.filesystem.task import Task
+from holdfast.storage_replication.control import Resize
+from tests.support import replicated
 from tests.support.data_path import DataPath, running
 from tests.support.loop_device import loop_device
 from tests.support.mounting import Mounted, cleared, need_mounts
@@ -205,6 +209,34 @@ def test_a_new_volume_gets_a_file_system_and_keeps_it(served: DataPath) -> None:
     assert "making" not in it.ok("start")
     assert (it.root / "kept").read_text() == "kept"
     it.ok("stop")
+
+
+@pytest.mark.parametrize("type", ["xfs", "btrfs"])  # ext4 needs CAP_SYS_RESOURCE: see tests/lab
+def test_it_grows_with_its_volume_in_use_and_at_a_start(tmp_path: Path, type: str) -> None:
+    need_mounts("nbdfuse", "fusermount3", "nbdinfo", f"mkfs.{type}")
+    if not supported(type):
+        pytest.skip(f"the kernel has no {type}")
+    made = replicated.Volume(tmp_path, size=5 * SIZE, fresh=True)
+    with replicated.running(made) as volume, cleared(tmp_path):
+        volume.settled()
+        name = volume.primary.state.volume
+        section = FilesystemResource(mountpoint=str(tmp_path / "root"), volume=name, type=type)
+        it = Mounted(section, volume.primary.nbd)
+        try:
+            assert "grown" not in it.ok("start") + it.ok("grow")
+            first = shutil.disk_usage(it.root).total
+            with (it.root / "open").open("w") as file:
+                volume.primary.done(Resize(id=volume.id(), size=6 * SIZE))
+                assert it.ok("grow").endswith("has grown")
+                file.write("kept")
+            assert shutil.disk_usage(it.root).total == first + SIZE
+            it.ok("stop")
+            volume.primary.done(Resize(id=volume.id(), size=7 * SIZE))
+            it.ok("start")
+            assert shutil.disk_usage(it.root).total == first + 2 * SIZE
+            assert (it.root / "open").read_text() == "kept"
+        finally:
+            it.ok("stop")
 
 
 def test_a_volume_that_holds_anything_is_not_overwritten(served: DataPath) -> None:

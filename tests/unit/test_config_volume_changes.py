@@ -116,3 +116,4 @@ def test_a_new_member_is_added_and_one_that_an_operator_removed_is_not():
     new, removed = copy("beta", never_member=True, **outside), copy("beta", **outside)
     assert lacks(copy(others=()), new, size="1GiB").add == ("alpha", "beta")
     assert lacks(copy(others=()), removed, size="1GiB") is None
+    assert "beta is not heard" in lacks(copy(others=()), size="1GiB").what

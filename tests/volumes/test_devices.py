@@ -92,6 +92,20 @@ def test_a_device_is_used_as_a_file_is(tmp_path: Path) -> None:
         same(volume, 2 * SIZE)
 
 
+def test_a_growth_for_which_a_member_has_no_room_gives_way_to_a_smaller_one(tmp_path: Path) -> None:
+    with on_devices(tmp_path) as volume:
+        primary = volume.nodes["a"]
+        with (tmp_path / "a.image").open("r+b") as image:
+            image.truncate(2 * SIZE)
+        run("losetup", "--set-capacity", primary.file)
+        primary.say(Resize(id=volume.id(), size=2 * SIZE))
+        primary.done(Resize(id=volume.id(), size=SIZE + MIB))
+        with volume.client() as client:
+            assert client.size == SIZE + MIB
+            assert client.write(SIZE + MIB - 3, b"end") == client.flush() == 0
+        same(volume, SIZE + MIB)
+
+
 def test_an_unfinished_resync_of_a_device_is_undone(tmp_path: Path) -> None:
     with on_devices(tmp_path) as volume:
         replica, old = volume.nodes["b"], _blocks(1, 512)

@@ -189,7 +189,7 @@ class Left(NamedTuple):
     what: str
     cure: str = ""
     later: bool = False
-    """Nothing serves the volume, so this is not waited for."""
+    """It needs a group or a node that does not run, so it is not waited for."""
     add: tuple[str, str] | None = None
     """The node to ask, and the member that it is to add."""
 
@@ -224,6 +224,10 @@ def left(cluster: ClusterFile, name: str, status: StatusReply, *, begun: bool) -
     if new is not None:
         cure = f"run `holdfast volume members add {name} {new}`"
         return Left(f"adding the copy on {new}", cure, add=(primary.node, new))
+    known = {one.node for one in (*copies, *pulse.members)}
+    if absent := [node for node in replicated(cluster)[name].members if node not in known]:
+        said = f"{absent[0]} is not heard, and has no copy: apply again when it is back"
+        return Left(said, later=True)
     return None
 
 
