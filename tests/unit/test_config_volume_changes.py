@@ -47,10 +47,10 @@ def copy(node="alpha", *, others=("beta",), **more):
     return VolumeStatus(node=node, heard=True, pulse=VolumePulse(volume="data", epoch=1, **said))
 
 
-def lacks(*copies, size="2GiB", begun=False, stopped=False):
+def lacks(*copies, size="2GiB", begun=False, stopped=False, **more):
     groups = [SimpleNamespace(group="db", stopped_by_operator=stopped)]
     status = SimpleNamespace(volumes=copies, groups=groups)
-    return left(cluster("1GiB", size), "data", status, begun=begun)
+    return left(cluster("1GiB", size), "data", status, begun=begun, **more)
 
 
 def test_a_volume_does_not_shrink_but_a_growth_that_never_happened_is_taken_back():
@@ -100,6 +100,7 @@ def test_the_volume_is_waited_for_and_then_its_file_system():
     assert lacks(copy(filled=GIB), size="1GiB") is None
     assert lacks(copy(filled=GIB, not_grown="no room")).what == "growing to 2 GiB: no room"
     assert "file system on /srv/db" in lacks(copy(size=2 * GIB, filled=GIB)).what
+    assert lacks(copy(size=2 * GIB, filled=GIB), restarting=["db"]) is None
     assert lacks(copy(size=2 * GIB, filled=2 * GIB), begun=True) is None
 
 

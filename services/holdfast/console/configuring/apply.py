@@ -266,7 +266,7 @@ async def _carry_out(
         }
     if not await fulfilled(bus, promised, timeout, console):
         return False
-    return await volumes.finish(bus, new.cluster, timeout, console)
+    return await volumes.finish(bus, new.cluster, timeout, console, asked.restart)
 
 
 def _check_options(cluster: ClusterFile, restarts: list[str], *, yes: bool) -> None:

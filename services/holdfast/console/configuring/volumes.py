@@ -5,7 +5,7 @@ A volume and its file system grow by themselves, from the configuration. `finish
 
 import asyncio
 import getpass
-from collections.abc import Iterator, Sequence
+from collections.abc import Collection, Iterator, Sequence
 from typing import NamedTuple
 
 from rich.console import Console
@@ -194,7 +194,14 @@ class Left(NamedTuple):
     """The node to ask, and the member that it is to add."""
 
 
-def left(cluster: ClusterFile, name: str, status: StatusReply, *, begun: bool) -> Left | None:
+def left(
+    cluster: ClusterFile,
+    name: str,
+    status: StatusReply,
+    *,
+    begun: bool,
+    restarting: Collection[str] = (),
+) -> Left | None:
     """The next thing that a replicated volume lacks; None: nothing. Pure.
 
     `begun`: something was left at an earlier look, so silence does not mean that it is done.
@@ -217,9 +224,9 @@ def left(cluster: ClusterFile, name: str, status: StatusReply, *, begun: bool) -
     if pulse.size < wanted:
         cure = "give every copy room for that size, and it grows by itself; or lower `size` again"
         return Left(f"growing to {spelled(wanted)}{why}", cure)
-    files = mounting(cluster.groups, name)
+    files = None if group in restarting else mounting(cluster.groups, name)
     if files is not None and (begun if pulse.filled is None else pulse.filled < pulse.size):
-        cure = f"it is retried; the log of storage_replication on {primary.node} has more"
+        cure = f"{primary.node} keeps trying; or apply again with `--restart {group}`"
         return Left(f"growing the file system on {files.mountpoint}{why}", cure)
     if new is not None:
         cure = f"run `holdfast volume members add {name} {new}`"
@@ -231,9 +238,12 @@ def left(cluster: ClusterFile, name: str, status: StatusReply, *, begun: bool) -
     return None
 
 
-async def finish(bus: Bus, new: ClusterFile, timeout: float, console: Console) -> bool:
+async def finish(
+    bus: Bus, new: ClusterFile, timeout: float, console: Console, restarting: Collection[str] = ()
+) -> bool:
     """Add new members, and wait until every volume and file system has its size.
 
+    `restarting`: groups that are restarted next, which grows their file systems.
     False: not within `timeout` seconds; the reason and the cure are printed.
     """
     deadline = monotonic() + timeout
@@ -245,7 +255,7 @@ async def finish(bus: Bus, new: ClusterFile, timeout: float, console: Console) -
             console.print(Text("the volumes are not checked: no decider answers", "bold red"))
             return False
         for name in list(names):
-            now = left(new, name, status, begun=name in said)
+            now = left(new, name, status, begun=name in said, restarting=restarting)
             if now is not None and now != said.get(name):
                 console.print(Text(f"volume {name}: {now.what}"))
             if now is None and name in said:
