@@ -13,7 +13,7 @@ from tests.year.outside import Outside
 
 PORTS, APP_PORT = {"nginx": 80, "wiki": 8080}, 8081
 _LOOK = f"""
-systemctl show --property=Id,ActiveState,InvocationID,NRestarts {" ".join(UNITS.values())} \
+systemctl show --property=Id,ActiveState,InvocationID {" ".join(UNITS.values())} \
     $(ls /etc/systemd/system/*.wants | grep ^holdfast)
 echo; echo --; ip -o -4 address; pgrep -af 'httpd .* /srv/[a]pp'
 ! mountpoint -q /var/lib/postgresql || echo "size $(timeout 2 stat -fc '%b %S' /var/lib/postgresql)"
@@ -41,8 +41,6 @@ def look(model: Model, machines: Iterable[ContainerHost], outside: Outside, sinc
             started = unit["InvocationID"] if unit["ActiveState"] == "active" else ""
             if unit["Id"] not in groups:
                 services[machine.name, unit["Id"]] = started
-                if unit["NRestarts"] != "0":
-                    outside.faults.append(f"{unit['Id']} crashed on {machine.name}")
             elif started:
                 runs[groups[unit["Id"]]][machine.name] = started
         # The oldest process is the server; the others serve one request each.
@@ -57,6 +55,13 @@ def look(model: Model, machines: Iterable[ContainerHost], outside: Outside, sinc
             if (machine.name, f"holdfast@{file.parent.name}.service") in services:
                 files[f"{machine.name}/{file.parent.name}"] = tomllib.loads(file.read_text())
     return View(answers, runs, addresses, files, services, megabytes)
+
+
+def crashes(machine: ContainerHost) -> list[str]:
+    """The failures of Holdfast's units that systemd has logged since the last call."""
+    read = "journalctl --quiet --output=cat --cursor-file=/var/log/year.cursor _PID=1"
+    found = re.findall(r"^holdfast\S+ Failed with result.*", machine.run(read), re.MULTILINE)
+    return [f"{machine.name}: {one}" for one in found]
 
 
 def _page(group: str) -> str:

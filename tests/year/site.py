@@ -171,6 +171,8 @@ class Site:
             time.sleep(0.25 if down or view.answers["database"] == "no write" else 0.7)
         assert not self.outside.faults, self.outside.faults[0]
         self.findings += restarted(self.view, view, self._allowed)
+        for place in set(model.places) - {model.away}:
+            self.findings += observer.crashes(self.machines[place])
         if "database" in model.running:
             assert not (lost := self.outside.lost()), f"acknowledged writes are lost: {lost}"
         self.view, self._allowed = view, Disturbs()
