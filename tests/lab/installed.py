@@ -16,7 +16,7 @@ cd /etc/holdfast
 cp $folder/cluster.toml .; cp $folder/secrets/$HOSTNAME/* secrets/
 /opt/holdfast/bin/holdfast bus-config --config cluster.toml --place $HOSTNAME --user holdfast-bus \\
     --secrets /etc/holdfast/secrets --store /var/lib/holdfast-bus --out /etc/holdfast/bus
-cp -r {DOCS}/examples/systemd/holdfast* {DOCS}/examples/systemd/*.scope.d /etc/systemd/system/
+cp -r {DOCS}/examples/systemd/holdfast* {DOCS}/examples/systemd/*.s*e.d /etc/systemd/system/
 sed "s/=alpha/=$HOSTNAME/" {DOCS}/examples/systemd/place.env >place.env
 systemctl enable --now --no-block holdfast-bus \\
     holdfast@{{failover_decider,monitor,recovery,storage_replication}}
