@@ -6,6 +6,7 @@ import fcntl
 import itertools
 import os
 import signal
+import subprocess
 import sys
 from collections.abc import AsyncIterator, Callable
 from pathlib import Path
@@ -20,6 +21,7 @@ from holdfast.console.credentials import seed_file
 from holdfast.console.launcher import preflight
 from holdfast.console.launcher.local_cluster import LocalCluster
 from holdfast.console.permissions import grant, inbox, users
+from holdfast.console.up import NICE
 from holdfast.errors import HoldfastError
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
@@ -265,6 +267,10 @@ async def test_places_outlive_a_killed_up_and_down_ends_them(tmp_path: Path) -> 
     cluster = LocalCluster.of(state)
     sessions = [int(place.record()["session"]) for place in cluster.places.values()]
     assert all(len(session_members(session)) > 1 for session in sessions)
+    # `nice` prints what it was allowed to become.
+    ours = os.getpriority(os.PRIO_PROCESS, 0)
+    allowed = await asyncio.to_thread(subprocess.check_output, ["nice", "-n", str(NICE), "nice"])
+    assert {os.getpriority(os.PRIO_PROCESS, one) for one in sessions} == {ours or int(allowed)}
 
     again = await holdfast("up", "-c", str(config), "-s", str(state))
     _, told = await again.communicate()

@@ -1,6 +1,7 @@
 """`holdfast up`, `down`, `host kill`, `host start`: a cluster on this machine."""
 
 import asyncio
+import contextlib
 import os
 import signal
 from pathlib import Path
@@ -16,6 +17,8 @@ from holdfast.console.whereabouts import state_folder
 from holdfast.local.stopping import unless_stopping
 
 READY_TIMEOUT = 60.0
+NICE = -10
+"""About ten times an ordinary process's share of a busy processor. Workloads go back to 0."""
 State = Annotated[Path | None, Parameter(name=["--state", "-s"])]
 
 
@@ -39,6 +42,9 @@ async def up(
         waits=True,
     )
     stop = _on_signals()
+    if os.getpriority(os.PRIO_PROCESS, 0) == 0:  # else the user has chosen one
+        with contextlib.suppress(PermissionError):
+            os.setpriority(os.PRIO_PROCESS, 0, NICE)
     await cluster.start()
     try:
         if await unless_stopping(stop, cluster.ready(READY_TIMEOUT), "getting ready"):
