@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from holdfast.storage_replication.memory import Memory
-from holdfast.storage_replication.replicated import supervisor
+from holdfast.storage_replication.replicated import leaving, supervisor
 from holdfast.storage_replication.replicated.agent import Agent
 from holdfast.storage_replication.replicated.asks import Asks
 from holdfast.storage_replication.replicated.place import SUPERBLOCK, Place
@@ -144,3 +144,11 @@ async def test_a_part_of_a_service_that_ends_is_not_missed(
     with pytest.raises(RuntimeError, match="unexpected"):
         async with asyncio.timeout(5.0):
             await agent.run()
+
+
+def test_how_a_volume_is_served_outlasts_its_entry_in_the_configuration(tmp_path: Path) -> None:
+    served = place(tmp_path)
+    served.config.members["a"] = VolumeMember(path="/srv/v1.raw", port=7801)
+    assert leaving.kept(served.folder) is None
+    leaving.keep(served)
+    assert leaving.kept(served.folder) == served

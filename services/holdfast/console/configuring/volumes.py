@@ -231,7 +231,7 @@ def left(
     if new is not None:
         cure = f"run `holdfast volume members add {name} {new}`"
         return Left(f"adding the copy on {new}", cure, add=(primary.node, new))
-    known = {one.node for one in (*copies, *pulse.members)}
+    known = {one.node for one in copies} | {one.node for one in pulse.members}
     if absent := [node for node in replicated(cluster)[name].members if node not in known]:
         said = f"{absent[0]} is not heard, and has no copy: apply again when it is back"
         return Left(said, later=True)
