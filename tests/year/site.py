@@ -83,6 +83,7 @@ class Site:
         """Commands that notifications named."""
         self.removed: set[str] = set()
         """Names of groups that were once removed."""
+        self.database_before_upgrade: Mapping[str, str] = {}
         self._allowed = Disturbs()
         self._read = 0
         self.use(model.version)

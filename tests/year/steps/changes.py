@@ -207,7 +207,12 @@ def rollback(site: Site) -> None:
     lambda model: model.configured(size=model.size + GROWTH),
 )
 def grow(site: Site) -> None:
-    site.apply(lambda file: file["volumes"][VOLUME].update(size=f"{site.model.size}MiB"))
+    size, flags = f"{site.model.size}MiB", ""
+    # The manual: what an earlier version has mounted grows at the group's next start.
+    if site.view.runs["database"] == site.database_before_upgrade:
+        site.disturbs(groups=["database"])
+        flags = "--restart database"
+    site.apply(lambda file: file["volumes"][VOLUME].update(size=size), flags)
 
 
 @step(2, after=lambda model: model.configured(fence_timeout=model.fence_timeout + 1))

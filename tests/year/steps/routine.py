@@ -69,6 +69,7 @@ def maintenance(site: Site, scope: str) -> None:
     after=lambda model: replace(model, version="present"),
 )
 def upgrade(site: Site) -> None:
+    site.database_before_upgrade = site.view.runs["database"]
     site.use(site.model.version)
     site.disturbs(places=site.model.places)
     site.desk.run("holdfast upgrade wheels")
