@@ -8,7 +8,7 @@ STAMP := $(VENV)/.installed
 # compiles some hundred files, while its lease runs out.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo compose-demo test test-loaded test-newest test-oldest constraints check soak-part chaos-part soak-all compose-part compose chaos drills fencing network network-soak volumes postgres lab lab-all year year-part traces simulation simulate crash crash-replay soak model bench generate clean
+.PHONY: demo compose-demo test test-loaded test-newest test-oldest constraints check soak-part lab-and-models-part chaos-part soak-all compose-part compose chaos drills fencing network network-soak volumes postgres lab lab-all year year-part traces simulation simulate crash crash-replay soak model bench generate clean
 
 $(STAMP): pyproject.toml constraints.txt
 	$(PYTHON) -m venv $(VENV)
@@ -61,6 +61,9 @@ PART := tests/network/test_lease_only.py::test_isolated_owner_stops_before_its_l
 	tests/volumes/test_clients.py::test_nbdcopy_there_and_back
 soak-part: $(STAMP)
 	VOLUME_RUNS=1 POSTGRES_ROUNDS=2 DRILLS=1 $(BIN)/pytest -n 2 --dist loadfile --no-loadscope-reorder $(PART)
+	$(MAKE) --jobs 2 --output-sync year-part lab-and-models-part
+
+lab-and-models-part: $(STAMP)
 	$(BIN)/pytest tests/lab/test_takeover.py -k "drbd and loses_power"
 	$(BIN)/python -m tests.simulation.volumes soak 200
 	tests/model/run network3 minority
@@ -68,7 +71,6 @@ soak-part: $(STAMP)
 # Of the files that have only `chaos` tests, one test for each operation, the longest first.
 CHAOS_PART := $(addprefix tests/integration/test_, \
 	rolling_restart.py \
-	volume_failover.py::test_the_host_is_killed_and_returns \
 	config_apply.py::test_a_group_is_added_changed_and_removed_while_another_one_runs \
 	backup.py::test_a_cluster_that_is_gone_is_set_up_again_with_its_keys \
 	kind_systemd.py::test_units_are_started_watched_and_stopped[systemd_stops.py] \
@@ -79,7 +81,7 @@ chaos-part: $(STAMP)
 
 # Every long suite in full, one after the other, some hours; or those named by SUITES. One that fails
 # stops no other; at the end it says how each went, and where its output is.
-SUITES ?= simulation crash model compose fencing network volumes postgres lab-all drills chaos traces
+SUITES ?= simulation crash model compose fencing network volumes postgres lab-all year drills chaos traces
 soak-all: $(STAMP)
 	tests/soak-all $(SUITES)
 
