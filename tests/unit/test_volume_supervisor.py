@@ -8,6 +8,7 @@ from pathlib import Path
 
 import pytest
 
+from holdfast.config.volumes import VolumeMember
 from holdfast.storage_replication.memory import Memory
 from holdfast.storage_replication.replicated import leaving, supervisor
 from holdfast.storage_replication.replicated.agent import Agent
@@ -147,7 +148,7 @@ async def test_a_part_of_a_service_that_ends_is_not_missed(
 
 
 def test_how_a_volume_is_served_outlasts_its_entry_in_the_configuration(tmp_path: Path) -> None:
-    served = place(tmp_path)
+    served = place(tmp_path, 7801)
     served.config.members["a"] = VolumeMember(path="/srv/v1.raw", port=7801)
     assert leaving.kept(served.folder) is None
     leaving.keep(served)
