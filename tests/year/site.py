@@ -84,6 +84,7 @@ class Site:
         self.removed: set[str] = set()
         """Names of groups that were once removed."""
         self.database_before_upgrade: Mapping[str, str] = {}
+        self.lost_disks: set[str] = set()
         self._allowed = Disturbs()
         self._read = 0
         self.use(model.version)
@@ -99,6 +100,8 @@ class Site:
     def install_system(self, name: str) -> None:
         """A blank machine with the operator's packages and pages. It is off."""
         machine = self.machines[name]
+        if machine.boots:
+            self.lost_disks.add(name)
         machine.new_disk()
         lab.run("sh", "-c", _SERVER, "sh", str(machine.root), name)
         for build in self.builds.values():

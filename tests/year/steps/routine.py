@@ -1,5 +1,6 @@
 """Routine work, as docs/operate.md describes it."""
 
+import re
 from dataclasses import replace
 
 import tomlkit
@@ -116,9 +117,15 @@ def remove_node(site: Site) -> None:
 def backup(site: Site) -> None:
     site.desk.run(
         "rm -rf backup.tar.gz restored; holdfast backup backup.tar.gz; "
-        "holdfast restore backup.tar.gz --out restored; "
-        "holdfast audit verify --file restored/record.jsonl"
+        "holdfast restore backup.tar.gz --out restored"
     )
+    # The record rightly shows that a place which lost its disk began anew, and nothing else.
+    verify = "holdfast audit verify --file restored/record.jsonl"
+    said = site.desk.run(verify, code=1 if site.lost_disks else 0)
+    if site.lost_disks:
+        anew = re.findall(r"^second_beginning +/web/(\w+)/", said, re.MULTILINE)
+        assert set(anew) == site.lost_disks, said
+        assert f"\n{len(anew)} finding" in said, said
     restored = (site.folder / "restored/cluster.toml").read_text()
     assert tomlkit.parse(restored) == tomlkit.parse(site.applied), "the backup has another file"
 
