@@ -122,7 +122,11 @@ async def apply(
     timeout
         How long to wait for the plan, and for each step: seconds, or a duration such as 2m.
     """
-    new = read_new(file) if file is not None else _as_new(await known(which, 0))
+    if file is None:
+        now = await known(which, 0)
+        new, if_ = _as_new(now), if_ or now.digest
+    else:
+        new = read_new(file)
     return await apply_new(which, new, Asked(yes, if_, reason, restart, timeout, steps))
 
 
