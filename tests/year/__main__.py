@@ -11,6 +11,7 @@ import traceback
 from collections import defaultdict
 from pathlib import Path
 
+from holdfast.clock import wall_time
 from tests.support import lab
 from tests.year import builds, plans
 from tests.year.drawing import Step
@@ -39,13 +40,14 @@ def say(text: str) -> None:
 
 
 def take(site: Site, step: Step) -> None:
-    kind, told = TABLE[step.name], len(site.outside.notifications)
+    kind, told, began = TABLE[step.name], len(site.outside.notifications), wall_time()
     site.before, site.model = site.model, step.after
     kind.act(site, **step.arguments)
     site.check()
     if kind.planned and site.before.version != "released":
         for one in site.outside.notifications[told:]:
-            if one["severitytext"] == "critical":
+            # A host that was cut off delivers the events of that step when it is back.
+            if one["severitytext"] == "critical" and one["time"] >= began:
                 site.findings.append(f"planned work is notified as critical: {one['text']}")
 
 
