@@ -120,12 +120,15 @@ def test_a_continued_fork_is_reported_where_it_parts_only() -> None:
         envelope, head = seal(draft, head, source=SOURCE, time="t")
         branch.append(envelope)
     findings = verify_chains([*CHAIN, *branch])
-    assert kinds(findings) == {Kind.FORK}
+    assert [one.kind for one in findings] == [Kind.FORK]
 
 
 def test_a_producer_that_began_again_is_noticed() -> None:
     again = _rehashed(CHAIN[0], id="again")
-    assert kinds(verify_chains([*CHAIN, again])) == {Kind.SECOND_BEGINNING}
+    draft = Draft(id="onward", data=NodeSeen(node="x", boot="b"), entity="node/x")
+    onward, _ = seal(draft, head_after(again), source=SOURCE, time="t")
+    findings = verify_chains([*CHAIN, again, onward])
+    assert [one.kind for one in findings] == [Kind.SECOND_BEGINNING], "the new chain is no fork"
 
 
 def test_a_lost_beginning_is_a_gap() -> None:

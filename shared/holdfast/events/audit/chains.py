@@ -92,7 +92,8 @@ def _verify(source: str, chain: dict[int, list[Link]], *, whole: bool) -> Iterat
         if number == 0:
             yield _finding(Kind.BAD_HASH, source, links[0], "its sequence is not a number above 0")
             continue
-        if len(links) > 1:
+        # Chains that have parted, or begun anew, are reported once and not at each later number.
+        if len(links) > (len({link.previous for link in links}) if before else 1):
             kind = Kind.FORK if number > 1 else Kind.SECOND_BEGINNING
             yield _finding(kind, source, links[1], f"{len(links)} events claim number {number}")
         if number > expected:

@@ -69,7 +69,8 @@ CURES = {
     Kind.GAP: "events are missing: if the place was down, audit again once it has published its"
     " spool; else they were removed",
     Kind.FORK: "two events claim one place in the chain: find the second writer with this identity",
-    Kind.SECOND_BEGINNING: "the producer lost its state folder and began a new chain; find out why",
+    Kind.SECOND_BEGINNING: "the producer lost its state folder and began a new chain; that is"
+    " expected after its place lost its disk, else find out why",
     Kind.UNREADABLE: "something other than a Holdfast service published it: check the permissions",
     Kind.ORPHAN: "the event it refers to is not in the record: if its producer was down, audit"
     " again once it has published its spool",
