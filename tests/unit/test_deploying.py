@@ -10,6 +10,7 @@ import pytest
 
 from holdfast.config.live import fixed
 from holdfast.console import cli
+from holdfast.console.configuring import copies
 from holdfast.console.deploying import bundle, drafting, installer, remote
 from holdfast.console.deploying.doubts import disturbed, doubts, lost_copies
 from holdfast.console.deploying.flags import Fencing
@@ -118,6 +119,16 @@ def test_only_what_cannot_be_applied_asks_for_a_restart(init, tmp_path):
     texts = (WEB, WEB.replace("nginx", "caddy"), WEB.replace("10.0.0.2", "10.0.0.7"))
     first, group, address = (Home(tmp_path).bundle(one, "alpha")["bundle.json"] for one in texts)
     assert first == group != address
+
+
+def test_a_folder_knows_its_file_as_unedited_however_many_configurations_followed(tmp_path):
+    (tmp_path / "cluster.toml").write_text(WEB)
+    assert not copies.is_base(tmp_path, WEB.encode()), "it was never in use"
+    copies.note(tmp_path, WEB.encode())
+    for number in range(40):
+        copies.note(tmp_path, f"{WEB}# {number}".encode())
+    assert copies.is_base(tmp_path, WEB.encode())
+    assert not copies.is_base(tmp_path, f"{WEB}# 39".encode())
 
 
 def test_one_command_at_a_time_changes_a_cluster(init, tmp_path):

@@ -19,6 +19,8 @@ from holdfast.wire.configurations import SLOTS
 COPY, SEEN = "cluster.toml", "seen-configurations"
 """In the folder with the operator's keys: the cluster file of `holdfast init`, and the digests of
 the configurations that this operator has had in a file."""
+BASE = "cluster.toml.base"
+"""The digest of that cluster file when it was last known to be the one in use."""
 
 
 class Stale(msgspec.Struct, frozen=True, kw_only=True):
@@ -37,6 +39,17 @@ def note(folder: Path, text: bytes | None) -> None:
         seen.append(digest(text))
     with contextlib.suppress(HoldfastError):  # a read-only folder gets warnings, not refusals
         write(folder / SEEN, "".join(f"{one}\n" for one in seen[-SLOTS:]).encode())
+    with contextlib.suppress(OSError, HoldfastError):
+        if text is not None and (folder / COPY).read_bytes() == text:
+            write(folder / BASE, f"{digest(text)}\n")
+
+
+def is_base(folder: Path, text: bytes) -> bool:
+    """Whether the file of `holdfast init` had this text when it was last the one in use."""
+    try:
+        return (folder / BASE).read_text("ascii", "replace").strip() == digest(text)
+    except OSError:
+        return False
 
 
 def _seen(folder: Path) -> list[str] | None:

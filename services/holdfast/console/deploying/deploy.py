@@ -3,11 +3,12 @@
 from pathlib import Path
 
 from holdfast.applied.overrides import overridden
+from holdfast.config import ClusterFile
 from holdfast.config.live import LIVE, fixed
 from holdfast.config.problem import ConfigError
 from holdfast.console.configuring import asking, copies
 from holdfast.console.deploying.bundle import parsed
-from holdfast.console.deploying.installer import CLUSTER
+from holdfast.console.deploying.installer import CLUSTER, as_bytes
 from holdfast.console.deploying.package import read_package
 from holdfast.console.deploying.restarts import planned, restart_all
 from holdfast.console.deploying.rollout import USUAL, Options, Rollout, begin
@@ -78,26 +79,37 @@ async def _wanted(rollout: Rollout, options: Options) -> tuple[str, bool]:
     """
     in_use, file = await rollout.in_use(), str(rollout.home.path / CLUSTER)
     old, new = parsed(in_use), parsed(rollout.text)
+    if problems := fixed(old, new):
+        raise ConfigError(file, problems)
     cluster = await rollout.cluster()
-    bus = cluster.bus
-    earlier = await copies.earlier(bus, await asking.known(bus)) if rollout.tells else {}
-    base = copies.undone(old, earlier, new)
-    if not overridden(old, new, earlier[base[0]] if base else None):
+    base = await _older_base(rollout, in_use)
+    if not overridden(old, new, base):
         if old != new:
             say(f"the configuration in use stays; the file that differs is kept as {file}.before")
         return in_use, False
-    if problems := fixed(old, new):
-        raise ConfigError(file, problems)
     if base or any(getattr(old, key) != getattr(new, key) for key in (*LIVE, "volumes")):
         raise HoldfastError(
             "is stale, or its groups, volumes, notifications or monitor are not those in use",
             place=file,
             cure="begin with the file of `holdfast config show`, and use `holdfast config apply`",
         )
-    steps = await planned(bus, await cluster.status(), old, new, move=options.move)
+    steps = await planned(cluster.bus, await cluster.status(), old, new, move=options.move)
     if steps.problems:
         raise ConfigError(file, steps.problems)
     return rollout.text, True
+
+
+async def _older_base(rollout: Rollout, in_use: str) -> ClusterFile | None:
+    """The configuration from which the folder's file was made, if that is not the one in use."""
+    folder, new = rollout.home.path, parsed(rollout.text)
+    if copies.is_base(folder, as_bytes(rollout.text)):
+        return new
+    if copies.is_base(folder, as_bytes(in_use)) or not rollout.tells:
+        return None
+    bus = (await rollout.cluster()).bus
+    earlier = await copies.earlier(bus, await asking.known(bus))
+    found = copies.undone(parsed(in_use), earlier, new)
+    return earlier[found[0]] if found else None
 
 
 async def _apply(rollout: Rollout, options: Options) -> None:

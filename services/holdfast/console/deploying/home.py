@@ -11,7 +11,6 @@ import msgspec
 
 from holdfast.config.model import ClusterFile
 from holdfast.console import credentials
-from holdfast.console.configuring import copies
 from holdfast.console.configuring.reading import read_new
 from holdfast.console.deploying import bundle
 from holdfast.console.deploying.installer import CLUSTER, Files, as_bytes, as_text
@@ -95,7 +94,6 @@ class Home:
         if file.exists() and (before := file.read_bytes()) != as_bytes(text):
             write(self.path / f"{CLUSTER}.before", before)
         write(file, as_bytes(text))
-        copies.note(self.path, as_bytes(text))
         for place in bundle.parsed(text).places():
             bundle.save(self.path / f"{place}.tar.gz", self.bundle(text, place))
 

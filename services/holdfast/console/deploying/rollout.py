@@ -17,7 +17,7 @@ from cyclopts import Parameter
 from holdfast.applied.overrides import overridden
 from holdfast.config import ClusterFile
 from holdfast.config.live import fixed
-from holdfast.console.configuring import asking
+from holdfast.console.configuring import asking, copies
 from holdfast.console.deploying import installer
 from holdfast.console.deploying.bundle import parsed
 from holdfast.console.deploying.doubts import heard, in_maintenance, lost_copies, owned
@@ -251,6 +251,7 @@ class Rollout:
         if record and self._applied is not None:
             await cluster.record(self.text)
         self.home.keep(self.text)
+        copies.note(self.home.path, installer.as_bytes(self.text))
         say(f"done: {', '.join(one.name for one in self.places)} run", style="green")
 
     async def _no_twins(self, missing: list[Place]) -> None:
