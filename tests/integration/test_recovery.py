@@ -108,6 +108,8 @@ async def test_a_service_whose_check_passes_again_is_not_restarted(alpha: Host) 
     assert "not restarted" in str(decode_data(alpha.all(HealthSignal)[-1]))
     assert not gone(pid)
     os.kill(pid, signal.SIGKILL)
+    # A dying process closes its port before its parent can learn how it ended.
+    await until(lambda: not Path(f"/proc/{pid}").exists(), what="recovery has reaped it")
     cause = await alpha.failed(probe="http-2")
     begun = await alpha.event(RecoveryStarted)
     data = decode_data(begun)
