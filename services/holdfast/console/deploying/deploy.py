@@ -114,7 +114,7 @@ async def _older_base(rollout: Rollout, in_use: str) -> ClusterFile | None:
 
 async def _apply(rollout: Rollout, options: Options) -> None:
     cluster = await rollout.cluster()
-    await cluster.record(rollout.text)
+    await cluster.record(rollout.text, edited=True)
     number = (await cluster.status()).configuration
     await restart_all(cluster, parsed(rollout.text), number, move=options.move)
 

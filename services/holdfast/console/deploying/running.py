@@ -182,13 +182,13 @@ class Running:
             place = f"maintenance of {request.name}"
             raise HoldfastError(outcome["reason"], place=place, cure=AGAIN)
 
-    async def record(self, text: str) -> None:
-        """Make `text` the next configuration, unless the one in use already says the same.
+    async def record(self, text: str, *, edited: bool = False) -> None:
+        """If the places' files override an applied configuration, make `text` the next one.
 
-        A cluster to which nothing was ever applied lives from the files of its places.
+        `edited`: also if it differs from the one in use. Otherwise that is somebody's newer change.
         """
         now = await asking.known(self.bus)
-        if now.cluster() != parsed(text) or (now.latest and not now.number):
+        if (edited and now.cluster() != parsed(text)) or (now.latest and not now.number):
             new = New(name=self._reason, text=as_bytes(text), cluster=parsed(text), in_file=True)
             if not await send(self.bus, self._where, new, now, self._reason, _console):
                 raise HoldfastError("is not stored", place="the new cluster file", cure=AGAIN)
