@@ -5,13 +5,14 @@ silently left something out would prove nothing.
 """
 
 import zlib
-from typing import Any, get_args
+from typing import Any
 
 import msgspec
 
 from holdfast.config.model import ClusterFile
 from holdfast.errors import HoldfastError
 from holdfast.events import event_name
+from holdfast.failover_decider import messages
 from holdfast.failover_decider.messages import Effect, Emit, Input
 from holdfast.failover_decider.state import State
 from holdfast.lease import VoterState
@@ -32,8 +33,50 @@ class Snapshot(msgspec.Struct, frozen=True, kw_only=True):
     now: float
 
 
-_KINDS: dict[str, Any] = {kind.__name__: kind for kind in get_args(Input)}
-_decoders = {name: msgspec.msgpack.Decoder(kind) for name, kind in _KINDS.items()}
+# Journals store these names. A class may be renamed; its key here may not.
+INPUTS: dict[str, type[Any]] = {
+    "Tick": messages.Tick,
+    "FenceAsked": messages.FenceAsked,
+    "GroupAsked": messages.GroupAsked,
+    "StandingAsked": messages.StandingAsked,
+    "StandingSeen": messages.StandingSeen,
+    "StandingWritten": messages.StandingWritten,
+    "Windows": messages.Windows,
+    "ScheduleAsked": messages.ScheduleAsked,
+    "WallTime": messages.WallTime,
+    "Configured": messages.Configured,
+    "Recording": messages.Recording,
+    "PulseHeard": messages.PulseHeard,
+    "LeaderSeen": messages.LeaderSeen,
+    "VoteReceived": messages.VoteReceived,
+    "RecordSeen": messages.RecordSeen,
+    "RecordSpoiled": messages.RecordSpoiled,
+    "RecordsLoaded": messages.RecordsLoaded,
+    "BucketsChecked": messages.BucketsChecked,
+    "WriteDone": messages.WriteDone,
+    "FenceDone": messages.FenceDone,
+    "DevicesChecked": messages.DevicesChecked,
+    "OrderAnswered": messages.OrderAnswered,
+    "LeadAsked": messages.LeadAsked,
+    "HandsLooked": messages.HandsLooked,
+}
+EFFECTS: dict[str, type[Any]] = {
+    "Answer": messages.Answer,
+    "Emit": messages.Emit,
+    "AskVoters": messages.AskVoters,
+    "Write": messages.Write,
+    "WriteStanding": messages.WriteStanding,
+    "TellHands": messages.TellHands,
+    "RunFence": messages.RunFence,
+    "CheckDevices": messages.CheckDevices,
+    "SendOrder": messages.SendOrder,
+    "AskHands": messages.AskHands,
+    "PrepareStreams": messages.PrepareStreams,
+    "MoveStreamLeaders": messages.MoveStreamLeaders,
+    "Reject": messages.Reject,
+}
+_STORED_NAMES = {kind: name for name, kind in (INPUTS | EFFECTS).items()}
+_decoders = {name: msgspec.msgpack.Decoder(kind) for name, kind in INPUTS.items()}
 _state_decoder = msgspec.msgpack.Decoder(State)
 _snapshot_decoder = msgspec.msgpack.Decoder(Snapshot)
 _encoder = msgspec.msgpack.Encoder()
@@ -101,8 +144,8 @@ def unpack(reply: SnapshotReply) -> Snapshot:
 
 
 def encode_input(happened: Input) -> tuple[str, bytes]:
-    """The name of its type, and its bytes."""
-    return type(happened).__name__, _encoder.encode(happened)
+    """The stored name of an input's type, and the input as bytes."""
+    return _STORED_NAMES[type(happened)], _encoder.encode(happened)
 
 
 def decode_input(kind: str, raw: bytes) -> Input:
@@ -126,7 +169,7 @@ def decode_effects(raw: bytes) -> list[list[Any]]:
 def _named(effect: Effect) -> list[Any]:
     if isinstance(effect, Emit):
         return ["Emit", event_name(effect.draft.data), effect.draft]
-    return [type(effect).__name__, effect]
+    return [_STORED_NAMES[type(effect)], effect]
 
 
 def _decode(raw: bytes, decoder: msgspec.msgpack.Decoder[Any], what: str) -> Any:
