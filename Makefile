@@ -198,10 +198,7 @@ bench: $(STAMP)
 	$(BIN)/python -m tests.benchmarks.$(WHAT) --runs $(N) $(BENCH_FLAGS)
 
 generate: $(STAMP)
-	$(BIN)/python -m holdfast.events.generate
-	$(BIN)/python -m holdfast.config.generate
-	$(BIN)/python -m holdfast.record.generate
-	$(BIN)/python -m holdfast.console.generate
+	$(BIN)/python -m docs.generate
 
 clean:
 	rm -rf $(VENV) .venv-newest .venv-oldest $(BACKEND) .demo dist

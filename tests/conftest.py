@@ -93,7 +93,7 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
     """
     if config.getoption("lanes"):
         for item in items:
-            item.add_marker(pytest.mark.xdist_group(LANES.get(item.path.name, item.path.stem)))
+            item.add_marker(pytest.mark.xdist_group(LANES.get(item.path.name, _file(item))))
     seed = config.getoption("order")
     if seed is None:
         order = {name: number for number, name in enumerate(LONG)}
@@ -105,6 +105,10 @@ def pytest_collection_modifyitems(config: pytest.Config, items: list[pytest.Item
 
     items.sort(key=lambda item: (draw(item.nodeid.partition("::")[0]), draw(item.nodeid)))
     items.sort(key=lambda item: item.path.name not in LANES)
+
+
+def _file(item: pytest.Item) -> str:
+    return f"{item.path.parent.name}.{item.path.stem}"
 
 
 def pytest_collection_finish() -> None:

@@ -1,7 +1,7 @@
 """What the sections of the cluster file have in common.
 
-`format` is what people may write a value as: `holdfast.config.fit` reads it so, and the reference
-page says it.
+`format` is what people may write a value as: `holdfast.config.decode` reads it so, and the
+reference page says it.
 """
 
 from typing import Annotated

@@ -11,12 +11,13 @@ from importlib.metadata import version
 from typing import TYPE_CHECKING, Any, NoReturn
 
 from holdfast import clock, ids
-from holdfast.applied.following import Following
-from holdfast.applied.kept import Home
+from holdfast.applied.cluster_file import InUse, in_use
+from holdfast.applied.follower import Following
+from holdfast.applied.stored import Home
 from holdfast.bus.bus import Bus
 from holdfast.bus.credentials import bus_of, path_of
+from holdfast.bus.decoding import Rejects
 from holdfast.bus.paths import Paths
-from holdfast.bus.rejects import Rejects
 from holdfast.config import ClusterFile
 from holdfast.config.model import VolumeResource
 from holdfast.errors import HoldfastError
@@ -29,21 +30,20 @@ from holdfast.events.system import (
     SpoolSetAside,
 )
 from holdfast.local.arguments import Settings, arguments, log_to_stderr
-from holdfast.local.cluster_file import InUse, in_use
 from holdfast.local.heartbeat import ADDRESS, Heartbeat
 from holdfast.local.state_folder import ALIVE, StateFolder
 from holdfast.local.stopping import end, unless_stopping, until_stopped
 from holdfast.local.threads import Loop
-from holdfast.record.collectors import collectors
-from holdfast.record.outbox import Outbox
-from holdfast.record.spool import SpoolError
+from holdfast.outbox.outbox import Outbox
+from holdfast.outbox.spool import SpoolError
+from holdfast.telemetry.collectors import collectors
 from holdfast.timing import PROFILES, Timing
 
 STOP_DEADLINE = 8.0
 FLUSH_DEADLINE = 2.0
 ALIVE_EVERY = 1.0
 if TYPE_CHECKING:
-    from holdfast.record.otlp import Telemetry
+    from holdfast.telemetry.otlp import Telemetry
 
 _log = logging.getLogger("holdfast.service")
 
@@ -264,7 +264,7 @@ def _telemetry_of(cluster: ClusterFile, place: str, service: str) -> "Telemetry 
     if not to:
         return None
     # Loading the SDK takes half a second, which a restarted service without a collector saves.
-    from holdfast.record.otlp import Telemetry
+    from holdfast.telemetry.otlp import Telemetry
 
     users = {
         resource.volume: name

@@ -14,7 +14,7 @@ from msgspec import Meta
 
 from holdfast.bus import jetstream
 from holdfast.bus.bus import Bus
-from holdfast.bus.messages import Bad, decode
+from holdfast.bus.decoding import Bad, decode
 from holdfast.bus.subjects import VOLUMES_BUCKET
 from holdfast.bus.watch import Watch
 from holdfast.config.volumes import MAX_MEMBERS

@@ -167,7 +167,7 @@ async def test_an_engine_that_hangs_says_nothing(
     engine: OwnEngine, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     monkeypatch.setattr(engine_module, "ANSWER_WITHIN", 2.0)
-    monkeypatch.setattr(watch, "LOOK_ANYWAY", 0.5)
+    monkeypatch.setattr(watch, "FALLBACK_POLL", 0.5)
     web = shell(engine)
     await web.start(action("start"))
     async with watched(engine) as seen:

@@ -7,7 +7,7 @@ import signal
 import pytest
 
 from holdfast.clock import monotonic, wall_time
-from holdfast.local.standstill import LOOK_EVERY
+from holdfast.local.heartbeat import POLL_INTERVAL
 from holdfast.timing import PROFILES
 from tests.support.cluster import HOSTS, RunningCluster
 from tests.support.kills import assert_one_owner_at_a_time
@@ -101,7 +101,7 @@ async def test_frozen_hands_are_back_before_their_lease_ends(cluster: RunningClu
         else:  # a busy machine: what they stopped was started again, and that was all
             await cluster.healthy()
         assert await asyncio.to_thread(ledger.wait_acknowledged, WRITES, 10)
-    assert back > TOLERANT.frozen_after - LOOK_EVERY, "counted from its last heartbeat"
+    assert back > TOLERANT.frozen_after - POLL_INTERVAL, "counted from its last heartbeat"
     assert_one_owner_at_a_time(cluster)
 
 

@@ -5,6 +5,7 @@ from pathlib import Path
 
 import msgspec
 import pytest
+from docs.generate.example.record import record
 from rich.console import Console
 
 from holdfast.bus import subjects
@@ -14,7 +15,6 @@ from holdfast.console import audit, why
 from holdfast.console.record import RecordUnreadable, extent, read_events
 from holdfast.console.stored import BATCH
 from holdfast.events import Envelope, encode_envelope
-from holdfast.events.examples import record
 from tests.support.nats import MakeServers, NatsServer
 from tests.support.users import authorization
 

@@ -11,8 +11,8 @@ from pathlib import Path
 import pytest
 from rich.console import Console
 
-from holdfast.applied.kept import FILE, Home
-from holdfast.applied.record import sign
+from holdfast.applied.signed import sign
+from holdfast.applied.stored import FILE, Home
 from holdfast.clock import wall_time
 from holdfast.console.configuring import asking
 from holdfast.console.configuring.apply import apply, plan_, rollback

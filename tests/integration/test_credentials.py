@@ -12,8 +12,8 @@ from holdfast.bus.store import OwnershipStore, ensure_streams, move_stream_leade
 from holdfast.config.load import load
 from holdfast.console.certificates import issue_missing
 from holdfast.local.stopping import end
+from holdfast.outbox.outbox import Outbox
 from holdfast.ownership import OwnershipRecord
-from holdfast.record.outbox import Outbox
 from holdfast.wire import MonitorPulse
 from tests.support.cluster_file import write_cluster_file
 from tests.support.events import draft

@@ -16,8 +16,7 @@ from holdfast.config.model import FenceDevice, Node
 from holdfast.failover_decider.fencing.fence_agent import fence
 from holdfast.fence_agents import options, program
 from holdfast.fence_agents.check import Checked, check_devices
-from holdfast.fence_agents.errors import FenceError
-from holdfast.fence_agents.metadata import OLD_NAMES
+from holdfast.fence_agents.metadata import OLD_NAMES, FenceError
 from tests.support.documents import ROOT
 from tests.support.nats import free_ports
 from tests.support.waiting import until

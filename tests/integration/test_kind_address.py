@@ -13,9 +13,8 @@ import pytest
 from pyroute2 import AsyncIPRoute
 
 from holdfast.events.fields import Health
-from holdfast.kinds.address.changes import changes
 from holdfast.kinds.address.kind import AddressKind, obstacle
-from holdfast.kinds.address.network import Link, Network
+from holdfast.kinds.address.network import Link, Network, changes
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.address.watch import make
 from holdfast.kinds.base import ActionFailed, ResourceState, RunAction, Trial, Unable
@@ -117,7 +116,7 @@ async def test_with_the_lease_it_goes_and_stays_away(other: str) -> None:
 @pytest.mark.parametrize("when", ["it starts", "a lost place returns"])
 async def test_the_neighbours_learn_where_it_is_now(other, when, monkeypatch) -> None:
     """The other machine has talked to it elsewhere: an old entry in its table."""
-    monkeypatch.setattr("holdfast.kinds.address.keeper.ANNOUNCE_AT", (600.0,))
+    monkeypatch.setattr("holdfast.kinds.address.maintainer.ANNOUNCE_AT", (600.0,))
     service = kind()
     returns = Returns(1.5, service.announce)
     returns.voted("witness", 10.0)

@@ -11,7 +11,7 @@ from pyroute2 import AsyncIPRoute
 from pyroute2.netlink.exceptions import NetlinkDumpInterrupted
 
 from holdfast.events.fields import Health
-from holdfast.kinds.address import keeper, neighbours, network, watch
+from holdfast.kinds.address import maintainer, neighbours, network, watch
 from holdfast.kinds.address.kind import AddressKind, missing
 from holdfast.kinds.address.network import anywhere, remove_now
 from holdfast.kinds.address.section import AddressResource
@@ -33,7 +33,7 @@ BOTH = pytest.mark.parametrize(("own", "service"), [(OWN, SERVICE), ("fd77::1/64
 @pytest.fixture(autouse=True)
 def other(monkeypatch):
     need("ip")
-    monkeypatch.setattr(keeper, "TRY_AGAIN", 0.05)
+    monkeypatch.setattr(maintainer, "TRY_AGAIN", 0.05)
     monkeypatch.setattr(neighbours, "ASK_AT", (0.0, 0.02))
     with machines([OWN, "fd77::1/64"], ["10.77.0.2/24", "fd77::2/64"]) as namespace:
         for scope in ("all", "default", "lan0"):
@@ -76,14 +76,14 @@ def kind(address=SERVICE, *more, interface=None):
 
 async def looked(monkeypatch):
     """Until the keeper has made a whole round that began after this call."""
-    rounds, mend = [], keeper.Keeper._mend
+    rounds, mend = [], maintainer.Keeper._mend
 
     async def counted(self, network):
         rounds.append(await mend(self, network))
         return rounds[-1]
 
     with monkeypatch.context() as patch:
-        patch.setattr(keeper.Keeper, "_mend", counted)
+        patch.setattr(maintainer.Keeper, "_mend", counted)
         await until(lambda: bool(rounds))
 
 

@@ -11,9 +11,10 @@ from pathlib import Path
 
 import pytest
 
-from holdfast.kinds.filesystem import looking, mounting, mounts, notes, trying, unmounting
-from holdfast.kinds.filesystem.looking import Answer
+from holdfast.kinds.filesystem import mounting, notes, probe, unmounting
+from holdfast.kinds.filesystem.probe import Answer
 from holdfast.kinds.filesystem.task import ALONE, Problem, Task
+from holdfast.local import mounts
 from holdfast.structs import replace
 from tests.support.loop_device import loop_device
 from tests.support.mounting import cleared, need_mounts
@@ -77,7 +78,7 @@ def user(where, *before):
 def stopped(task, folder):
     unmounting.stop(task)
     assert mounts.below(mounts.read(), str(folder)) == []
-    assert looking.probe(task)[0] is Answer.GONE
+    assert probe.probe(task)[0] is Answer.GONE
 
 
 def shut_down(task):
@@ -97,16 +98,16 @@ def test_a_mount_is_known_whatever_becomes_of_its_link(task, tmp_path, by, link)
         os.unlink(task.device)
         if link == "leads elsewhere":
             os.symlink(other.device, task.device)
-        assert looking.look(task)[0] is Answer.THERE
-        assert looking.probe(task)[0] is Answer.THERE
+        assert probe.look(task)[0] is Answer.THERE
+        assert probe.probe(task)[0] is Answer.THERE
         stopped(task, tmp_path)
 
 
 def test_a_covered_mount_is_unmounted_with_its_cover(any_task, tmp_path):
     with user(any_task.mountpoint) as below:
         run("mount", "-t", "tmpfs", "cover", any_task.mountpoint)
-        assert looking.probe(any_task)[0] is Answer.FAILED
-        assert "covered by cover" in looking.look(any_task)[1]
+        assert probe.probe(any_task)[0] is Answer.FAILED
+        assert "covered by cover" in probe.look(any_task)[1]
         stopped(any_task, tmp_path)
         assert below.wait(10) == -signal.SIGTERM
 
@@ -123,7 +124,7 @@ def test_a_mount_below_a_covered_folder_is_not_stopped(task, tmp_path):
     run("mount", "-t", "tmpfs", "cover", tmp_path / "srv")
     with pytest.raises(Problem, match="hidden by cover"):
         unmounting.stop(task)
-    assert looking.probe(task)[0] is Answer.FAILED
+    assert probe.probe(task)[0] is Answer.FAILED
     run("umount", tmp_path / "srv")
     stopped(task, tmp_path)
 
@@ -135,7 +136,7 @@ def test_a_moved_mount_is_unmounted_where_it_is(tmp_path):
         (tmp_path / "srv/new").mkdir()
         mounting.start(task)
         run("mount", "--move", task.mountpoint, tmp_path / "srv/new")
-        assert looking.probe(task)[0] is Answer.FAILED
+        assert probe.probe(task)[0] is Answer.FAILED
         unmounting.stop(task)
         run("umount", tmp_path / "srv")
         stopped(task, tmp_path)
@@ -156,7 +157,7 @@ def test_the_users_of_a_lazily_unmounted_mount_are_ended(any_task, tmp_path):
         run("umount", "--lazy", any_task.mountpoint)
         if any_task.device.endswith("link"):
             os.unlink(any_task.device)
-        assert looking.probe(any_task)[0] is Answer.FAILED
+        assert probe.probe(any_task)[0] is Answer.FAILED
         stopped(any_task, tmp_path)
         assert inside.wait(10) == -signal.SIGTERM
         assert around.poll() is None
@@ -178,25 +179,25 @@ def test_a_file_system_that_the_kernel_has_shut_down_has_failed(tmp_path, type, 
         task = replace(task, options=options)
         mounting.start(task)
         before = os.listdir(task.mountpoint), os.stat(task.mountpoint).st_mtime_ns
-        assert looking.look(task)[0] is Answer.THERE
+        assert probe.look(task)[0] is Answer.THERE
         assert (os.listdir(task.mountpoint), os.stat(task.mountpoint).st_mtime_ns) == before
         shut_down(task)
         if not options:  # as on kernels whose mount table does not tell
-            assert looking._unwritable(mounts.at(mounts.read(), task.mountpoint))
+            assert probe._unwritable(mounts.at(mounts.read(), task.mountpoint))
         if not options or type == "xfs":
-            assert looking.look(task)[0] is Answer.FAILED
+            assert probe.look(task)[0] is Answer.FAILED
         stopped(task, tmp_path)
 
 
 def test_a_full_file_system_is_reported_and_has_not_failed(task):
     with pytest.raises(OSError, match=os.strerror(errno.ENOSPC)):
         Path(task.mountpoint, "all").write_bytes(bytes(16 << 20))
-    assert looking.look(task)[0] is Answer.FULL
+    assert probe.look(task)[0] is Answer.FULL
 
 
 def test_without_nameless_files_only_the_access_time_is_written(task):
     os.utime(task.mountpoint, (1, 1))
-    looking._touch(task.mountpoint)
+    probe._touch(task.mountpoint)
     about = os.stat(task.mountpoint)
     assert about.st_mtime == 1 < about.st_atime
 
@@ -222,8 +223,8 @@ def test_a_repair_after_a_crash_keeps_what_was_synced(tmp_path, type, capsys):
 def test_a_share_is_no_path_that_is_missing(tmp_path):
     task = Task(mountpoint=str(tmp_path / "root"), device="//server/share", type="tmpfs")
     with cleared(tmp_path):
-        trying.check(task, [ALONE])
+        probe.check(task, [ALONE])
         mounting.start(task)  # tmpfs takes any source, and shows it as cifs does
         notes.forget(task)
-        assert looking.probe(task)[0] is Answer.THERE
+        assert probe.probe(task)[0] is Answer.THERE
         stopped(task, tmp_path)

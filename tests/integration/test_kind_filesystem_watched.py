@@ -15,9 +15,10 @@ import pytest
 from holdfast.events.fields import Health
 from holdfast.events.hands import ResourceStarted, ResourceStopped
 from holdfast.kinds.base import ResourceState
-from holdfast.kinds.filesystem import mounts, watch
+from holdfast.kinds.filesystem import watch
 from holdfast.kinds.filesystem.section import FilesystemResource
-from holdfast.kinds.volume.attaching.record import Attachment
+from holdfast.kinds.volume.attaching.attachments import Attachment
+from holdfast.local import mounts
 from holdfast.local.stopping import end
 from tests.support.buses import MakeBus
 from tests.support.data_path import DataPath, running
@@ -81,7 +82,7 @@ async def watched(config: FilesystemResource) -> AsyncIterator[Seen]:
 async def test_what_others_do_to_a_mount_is_seen(
     device: Path, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(watch, "LOOK_EVERY", 1000.0)
+    monkeypatch.setattr(watch, "POLL_INTERVAL", 1000.0)
     config = FilesystemResource(mountpoint=str(tmp_path / "root"), device=str(device))
     it = Mounted(config)
     it.ok("start")
@@ -106,7 +107,7 @@ async def test_a_disk_that_hangs_hangs_nobody(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     need_mounts("nbdfuse", "fusermount3")
-    for name, value in (("LOOK_EVERY", 0.5), ("WITHIN", 1.0), ("HANGS", 4.0)):
+    for name, value in (("POLL_INTERVAL", 0.5), ("WITHIN", 1.0), ("HANGS", 4.0)):
         monkeypatch.setattr(watch, name, value)
     path = DataPath(tmp_path, size=SIZE)
     with running(path), cleared(tmp_path):

@@ -6,7 +6,7 @@ from pathlib import Path
 import pytest
 
 from holdfast.bus import subjects
-from holdfast.wire import Look, Looked
+from holdfast.wire import PreflightReply, PreflightRequest
 from tests.support.buses import MakeBus
 from tests.support.hands_host import BOOT, PATIENCE, Host, host
 from tests.support.kind_parts import PARTS, Part
@@ -124,8 +124,10 @@ async def test_what_the_node_lacks_is_named_and_is_no_failed_stop(
         pytest.skip("the storage service tells of a volume that is not there")
     bus, groups = await make_bus([nats_server]), GROUP.format(kind=kind, section=part.absent)
     async with host(bus, nats_server, tmp_path, groups, profile="tolerant") as alpha:
-        look = Look(group="web", node="alpha", boot=BOOT, thorough=True, idle=True)
-        found = await bus.request(subjects.command("alpha", "recovery"), look, Looked, timeout=30)
+        look = PreflightRequest(group="web", node="alpha", boot=BOOT, thorough=True, idle=True)
+        found = await bus.request(
+            subjects.command("alpha", "recovery"), look, PreflightReply, timeout=30
+        )
         assert "nothing" in found.unable + "".join(found.obstacles)
         assert (await alpha.done("start", 1, "a")).error
         assert (await alpha.done("stop", 1, "b")).error == ""

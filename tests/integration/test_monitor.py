@@ -13,7 +13,7 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
 from holdfast.events import decode_data
 from holdfast.events.system import MessageRejected
-from holdfast.wire import HandsPulse, WatchedResource
+from holdfast.wire import RecoveryPulse, WatchedResource
 from tests.support.buses import MakeBus
 from tests.support.monitored import PATIENCE, Monitored, monitored, watched, workload
 from tests.support.nats import NatsServer
@@ -104,7 +104,7 @@ async def test_a_resource_without_process_or_configuration_is_said_to_be_unknown
 
 
 async def test_the_silence_of_a_peer(host: Monitored) -> None:
-    pulse = HandsPulse(node="beta", boot="b", now=1.0, term=1, lease_valid=True)
+    pulse = RecoveryPulse(node="beta", boot="b", now=1.0, term=1, lease_valid=True)
     await host.bus.publish(subjects.pulse("beta"), pulse)
     shown = await host.shows("pulse", "failed")
     assert (shown.entity, shown.node, shown.layer) == ("node/beta", "beta", "network")
@@ -116,7 +116,7 @@ async def test_the_silence_of_a_peer(host: Monitored) -> None:
 
 
 async def test_a_pulse_of_a_stranger_is_reported(host: Monitored) -> None:
-    pulse = HandsPulse(node="mallory", boot="b", now=1.0, term=1, lease_valid=True)
+    pulse = RecoveryPulse(node="mallory", boot="b", now=1.0, term=1, lease_valid=True)
     await host.bus.publish(subjects.pulse("mallory"), pulse)
     await until(lambda: bool(_rejections(host)), within=PATIENCE)
     assert "mallory" in _rejections(host)[0].reason

@@ -13,6 +13,7 @@ from typing import Any
 
 import msgspec
 import pytest
+from docs.generate.example.record import examples, record
 from nats.js.api import AckPolicy, ConsumerConfig, DeliverPolicy
 
 from holdfast.bus import subjects
@@ -22,7 +23,6 @@ from holdfast.config.model import LogChannel, WebhookChannel
 from holdfast.console.channels import NO_NOTIFIER, look
 from holdfast.console.permissions import inbox
 from holdfast.events import Envelope, Health, Layer, decode_data, encode_envelope, event_types
-from holdfast.events.examples import examples, record
 from holdfast.events.health import HealthSignal
 from holdfast.events.sentences import describe
 from holdfast.events.system import ChannelState, NotificationFailed, NotificationSent

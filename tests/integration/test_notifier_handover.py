@@ -9,11 +9,11 @@ from pathlib import Path
 
 import msgspec
 import pytest
+from docs.generate.example.record import record
 
 from holdfast.bus import subjects
 from holdfast.bus.streams import ensure_streams
 from holdfast.events import encode_envelope
-from holdfast.events.examples import record
 from holdfast.healthcheck import is_alive
 from holdfast.notifier.intake import ACK_WAIT
 from tests.support.buses import MakeBus

@@ -12,7 +12,7 @@ from holdfast.bus.bus import Bus
 from holdfast.bus.store import ensure_streams
 from holdfast.events import CONTENT_TYPE
 from holdfast.local.stopping import end
-from holdfast.record.outbox import Outbox
+from holdfast.outbox.outbox import Outbox
 from tests.support.buses import MakeBus
 from tests.support.events import draft
 from tests.support.nats import MakeServers, NatsServer

@@ -13,7 +13,7 @@ from holdfast.bus.paths import Paths
 from holdfast.config.model import ClusterFile
 from holdfast.local.stopping import end
 from holdfast.sections import PRIMARY
-from holdfast.wire import Claim, HandsPulse, LeaseRequest, LeaseTerm, MonitorPulse, Vote
+from holdfast.wire import Claim, LeaseRequest, LeaseTerm, MonitorPulse, RecoveryPulse, Vote
 from tests.support.buses import MakeBus
 from tests.support.nats import MakeServers, NatsServer
 from tests.support.waiting import until
@@ -38,7 +38,7 @@ class TwoPlaces:
     def __init__(self, here: Bus, there: Bus, servers: list[NatsServer]) -> None:
         self.there, self.servers = there, servers
         self.locals: list[str] = []
-        self.heard: list[MonitorPulse | HandsPulse] = []
+        self.heard: list[MonitorPulse | RecoveryPulse] = []
         self.asked = 0
         self.paths = Paths(here, CLUSTER, "alpha", self._dial)
         self.listener = Paths(there, CLUSTER, "beta", self._dial)
@@ -74,8 +74,8 @@ async def two(make_nats: MakeServers, make_bus: MakeBus) -> AsyncIterator[TwoPla
     assert all(task.done() for task in tasks), tasks
 
 
-def pulse() -> HandsPulse:
-    return HandsPulse(node="alpha", boot="b", now=clock.monotonic(), term=1, lease_valid=True)
+def pulse() -> RecoveryPulse:
+    return RecoveryPulse(node="alpha", boot="b", now=clock.monotonic(), term=1, lease_valid=True)
 
 
 async def test_a_pulse_takes_every_path_and_is_heard_once(two: TwoPlaces) -> None:

@@ -8,7 +8,7 @@ import pytest
 
 from holdfast.bus import jetstream
 from holdfast.bus.bus import Bus, BusError, BusTimeout, BusUnavailable
-from holdfast.bus.bus_errors import Conflict, StoreRefused
+from holdfast.bus.errors import Conflict, StoreRefused
 from holdfast.bus.store import OWNERSHIP_STREAM, OwnershipStore, ensure_streams, move_stream_leaders
 from holdfast.bus.streams import stream_settings
 from holdfast.ownership import OwnershipRecord

@@ -11,13 +11,13 @@ from pathlib import Path
 
 import nats.errors
 import pytest
+from docs.generate.example.record import examples, record
 
 from holdfast import ids
-from holdfast.bus import jetstream, last_values, readers, subjects
+from holdfast.bus import jetstream, readers, subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.bus.streams import ensure_streams
 from holdfast.events import Envelope, encode_envelope
-from holdfast.events.examples import examples, record
 from holdfast.structs import replace
 from tests.support.cluster_file import write_cluster_file
 from tests.support.nats import MakeServers, NatsServer
@@ -54,7 +54,7 @@ async def _prepare(servers: list[NatsServer], folder: Path) -> None:
         await ensure_streams(decider, len(servers))
         await _until_done(lambda: readers.ensure(decider, len(servers)))
         last = encode_envelope(examples()["holdfast.group_state.v1"])
-        await _until_done(lambda: last_values.write(decider, "group/ledger", last, 0))
+        await _until_done(lambda: readers.write_last_value(decider, "group/ledger", last, 0))
 
 
 async def _until_done(attempt: Callable[[], Awaitable[object]]) -> None:

@@ -14,8 +14,8 @@ import pytest
 from holdfast import ids
 from holdfast.events import ChainHead, Draft, EventData, hands, seal
 from holdfast.events.ownership import DecisionMade, MoveCompleted, MoveFailed, MoveKind
-from holdfast.record.collectors import collectors
-from holdfast.record.otlp import EXPORT_TIMEOUT, METRICS_EVERY_MS, SHUTDOWN_WITHIN, Telemetry
+from holdfast.telemetry.collectors import collectors
+from holdfast.telemetry.otlp import EXPORT_TIMEOUT, METRICS_EVERY_MS, SHUTDOWN_WITHIN, Telemetry
 from tests.support.cluster_file import write_cluster_file, write_seed
 from tests.support.collector import Collector, Received
 from tests.support.events import draft

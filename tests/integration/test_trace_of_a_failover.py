@@ -11,8 +11,8 @@ import pytest_asyncio
 
 from holdfast.clock import wall_time
 from holdfast.console.demo.processes import run
-from holdfast.record.metrics import METRICS, VOLUME
-from holdfast.record.telemetry import RECOVERY, trace_id
+from holdfast.telemetry.metrics import METRICS, VOLUME
+from holdfast.telemetry.spans import RECOVERY, trace_id
 from tests.support.cluster import GROUP, HOSTS, RunningCluster
 from tests.support.cluster_fixture import running
 from tests.support.collector import Collector, Received

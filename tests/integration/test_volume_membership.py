@@ -10,14 +10,14 @@ from holdfast.bus import jetstream
 from holdfast.bus.store import ensure_streams
 from holdfast.bus.streams import VOLUMES_STREAM
 from holdfast.ids import uuid7
-from holdfast.record.collectors import collectors
-from holdfast.record.otlp import Telemetry
 from holdfast.storage_replication.replicated import membership, transitions
 from holdfast.storage_replication.replicated.measures import measure
 from holdfast.storage_replication.replicated.place import LOG
 from holdfast.storage_replication.replicated.process import kill
 from holdfast.storage_replication.replicated.requests import carry_out
 from holdfast.storage_replication.replicated.transitions import ChangeRefused
+from holdfast.telemetry.collectors import collectors
+from holdfast.telemetry.otlp import Telemetry
 from holdfast.wire import VolumeOrder
 from holdfast.wire.volumes import CreateVolume
 from tests.support.collector import Collector, strings

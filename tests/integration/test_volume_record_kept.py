@@ -8,7 +8,7 @@ from contextlib import asynccontextmanager
 
 import pytest
 
-from holdfast.bus.bus_errors import BusTimeout
+from holdfast.bus.errors import BusTimeout
 from holdfast.storage_replication.control import SetMembers
 from holdfast.storage_replication.replicated import transitions
 from holdfast.storage_replication.replicated.process import kill

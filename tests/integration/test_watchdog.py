@@ -15,7 +15,7 @@ from holdfast.clock import monotonic, wall_time
 from holdfast.console.demo.processes import run
 from holdfast.fence_host.host import members, read_host
 from holdfast.timing import PROFILES
-from holdfast.wire import HandsPulse, Pulse
+from holdfast.wire import Pulse, RecoveryPulse
 from tests.support.cluster import HOSTS, RunningCluster, eventually
 from tests.support.cluster_fixture import running
 from tests.support.waiting import until
@@ -34,10 +34,10 @@ class Guarded:
 
     def __init__(self, cluster: RunningCluster, dogs: Watchdogs) -> None:
         self.cluster, self.dogs = cluster, dogs
-        self.pulses: dict[str, HandsPulse] = {}
+        self.pulses: dict[str, RecoveryPulse] = {}
 
     def heard(self, pulse: Pulse) -> None:
-        if isinstance(pulse, HandsPulse):
+        if isinstance(pulse, RecoveryPulse):
             self.pulses[pulse.node] = pulse
 
     async def hosts(self) -> tuple[str, str]:

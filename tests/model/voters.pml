@@ -1,4 +1,4 @@
-/* The list of voters changes (shared/holdfast/lease/changing.py): at most one holder believes.
+/* The list of voters changes (shared/holdfast/lease/reconfiguration.py): at most one holder believes.
 
    Holders ask for any of the three electorates at any time, and voters take their first step at
    any time: nothing rests on the order in which places get their files. Terms, drift and lost

@@ -13,8 +13,9 @@ import signal
 import time
 from pathlib import Path
 
-from holdfast.kinds.filesystem import mounts, notes
+from holdfast.kinds.filesystem import notes
 from holdfast.kinds.filesystem.task import Task
+from holdfast.local import mounts
 from tests.volumes.tools import run
 
 WITHIN = 30.0

@@ -23,11 +23,11 @@ from holdfast.failover_decider.moves import onward, ordering_phase, writing
 from holdfast.failover_decider.moves import orders as sending
 from holdfast.failover_decider.rules import reboots, rules
 from holdfast.lease import holder, voter
+from holdfast.overrides import Overrides
 from holdfast.recovery import core as hands_core
 from holdfast.recovery import orders as receiving
 from holdfast.recovery import resume, watchdog, work
 from holdfast.recovery.messages import Resumed
-from holdfast.standing import Standing
 from holdfast.structs import replace
 from holdfast.wire import LeaseExpired
 from tests.simulation.simulator import deadman, store
@@ -172,7 +172,7 @@ def revision_ignored() -> Any:
     real = store.Store._arrive
 
     def arrive(self: Any, place: str, record: Any, revision: int, done: Any) -> None:
-        if isinstance(record, Standing):
+        if isinstance(record, Overrides):
             real(self, place, record, revision, done)
             return
         current = self.current.get(record.group)

@@ -4,7 +4,7 @@ from typing import Any
 from unittest.mock import patch
 
 from holdfast.failover_decider.liveness import boots
-from holdfast.fence_agents import answers
+from holdfast.fence_agents import program
 from holdfast.lease import Seat
 from tests.simulation.planted import Bug
 
@@ -25,7 +25,7 @@ def votes_of_a_copy_count() -> Any:
 
 def exit_code_of_off_is_believed() -> Any:
     """An agent that ends with 2 says off, whatever else it says."""
-    return patch.object(answers, "status", lambda code, *_, **__: "off" if code == 2 else "on")
+    return patch.object(program, "status", lambda code, *_, **__: "off" if code == 2 else "on")
 
 
 FOUND_AT: dict[str, tuple[int, ...]] = {

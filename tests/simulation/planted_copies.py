@@ -6,7 +6,7 @@ import contextlib
 from typing import Any
 from unittest.mock import patch
 
-from holdfast.bus.bus_errors import BusTimeout
+from holdfast.bus.errors import BusTimeout
 from holdfast.errors import HoldfastError
 from holdfast.failover_decider.liveness import liveness
 from holdfast.storage_replication.engine import accepting, membership, primary

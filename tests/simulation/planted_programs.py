@@ -7,7 +7,7 @@ from holdfast.checks import probe
 from holdfast.failover_decider.moves import moves, orders
 from holdfast.failover_decider.placement import placement
 from holdfast.failover_decider.rules import again
-from holdfast.kinds.command import running as command
+from holdfast.kinds.command import kind
 from tests.simulation.planted import Bug, _both
 
 
@@ -15,27 +15,27 @@ def missing_counts_as_a_failed_stop() -> Any:
     """A node that has not got the program cannot say that it does not run, and is fenced."""
     return _both(
         patch.object(probe, "_ABSENT", {}),
-        patch.object(command, "Stopped", _never_there),
+        patch.object(kind, "Stopped", _never_there),
     )
 
 
 def _never_there(*, found: bool, killed: bool = False) -> Any:
     if not found:
-        raise command.ActionFailed("the probe does not say that it is stopped")
+        raise kind.ActionFailed("the probe does not say that it is stopped")
     return command_stopped(found=found, killed=killed)
 
 
-command_stopped = command.Stopped
+command_stopped = kind.Stopped
 
 
 def early_return_counts_as_a_failed_stop() -> Any:
     """The probe is asked once when the stop command has returned."""
-    return patch.object(command, "ASK_AGAIN", 1e9)
+    return patch.object(kind, "ASK_AGAIN", 1e9)
 
 
 def coming_up_counts_as_stopped() -> Any:
     """A program that was begun, and does not run yet, is taken for one that never will."""
-    return patch.object(command.ResourceState, "may_run", False)
+    return patch.object(kind.ResourceState, "may_run", False)
 
 
 def held_for_ever() -> Any:

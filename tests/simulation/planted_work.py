@@ -4,14 +4,14 @@ from typing import Any
 from unittest.mock import patch
 
 from holdfast.failover_decider.fencing import revoking
-from holdfast.lease import lasting
+from holdfast.lease import extension
 from tests.simulation.planted import Bug
 from tests.simulation.simulator import decider
 
 
 def work_binds_no_voter() -> Any:
     """A host that is cut off as announced is taken over as one that fell silent."""
-    return patch.object(lasting, "against", lambda *_: (0.0, ""))
+    return patch.object(extension, "against", lambda *_: (0.0, ""))
 
 
 def work_forgotten_with_the_process() -> Any:

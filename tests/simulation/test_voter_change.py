@@ -2,7 +2,7 @@
 
 import pytest
 
-from holdfast.lease import changing, holder, learning, voter
+from holdfast.lease import holder, learning, reconfiguration, voter
 from holdfast.lease.quorum import carries, lists, majority, members
 from holdfast.structs import replace
 from tests.simulation.histories import SEEDS
@@ -26,11 +26,11 @@ def test_no_order_of_cluster_files_makes_two_holders():
 
 
 def drained_unless(**forgets):
-    real = changing.drained
+    real = reconfiguration.drained
     return [(of, "drained", lambda s, now: real(replace(s, **forgets), now)) for of in DRAINS]
 
 
-DRAINS = (changing, learning)
+DRAINS = (reconfiguration, learning)
 BUGS = {
     "one majority of all counts for both": [
         (holder, "carries", lambda of, voters: len(voters) >= majority(len(members(of))))
@@ -42,10 +42,10 @@ BUGS = {
     ],
     "promises are not waited for": drained_unless(started=0.0, stepped_at=0.0),
     "announced work is not waited for": drained_unless(lasting={}),
-    "one drained voter is enough": [(changing, "carries", lambda _, voters: bool(voters))],
-    "terms are not handed on": [(changing, "_above", lambda ours, _: ours)],
+    "one drained voter is enough": [(reconfiguration, "carries", lambda _, voters: bool(voters))],
+    "terms are not handed on": [(reconfiguration, "_above", lambda ours, _: ours)],
     "a holder is taken from hearsay": [
-        (changing, "_above", lambda *both: max(both, key=lambda one: one.term))
+        (reconfiguration, "_above", lambda *both: max(both, key=lambda one: one.term))
     ],
 }
 

@@ -10,12 +10,12 @@ from holdfast.lease import (
     HolderState,
     VoterState,
     answer,
-    changing,
     electorate,
     inherited,
     learning,
     node_lease,
     pledged,
+    reconfiguration,
     settled,
 )
 from holdfast.lease.quorum import lists, members
@@ -121,7 +121,7 @@ class Storm:
 
     def _consult(self, name):
         state, now = settled(self.voters[name], self.now), self.now
-        if not state.blank and changing.arrived(state):
+        if not state.blank and reconfiguration.arrived(state):
             return
         named = members(state.filed)
         others = [one for one in named if one != name and one in self.reach[name]]
@@ -129,7 +129,7 @@ class Storm:
         if state.blank:
             self.voters[name] = learning.learn(state, replies, len(named), asked_at=now, now=now)
         else:  # it waits for no node: safety must not rest on that
-            self.voters[name] = changing.advance(state, replies, [], asked_at=now, now=now)
+            self.voters[name] = reconfiguration.advance(state, replies, [], asked_at=now, now=now)
 
     def _ask(self, boot):
         lasts = 4 * TTL if self.chance.random() < 0.02 else 0.0

@@ -23,7 +23,7 @@ from holdfast.console.launcher.local_cluster import LocalCluster
 from holdfast.console.launcher.programs import BUS
 from holdfast.ledger.client import LedgerClient
 from holdfast.ledger.report import Report
-from holdfast.wire import GroupStatus, HandsPulse, LeadRequest, Pulse, StatusReply, StatusRequest
+from holdfast.wire import GroupStatus, LeadRequest, Pulse, RecoveryPulse, StatusReply, StatusRequest
 from tests.support.follower import Follower, Seen, Wanted, event
 from tests.support.scheduling import LEASE_HOLDER, set_session_nice
 from tests.support.waiting import until
@@ -81,7 +81,7 @@ class RunningCluster:
     async def start(self) -> None:
         """Everything up, healthy, and the ledger running somewhere."""
         self.loop = asyncio.get_running_loop()
-        self._pulses: dict[str, HandsPulse] = {}
+        self._pulses: dict[str, RecoveryPulse] = {}
         await self.local.start()
         await self.local.ready(READY)
         self.operator = await self.local.connect("operator")
@@ -193,7 +193,7 @@ class RunningCluster:
         await eventually(idle, "every running host reports that it is idle")
 
     def _heard(self, pulse: Pulse) -> None:
-        if isinstance(pulse, HandsPulse):
+        if isinstance(pulse, RecoveryPulse):
             self._pulses[pulse.node] = pulse
 
     async def _everything_runs(self) -> bool:

@@ -67,8 +67,8 @@ from holdfast.lease import (
     electorate,
     node_lease,
 )
+from holdfast.overrides import Overrides
 from holdfast.ownership import OwnershipRecord
-from holdfast.standing import Standing
 from holdfast.timing import PROFILES
 from holdfast.wire import (
     Begun,
@@ -76,12 +76,12 @@ from holdfast.wire import (
     FenceRequest,
     GroupReport,
     GroupRequest,
-    HandsPulse,
-    Looked,
     MaintenanceRequest,
     MonitorPulse,
     Order,
     OrderReply,
+    PreflightReply,
+    RecoveryPulse,
     Refused,
     Release,
     Suspend,
@@ -182,7 +182,7 @@ class World:
         self._order, self._ids = itertools.count(), itertools.count(1)
         self.drafts: list[tuple[float, str, Draft]] = []
         self.records: dict[str, tuple[OwnershipRecord, int]] = {}
-        self.standing: tuple[Standing, int] = (Standing(), 0)
+        self.standing: tuple[Overrides, int] = (Overrides(), 0)
         self.told: list[Suspend] = []
         self.asked: list[tuple[str, str]] = []
         """Hands that were asked to look: group and node."""
@@ -358,7 +358,7 @@ class World:
             case WriteStanding(standing, revision):
                 self.after(DELAY, lambda: self._write_standing(name, standing, revision))
             case AskHands(group, node, boot):
-                looked = Looked(unable=self.hosts[node].unable.get(group, ""))
+                looked = PreflightReply(unable=self.hosts[node].unable.get(group, ""))
                 self.asked.append((group, node))
                 self.after(DELAY, lambda: self.feed(name, HandsLooked(group, node, boot, looked)))
             case PrepareStreams() if not self.buckets_unheard:
@@ -418,7 +418,7 @@ class World:
     def _next_revision(self) -> int:
         return max([self.standing[1], *(revision for _, revision in self.records.values())]) + 1
 
-    def _write_standing(self, name: str, standing: Standing, revision: int) -> None:
+    def _write_standing(self, name: str, standing: Overrides, revision: int) -> None:
         if self.now < self.store_stalled_until:
             self.after(3.0, lambda: self.feed(name, StandingWritten(standing, "unknown")))
             return
@@ -542,7 +542,7 @@ class World:
         host.lease, request = host.lease.request(self.now, lasts=lasts, vouched=host.off)
         for voter in self.voters:
             self._ask_for_host(host, voter, request)
-        pulse = HandsPulse(
+        pulse = RecoveryPulse(
             node=host.name,
             boot=host.boot,
             now=self.now,
@@ -576,7 +576,7 @@ class World:
         """Whether a place hears a host; a copy has a cable of its own."""
         return not host.cut_off if host in self.clones else self.reachable(host.name, place)
 
-    def _spread(self, host: Host, pulse: HandsPulse | MonitorPulse) -> None:
+    def _spread(self, host: Host, pulse: RecoveryPulse | MonitorPulse) -> None:
         for name in self.deciders:
             if self._hears(host, name):
                 self.after(DELAY, lambda name=name: self.feed(name, PulseHeard(pulse)))  # type: ignore[misc]

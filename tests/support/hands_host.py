@@ -20,12 +20,12 @@ from holdfast.wire import (
     Acknowledged,
     Claim,
     GroupReport,
-    HandsPulse,
     LeaseRequest,
     MonitorPulse,
     Order,
     OrderReply,
     Pulse,
+    RecoveryPulse,
     Release,
     Renew,
     SignalSummary,
@@ -112,7 +112,7 @@ class Host:
     ) -> None:
         self.bus, self.folder = bus, folder
         self.voters = Voters(bus)
-        self.pulses: list[HandsPulse] = []
+        self.pulses: list[RecoveryPulse] = []
         self._since = 0.0
         self.watches: list[Watch] = []
         self.follower = Follower(bus)
@@ -301,7 +301,7 @@ class Host:
         return event
 
     def _pulse(self, pulse: Pulse) -> None:
-        if isinstance(pulse, HandsPulse) and pulse.now >= self._since:
+        if isinstance(pulse, RecoveryPulse) and pulse.now >= self._since:
             self.pulses.append(pulse)
 
     async def _watch(self, watch: Watch) -> Acknowledged:

@@ -10,9 +10,8 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from holdfast.kinds.address.network import anywhere
-from holdfast.kinds.filesystem import mounts
 from holdfast.kinds.ocf.section import ROOT
-from holdfast.local import block_device
+from holdfast.local import block_device, mounts
 from tests.support.loop_device import loop_device
 from tests.support.mounting import cleared, need_mounts
 from tests.support.network_namespace import neighbours

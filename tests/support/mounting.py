@@ -5,8 +5,8 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-from holdfast.kinds.filesystem import mounts
 from holdfast.kinds.filesystem.section import FilesystemResource
+from holdfast.local import mounts
 from holdfast.local.environment import of_resource
 from tests.volumes.tools import need, need_devices, run
 

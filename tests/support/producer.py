@@ -8,7 +8,7 @@ import sys
 from pathlib import Path
 
 from holdfast.bus.bus import Bus
-from holdfast.record.outbox import Outbox
+from holdfast.outbox.outbox import Outbox
 from tests.support.events import draft
 
 

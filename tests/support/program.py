@@ -7,7 +7,7 @@ from pathlib import Path
 
 from holdfast import clock, ids
 from holdfast.config.model import ProcessResource
-from holdfast.kinds.process.running import ProcessKind
+from holdfast.kinds.process.kind import ProcessKind
 from holdfast.recovery.following import Follower
 from holdfast.recovery.messages import RunAction
 from holdfast.recovery.state import ResourceState

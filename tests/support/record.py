@@ -6,7 +6,7 @@ from collections import defaultdict
 
 from holdfast.bus import jetstream
 from holdfast.bus.bus import Bus
-from holdfast.bus.bus_errors import BusError, StoreRefused
+from holdfast.bus.errors import BusError, StoreRefused
 from holdfast.clock import monotonic
 from holdfast.events import ChainHead, Envelope, decode_envelope
 from holdfast.events.chain import head_after

@@ -2,7 +2,7 @@
 
 from collections.abc import Callable
 
-from holdfast.bus.bus_errors import BusTimeout, Conflict
+from holdfast.bus.errors import BusTimeout, Conflict
 from holdfast.storage_replication.replicated import membership
 from holdfast.volumes import VolumeRecord
 

@@ -13,7 +13,7 @@ from pathlib import Path
 
 from holdfast.bus.bus import Bus
 from holdfast.clock import monotonic
-from holdfast.config.fencing import longest_watchdog
+from holdfast.config.check import longest_watchdog
 from holdfast.config.load import load
 from holdfast.wire import WatchdogReport
 from tests.support.hands_armed import answered, armed_start

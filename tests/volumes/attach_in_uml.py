@@ -9,7 +9,7 @@ from pathlib import Path
 import pytest
 
 from holdfast.kinds.volume.attaching import device
-from holdfast.kinds.volume.attaching.record import AttachError, Attachment
+from holdfast.kinds.volume.attaching.attachments import AttachError, Attachment
 from tests.support.data_path import DataPath, running
 from tests.volumes.tools import run
 

@@ -10,9 +10,9 @@ from holdfast.console.connection import Unreachable
 from holdfast.wire import (
     Begun,
     GroupRequest,
+    OverrideRequest,
     Refused,
     ScheduleRequest,
-    StandingRequest,
     StatusReply,
     StatusRequest,
 )
@@ -22,7 +22,7 @@ POLL = 0.3
 
 
 async def ask(
-    bus: Bus, request: GroupRequest | ScheduleRequest | StandingRequest
+    bus: Bus, request: GroupRequest | ScheduleRequest | OverrideRequest
 ) -> Begun | Refused:
     """What the leader says to it. Raises Unreachable."""
     try:
@@ -40,7 +40,7 @@ async def ask(
 
 
 async def ask_patiently(
-    bus: Bus, request: ScheduleRequest | StandingRequest, timeout: float
+    bus: Bus, request: ScheduleRequest | OverrideRequest, timeout: float
 ) -> Begun | Refused:
     """As `ask`, but a transient refusal is waited out for up to `timeout` s."""
     deadline = monotonic() + timeout

@@ -19,7 +19,7 @@ from holdfast.console.bus_config import TlsFiles
 from holdfast.console.files import folder, write
 from holdfast.console.permissions import PEOPLE, users
 from holdfast.errors import HoldfastError
-from holdfast.typed import text
+from holdfast.parsing import text
 
 REGISTER = "public_keys.json"
 READER, SERVERS = "reader", "servers"

@@ -14,7 +14,7 @@ from holdfast.console.whereabouts import HERE, Which
 from holdfast.events import Envelope, MalformedEvent, decode_envelope
 from holdfast.events.audit import group_of
 from holdfast.events.sentences import describe
-from holdfast.typed.moments import shown
+from holdfast.parsing.times import shown
 
 DEFAULT_SINCE = timedelta(minutes=15)
 

@@ -10,16 +10,16 @@ from rich.markup import escape
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
+from holdfast.confirmation import OPERATOR, sign
 from holdfast.console.connection import Unreachable
 from holdfast.console.credentials import seed_file
 from holdfast.console.whereabouts import HERE, Which
 from holdfast.errors import HoldfastError
-from holdfast.signed_word import OPERATOR, sign
 from holdfast.wire import Begun, FenceRequest, Refused, StatusReply, StatusRequest
 
 ASK_TIMEOUT = 3.0
 EFFECT_WITHIN = 10.0
-LOOK_EVERY = 0.5
+POLL_INTERVAL = 0.5
 
 
 async def confirm(node: str, /, *, boot: str | None = None, which: Which = HERE) -> int:
@@ -97,7 +97,7 @@ async def _has_effect(bus: Bus, request: FenceRequest, term: int) -> bool:
     try:
         async with asyncio.timeout(EFFECT_WITHIN):
             while True:
-                await asyncio.sleep(LOOK_EVERY)
+                await asyncio.sleep(POLL_INTERVAL)
                 try:
                     status = await _status(bus)
                 except Unreachable:

@@ -12,6 +12,7 @@ from rich.text import Text
 from holdfast.bus.certificates import CURE, ending
 from holdfast.config.load import in_order, load, read
 from holdfast.config.problem import ConfigError
+from holdfast.confirmation import OPERATOR
 from holdfast.console import credentials, names
 from holdfast.console.bus_config import ROUTES_FILE, render, render_routes
 from holdfast.console.bus_reader import admit, closed_to, group_of, known_group
@@ -19,7 +20,6 @@ from holdfast.console.deploying.flags import AS_BEFORE, NO_LAYOUT, Deployment, L
 from holdfast.console.files import folder, write
 from holdfast.console.permissions import PEOPLE
 from holdfast.errors import HoldfastError
-from holdfast.signed_word import OPERATOR
 
 
 def init(

@@ -12,11 +12,11 @@ import signal
 import sys
 from pathlib import Path
 
-from holdfast.applied.kept import Home
+from holdfast.applied.cluster_file import in_use
+from holdfast.applied.stored import Home
 from holdfast.console.launcher.host import Host
 from holdfast.console.launcher.preflight import lock
 from holdfast.errors import HoldfastError
-from holdfast.local.cluster_file import in_use
 
 
 class _Report:

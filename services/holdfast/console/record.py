@@ -14,7 +14,7 @@ from holdfast.console.patience import Patience
 from holdfast.console.stored import stored_messages
 from holdfast.errors import HoldfastError
 from holdfast.events import MAX_EVENT_BYTES, Envelope, MalformedEvent, decode_envelope
-from holdfast.typed.text import SAVE_AS, TextError, opened
+from holdfast.parsing.text import SAVE_AS, TextError, opened
 
 INFO_TIMEOUT = 5.0
 

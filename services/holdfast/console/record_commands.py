@@ -5,11 +5,11 @@ from pathlib import Path
 import msgspec
 from rich.console import Console
 
+from holdfast.confirmation import REGISTER, operators
 from holdfast.console import audit, record, why
 from holdfast.console.whereabouts import HERE, Which
 from holdfast.errors import HoldfastError
 from holdfast.events import Envelope
-from holdfast.signed_word import REGISTER, operators
 
 
 async def explain(

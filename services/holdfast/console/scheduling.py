@@ -6,7 +6,7 @@ from holdfast.bus.bus import Bus
 from holdfast.console import times
 from holdfast.console.ask import ask_patiently, status_where
 from holdfast.errors import HoldfastError
-from holdfast.typed.moments import coming
+from holdfast.parsing.times import coming
 from holdfast.wire import Refused, ScheduledStatus, ScheduleRequest, StatusReply
 
 FURTHEST = timedelta(days=31)

@@ -6,8 +6,8 @@ from typing import Annotated, Any
 from cyclopts import Parameter
 
 from holdfast.errors import HoldfastError
-from holdfast.typed.durations import in_seconds
-from holdfast.typed.moments import moment
+from holdfast.parsing.durations import in_seconds
+from holdfast.parsing.times import moment
 
 
 def duration(text: str, option: str, longest: float) -> float:

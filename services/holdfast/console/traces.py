@@ -3,7 +3,7 @@
 from holdfast.events.audit import Incident
 from holdfast.events.hands import RecoveryExhausted, RecoverySucceeded
 from holdfast.events.ownership import GroupHeld, MoveCompleted
-from holdfast.record.telemetry import RECOVERY, trace_id
+from holdfast.telemetry.spans import RECOVERY, trace_id
 
 
 def traces(found: Incident) -> dict[str, str]:

@@ -9,7 +9,7 @@ from rich.markup import escape
 from holdfast.console.volume_ask import serving
 from holdfast.console.whereabouts import HERE, Which
 from holdfast.kinds.volume.attaching import attach as attaching
-from holdfast.kinds.volume.attaching.record import AttachError, Shelf
+from holdfast.kinds.volume.attaching.attachments import AttachError, Shelf
 from holdfast.wire.volumes import VolumeStatus
 
 

@@ -10,13 +10,13 @@ from typing import Annotated
 import msgspec
 from cyclopts import Parameter
 
+from holdfast.applied.cluster_file import recall
 from holdfast.bus.bus import Bus
 from holdfast.config.load import load
 from holdfast.config.model import ClusterFile
 from holdfast.config.problem import ConfigError
 from holdfast.console.connection import connect
 from holdfast.console.here import CLUSTER_FILE, read_here
-from holdfast.local.cluster_file import recall
 
 CONNECT_TIMEOUT = 5.0
 PLACE = Path("/etc/holdfast")

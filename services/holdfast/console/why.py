@@ -69,7 +69,7 @@ def explain(record: Iterable[Envelope], wanted: str | None) -> Incident:
     return of_group(found, wanted) if wanted is not None and wanted in concerned else found
 
 
-class Standing(msgspec.Struct, frozen=True):
+class IncidentState(msgspec.Struct, frozen=True):
     """What the rest of the record says of an incident's groups."""
 
     outages: dict[str, float] = {}
@@ -78,7 +78,7 @@ class Standing(msgspec.Struct, frozen=True):
     """The groups that wait for a person now."""
 
 
-def standing(record: Iterable[Envelope], found: Incident) -> Standing:
+def standing(record: Iterable[Envelope], found: Incident) -> IncidentState:
     """The outages of the incident, and what a person has to do for its groups now."""
     groups = {group_of(step.envelope, step.data) for step in found.steps()}
     outages: dict[str, float] = {}
@@ -91,10 +91,10 @@ def standing(record: Iterable[Envelope], found: Incident) -> Standing:
                 outages[end.group] = outages.get(end.group, 0.0) + end.lasted
             case _:
                 pass
-    return Standing(outages, [state for state in latest.values() if state.command])
+    return IncidentState(outages, [state for state in latest.values() if state.command])
 
 
-def show(found: Incident, console: Console, now: Standing | None = None) -> None:
+def show(found: Incident, console: Console, now: IncidentState | None = None) -> None:
     """Print the incident: heading, tree, timeline, and what is left to do."""
     width = max(MIN_WIDTH, min(console.width, MAX_WIDTH))
     console.print(_heading(found), width=width)
@@ -109,7 +109,7 @@ def show(found: Incident, console: Console, now: Standing | None = None) -> None
         console.print(text.append(f"\n    {state.command}", "bold"), width=width)
 
 
-def to_json(found: Incident, now: Standing | None = None) -> dict[str, Any]:
+def to_json(found: Incident, now: IncidentState | None = None) -> dict[str, Any]:
     """The same for programs: envelopes as they are, nested by cause, plus the sentences."""
     return {
         "incident": found.id,

@@ -8,7 +8,7 @@ from typing import Any, assert_never
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import BusError, BusTimeout
-from holdfast.bus.bus_errors import Conflict
+from holdfast.bus.errors import Conflict
 from holdfast.bus.store import OwnershipStore, move_stream_leaders
 from holdfast.bus.streams import BucketsLost
 from holdfast.failover_decider.fencing.fence_runs import FenceRuns
@@ -39,7 +39,15 @@ from holdfast.failover_decider.messages import (
 )
 from holdfast.failover_decider.state import State
 from holdfast.service import Runtime
-from holdfast.wire import Begun, LeaseReply, Look, Looked, OrderReply, Refused, Vote
+from holdfast.wire import (
+    Begun,
+    LeaseReply,
+    OrderReply,
+    PreflightReply,
+    PreflightRequest,
+    Refused,
+    Vote,
+)
 
 VOTE_TIMEOUT = 1.0
 ORDER_TIMEOUT = 1.0
@@ -132,7 +140,7 @@ class Effects:
     async def _write_standing(self, effect: WriteStanding) -> None:
         standing, revision = effect.standing, effect.revision
         try:
-            written = await self._store.set_standing(standing, revision, timeout=WRITE_TIMEOUT)
+            written = await self._store.set_overrides(standing, revision, timeout=WRITE_TIMEOUT)
         except BusTimeout:
             self._feed(StandingWritten(standing, "unknown"))
         except BusError as error:
@@ -163,16 +171,16 @@ class Effects:
 
     async def look(
         self, group: str, node: str, boot: str, *, thorough: bool = False
-    ) -> Looked | None:
+    ) -> PreflightReply | None:
         """The same, and what they said; None: nothing."""
-        looked: Looked | None = None
+        looked: PreflightReply | None = None
         view = self._state().groups.get(group)
         idle = view is not None and view.record.owner is None
         with contextlib.suppress(BusError):
             looked = await self._rt.bus.request(
                 subjects.command(node, "recovery"),
-                Look(group=group, node=node, boot=boot, thorough=thorough, idle=idle),
-                Looked,
+                PreflightRequest(group=group, node=node, boot=boot, thorough=thorough, idle=idle),
+                PreflightReply,
                 timeout=THOROUGH_TIMEOUT if thorough else LOOK_TIMEOUT,
             )
         self._feed(HandsLooked(group, node, boot, looked))

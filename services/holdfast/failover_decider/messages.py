@@ -7,25 +7,25 @@ import msgspec
 from holdfast.config import ClusterFile
 from holdfast.events import Draft
 from holdfast.failover_decider.state import DeviceAnswer
+from holdfast.overrides import Overrides
 from holdfast.ownership import OwnershipRecord
-from holdfast.standing import Standing
 from holdfast.wire import (
     Begun,
     Claim,
     FenceRequest,
     GroupRequest,
-    HandsPulse,
     LeadRequest,
     LeaseTerm,
-    Looked,
     MonitorPulse,
     Order,
     OrderReply,
+    OverrideRequest,
+    PreflightReply,
+    RecoveryPulse,
     Refused,
     Release,
     Renew,
     ScheduleRequest,
-    StandingRequest,
     Suspend,
     Vote,
 )
@@ -40,7 +40,7 @@ class Tick(msgspec.Struct, frozen=True):
 class PulseHeard(msgspec.Struct, frozen=True):
     """A node's monitor, storage or hands beat."""
 
-    pulse: MonitorPulse | HandsPulse
+    pulse: MonitorPulse | RecoveryPulse
 
 
 class LeaderSeen(msgspec.Struct, frozen=True):
@@ -93,14 +93,14 @@ class WriteDone(msgspec.Struct, frozen=True):
 class StandingSeen(msgspec.Struct, frozen=True):
     """The ownership bucket shows the standing orders; None: something that is none."""
 
-    standing: Standing | None
+    standing: Overrides | None
     revision: int
 
 
 class StandingWritten(msgspec.Struct, frozen=True):
     """A compare-and-set of the standing orders ended, as WriteDone."""
 
-    standing: Standing
+    standing: Overrides
     outcome: Literal["written", "conflict", "unknown"]
     revision: int = 0
 
@@ -156,7 +156,7 @@ class HandsLooked(msgspec.Struct, frozen=True):
     group: str
     node: str
     boot: str
-    looked: Looked | None
+    looked: PreflightReply | None
 
 
 class LeadAsked(msgspec.Struct, frozen=True):
@@ -182,7 +182,7 @@ class StandingAsked(msgspec.Struct, frozen=True):
     """An operator wants maintenance, or failures forgotten; ends in one Answer, as GroupAsked."""
 
     number: int
-    request: StandingRequest
+    request: OverrideRequest
 
 
 class ScheduleAsked(msgspec.Struct, frozen=True):
@@ -258,7 +258,7 @@ class Write(msgspec.Struct, frozen=True):
 class WriteStanding(msgspec.Struct, frozen=True):
     """Compare-and-set the standing orders; ends in StandingWritten."""
 
-    standing: Standing
+    standing: Overrides
     revision: int
 
 

@@ -7,6 +7,7 @@ from datetime import UTC, datetime
 from typing import Any
 
 from holdfast import clock
+from holdfast.applied.cluster_file import Watched
 from holdfast.bus import relay, subjects
 from holdfast.bus.credentials import bus_of
 from holdfast.bus.store import OwnershipStore
@@ -44,10 +45,9 @@ from holdfast.failover_decider.standings import gauges
 from holdfast.failover_decider.standings.teller import Teller
 from holdfast.failover_decider.state import initial
 from holdfast.lease import electorate
-from holdfast.local.cluster_file import Watched
-from holdfast.record.spool import SpoolError
+from holdfast.outbox.spool import SpoolError
+from holdfast.overrides import Overrides
 from holdfast.service import Runtime
-from holdfast.standing import Standing
 from holdfast.timing import PROFILES
 from holdfast.wire import (
     AdminRequest,
@@ -296,7 +296,7 @@ class Decider:
     def _on_spoiled(self, group: str, revision: int) -> None:
         self.feed(RecordSpoiled(group, revision))
 
-    def _on_standing(self, standing: Standing | None, revision: int) -> None:
+    def _on_standing(self, standing: Overrides | None, revision: int) -> None:
         self.feed(StandingSeen(standing, revision))
 
     def _on_loaded(self) -> None:

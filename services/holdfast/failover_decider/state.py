@@ -10,10 +10,10 @@ import msgspec
 
 from holdfast.config import ClusterFile
 from holdfast.lease import LEADER_LEASE, HolderState, electorate, node_lease
+from holdfast.overrides import Overrides
 from holdfast.ownership import OwnershipRecord
-from holdfast.standing import Standing
 from holdfast.timing import Timing
-from holdfast.wire import FencedOff, GroupReport, HandsPulse, Proof, SignalSummary
+from holdfast.wire import FencedOff, GroupReport, Proof, RecoveryPulse, SignalSummary
 from holdfast.wire.volumes import VolumePulse
 
 
@@ -140,7 +140,7 @@ class NodeView(msgspec.Struct, frozen=True):
     clock: float = 0.0
     """The node's own clock, as of `heard`; an estimate made from it can only be early. 0: none of
     its pulses came here yet; then its boot is that of a record."""
-    hands: HandsPulse | None = None
+    hands: RecoveryPulse | None = None
     hands_heard: float = 0.0
     monitor_heard: float = 0.0
     outlived: bool = False
@@ -275,11 +275,11 @@ class Checkup(msgspec.Struct, frozen=True):
 class StandingView(msgspec.Struct, frozen=True):
     """Maintenance and quarantine: as stored, and what this leader is storing."""
 
-    stored: Standing = msgspec.field(default_factory=Standing)
+    stored: Overrides = msgspec.field(default_factory=Overrides)
     revision: int = 0
     ends: dict[str, float] = msgspec.field(default_factory=dict)
     """When each mark that ends by itself does, by its id; an estimate that can only be late."""
-    writing: Standing | None = None
+    writing: Overrides | None = None
     why: dict[str, tuple[Trail, str]] = msgspec.field(default_factory=dict)
     """Cause and reason for each mark that `writing` ends, by its id."""
     in_flight: bool = False

@@ -16,7 +16,7 @@ from holdfast.config.model import ClusterFile, CommandResource, Resource
 from holdfast.kinds.adoptable import AdoptableSection
 from holdfast.kinds.ocf.section import OcfResource
 from holdfast.kinds.section import Check, LocalRecovery, ProcessCheck
-from holdfast.local.durable import replace_atomically
+from holdfast.local.files import replace_atomically
 from holdfast.wire import WatchedResource
 
 FILE = "started.json"

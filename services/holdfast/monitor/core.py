@@ -33,7 +33,7 @@ class Series(msgspec.Struct, frozen=True, kw_only=True):
     deviations: int = 0
     """Observations in a row that differ from `state`."""
     deviates_since: float = 0.0
-    untold: bool = False
+    inconclusive: bool = False
     """The last of them could not tell, so none of them counts as a failure."""
 
     @property
@@ -61,13 +61,16 @@ def observe(
         return _put(state, seen, _settled(series)), ()
     if series.state is None and series.signal is None and seen.state is Health.OK:
         return _put(state, seen, _settled(series, state=Health.OK)), ()
-    before = 0 if series.untold and seen.state is Health.FAILED else series.deviations
+    before = 0 if series.inconclusive and seen.state is Health.FAILED else series.deviations
     since = series.deviates_since if before else now
     count = before + 1
     enough = seen.state is Health.OK or count >= seen.failures
     if not enough or now - since < seen.hold:
         waiting = msgspec.structs.replace(
-            series, deviations=count, deviates_since=since, untold=seen.state is Health.UNKNOWN
+            series,
+            deviations=count,
+            deviates_since=since,
+            inconclusive=seen.state is Health.UNKNOWN,
         )
         return _put(state, seen, waiting), ()
     draft = _signal(state, probes, series, seen, mint())
@@ -133,7 +136,7 @@ def _of_instance(series: Series, instance: str) -> Series:
 
 def _settled(series: Series, **changes: object) -> Series:
     return msgspec.structs.replace(
-        series, deviations=0, deviates_since=0.0, untold=False, **changes
+        series, deviations=0, deviates_since=0.0, inconclusive=False, **changes
     )
 
 

@@ -11,12 +11,7 @@ from collections.abc import Iterator
 
 from holdfast.checks import command, probe
 from holdfast.checks.probe import Answer
-from holdfast.config.model import (
-    CommandCheck,
-    CommandResource,
-    ProcessResource,
-    Resource,
-)
+from holdfast.config.model import CommandCheck, CommandResource, ProcessResource, Resource
 from holdfast.kinds import registry
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.program import ProgramSection

@@ -28,12 +28,19 @@ from holdfast.recovery.messages import (
 )
 from holdfast.recovery.messages import Journal as StoreState
 from holdfast.recovery.plan import GroupPlan
-from holdfast.recovery.readiness import LOOK_EVERY, Readiness
+from holdfast.recovery.readiness import POLL_INTERVAL, Readiness
 from holdfast.recovery.recorder import Recorder
 from holdfast.recovery.second_look import SecondLook
 from holdfast.recovery.state import GroupState
 from holdfast.structs import replace
-from holdfast.wire import GroupReport, Look, Looked, OrderReply, SignalSummary, WatchedResource
+from holdfast.wire import (
+    GroupReport,
+    OrderReply,
+    PreflightReply,
+    PreflightRequest,
+    SignalSummary,
+    WatchedResource,
+)
 
 MAX_WAITING = 64
 GIVE_UP_WITHIN = 5.0
@@ -165,7 +172,7 @@ class Actor:
             kill=kill if kill and clock.monotonic() - kill.at < KILL_REPORTED_FOR else None,
         )
 
-    async def look(self, asked: Look) -> Looked:
+    async def look(self, asked: PreflightRequest) -> PreflightReply:
         """Whether this node could run the group, or stop what it runs of it; seen just now."""
         if self.state.phase == "unknown" and self.state.action == 0:
             self.tell(LookAgain())
@@ -185,7 +192,7 @@ class Actor:
         while True:
             await self.readiness.refresh()
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(LOOK_EVERY):
+                async with asyncio.timeout(POLL_INTERVAL):
                     await self._changed_phase()
 
     async def _changed_phase(self) -> None:

@@ -10,11 +10,11 @@ import threading
 from pathlib import Path
 
 from holdfast import clock
-from holdfast.local import cgroup
-from holdfast.workloads import log_keeping, processes, proctable
+from holdfast.local import cgroup, proctable
+from holdfast.local.proctable import Table
+from holdfast.workloads import log_keeping, processes
 from holdfast.workloads.deadman import DeadMan
 from holdfast.workloads.processes import Process, Workload
-from holdfast.workloads.proctable import Table
 
 EVERY = 1.0
 SHARE = 0.01

@@ -7,7 +7,7 @@ from typing import Literal
 from holdfast.bus import subjects
 from holdfast.checks import names
 from holdfast.clock import monotonic
-from holdfast.config.fencing import longest_watchdog
+from holdfast.config.check import longest_watchdog
 from holdfast.errors import HoldfastError
 from holdfast.events import Draft, EventData, Health, Layer
 from holdfast.events.fields import node_entity
@@ -39,11 +39,11 @@ from holdfast.recovery.watchdog_device import device
 from holdfast.service import Runtime
 from holdfast.structs import replace
 from holdfast.wire import (
-    Look,
-    Looked,
     MonitorPulse,
     Order,
     OrderReply,
+    PreflightReply,
+    PreflightRequest,
     Pulse,
     SignalSummary,
     Suspend,
@@ -172,18 +172,20 @@ class Hands:
     async def _listen(self) -> None:
         await self._rt.bus.ready.wait()
         await self._rt.bus.subscribe(subjects.pulse(self._rt.place), Pulse, self._heard)
-        await self._rt.bus.serve(self._subject, Order | Suspend | Look | Survey, self._ordered)
+        await self._rt.bus.serve(
+            self._subject, Order | Suspend | PreflightRequest | Survey, self._ordered
+        )
 
     async def _ordered(
-        self, order: Order | Suspend | Look | Survey
-    ) -> OrderReply | Looked | Surveyed | None:
+        self, order: Order | Suspend | PreflightRequest | Survey
+    ) -> OrderReply | PreflightReply | Surveyed | None:
         if isinstance(order, Survey):
             ours = order.boot == self._rt.boot
             return await self._surveyor.survey(order.proposal) if ours else None
         if isinstance(order, Suspend):
             self._suspended.hear(order, monotonic())
             return None
-        if isinstance(order, Look):
+        if isinstance(order, PreflightRequest):
             asked = self._actors.get(order.group) if order.boot == self._rt.boot else None
             return await asked.look(order) if asked is not None else None
         if order.group not in self._actors:

@@ -8,7 +8,7 @@ import msgspec
 
 from holdfast.config.model import Resource
 from holdfast.errors import HoldfastError
-from holdfast.local.room import store_json
+from holdfast.local.disk_reserve import store_json
 from holdfast.recovery.state import GroupState
 from holdfast.recovery.volatile import Volatile
 from holdfast.workloads.footprint import Footprint

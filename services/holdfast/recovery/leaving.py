@@ -25,7 +25,7 @@ SAID_WITHIN = 10.0
 """Seconds for which a bus that is away is waited for with that."""
 HOPELESS_AFTER = 1.0
 """Seconds within which every group has begun to stop."""
-LOOK_AGAIN = 1.0
+POLL_AGAIN = 1.0
 _log = logging.getLogger("holdfast.recovery")
 
 
@@ -45,7 +45,7 @@ class Leaving:
         self._moved = asyncio.Event()
         self._stopped: asyncio.Task[None] | None = None
         self._looking = asyncio.Lock()
-        self._looked_at = -LOOK_AGAIN
+        self._looked_at = -POLL_AGAIN
 
     async def before_the_end(self) -> None:
         """This service is told to end: with the machine, the groups go first."""
@@ -57,7 +57,7 @@ class Leaving:
         """Whether what failed here was ended with the machine: a shutdown ends much at once."""
         async with self._looking:
             now = clock.monotonic()
-            if not self.reason and now - self._looked_at >= LOOK_AGAIN:
+            if not self.reason and now - self._looked_at >= POLL_AGAIN:
                 self._looked_at = now
                 if await shutdown.under_way() and not self.reason:
                     self.reason = GOES_DOWN
@@ -72,7 +72,7 @@ class Leaving:
         """Nobody has told this service to end yet: if the machine stays up after all, go on."""
         await self._leave()
         while True:
-            await asyncio.sleep(LOOK_AGAIN)
+            await asyncio.sleep(POLL_AGAIN)
             if not await shutdown.under_way():
                 break
         self._signal(Health.OK, "the machine stays up after all")

@@ -4,13 +4,8 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Literal
 
-from holdfast.config import order
-from holdfast.config.model import (
-    ClusterFile,
-    ProcessCheck,
-    Resource,
-    VolumeResource,
-)
+from holdfast.config import ordering
+from holdfast.config.model import ClusterFile, ProcessCheck, Resource, VolumeResource
 from holdfast.config.volume_check import devices
 from holdfast.config.volumes import DrbdVolume, NasVolume
 from holdfast.structs import replace
@@ -64,7 +59,7 @@ class GroupPlan:
 
     def with_dependents(self, resource: str) -> tuple[str, ...]:
         """The resource and all that, directly or not, were started after it; starting order."""
-        return order.with_dependents(self.resources, resource)
+        return ordering.with_dependents(self.resources, resource)
 
 
 def plans(cluster: ClusterFile, node: str, boot: str) -> dict[str, GroupPlan]:
@@ -116,4 +111,4 @@ def _timed(cluster: ClusterFile, resource: Resource) -> Resource:
 
 
 def _ordered(resources: dict[str, Resource]) -> dict[str, Resource]:
-    return {name: resources[name] for name in order.starting_order(resources)}
+    return {name: resources[name] for name in ordering.starting_order(resources)}

@@ -8,9 +8,9 @@ from holdfast.events import Health
 from holdfast.recovery import ability, inspection
 from holdfast.recovery.plan import GroupPlan
 from holdfast.recovery.state import GroupState
-from holdfast.wire import Looked
+from holdfast.wire import PreflightReply
 
-LOOK_EVERY = 60.0
+POLL_INTERVAL = 60.0
 """Seconds between two looks at what is certain, and at obstacles for as long as there are any."""
 INSPECT_EVERY = 86_400.0
 PATIENCE = 6.0
@@ -28,7 +28,7 @@ class Readiness:
         self._unable = ""
         self._obstacle: str | None = None
         """None until it was inspected."""
-        self._inspect_at = clock.monotonic() + LOOK_EVERY
+        self._inspect_at = clock.monotonic() + POLL_INTERVAL
 
     @property
     def unable(self) -> str:
@@ -52,25 +52,25 @@ class Readiness:
     def _stopped(self) -> bool:
         return self._state().phase == "stopped"
 
-    async def glance(self) -> Looked:
+    async def glance(self) -> PreflightReply:
         """Before a move. If that takes too long, the last finding stands."""
         found = await self._ability(ability.WITHIN)
-        return Looked(unable=self.unable if found is None else found)
+        return PreflightReply(unable=self.unable if found is None else found)
 
-    async def inspect(self, *, idle: bool) -> Looked:
+    async def inspect(self, *, idle: bool) -> PreflightReply:
         """For `holdfast try`. `idle`: the group runs on no node."""
         found = await self._ability(PATIENCE)
         obstacles = await self._obstacles(idle=idle)
         if found is None:
             found, obstacles = self.unable, [*obstacles, inspection.too_slow(PATIENCE)]
         versions = await inspection.versions(self._plan)
-        return Looked(unable=found, obstacles=obstacles[:32], versions=versions)
+        return PreflightReply(unable=found, obstacles=obstacles[:32], versions=versions)
 
     async def refresh(self) -> None:
-        """What is due, every LOOK_EVERY and when the group's phase has changed."""
+        """What is due, every POLL_INTERVAL and when the group's phase has changed."""
         if not self._stopped:
             self._unable, self._obstacle = "", None
-            self._inspect_at = clock.monotonic() + LOOK_EVERY
+            self._inspect_at = clock.monotonic() + POLL_INTERVAL
             return
         try:
             await self._ability(PATIENCE)

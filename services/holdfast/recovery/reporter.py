@@ -17,12 +17,12 @@ from holdfast.recovery.readiness_signals import ReadinessSignals
 from holdfast.recovery.watchdog import Watchdog
 from holdfast.recovery.watchdog_signals import WatchdogSignals
 from holdfast.service import Runtime
-from holdfast.wire import Acknowledged, HandsPulse, Watch, WatchedResource
+from holdfast.wire import Acknowledged, RecoveryPulse, Watch, WatchedResource
 from holdfast.wire.volumes import NodeLease
 
 WATCH_EVERY = 2.0
 WATCH_DEADLINE = 1.0
-LOOK_EVERY = 0.5
+POLL_INTERVAL = 0.5
 """Seconds until it is looked whether the cluster file has volumes by now."""
 MIN_PULSE_GAP = 0.02
 """Seconds between pulses: changes that come together travel together."""
@@ -92,7 +92,7 @@ class Reporter:
         while True:
             volumes = copied(self._rt.cluster).values()
             if not any(self._rt.place in volume.members for volume in volumes):
-                await asyncio.sleep(LOOK_EVERY)
+                await asyncio.sleep(POLL_INTERVAL)
                 continue
             lease = NodeLease(
                 node=self._rt.place,
@@ -104,8 +104,8 @@ class Reporter:
                 await self._rt.bus.publish(subject, lease)
             await asyncio.sleep(self._rt.timing.renew_every)
 
-    def _pulse(self) -> HandsPulse:
-        return HandsPulse(
+    def _pulse(self) -> RecoveryPulse:
+        return RecoveryPulse(
             node=self._rt.place,
             boot=self._rt.boot,
             now=clock.monotonic(),

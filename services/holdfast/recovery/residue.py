@@ -5,10 +5,9 @@ Paths and devices may hang, so these functions belong in a thread.
 
 from collections.abc import Iterable, Iterator
 
-from holdfast.kinds.filesystem import mounts
-from holdfast.kinds.filesystem.mounts import Mount
 from holdfast.kinds.section import Claim
-from holdfast.local import block_device
+from holdfast.local import block_device, mounts
+from holdfast.local.mounts import Mount
 from holdfast.workloads.footprint import Device, Footprint, Mounted
 
 CLAIMS = ("address", "mountpoint")

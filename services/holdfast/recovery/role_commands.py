@@ -17,7 +17,7 @@ import msgspec
 from holdfast.checks import command
 from holdfast.config.model import CommandCheck
 from holdfast.events.hands import RoleCommandFailed
-from holdfast.local.durable import replace_atomically
+from holdfast.local.files import replace_atomically
 
 DEADLINE = 60.0
 FILE = "roles.json"

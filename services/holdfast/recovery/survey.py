@@ -6,12 +6,12 @@ import logging
 
 from holdfast import checks
 from holdfast.kinds import registry
-from holdfast.kinds.absent import explain
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.adoptable import Adoptable
 from holdfast.kinds.base import ActionFailed, Host
+from holdfast.kinds.registry import explain_absent
 from holdfast.kinds.section import TcpCheck
-from holdfast.local.storage import storage_of
+from holdfast.local.mounts import storage_of
 from holdfast.recovery.inspection import package_of
 from holdfast.wire.surveys import Proposal, Surveyed
 
@@ -35,7 +35,7 @@ class Surveyor:
         except TimeoutError:
             return Surveyed(unable=f"no result within {WITHIN:.0f} s: is it busy, or stuck?")
         except ImportError as error:
-            return Surveyed(unable=explain(error))
+            return Surveyed(unable=explain_absent(error))
         except ActionFailed as error:
             return Surveyed(unable=str(error)[:1000])
         except Exception as error:  # a question must not end the service that holds the lease

@@ -9,7 +9,7 @@ import contextlib
 import hashlib
 from pathlib import Path
 
-from holdfast.local.durable import replace_atomically
+from holdfast.local.files import replace_atomically
 
 RUN = Path("/run/holdfast")
 _DIGEST_BYTES = 32

@@ -11,10 +11,11 @@ import msgspec
 
 from holdfast.checks import command
 from holdfast.config.model import ClusterFile
-from holdfast.kinds.filesystem import mounts, notes
+from holdfast.kinds.filesystem import notes
 from holdfast.kinds.filesystem.section import FilesystemResource, mounting
 from holdfast.kinds.filesystem.task import GROWN, TASK, Problem, Task
 from holdfast.kinds.section import CommandCheck
+from holdfast.local import mounts
 from holdfast.local.environment import clean_environment
 from holdfast.storage_replication.slot import Slot, StillHanging
 from holdfast.structs import replace

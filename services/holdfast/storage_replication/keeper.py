@@ -12,7 +12,7 @@ from holdfast.config.volumes import DirectoryVolume, SharedVolume
 from holdfast.errors import HoldfastError
 from holdfast.events import EventData
 from holdfast.events.storage import VolumeActivated, VolumeRefused, VolumeReleased
-from holdfast.storage_replication.drivers.base import Driver, Looked, Telling, VolumeProblem
+from holdfast.storage_replication.drivers.base import Driver, ProbeResult, Telling, VolumeProblem
 from holdfast.storage_replication.epochs import Mark, refusal
 from holdfast.storage_replication.folders import Folders
 from holdfast.storage_replication.memory import Memory, Remembered
@@ -43,7 +43,7 @@ class Keeper:
         # Leaving a volume whose storage hangs must not wait for what hangs on it.
         self._leave = Slot(f"leave-{volume}")
         self._takes = config.probe_deadline if isinstance(config, DirectoryVolume) else config.takes
-        self._seen: Looked | None = None
+        self._seen: ProbeResult | None = None
         self._lost = self._unseen = ""
         self._reached_since: float | None = None
 
@@ -91,7 +91,7 @@ class Keeper:
         """How it was when it was last looked at; None: its driver tells nothing, or not yet."""
         if self._seen is None and not self._unseen:
             return None
-        known, seen, now = self.remembered, self._seen or Looked(0, 0), clock.monotonic()
+        known, seen, now = self.remembered, self._seen or ProbeResult(0, 0), clock.monotonic()
         active = known.active and known.mark.boot == boot
         return VolumePulse(
             volume=self.volume,

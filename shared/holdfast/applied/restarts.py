@@ -11,7 +11,7 @@ from pathlib import Path
 
 import msgspec
 
-from holdfast.local.durable import replace_atomically
+from holdfast.local.files import replace_atomically
 from holdfast.local.state_folder import ALIVE
 from holdfast.wire.configurations import Loaded
 

@@ -18,9 +18,9 @@ import msgspec
 import nats.errors
 from nats.aio.msg import Msg
 
-from holdfast.bus.bus_errors import BadReply, BusError, BusTimeout, BusUnavailable, MessageTooLarge
 from holdfast.bus.connection import Connection, unavailable
-from holdfast.bus.messages import Bad, decode
+from holdfast.bus.decoding import Bad, decode
+from holdfast.bus.errors import BadReply, BusError, BusTimeout, BusUnavailable, MessageTooLarge
 from holdfast.wire import MAX_MESSAGE_BYTES
 
 __all__ = ["BadReply", "Bus", "BusError", "BusTimeout", "BusUnavailable", "MessageTooLarge"]

@@ -8,17 +8,37 @@ from pathlib import Path
 from typing import Any
 
 import nats.errors
+import nkeys  # type: ignore[import-untyped]
 from nats.aio.msg import Msg
 from nats.js import JetStreamContext
 
-from holdfast.bus.bus_errors import BusTimeout, BusUnavailable
 from holdfast.bus.certificates import CURE, expired
 from holdfast.bus.client import FailFastClient
-from holdfast.bus.seed import read_seed
+from holdfast.bus.errors import BusTimeout, BusUnavailable
+from holdfast.errors import HoldfastError
+from holdfast.parsing.text import TextError, key_in
 
 MAX_UNSENT_BYTES = 1024 * 1024
 COMPLAIN_AFTER = 3.0
 _log = logging.getLogger("holdfast.bus")
+
+
+class SeedError(HoldfastError):
+    """The file of a key is not readable, or holds none."""
+
+
+def read_seed(path: Path) -> str:
+    """The seed in a file, however an editor saved it. Raises SeedError."""
+    try:
+        seed = key_in(path)
+        nkeys.from_seed(bytearray(seed)).wipe()
+    except (OSError, nkeys.NkeysError, ValueError, TextError) as error:
+        raise SeedError(
+            "holds no readable key of the bus",
+            place=str(path),
+            cure="copy the original file from `holdfast init` again",
+        ) from error
+    return seed.decode()
 
 
 class Connection:

@@ -9,7 +9,7 @@ from typing import Any
 import msgspec
 
 from holdfast.bus.bus import Bus
-from holdfast.bus.bus_errors import BadReply, Conflict, StoreRefused
+from holdfast.bus.errors import BadReply, Conflict, StoreRefused
 
 _WRONG_REVISION = (10071, 10164)
 

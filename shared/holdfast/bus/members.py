@@ -17,8 +17,8 @@ from typing import Any
 import nats.errors
 from nats.aio.client import Client
 
-from holdfast.bus.bus_errors import BusUnavailable
 from holdfast.bus.credentials import tls_context
+from holdfast.bus.errors import BusUnavailable
 from holdfast.config.model import ClusterFile
 
 SYSTEM_USER = "system"

@@ -18,7 +18,7 @@ import nats.errors
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.config import ClusterFile
-from holdfast.wire import HandsPulse, MonitorPulse, Pulse
+from holdfast.wire import MonitorPulse, Pulse, RecoveryPulse
 
 CLOSE_WITHIN = 0.2
 DIAL_AGAIN = 1.0
@@ -88,7 +88,7 @@ class Paths:
         """Whether each path is up, by place and network; empty if there is only one network."""
         return {(path.place, path.network): path.bus is not None for path in self._paths}
 
-    async def beat(self, pulse: MonitorPulse | HandsPulse, *, within: float) -> None:
+    async def beat(self, pulse: MonitorPulse | RecoveryPulse, *, within: float) -> None:
         """Send our node's pulse over all that is up, for at most `within` seconds.
 
         Whom it does not reach is told all of it by the next one.
@@ -100,14 +100,14 @@ class Paths:
                 sends.append(self._send(path.bus, subject, pulse, within))
         await asyncio.gather(*sends)
 
-    async def hear(self, handler: Callable[[MonitorPulse | HandsPulse], None]) -> None:
+    async def hear(self, handler: Callable[[MonitorPulse | RecoveryPulse], None]) -> None:
         """Call `handler` for every pulse, once, and never for one older than the last."""
         if not self._paths:
             await self._bus.subscribe(subjects.PULSES, Pulse, handler)
             return
         newest = Newest(self._nodes)
 
-        def receive(pulse: MonitorPulse | HandsPulse) -> None:
+        def receive(pulse: MonitorPulse | RecoveryPulse) -> None:
             if newest.take(pulse):
                 handler(pulse)
 
@@ -177,7 +177,7 @@ class Newest:
         self._nodes = nodes
         self._seen: dict[tuple[str, str], tuple[str, float]] = {}
 
-    def take(self, pulse: MonitorPulse | HandsPulse) -> bool:
+    def take(self, pulse: MonitorPulse | RecoveryPulse) -> bool:
         """Whether this pulse says something new."""
         speaker = pulse.service if isinstance(pulse, MonitorPulse) else "hands"
         if pulse.node not in self._nodes or speaker not in _SPEAKERS:

@@ -2,15 +2,24 @@
 
 The leading decider makes both, because a user who may make consumers may have the server send
 anything anywhere.
+
+Only the leading decider writes, by compare-and-set, so one that was deposed and does not know it
+yet changes nothing. Readers take them with one direct get; nothing decides by them.
 """
 
-from holdfast.bus import jetstream
+import base64
+
+from holdfast.bus import jetstream, subjects
 from holdfast.bus.bus import Bus
+from holdfast.bus.errors import StoreRefused
 from holdfast.bus.streams import CALL_TIMEOUT, ensure_states
 from holdfast.bus.subjects import EVENT_STREAM, READER_CONSUMER
+from holdfast.events import CONTENT_TYPE
 
 ACK_WAIT_NS = 30 * 10**9
 MAX_ACK_PENDING = 1000
+TIMEOUT = 2.0
+_NOTHING_THERE = 10037
 
 
 async def ensure(bus: Bus, voters: int) -> None:
@@ -30,4 +39,32 @@ async def ensure(bus: Bus, voters: int) -> None:
         f"CONSUMER.DURABLE.CREATE.{EVENT_STREAM}.{READER_CONSUMER}",
         {"stream_name": EVENT_STREAM, "config": config},
         timeout=CALL_TIMEOUT,
+    )
+
+
+async def read_last_value(bus: Bus, entity: str) -> tuple[bytes | None, int]:
+    """The last value and its revision; None and 0: there is none. Raises a BusError."""
+    request = {"last_by_subj": subjects.state(entity)}
+    call = f"STREAM.MSG.GET.{subjects.STATE_STREAM}"
+    try:
+        answer = await jetstream.api(bus, call, request, timeout=TIMEOUT)
+    except StoreRefused as error:
+        if error.code != _NOTHING_THERE:
+            raise
+        return None, 0
+    message = answer["message"]
+    return base64.b64decode(message.get("data", "")), int(message["seq"])
+
+
+async def write_last_value(bus: Bus, entity: str, value: bytes, revision: int) -> int:
+    """Put a value in the place of the one at `revision`; the new revision. Raises a BusError."""
+    return await jetstream.publish(
+        bus,
+        subjects.state(entity),
+        value,
+        headers={
+            "Nats-Expected-Last-Subject-Sequence": str(revision),
+            "Content-Type": CONTENT_TYPE,
+        },
+        timeout=TIMEOUT,
     )

@@ -16,12 +16,12 @@ import msgspec
 
 from holdfast.bus import jetstream
 from holdfast.bus.bus import Bus
-from holdfast.bus.messages import Bad, decode
+from holdfast.bus.decoding import Bad, decode
 from holdfast.bus.streams import OWNERSHIP_STREAM, ensure_streams, move_stream_leaders
 from holdfast.bus.subjects import OWNERSHIP_BUCKET
 from holdfast.bus.watch import Watch
+from holdfast.overrides import OVERRIDES_KEY, Overrides
 from holdfast.ownership import OwnershipRecord
-from holdfast.standing import STANDING_KEY, Standing
 from holdfast.wire.configurations import SLOTS, Configuration
 
 __all__ = ["OWNERSHIP_STREAM", "OwnershipStore", "ensure_streams", "move_stream_leaders"]
@@ -37,7 +37,7 @@ class OwnershipStore:
     def __init__(self, bus: Bus) -> None:
         self._bus = bus
         self._decoder = msgspec.json.Decoder(OwnershipRecord)
-        self._standing_decoder = msgspec.json.Decoder(Standing)
+        self._standing_decoder = msgspec.json.Decoder(Overrides)
         self._configuration_decoder = msgspec.json.Decoder(Configuration)
 
     async def compare_and_set(
@@ -51,9 +51,9 @@ class OwnershipStore:
         """
         return await self._set(record.group, record, revision, timeout)
 
-    async def set_standing(self, standing: Standing, revision: int, *, timeout: float) -> int:
+    async def set_overrides(self, standing: Overrides, revision: int, *, timeout: float) -> int:
         """Write the standing orders if they still stand at `revision`; as `compare_and_set`."""
-        return await self._set(STANDING_KEY, standing, revision, timeout)
+        return await self._set(OVERRIDES_KEY, standing, revision, timeout)
 
     async def set_configuration(
         self, configuration: Configuration, revision: int, *, timeout: float
@@ -66,7 +66,7 @@ class OwnershipStore:
     async def _set(
         self,
         key: str,
-        value: OwnershipRecord | Standing | Configuration,
+        value: OwnershipRecord | Overrides | Configuration,
         revision: int,
         timeout: float,
     ) -> int:
@@ -81,7 +81,7 @@ class OwnershipStore:
         handler: Callable[[OwnershipRecord, int], None],
         loaded: Callable[[], None],
         spoiled: Callable[[str, int], None] = lambda _group, _revision: None,
-        standing: Callable[[Standing | None, int], None] = lambda _standing, _revision: None,
+        standing: Callable[[Overrides | None, int], None] = lambda _standing, _revision: None,
         configuration: Callable[
             [int, Configuration | None, int], None
         ] = lambda _slot, _one, _revision: None,
@@ -97,7 +97,7 @@ class OwnershipStore:
         """
 
         def receive(key: str, value: bytes, revision: int) -> None:
-            if key == STANDING_KEY:
+            if key == OVERRIDES_KEY:
                 orders = decode(value, self._standing_decoder)
                 standing(None if isinstance(orders, Bad) else orders, revision)
                 return
@@ -120,7 +120,7 @@ class OwnershipStore:
                 handler(record, revision)
 
         def deleted(key: str, revision: int) -> None:
-            if key == STANDING_KEY:
+            if key == OVERRIDES_KEY:
                 standing(None, revision)
             elif key.startswith(_CONFIGURATION):
                 configuration(_slot(key), None, revision)

@@ -7,7 +7,7 @@ from typing import Any
 
 from holdfast.bus import jetstream
 from holdfast.bus.bus import Bus
-from holdfast.bus.bus_errors import BusError, StoreRefused
+from holdfast.bus.errors import BusError, StoreRefused
 from holdfast.bus.subjects import (
     EVENT_STREAM,
     EVENTS,

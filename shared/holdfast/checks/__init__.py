@@ -7,8 +7,8 @@ the same by "it answers". A check never raises for what it finds: a refused conn
 import math
 
 from holdfast.checks import command, http, tcp
+from holdfast.checks.command import Setting
 from holdfast.checks.result import CheckResult
-from holdfast.checks.setting import Setting
 from holdfast.config.model import Check, CommandCheck, HttpCheck, ProcessCheck, Resource, TcpCheck
 from holdfast.local.environment import clean_environment
 

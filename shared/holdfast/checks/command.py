@@ -12,11 +12,15 @@ import os
 import signal
 import subprocess
 from collections.abc import Sequence
+from dataclasses import dataclass
 
 from holdfast import clock
-from holdfast.checks.result import CheckResult, printable, untold
-from holdfast.config.model import CommandCheck
+from holdfast.checks.result import CheckResult, inconclusive, printable
+from holdfast.config.model import CommandCheck, ProcessResource, Resource
+from holdfast.kinds.process.section import filled
+from holdfast.kinds.program import ProgramSection
 from holdfast.local import pidfds
+from holdfast.local.environment import of_resource
 from holdfast.structs import replace
 
 KILL_GRACE = 1.0
@@ -30,7 +34,6 @@ _LAUNCH = ["/bin/sh", "-c", 'exec "$@"', "check"]
 _AFTER_WRAPPER = ["/bin/sh", "-c", r'printf "\000"; exec "$@"', "check"]
 _NOT_EXECUTED = (126, 127)
 """Exit codes of a shell for a program that cannot be executed, or is not there."""
-
 _stuck: dict[tuple[str, ...], "_Program"] = {}
 """Programs that a kill did not end (they wait in the kernel): not started again meanwhile."""
 
@@ -55,7 +58,7 @@ async def run(
     try:
         program = _Program(words, environment)
     except (OSError, ValueError) as error:
-        return untold(f"the program cannot be started: {error}")
+        return inconclusive(f"the program cannot be started: {error}")
     try:
         async with asyncio.timeout(check.deadline):
             await program.ended.wait()
@@ -70,7 +73,7 @@ async def run(
                 _stuck[key] = program
     if wrapper and not program.begun:
         why = program.last_line() if in_time else "the directory of users does not answer"
-        return untold(f"the program cannot be run as the resource's user: {why}")
+        return inconclusive(f"the program cannot be run as the resource's user: {why}")
     if not in_time:
         return CheckResult(ok=False, reason=f"did not end within {check.deadline:g} s; killed")
     return _result(program, clock.monotonic() - started)
@@ -80,7 +83,9 @@ def judged(result: CheckResult) -> CheckResult:
     """The result of a configured check: a program that was not executed tells nothing."""
     if result.measurements.get("exit_code") not in _NOT_EXECUTED:
         return result
-    found = untold(f"the check cannot be run ({result.reason}): install or correct its program")
+    found = inconclusive(
+        f"the check cannot be run ({result.reason}): install or correct its program"
+    )
     return replace(found, measurements=result.measurements)
 
 
@@ -174,3 +179,22 @@ class _Program:
             self._loop.remove_reader(self._pipe.fileno())
         self.begun |= b"\0" in data
         self._tail = (self._tail + data.replace(b"\0", b""))[-MAX_OUTPUT:]
+
+
+@dataclass(frozen=True, slots=True)
+class Setting:
+    """`wrapper`: the words before a command that make it run as the resource's user."""
+
+    environment: dict[str, str]
+    wrapper: Sequence[str] = ()
+
+    @classmethod
+    def of(cls, config: Resource, group: str, resource: str, epoch: int, node: str) -> "Setting":
+        """For one start of a resource. Its `limits` are sized for the service, and do not apply."""
+        environment = of_resource(group, resource, epoch, node)
+        if not isinstance(config, ProgramSection):
+            return cls(environment)
+        own = config.environment
+        if isinstance(config, ProcessResource):
+            own = {name: filled(value, group, epoch, node) for name, value in own.items()}
+        return cls(environment | own, replace(config, limits={}, environment=own).wrapped([]))

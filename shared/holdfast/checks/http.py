@@ -11,7 +11,7 @@ import ssl
 from holdfast import clock
 from holdfast.checks.exchange import MAX_BODY, Address, Answer, NoAnswer, address, exchange
 from holdfast.checks.names import Addresses, resolve
-from holdfast.checks.result import CheckResult, despite, unconnected, untold
+from holdfast.checks.result import CheckResult, despite, inconclusive, unconnected
 from holdfast.checks.tcp import connect
 from holdfast.config.model import HttpCheck
 from holdfast.local.threads import PatientCall
@@ -28,10 +28,10 @@ async def run(check: HttpCheck, prepare_within: float) -> CheckResult:
     try:
         to = address(check.url)
     except ValueError as error:
-        return untold(f"this URL cannot be used: {error}")
+        return inconclusive(f"this URL cannot be used: {error}")
     addresses, doubts = await resolve(to.host, prepare_within)
     if not addresses:
-        return untold(doubts[0])
+        return inconclusive(doubts[0])
     if not check.verifies:
         return despite(doubts, await _ask(check, to, addresses, _unverified() if to.tls else None))
     try:
@@ -73,7 +73,9 @@ async def _ask(
     except ssl.SSLError as error:
         name = getattr(error, "reason", None)
         if name and not any(word in name for word in _SERVER_BROKE):
-            return untold(f"TLS with {where} cannot be agreed ({name}): use a `command` check")
+            return inconclusive(
+                f"TLS with {where} cannot be agreed ({name}): use a `command` check"
+            )
         return CheckResult(ok=False, reason=f"{where}: TLS broke off ({name or 'no reason'})")
     except OSError as error:
         return unconnected(to.host, to.port, error)

@@ -9,8 +9,8 @@ from dataclasses import dataclass
 from enum import StrEnum
 
 from holdfast.checks import command
-from holdfast.checks.result import CheckResult, untold
-from holdfast.checks.setting import Setting
+from holdfast.checks.command import Setting
+from holdfast.checks.result import CheckResult, inconclusive
 from holdfast.config.model import CommandCheck, CommandResource, Resource
 from holdfast.kinds import registry
 
@@ -104,4 +104,4 @@ class Own:
         answer, code = _read(result)
         if answer in (Answer.RUNNING, Answer.STOPPED) or code == ERROR:
             return result, False
-        return untold(f"{result.reason}; {explain(code)}"), False
+        return inconclusive(f"{result.reason}; {explain(code)}"), False

@@ -10,7 +10,7 @@ from holdfast.events.fields import Health
 from holdfast.structs import replace
 
 MAX_REASON = 300
-UNTOLD = "could not tell"
+INCONCLUSIVE = "could not tell"
 _OF_THE_CHECKER = {
     *(errno.EMFILE, errno.ENFILE, errno.ENOMEM, errno.ENOBUFS, errno.EAGAIN),
     *(errno.EADDRNOTAVAIL, errno.EAFNOSUPPORT, errno.EACCES, errno.EPERM),
@@ -40,9 +40,9 @@ class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
         return self.ok or self.answered
 
 
-def untold(reason: str, *, answered: bool = False) -> CheckResult:
+def inconclusive(reason: str, *, answered: bool = False) -> CheckResult:
     """The result of a check that could not tell."""
-    said = printable(f"{UNTOLD}: {reason}")
+    said = printable(f"{INCONCLUSIVE}: {reason}")
     return CheckResult(ok=False, unknown=True, answered=answered, reason=said)
 
 
@@ -52,7 +52,7 @@ def despite(doubts: Sequence[str], result: CheckResult) -> CheckResult:
         return result
     why = "; ".join(doubts)
     if result.ok:
-        found = untold(f"the server answers, but {why}", answered=True)
+        found = inconclusive(f"the server answers, but {why}", answered=True)
         return replace(found, measurements=result.measurements)
     return replace(result, reason=printable(f"{result.reason}; besides, {why}"))
 
@@ -71,6 +71,8 @@ def of_the_checker(error: OSError) -> bool:
 def unconnected(host: str, port: int, error: OSError) -> CheckResult:
     """The result of a connection that could not be made, or broke."""
     if of_the_checker(error):
-        return untold(f"this host cannot connect to {host}:{port}: {os.strerror(error.errno or 0)}")
+        return inconclusive(
+            f"this host cannot connect to {host}:{port}: {os.strerror(error.errno or 0)}"
+        )
     why = error.strerror or str(error) or "the connection was closed"
     return CheckResult(ok=False, reason=printable(f"{host}:{port}: {why}"))

@@ -6,14 +6,14 @@ import socket
 
 from holdfast import clock
 from holdfast.checks.names import Addresses, resolve
-from holdfast.checks.result import CheckResult, despite, of_the_checker, unconnected, untold
+from holdfast.checks.result import CheckResult, despite, inconclusive, of_the_checker, unconnected
 from holdfast.config.model import TcpCheck
 
 
 async def run(check: TcpCheck, prepare_within: float) -> CheckResult:
     """Open a connection and drop it."""
     addresses, doubts = await resolve(check.host, prepare_within)
-    return despite(doubts, await _ask(check, addresses)) if addresses else untold(doubts[0])
+    return despite(doubts, await _ask(check, addresses)) if addresses else inconclusive(doubts[0])
 
 
 async def connect(addresses: Addresses, port: int) -> socket.socket:

@@ -3,10 +3,8 @@
 from collections.abc import Iterator
 from pathlib import PurePosixPath
 
-from holdfast.config import claims, networks, volume_check
+from holdfast.config import addresses, claims, volume_check
 from holdfast.config.addresses import has_host, same
-from holdfast.config.circle import circle
-from holdfast.config.fencing import fencing_problems
 from holdfast.config.model import (
     ClusterFile,
     Group,
@@ -18,21 +16,99 @@ from holdfast.config.model import (
     VolumeResource,
     Witness,
 )
+from holdfast.config.ordering import find_cycle
 from holdfast.config.policy_check import policy_problems
 from holdfast.config.problem import Problem, did_you_mean
-from holdfast.config.vm_check import vm_problems
+from holdfast.config.volumes import DrbdVolume, ReplicatedVolume, Volume
 from holdfast.events.registry import event_types
 from holdfast.kinds.adoptable import unmanaged
+from holdfast.kinds.vm.section import VmResource
+from holdfast.timing import PROFILES
 
 RESERVED_PLACES = frozenset({"ca", "operator", "reader"})
 """Folders of `holdfast init` beside those of the places."""
+
+
+def vm_problems(cluster: ClusterFile) -> Iterator[Problem]:
+    """Memory that could be resumed over a disk that lags."""
+    lagging = {name for name, volume in cluster.volumes.items() if _lags(volume)}
+    for group_name, group in cluster.groups.items():
+        served = {r.volume for r in group.resources.values() if isinstance(r, VolumeResource)}
+        for name, resource in group.resources.items():
+            if not isinstance(resource, VmResource):
+                continue
+            where = f"groups.{group_name}.resources.{name}"
+            if resource.memory_dir and (late := served & lagging):
+                yield Problem(
+                    key=f"{where}.memory_dir",
+                    problem=f"volume `{min(late)}` is asynchronous, and may lag behind the memory",
+                    cure="remove this key, or make the volume synchronous",
+                )
+
+
+def _lags(volume: Volume) -> bool:
+    if isinstance(volume, DrbdVolume):
+        return volume.protocol == "A"
+    return isinstance(volume, ReplicatedVolume) and volume.mode != "sync"
+
+
+def fencing_problems(cluster: ClusterFile) -> Iterator[Problem]:
+    """Nodes that nothing could prove dead, levels that are not clear, watchdogs that are too slow.
+
+    A watchdog counts as fencing: it, too, ends the node when its lease has ended.
+    """
+    for name, node in cluster.nodes.items():
+        key = f"nodes.{name}"
+        if cluster.cluster.fencing == "required" and not node.fence and node.watchdog is None:
+            yield Problem(
+                key=f"{key}.fence",
+                problem='no fence device and no watchdog, and `cluster.fencing` is "required"',
+                cure=f"add a `[[{key}.fence]]` table with its `agent`, or `[{key}.watchdog]`; or "
+                'set `fencing = "lease-only"` under `[cluster]`, which risks two owners at once '
+                "when a stalled host wakes after its lease, as nothing but its own clock stops it",
+            )
+        yield from _levels(key, node)
+        yield from _watchdog(cluster, key, node)
+
+
+def longest_watchdog(cluster: ClusterFile) -> int:
+    """The longest time-out of a watchdog, in whole seconds, that ends a node with its lease.
+
+    It is petted within a renewal interval after a majority granted, and only if its time then
+    ends before the lease does.
+    """
+    timing = PROFILES[cluster.cluster.profile]
+    return int(timing.ttl - timing.margin - timing.renew_every)
+
+
+def _levels(key: str, node: Node) -> Iterator[Problem]:
+    without = [index for index, device in enumerate(node.fence) if device.level is None]
+    if without and len(without) < len(node.fence):
+        yield Problem(
+            key=f"{key}.fence[{without[0]}].level",
+            problem="missing, while other devices of this node have a level",
+            cure="give each of them a level: all devices of a level must be off together",
+        )
+
+
+def _watchdog(cluster: ClusterFile, key: str, node: Node) -> Iterator[Problem]:
+    if node.watchdog is None:
+        return
+    longest = longest_watchdog(cluster)
+    if node.watchdog.timeout is not None and node.watchdog.timeout > longest:
+        yield Problem(
+            key=f"{key}.watchdog.timeout",
+            problem=f"the node would outlive its lease: {node.watchdog.timeout} s is longer than "
+            f"the {longest} s that the profile `{cluster.cluster.profile}` leaves",
+            cure=f"leave it out, or give at most {longest}",
+        )
 
 
 def problems(cluster: ClusterFile) -> list[Problem]:
     """Everything wrong with a well-typed cluster file; none when it can run."""
     found = [
         *_places(cluster),
-        *networks.problems(cluster),
+        *addresses.network_problems(cluster),
         *_voters(cluster),
         *fencing_problems(cluster),
         *_paths(cluster),
@@ -188,7 +264,7 @@ def _order(key: str, group: Group) -> Iterator[Problem]:
                 where = f"{key}.resources.{name}.after[{index}]"
                 cure = did_you_mean(other, group.resources)
                 yield Problem(key=where, problem=f"no resource `{other}` in this group", cure=cure)
-    cycle = circle({name: resource.after for name, resource in group.resources.items()})
+    cycle = find_cycle({name: resource.after for name, resource in group.resources.items()})
     if cycle:
         where = f"{key}.resources.{cycle[0]}.after"
         problem = f"each waits for the next: {' → '.join([*cycle, cycle[0]])}"

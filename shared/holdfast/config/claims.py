@@ -11,7 +11,7 @@ from itertools import combinations, product
 
 from holdfast.config import addresses, volume_check
 from holdfast.config.model import ClusterFile, VolumeResource
-from holdfast.config.order import starting_order
+from holdfast.config.ordering import starting_order
 from holdfast.config.problem import Problem
 from holdfast.config.volumes import DirectoryVolume, DrbdVolume, NasVolume, SanVolume, Volume
 from holdfast.kinds import claiming

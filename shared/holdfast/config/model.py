@@ -3,9 +3,9 @@
 from enum import StrEnum
 from typing import TYPE_CHECKING, Annotated, Literal, Union
 
+import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
-from holdfast.config.policy import GroupPolicy, Load, Period
 from holdfast.config.volumes import Volume
 from holdfast.events.fields import Name
 from holdfast.kinds import registry
@@ -24,6 +24,9 @@ from holdfast.kinds.section import (
 from holdfast.kinds.volume.section import VolumeResource
 from holdfast.sections import ADDRESS, DURATION, PRIMARY, Percent, Port, Positive, Section
 
+Period = Annotated[float, Meta(gt=0, le=31 * 86_400, extra_json_schema=DURATION)]
+Load = Annotated[float, Meta(ge=0, le=1e12)]
+Others = Annotated[list[Name], Meta(max_length=63)]
 __all__ = [
     "Address",
     "Audit",
@@ -54,8 +57,26 @@ __all__ = [
     "WebhookChannel",
     "Witness",
 ]
-
 Address = Annotated[str, Meta(min_length=1, max_length=253, extra_json_schema=ADDRESS)]
+
+
+class GroupPolicy(msgspec.Struct, frozen=True, kw_only=True, forbid_unknown_fields=True):
+    """What a group needs of nodes and of other groups, when it moves back, and how often it may."""
+
+    load: Load = 0.0
+    redundant: bool = True
+    requires: Others = []
+    together_with: Others = []
+    prefer_together_with: Others = []
+    apart_from: Others = []
+    prefer_apart_from: Others = []
+    failback: Literal["manual", "automatic"] = "manual"
+    failback_after: Period = 300.0
+    failback_window: Annotated[str, Meta(min_length=1, max_length=80)] | None = None
+    max_moves: Annotated[int, Meta(ge=1, le=100)] = 5
+    moves_window: Positive = 600.0
+    quarantine: Period | None = None
+    on_role_change: Annotated[list[str], Meta(max_length=64)] = []
 
 
 class Profile(StrEnum):

@@ -2,8 +2,8 @@
 
 from collections.abc import Iterator
 
-from holdfast.config.circle import circle
 from holdfast.config.model import ClusterFile, Group
+from holdfast.config.ordering import find_cycle
 from holdfast.config.problem import Problem, did_you_mean
 from holdfast.config.window import parse, time_zone
 
@@ -71,7 +71,7 @@ def _contradictions(cluster: ClusterFile, name: str, group: Group) -> Iterator[P
 def _circles(cluster: ClusterFile, relation: str) -> Iterator[Problem]:
     waits = {name: getattr(group, relation) for name, group in cluster.groups.items()}
     waits = {name: [one for one in others if one != name] for name, others in waits.items()}
-    found = circle(waits)
+    found = find_cycle(waits)
     if found:
         yield Problem(
             key=f"groups.{found[0]}.{relation}",

@@ -11,8 +11,8 @@ from msgspec import inspect
 
 from holdfast.config.problem import closest, did_you_mean
 from holdfast.events.fields import Name
-from holdfast.typed import durations, sizes
-from holdfast.typed.characters import plain, trimmed
+from holdfast.parsing import durations, sizes
+from holdfast.parsing.text import plain, trimmed
 
 Numeric = inspect.IntType | inspect.FloatType
 NAME_PATTERN = getattr(inspect.type_info(Name), "pattern", None)

@@ -8,7 +8,7 @@ import re
 from collections.abc import Iterator
 from typing import NamedTuple
 
-from holdfast.typed.characters import BLANKS, INVISIBLE, named
+from holdfast.parsing.text import BLANKS, INVISIBLE, character_name
 
 TEXT, BARE, MARK, LINE, OPEN = "text", "bare", "mark", "line", "open"
 """A string; a word, number or dotted key; one of `[]{}=,`; a line end; a quote alone."""
@@ -66,10 +66,14 @@ def ordinary(text: str) -> Ordinary:
                 notes.append(f"line {line}: its comment holds characters that are not UTF-8")
             continue
         if kind == BARE and odd:
-            notes.append(f"line {line}: a {named(odd)} is read as an ordinary space, or ignored")
+            notes.append(
+                f"line {line}: a {character_name(odd)} is read as an ordinary space, or ignored"
+            )
             part = part.translate(_ORDINARY)
         elif odd:
-            notes.append(f"line {line}: its text holds a {named(odd)}, which cannot be seen")
+            notes.append(
+                f"line {line}: its text holds a {character_name(odd)}, which cannot be seen"
+            )
         parts.append(part)
     return Ordinary("".join(parts), notes)
 

@@ -5,8 +5,8 @@ from typing import Annotated, ClassVar, Literal
 from msgspec import Meta
 
 from holdfast.events.fields import Name
+from holdfast.parsing import sizes
 from holdfast.sections import ADDRESS, DURATION, PRIMARY, SIZE, Command, Port, Positive, Section
-from holdfast.typed import sizes
 
 MAX_MEMBERS = 5
 NFS_RECOVERY = frozenset(("hard", "soft", "softerr"))

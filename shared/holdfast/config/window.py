@@ -9,7 +9,7 @@ from dataclasses import dataclass
 from datetime import UTC, datetime, tzinfo
 from zoneinfo import ZoneInfo
 
-from holdfast.typed.characters import DASHES, plain
+from holdfast.parsing.text import DASHES, plain
 
 DAY = 24 * 60
 _FORM = re.compile(r"(?:(?P<days>[A-Za-z,-]+) ?)?(\d\d?):(\d\d)-(\d\d?):(\d\d)", re.ASCII)

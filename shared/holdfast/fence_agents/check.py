@@ -6,7 +6,7 @@ from pathlib import Path
 from holdfast.config.model import ClusterFile, FenceDevice
 from holdfast.config.problem import Problem
 from holdfast.fence_agents import options, program, secret_file
-from holdfast.fence_agents.errors import FenceError
+from holdfast.fence_agents.metadata import FenceError
 
 
 @dataclass(frozen=True, slots=True)

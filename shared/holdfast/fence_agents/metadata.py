@@ -3,7 +3,7 @@
 import xml.etree.ElementTree as ET
 from dataclasses import dataclass
 
-from holdfast.fence_agents.errors import FenceError
+from holdfast.errors import HoldfastError
 
 OLD_NAMES = {
     "ipaddr": "ip",
@@ -13,6 +13,10 @@ OLD_NAMES = {
     "port": "plug",
 }
 """What agents called their parameters before version 4.1 of the API, and some still do."""
+
+
+class FenceError(HoldfastError):
+    """An agent that cannot be used as configured, or did not answer. Proves nothing of the node."""
 
 
 @dataclass(frozen=True, slots=True)

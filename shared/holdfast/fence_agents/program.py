@@ -1,22 +1,32 @@
-"""Finding and running agents: `key=value` lines on standard input, argv empty, a process group."""
+"""Finding and running agents: `key=value` lines on standard input, argv empty, a process group.
+
+The exit code alone proves nothing: 2 is "off", and also what shells, argparse, Python and the
+agents' own library end with when they could not even begin to look.
+"""
 
 import asyncio
 import os
+import re
 import shutil
 import signal
 import sys
 from collections.abc import Mapping
 from pathlib import Path
+from typing import Literal
 
 from holdfast.fence_agents import secret_file
-from holdfast.fence_agents.errors import FenceError
-from holdfast.fence_agents.metadata import Agent, parse
+from holdfast.fence_agents.metadata import Agent, FenceError, parse
 
 MAX_OUTPUT = 256 * 1024
 METADATA_TIMEOUT = 10.0
 REAP_WITHIN = 5.0
 _known: dict[tuple[str, int, int], Agent] = {}
 """Metadata by program, time and size: one entry for each agent of the cluster file."""
+Answer = Literal["off", "on", "failed"]
+EXIT_ON, EXIT_OFF = 0, 2
+_SAYS_OFF = re.compile(r"\b(?:status|state|power)\W*(?::|=|\bis\b)\s*\W?off(?![-\w])", re.I)
+"""As the agents' library puts it, `Status: OFF`; others say that the power is off."""
+_ONLY_OFF = re.compile(r"\s*(?:(?:shut|powered)\s+)?off\W*|\s*", re.I)
 
 
 def find(agent: str) -> Path:
@@ -113,3 +123,15 @@ async def _talk(process: asyncio.subprocess.Process, order: bytes) -> bytes:
         kept += chunk[: MAX_OUTPUT - len(kept)]
     await process.wait()
     return kept
+
+
+def power_status(code: int, said: str, *, after_off: bool) -> Answer:
+    """`after_off`: an `off` of this device succeeded just before. Then one that says nothing, or
+    just the word, need only agree; else its words have to say that the node is off."""
+    says_off = _SAYS_OFF.search(said) is not None
+    if code == EXIT_ON:
+        return "failed" if says_off else "on"
+    if code != EXIT_OFF:
+        return "failed"
+    agrees = after_off and _ONLY_OFF.fullmatch(said) is not None
+    return "off" if says_off or agrees else "failed"

@@ -8,9 +8,8 @@ import re
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from holdfast.fence_agents.errors import FenceError
-from holdfast.typed.characters import QUOTE_PAIRS, trimmed
-from holdfast.typed.text import TextError, decoded
+from holdfast.fence_agents.metadata import FenceError
+from holdfast.parsing.text import QUOTE_PAIRS, TextError, decoded, trimmed
 
 MAX_BYTES = 64 * 1024
 _CURE = "make it readable for the decider, mode 0600, with lines such as password=..."

@@ -4,6 +4,7 @@ A package of somebody else's adds a kind by an entry point of the group `holdfas
 is a package that is laid out as the folders here are.
 """
 
+import asyncio
 import importlib
 import importlib.util
 import logging
@@ -13,14 +14,68 @@ from importlib.metadata import entry_points
 from typing import Any
 
 from holdfast import kinds
+from holdfast.events.fields import Health
 from holdfast.kinds import section
-from holdfast.kinds.absent import AbsentKind, AbsentWatcher, explain
-from holdfast.kinds.base import Host, Kind, ResourceState, Trial, Watcher
+from holdfast.kinds.base import (
+    ActionFailed,
+    Host,
+    Kind,
+    Report,
+    ResourceState,
+    RunAction,
+    Running,
+    Stopped,
+    Trial,
+    Unable,
+    Watcher,
+)
 from holdfast.kinds.section import ResourceSection
 
 GROUP = "holdfast.kinds"
 _BY_COMMANDS = "holdfast.kinds.command.kind"
 _log = logging.getLogger("holdfast.kinds")
+
+
+def explain_absent(error: ImportError) -> str:
+    """What is missing, and the cure."""
+    package = (error.name or "it needs").partition(".")[0]
+    return f"the Python package {package} is not installed: pip install 'holdfast[host]'"
+
+
+class AbsentKind:
+    """What was never started here does not run; of the rest nothing can be told."""
+
+    def __init__(self, reason: str) -> None:
+        self._reason = reason
+
+    async def start(self, action: RunAction) -> Running:
+        """It cannot be."""
+        raise Unable(self._reason)
+
+    async def stop(self, action: RunAction) -> Stopped:
+        """It does not run, unless it was started before the package went."""
+        if action.known.may_run:
+            raise ActionFailed(f"it may still be running: {self._reason}")
+        return Stopped(found=False)
+
+    def alive(self, known: ResourceState) -> bool:
+        """Nobody can tell."""
+        return bool(known.instance)
+
+    def hold(self, known: ResourceState) -> None:
+        """Nobody can see to it."""
+
+
+class AbsentWatcher:
+    """Says once that nothing can be seen."""
+
+    def __init__(self, reason: str) -> None:
+        self._reason = reason
+
+    async def run(self, report: Report) -> None:
+        """Until it is ended."""
+        report(Health.UNKNOWN, self._reason)
+        await asyncio.Event().wait()
 
 
 def packages() -> dict[str, str]:
@@ -59,7 +114,7 @@ def make(config: ResourceSection, host: Host) -> Kind:
         maker = _offered(config, "make") or importlib.import_module(_BY_COMMANDS).make
         kind: Kind = maker(config, host)
     except ImportError as error:
-        return AbsentKind(explain(error))
+        return AbsentKind(explain_absent(error))
     return kind
 
 
@@ -69,7 +124,7 @@ async def missing(config: ResourceSection) -> str:
         ask = _offered(config, "missing")
         said: str = await ask(config) if ask else ""
     except ImportError as error:
-        return explain(error)
+        return explain_absent(error)
     return said
 
 
@@ -88,7 +143,7 @@ def watcher(config: ResourceSection, known: ResourceState) -> Watcher:
     try:
         watcher: Watcher = _module(config, "watch").make(config, known)
     except ImportError as error:
-        return AbsentWatcher(explain(error))
+        return AbsentWatcher(explain_absent(error))
     return watcher
 
 

@@ -36,11 +36,11 @@ cannot see is a copy that is cut off from the original and has others on its sid
 in seconds of one machine's own monotonic clock, and times of two machines are never compared.
 """
 
+from holdfast.lease.duplicates import Seat
+from holdfast.lease.extension import inherited, outstanding, pledged
 from holdfast.lease.holder import HolderState
-from holdfast.lease.lasting import inherited, outstanding, pledged
 from holdfast.lease.learning import learn, teach
 from holdfast.lease.quorum import LEADER_LEASE, electorate, majority, node_lease
-from holdfast.lease.seat import Seat
 from holdfast.lease.voter import (
     Answer,
     VoterState,

@@ -1,8 +1,8 @@
 """How a voter without memory gets one: from enough of the others."""
 
-from holdfast.lease import lasting
-from holdfast.lease.changing import drained
+from holdfast.lease import extension
 from holdfast.lease.quorum import covers, lists, majority, members
+from holdfast.lease.reconfiguration import drained
 from holdfast.lease.voter import VoterState
 from holdfast.structs import replace
 from holdfast.timing import LONGEST_TTL
@@ -17,7 +17,7 @@ def teach(state: VoterState, now: float) -> Terms:
         terms=list(state.terms.values()),
         electorate=state.electorate,
         longest_ttl=state.bound,
-        promised=lasting.outstanding(state.lasting, now),
+        promised=extension.outstanding(state.lasting, now),
         filed=state.wanted,
         step=state.step,
         drained=drained(state, now),
@@ -60,7 +60,7 @@ def learn(
         return state
     terms, promises = dict(state.terms), state.lasting
     for reply in replies.values():
-        promises = lasting.learnt(promises, reply.promised, now)
+        promises = extension.learnt(promises, reply.promised, now)
         for told in reply.terms:
             known = terms.get(told.lease, LeaseTerm(lease=told.lease))
             if told.term > known.term:

@@ -2,8 +2,8 @@
 
 import msgspec
 
-from holdfast.lease import lasting
-from holdfast.lease.lasting import Promises
+from holdfast.lease import extension
+from holdfast.lease.extension import Promises
 from holdfast.lease.quorum import covers
 from holdfast.structs import replace
 from holdfast.wire import Claim, LeaseTerm, Release, Renew, Vote
@@ -73,7 +73,7 @@ class Answer(msgspec.Struct, frozen=True):
 
     def pledges(self, before: VoterState) -> bool:
         """Whether a promise for work on the network must be durable before replying, too."""
-        now, known = lasting.pledged(self.state.lasting), lasting.pledged(before.lasting)
+        now, known = extension.pledged(self.state.lasting), extension.pledged(before.lasting)
         return any(
             seconds > known.get(lease, {}).get(boot, 0.0)
             for lease, boots in now.items()
@@ -110,7 +110,7 @@ def forgotten(state: VoterState, now: float) -> VoterState:
         terms={},
         promised_until={},
         promised_round={},
-        lasting=lasting.inherited(lasting.pledged(state.lasting), now),
+        lasting=extension.inherited(extension.pledged(state.lasting), now),
     )
 
 
@@ -127,7 +127,7 @@ def settled(state: VoterState, now: float) -> VoterState:
     Until then it is still granted: so hands that have the old profile keep their lease. What was
     promised for work on the network is forgotten when it is over.
     """
-    unended = lasting.unended(state.lasting, now)
+    unended = extension.unended(state.lasting, now)
     if unended != state.lasting:
         state = replace(state, lasting=unended)
     if state.longest_ttl <= state.max_ttl or now < state.ready_at:
@@ -162,7 +162,7 @@ def _claim(state: VoterState, request: Claim, now: float) -> Answer:
     own = _is_holder(request, stored)
     free_at = 0.0 if own or _proven_dead(request, stored) else _free_at(state, stored)
     # Also for who is taken for the holder: another voter may have told us of both.
-    kept_until, boot = lasting.against(state.lasting, request)
+    kept_until, boot = extension.against(state.lasting, request)
     if now < kept_until:
         reason = f"it is promised to boot {boot} until work on the network is over"
         return _refuse(state, request, reason, max(kept_until, free_at) - now, kept_for=boot)
@@ -191,7 +191,7 @@ def _release(state: VoterState, request: Release) -> Answer:
     if request.round < state.promised_round.get(request.lease, 0):
         return _refuse(state, request, "a later request of this holder was granted since")
     promises = {k: v for k, v in state.promised_until.items() if k != request.lease}
-    left = lasting.given_back(state.lasting, request.lease, request.boot)
+    left = extension.given_back(state.lasting, request.lease, request.boot)
     rounds = {**state.promised_round, request.lease: request.round}
     released = replace(state, promised_until=promises, promised_round=rounds, lasting=left)
     return _grant(released, request)
@@ -226,14 +226,14 @@ def _promise(state: VoterState, request: Renew | Claim, now: float) -> VoterStat
     until = max(now + request.ttl, state.promised_until.get(request.lease, 0.0))
     latest = state.promised_round.get(request.lease, 0)
     # Nobody else counts on it any more: who claims it was let, who renews it has a majority.
-    promises = lasting.handed_over(state.lasting, request.lease, request.boot)
+    promises = extension.handed_over(state.lasting, request.lease, request.boot)
     among = state.renewed_among
     if isinstance(request, Renew) and request.round >= latest:
         among = {**among, request.lease: request.electorate}
         if request.lasts > request.ttl:
-            promises = lasting.promised(promises, request, now)
+            promises = extension.promised(promises, request, now)
         elif request.gives_back:
-            promises = lasting.given_back(promises, request.lease, request.boot)
+            promises = extension.given_back(promises, request.lease, request.boot)
     return replace(
         state,
         lasting=promises,

@@ -1,13 +1,20 @@
-"""What the kernel knows of a block device, by its `major:minor`: links in /dev come and go."""
+"""What the kernel knows of a block device, by its `major:minor`: links in /dev come and go.
+
+Without the flag, an allocation of that process may wait for write-back that only the process itself
+can do. The flag belongs to a thread; threads and programs that the thread starts inherit it.
+"""
 
 import contextlib
+import ctypes
 import errno
 import os
 import stat
 import threading
+from collections.abc import Iterator
 from pathlib import Path
 
 _BY_NUMBER = Path("/sys/dev/block")
+_PR_SET_IO_FLUSHER = 57
 
 
 def number(path: str) -> str:
@@ -77,3 +84,19 @@ def _writes(link: str, device: str) -> bool:
         return bool(writable) and os.readlink(link).startswith("/dev/") and number(link) == device
     except OSError:
         return False
+
+
+def mark_io_flusher(*, on: bool = True) -> bool:
+    """Set the calling thread's flag. False: that needs CAP_SYS_RESOURCE and Linux 5.6."""
+    arguments = map(ctypes.c_ulong, (on, 0, 0, 0))
+    return bool(ctypes.CDLL(None).prctl(_PR_SET_IO_FLUSHER, *arguments) == 0)
+
+
+@contextlib.contextmanager
+def inherit_io_flusher() -> Iterator[None]:
+    """Programs that this thread starts meanwhile have the flag, if the kernel allows that."""
+    mark_io_flusher()
+    try:
+        yield
+    finally:
+        mark_io_flusher(on=False)

@@ -16,12 +16,31 @@ import threading
 import time
 
 from holdfast.clock import monotonic, wall_time
-from holdfast.local.standstill import LOOK_EVERY, Standstill
 
+POLL_INTERVAL = 0.5
+OWN_STALL = 2.0
+"""Seconds between two looks from which on the observer itself stood still, and what it watches
+maybe with it, as on a host that stalls: it counts anew."""
 ADDRESS = "NOTIFY_SOCKET"
 READY, BEAT = b"READY=1", b"WATCHDOG=1"
 LAST_WORDS = 2
 """Seconds for the stack to reach the log; whoever reads the log may be what hangs."""
+
+
+class Standstill:
+    """One observer's view of one counter. `limit` in seconds."""
+
+    def __init__(self, limit: float) -> None:
+        self._limit = limit
+        self._turns = -1
+        self._since = self._looked = 0.0
+
+    def look(self, turns: int, now: float) -> bool:
+        """Whether the counter has stood for `limit` seconds; to be asked every POLL_INTERVAL."""
+        if turns != self._turns or now - self._looked > OWN_STALL:
+            self._turns, self._since = turns, now
+        self._looked = now
+        return now - self._since >= self._limit
 
 
 class Heartbeat:
@@ -41,14 +60,14 @@ class Heartbeat:
 
     def _turn(self, loop: asyncio.AbstractEventLoop) -> None:
         self._turns += 1
-        loop.call_later(LOOK_EVERY, self._turn, loop)
+        loop.call_later(POLL_INTERVAL, self._turn, loop)
 
     def _run(self) -> None:
         judge = Standstill(self._limit)
         self._tell(READY)
         while not judge.look(self._turns, monotonic()):
             self._tell(BEAT)
-            time.sleep(LOOK_EVERY)
+            time.sleep(POLL_INTERVAL)
         self._end()
 
     def _tell(self, what: bytes) -> None:

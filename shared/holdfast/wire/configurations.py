@@ -21,7 +21,7 @@ Why = Annotated[str, Meta(max_length=200)]
 
 
 class Configuration(msgspec.Struct, frozen=True, kw_only=True):
-    """One cluster file as its author wrote it, and his signature (`holdfast.applied.record`)."""
+    """One cluster file as its author wrote it, and his signature (`holdfast.applied.signed`)."""
 
     cluster: Name
     number: Annotated[int, Meta(ge=1)]

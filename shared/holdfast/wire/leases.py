@@ -5,22 +5,54 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from holdfast.events.fields import BootId, Name, Reason, Term
+from holdfast.events.fields import BootId, EventId, Name, NodeName, Reason, Term
 from holdfast.wire.message import Message
-from holdfast.wire.proofs import FencedOff
 
 LONGEST_WORK = 4 * 3600.0
 """Seconds: the longest that an announced work on the network may last."""
 LONGEST_PROMISE = 1.1 * LONGEST_WORK
 """What is asked of voters for it: their clocks may be faster than the holder's."""
-
 Electorate = Annotated[
     str, Meta(max_length=2000, description="all voters, sorted; `old>new` while they change")
 ]
 """Empty: the sender is of a version that did not name them."""
-
-
 Boot = Annotated[str, Meta(max_length=100, description="empty: not told")]
+
+
+class FenceProof(msgspec.Struct, frozen=True, kw_only=True, tag_field="proof"):
+    """Why this boot of this node cannot act any more. Nothing else lets a group start elsewhere."""
+
+    node: NodeName
+    boot: BootId
+
+
+class FencedOff(FenceProof, frozen=True, kw_only=True, tag="fenced_off"):
+    """A fence agent reported status off after, or without, an `off`."""
+
+    agent: Annotated[str, Meta(max_length=200)]
+    event: EventId
+    devices: Annotated[list[str], Meta(max_length=8)] = []
+
+
+class WatchdogExpired(FenceProof, frozen=True, kw_only=True, tag="watchdog_expired"):
+    """An armed watchdog has reset it: proof once the majority's promises have run out as well."""
+
+    timeout: Annotated[float, Meta(gt=0, le=60)]
+
+
+class OperatorConfirmation(FenceProof, frozen=True, kw_only=True, tag="operator_word"):
+    """An operator vouches, by the signature of a key of the cluster, that it is off."""
+
+    operator: Annotated[str, Meta(max_length=100)]
+    key: Annotated[str, Meta(max_length=100)]
+    event: EventId
+
+
+class LeaseExpired(FenceProof, frozen=True, kw_only=True, tag="lease_expired"):
+    """The majority's promises have run out: proof only in a cluster configured `lease-only`."""
+
+
+Proof = FencedOff | LeaseExpired | WatchdogExpired | OperatorConfirmation
 
 
 class Renew(Message, frozen=True, kw_only=True, tag="renew"):

@@ -42,10 +42,10 @@ class Order(Message, frozen=True, kw_only=True, tag="order"):
     journals replay unchanged."""
 
 
-class Look(Message, frozen=True, kw_only=True, tag="look"):
+class PreflightRequest(Message, frozen=True, kw_only=True, tag="look"):
     """Before anything is stopped for a move: could this node run the group, or stop what it runs?
 
-    Asked only of hands whose pulse says that they answer it (`HandsPulse.looks`). Changes nothing.
+    Sent only to a recovery whose pulse announces it (`RecoveryPulse.looks`). Changes nothing.
     """
 
     group: GroupName
@@ -57,7 +57,7 @@ class Look(Message, frozen=True, kw_only=True, tag="look"):
     """The group runs on no node, so its address should be free."""
 
 
-class Looked(Message, frozen=True, kw_only=True, tag="looked"):
+class PreflightReply(Message, frozen=True, kw_only=True, tag="looked"):
     """What the hands found. Without a reason, nothing speaks against it, as far as can be seen."""
 
     unable: Reason = ""

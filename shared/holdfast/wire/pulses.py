@@ -97,7 +97,7 @@ class WatchdogReport(msgspec.Struct, frozen=True, kw_only=True):
     problem: Reason = ""
 
 
-class HandsPulse(Message, frozen=True, kw_only=True, tag="hands"):
+class RecoveryPulse(Message, frozen=True, kw_only=True, tag="hands"):
     """Heartbeat of a node's recovery service: its lease and its groups."""
 
     node: NodeName
@@ -108,7 +108,7 @@ class HandsPulse(Message, frozen=True, kw_only=True, tag="hands"):
     groups: Annotated[list[GroupReport], Meta(max_length=64)] = []
     watchdog: WatchdogReport | None = None
     looks: bool = False
-    """They answer `Look`."""
+    """They answer `PreflightRequest`."""
     lease_until: Annotated[float, Meta(ge=0, description="this node's monotonic seconds")] = 0.0
     """When its lease ends, if it is not renewed."""
     lease_kept_for: Annotated[str, Meta(max_length=100)] = ""
@@ -127,4 +127,4 @@ class HandsPulse(Message, frozen=True, kw_only=True, tag="hands"):
     """What the boot of the machine still waits for. Nothing is started there until it is empty."""
 
 
-Pulse = MonitorPulse | HandsPulse
+Pulse = MonitorPulse | RecoveryPulse

@@ -6,7 +6,7 @@ from msgspec import Meta
 
 from holdfast.events.fields import BootId, GroupName, Name, NodeName, Reason
 from holdfast.events.policies import Scope
-from holdfast.standing import UnixTime
+from holdfast.overrides import UnixTime
 from holdfast.wire.configurations import ApplyRequest, ConfigurationRequest, PlaceRequest
 from holdfast.wire.message import Message
 from holdfast.wire.surveys import SurveyRequest
@@ -77,7 +77,7 @@ class ClearRequest(Message, frozen=True, kw_only=True, tag="clear"):
     operator: Annotated[str, Meta(max_length=100)]
 
 
-StandingRequest = MaintenanceRequest | ClearRequest
+OverrideRequest = MaintenanceRequest | ClearRequest
 
 
 class SnapshotRequest(Message, frozen=True, kw_only=True, tag="snapshot"):
@@ -87,7 +87,7 @@ class SnapshotRequest(Message, frozen=True, kw_only=True, tag="snapshot"):
 
 
 class FenceRequest(Message, frozen=True, kw_only=True, tag="fence"):
-    """An operator's signed word about one boot of a node; `holdfast.signed_word` says what counts.
+    """An operator's signed word about one boot of a node; `holdfast.confirmation` says what counts.
 
     `confirm`: it is off, I saw to it. `allow`: switch it off, although many are off already.
     """
@@ -111,7 +111,7 @@ AdminRequest = (
     | ScheduleRequest
     | TryRequest
     | SurveyRequest
-    | StandingRequest
+    | OverrideRequest
     | SnapshotRequest
     | FenceRequest
     | ApplyRequest

@@ -12,8 +12,9 @@ from collections.abc import Callable, Collection
 from dataclasses import replace
 
 from holdfast import clock
+from holdfast.local import proctable
 from holdfast.local.cgroup import Cgroup
-from holdfast.workloads import processes, proctable
+from holdfast.workloads import processes
 from holdfast.workloads.processes import Process, Workload
 
 # Waiting does not count the time a machine was suspended, so it never waits long.

@@ -10,9 +10,10 @@ from typing import Protocol, runtime_checkable
 import msgspec
 
 from holdfast.kinds.base import ResourceState
+from holdfast.local import proctable
 from holdfast.local.cgroup import Cgroup
 from holdfast.structs import replace
-from holdfast.workloads import logins, processes, proctable
+from holdfast.workloads import logins, processes
 from holdfast.workloads.processes import Process, Workload
 
 

@@ -15,10 +15,9 @@ from collections.abc import Iterable
 from dataclasses import dataclass
 
 from holdfast import clock
-from holdfast.local import pidfds
+from holdfast.local import pidfds, proctable
 from holdfast.local.cgroup import Cgroup
-from holdfast.workloads import proctable
-from holdfast.workloads.proctable import Process, Table
+from holdfast.local.proctable import Process, Table
 
 __all__ = ["Process", "Workload"]
 

@@ -4,9 +4,10 @@ import asyncio
 import signal
 
 from holdfast import clock
-from holdfast.workloads import processes, proctable
+from holdfast.local import proctable
+from holdfast.local.proctable import Stat
+from holdfast.workloads import processes
 from holdfast.workloads.processes import Process, Workload
-from holdfast.workloads.proctable import Stat
 
 KILL_GRACE = 3.0
 _CHANGE_USER = frozenset({"su", "sudo", "runuser"})

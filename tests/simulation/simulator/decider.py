@@ -38,25 +38,25 @@ from holdfast.lease import (
     LEADER_LEASE,
     VoterState,
     answer,
-    changing,
     electorate,
     forgotten,
     inherited,
     learn,
     pledged,
+    reconfiguration,
     settled,
     teach,
 )
+from holdfast.overrides import Overrides
 from holdfast.ownership import OwnershipRecord
-from holdfast.standing import Standing
 from holdfast.structs import replace
 from holdfast.wire import (
     Claim,
-    HandsPulse,
     LeaseTerm,
     MonitorPulse,
     Order,
     OrderReply,
+    RecoveryPulse,
     Release,
     Renew,
     Terms,
@@ -130,7 +130,7 @@ class DeciderService(Service):
             self._carry_out(effect)
         self.world.fences.end_overtaken(self)
 
-    def hear(self, pulse: HandsPulse | MonitorPulse) -> None:
+    def hear(self, pulse: RecoveryPulse | MonitorPulse) -> None:
         """A pulse arrives."""
         self.feed(PulseHeard(pulse))
 
@@ -183,14 +183,14 @@ class DeciderService(Service):
         """A fence run ended."""
         self.feed(done)
 
-    def _write(self, record: OwnershipRecord | Standing, revision: int) -> None:
+    def _write(self, record: OwnershipRecord | Overrides, revision: int) -> None:
         ended = False
 
         def end(outcome: str, written: int) -> None:
             nonlocal ended
             if not ended:
                 ended = True
-                of = StandingWritten if isinstance(record, Standing) else WriteDone
+                of = StandingWritten if isinstance(record, Overrides) else WriteDone
                 self.run(self.feed, (of(record, outcome, written),))  # type: ignore[arg-type]
 
         self.world.store.write(self.place.name, record, revision, end)
@@ -215,7 +215,7 @@ class DeciderService(Service):
         fresh = store.log[self._seen : upto]
         self._seen = upto
         for record, revision in fresh:
-            if isinstance(record, Standing):
+            if isinstance(record, Overrides):
                 self.feed(StandingSeen(record, revision))
             else:
                 self.feed(RecordSeen(record, revision))
@@ -258,14 +258,14 @@ class DeciderService(Service):
             self._taught[1][terms.voter] = terms
 
     def _learn(self) -> None:
-        if not self.voter.blank and changing.arrived(self.voter):
+        if not self.voter.blank and reconfiguration.arrived(self.voter):
             return
         voters = self._voters
         asked_at, replies = self._taught
         if asked_at and not self.voter.blank:
             now, nodes = self.clock(), self.world.file.nodes
             voter = settled(self.voter, now)
-            self.voter = changing.advance(voter, replies, nodes, asked_at=asked_at, now=now)
+            self.voter = reconfiguration.advance(voter, replies, nodes, asked_at=asked_at, now=now)
             self._store()
         elif asked_at:
             now = self.clock()
@@ -275,7 +275,7 @@ class DeciderService(Service):
                 self.voter = learnt
                 self._store()
                 self.world.on_learnt(self.place)
-                if changing.arrived(learnt):
+                if reconfiguration.arrived(learnt):
                     return
         self._taught = (self.clock(), {})
         for other in voters:

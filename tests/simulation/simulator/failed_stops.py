@@ -17,7 +17,7 @@ from tests.simulation.simulator.machine import Machine
 if TYPE_CHECKING:
     from tests.simulation.simulator.world import World
 
-LOOKS, LOOK_EVERY = 40, 0.5
+LOOKS, POLL_INTERVAL = 40, 0.5
 NUMBER = 900_000
 """Of the operator's question; others count from 0."""
 Isolate = Callable[[list[str], float], None]
@@ -49,7 +49,7 @@ class FailedStops:
         verb: Literal["switchover", "stop"] = self._chance.choice(("switchover", "stop"))
         request = GroupRequest(action=verb, group=group, operator="sim")
         self._ask(GroupAsked(NUMBER, request))
-        world.engine.after(LOOK_EVERY, self._look, group, machine, LOOKS)
+        world.engine.after(POLL_INTERVAL, self._look, group, machine, LOOKS)
 
     def _look(self, group: str, machine: Machine, looks: int) -> None:
         world = self._world
@@ -61,7 +61,7 @@ class FailedStops:
             self._isolate([machine.place.name], seconds)
             world.engine.after(seconds + self._chance.uniform(0.0, 5.0), self._free, group, machine)
         elif looks:
-            world.engine.after(LOOK_EVERY, self._look, group, machine, looks - 1)
+            world.engine.after(POLL_INTERVAL, self._look, group, machine, looks - 1)
         else:
             self._free(group, machine)
 

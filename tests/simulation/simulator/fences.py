@@ -10,7 +10,7 @@ from typing import TYPE_CHECKING, Literal
 from holdfast.failover_decider.fencing import fence_agent
 from holdfast.failover_decider.fencing.fencing import stands
 from holdfast.failover_decider.messages import FenceDone, RunFence
-from holdfast.fence_agents import answers as agent
+from holdfast.fence_agents import program
 
 if TYPE_CHECKING:
     from tests.simulation.simulator.decider import DeciderService
@@ -79,7 +79,7 @@ class Fences:
                 after(took, self._act, asker, run, took)
             case "misleads":  # MISLEADS
                 said = "ERROR: cannot open its key file"
-                seen = agent.status(agent.EXIT_OFF, said, after_off=False)
+                seen = program.power_status(program.EXIT_OFF, said, after_off=False)
                 outcome: Outcome = "failed" if run.action == "off" else seen
                 after(took, self._say, asker, run, took, outcome, said)
             case _:

@@ -38,10 +38,10 @@ from holdfast.recovery.watchdog import Watchdog
 from holdfast.structs import replace
 from holdfast.wire import (
     GroupReport,
-    HandsPulse,
-    Looked,
     MonitorPulse,
     Order,
+    PreflightReply,
+    RecoveryPulse,
     Suspend,
     Vote,
     Watch,
@@ -380,7 +380,7 @@ class HandsService(Service):
     def _pulse(self) -> None:
         self._pulse_soon = False
         place = self.place
-        pulse = HandsPulse(
+        pulse = RecoveryPulse(
             node=place.name,
             boot=place.boot,
             now=self.clock(),
@@ -419,7 +419,7 @@ class HandsService(Service):
         actor, programs = self.actors[group], self.world.programs
         assert programs is not None
         self.turn(actor, LookAgain())
-        looked = Looked(
+        looked = PreflightReply(
             unable=programs.unable(self.place.name, group), report=self._report(actor.state)
         )
         done = HandsLooked(group, self.place.name, self.place.boot, looked)

@@ -3,7 +3,7 @@
 from collections.abc import Callable
 from typing import TYPE_CHECKING, Any
 
-from holdfast.lease.lasting import Seconds
+from holdfast.lease.extension import Seconds
 
 if TYPE_CHECKING:
     from tests.simulation.simulator.world import World

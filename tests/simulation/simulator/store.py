@@ -7,21 +7,21 @@ replica that lags; a decider watches the one at its place, however stale.
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from holdfast.overrides import Overrides
 from holdfast.ownership import OwnershipRecord
-from holdfast.standing import Standing
 
 if TYPE_CHECKING:
     from tests.simulation.simulator.decider import DeciderService
     from tests.simulation.simulator.world import World
 
-LOOK_EVERY = 0.5
+POLL_INTERVAL = 0.5
 FIRST_LOOK = 3.0
 """By then all places are up."""
 Done = Callable[[str, int], None]
 """Takes the outcome and the revision."""
 
 
-Value = OwnershipRecord | Standing
+Value = OwnershipRecord | Overrides
 
 
 class Store:
@@ -36,7 +36,7 @@ class Store:
         """The share of writes refused for no reason; as many again are written in silence."""
         self.log: list[tuple[Value, int]] = []
         self.current: dict[str, tuple[OwnershipRecord, int]] = {}
-        self.standing: tuple[Standing, int] = (Standing(), 0)
+        self.standing: tuple[Overrides, int] = (Overrides(), 0)
         self.replicas = dict.fromkeys(world.places, 0)
         world.engine.after(FIRST_LOOK, self._look)
 
@@ -80,7 +80,7 @@ class Store:
             self._answer(place, done, "conflict", 0)
             return
         written = len(self.log) + 1
-        if isinstance(record, Standing):
+        if isinstance(record, Overrides):
             self.standing = (record, written)
         else:
             current = self.current.get(record.group)
@@ -98,7 +98,7 @@ class Store:
 
     def revision(self, value: Value) -> int:
         """Where what stands under the same key stands now; 0: there is nothing."""
-        if isinstance(value, Standing):
+        if isinstance(value, Overrides):
             return self.standing[1]
         current = self.current.get(value.group)
         return current[1] if current else 0
@@ -136,4 +136,4 @@ class Store:
         for name in self._world.places:
             if self._world.places[name].powered:
                 self.catch_up(name)
-        engine.after(LOOK_EVERY, self._look)
+        engine.after(POLL_INTERVAL, self._look)

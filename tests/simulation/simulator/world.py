@@ -20,8 +20,8 @@ from holdfast.config.model import (
 )
 from holdfast.events import Draft
 from holdfast.events.sentences import sentence
+from holdfast.overrides import Overrides
 from holdfast.ownership import OwnershipRecord
-from holdfast.standing import Standing
 from holdfast.structs import replace
 from holdfast.timing import PROFILES, Timing
 from tests.simulation.simulator.decider import DeciderService
@@ -221,9 +221,9 @@ class World:
             self.tape.add(self.engine.now, place.name, sentence(draft.data, draft.entity), "event")
         self.invariants.on_emitted(place, draft)
 
-    def stored(self, record: OwnershipRecord | Standing, revision: int) -> None:
+    def stored(self, record: OwnershipRecord | Overrides, revision: int) -> None:
         """A record, or the standing orders, are in the bucket."""
-        if isinstance(record, Standing):
+        if isinstance(record, Overrides):
             if self.tape is not None:
                 said = ", ".join(f"{m.kind} of {m.scope} {m.name}" for m in record.marks)
                 text = f"standing orders: {said or 'none'} (revision {revision})"

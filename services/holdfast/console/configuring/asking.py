@@ -4,7 +4,7 @@ import asyncio
 
 import msgspec
 
-from holdfast.applied.record import unpack
+from holdfast.applied.signed import unpack
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.clock import monotonic

@@ -7,7 +7,7 @@ from pathlib import Path
 
 import msgspec
 
-from holdfast.applied.record import digest
+from holdfast.applied.signed import digest
 from holdfast.bus.bus import Bus
 from holdfast.config import ClusterFile
 from holdfast.console.configuring import asking

@@ -8,7 +8,7 @@ import msgspec
 from rich.console import Console
 from rich.text import Text
 
-from holdfast.applied.record import digest
+from holdfast.applied.signed import digest
 from holdfast.bus.bus import Bus
 from holdfast.config.capacity import refused
 from holdfast.config.live import fixed

@@ -6,16 +6,16 @@ from datetime import UTC, datetime
 from rich.console import Console
 from rich.text import Text
 
-from holdfast.applied.record import sign
+from holdfast.applied.signed import sign
 from holdfast.bus.bus import Bus
 from holdfast.clock import monotonic
 from holdfast.config import ClusterFile
+from holdfast.confirmation import OPERATOR
 from holdfast.console.ask import status_where
 from holdfast.console.configuring import asking, copies, places
 from holdfast.console.configuring.reading import New
 from holdfast.console.credentials import seed_file
 from holdfast.console.whereabouts import Whereabouts
-from holdfast.signed_word import OPERATOR
 from holdfast.wire import Refused, StatusReply
 from holdfast.wire.configurations import ApplyRequest, Configuration
 

@@ -29,7 +29,7 @@ from holdfast.console.volume_ask import tell
 from holdfast.kinds.filesystem.section import mounting
 from holdfast.kinds.filesystem.task import GROWABLE
 from holdfast.kinds.volume.section import VolumeResource
-from holdfast.typed.sizes import spelled
+from holdfast.parsing.sizes import spelled
 from holdfast.wire import StatusReply
 from holdfast.wire.volumes import ChangeMember, VolumeStatus
 

@@ -11,7 +11,7 @@ from pathlib import Path
 import msgspec
 from msgspec import UNSET
 
-from holdfast.applied.record import digest
+from holdfast.applied.signed import digest
 from holdfast.config.live import layout
 from holdfast.config.load import understood
 from holdfast.config.model import ClusterFile

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from holdfast.applied.overrides import overridden
+from holdfast.applied.local_settings import overridden
 from holdfast.config import ClusterFile
 from holdfast.config.live import LIVE, fixed
 from holdfast.config.problem import ConfigError

@@ -11,7 +11,7 @@ from holdfast.config.model import Profile
 from holdfast.console.deploying.flags import NO_FENCING, Fencing
 from holdfast.console.deploying.installer import as_bytes
 from holdfast.errors import HoldfastError
-from holdfast.typed.text import decoded_loosely
+from holdfast.parsing.text import decoded_loosely
 
 _SECRET = ("passw", "secret", "token", "community", "api_key")
 _FENCE = "alpha=fence_ipmilan,ip=10.0.9.1,secret_file=/root/alpha.ipmi"

@@ -4,6 +4,7 @@ from pathlib import Path
 
 import msgspec
 
+from holdfast.confirmation import OPERATOR
 from holdfast.console import credentials
 from holdfast.console.configuring.reading import read_new
 from holdfast.console.deploying.bundle import parsed
@@ -14,7 +15,6 @@ from holdfast.console.deploying.installer import CLUSTER, as_text
 from holdfast.console.files import write
 from holdfast.console.names import refuse_claims
 from holdfast.errors import HoldfastError
-from holdfast.signed_word import OPERATOR
 
 
 def establish(

@@ -10,6 +10,7 @@ from pathlib import Path
 import msgspec
 
 from holdfast.config.model import ClusterFile
+from holdfast.confirmation import OPERATOR
 from holdfast.console import credentials
 from holdfast.console.configuring.reading import read_new
 from holdfast.console.deploying import bundle
@@ -17,7 +18,6 @@ from holdfast.console.deploying.installer import CLUSTER, Files, as_bytes, as_te
 from holdfast.console.files import write
 from holdfast.console.whereabouts import Which, state_folder
 from holdfast.errors import HoldfastError
-from holdfast.signed_word import OPERATOR
 
 SETTINGS = "deployment.json"
 

@@ -14,7 +14,7 @@ from typing import Annotated, TypeVar
 
 from cyclopts import Parameter
 
-from holdfast.applied.overrides import overridden
+from holdfast.applied.local_settings import overridden
 from holdfast.config import ClusterFile
 from holdfast.config.live import fixed
 from holdfast.console.configuring import asking, copies

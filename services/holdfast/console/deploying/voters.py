@@ -1,7 +1,7 @@
 """`holdfast voters set`: another list of voters, while the groups run on.
 
 Two rounds of restarts: after the first every service asks for both majorities, and the voters
-change over by themselves (`holdfast.lease.changing`). The second drops the old list.
+change over by themselves (`holdfast.lease.reconfiguration`). The second drops the old list.
 """
 
 from holdfast.config.model import Cluster
@@ -11,7 +11,7 @@ from holdfast.console.deploying.bundle import parsed
 from holdfast.console.deploying.rollout import USUAL, Options, Rollout, begin
 from holdfast.console.deploying.running import AGAIN, say
 from holdfast.errors import HoldfastError
-from holdfast.lease.changing import AGREED
+from holdfast.lease.reconfiguration import AGREED
 from holdfast.wire import StatusReply
 
 

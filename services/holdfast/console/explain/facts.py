@@ -11,7 +11,7 @@ import msgspec
 
 from holdfast.config.capacity import place
 from holdfast.config.model import Channel, ClusterFile, Node, WebhookChannel
-from holdfast.config.order import starting_order
+from holdfast.config.ordering import starting_order
 from holdfast.config.volumes import (
     DirectoryVolume,
     DrbdVolume,
@@ -21,9 +21,9 @@ from holdfast.config.volumes import (
     size_in_bytes,
 )
 from holdfast.kinds.section import Check, CommandCheck, HttpCheck, ResourceSection, TcpCheck
+from holdfast.parsing import sizes
+from holdfast.parsing.durations import spelled
 from holdfast.timing import PROFILES
-from holdfast.typed import sizes
-from holdfast.typed.durations import spelled
 
 
 class Place(msgspec.Struct, frozen=True, kw_only=True):

@@ -4,7 +4,7 @@ from collections.abc import Iterator
 
 from holdfast.console.explain.facts import Facts, Group, Loss, Place, Resource
 from holdfast.kinds.systemd.section import AS_THE_UNIT_ASKS
-from holdfast.typed.durations import spelled
+from holdfast.parsing.durations import spelled
 
 
 def lines(facts: Facts) -> Iterator[str]:

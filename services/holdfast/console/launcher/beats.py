@@ -9,8 +9,7 @@ import socket
 import struct
 from uuid import uuid4
 
-from holdfast.local.heartbeat import BEAT
-from holdfast.local.standstill import Standstill
+from holdfast.local.heartbeat import BEAT, Standstill
 
 START_LIMIT = 60.0
 """Seconds for the first beat: loading and reading a configuration on a busy machine."""
@@ -51,7 +50,7 @@ class Beats:
         self._judges.pop(pid, None)
 
     def still(self, now: float) -> list[int]:
-        """The processes that stand still; to be asked every LOOK_EVERY seconds."""
+        """The processes that stand still; to be asked every POLL_INTERVAL seconds."""
         return [pid for pid, judge in self._judges.items() if judge.look(self._heard[pid], now)]
 
     def _read(self) -> None:

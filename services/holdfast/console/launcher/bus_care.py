@@ -15,7 +15,7 @@ from holdfast.config.model import Node, Witness
 from holdfast.console.launcher.health import answers, complaint
 
 ASK_EVERY = 1.0
-LOOK_EVERY = 5.0
+POLL_INTERVAL = 5.0
 AT_MOST_EVERY = 60.0
 DISABLED = "JetStream not enabled"
 ROOM = 64 * 1024 * 1024
@@ -45,7 +45,7 @@ async def tend(
     """Look after one server until cancelled; `restart` is given the reason."""
     last, well = -AT_MOST_EVERY, 0
     while True:
-        await asyncio.sleep(LOOK_EVERY)
+        await asyncio.sleep(POLL_INTERVAL)
         asked = pid()
         said = await complaint(place)
         if not said:

@@ -23,8 +23,7 @@ from holdfast.console.launcher.programs import BUS, programs
 from holdfast.console.launcher.supervision import GiveUp, Program, after_exit, describe_exit
 from holdfast.errors import HoldfastError
 from holdfast.local import shutdown
-from holdfast.local.heartbeat import ADDRESS
-from holdfast.local.standstill import LOOK_EVERY
+from holdfast.local.heartbeat import ADDRESS, POLL_INTERVAL
 from holdfast.timing import PROFILES
 
 RECORD = "host.json"
@@ -178,7 +177,7 @@ class Host:
     async def _kill_frozen(self) -> None:
         """What stands still is killed; then it has ended like any other, and is started again."""
         while True:
-            await asyncio.sleep(LOOK_EVERY)
+            await asyncio.sleep(POLL_INTERVAL)
             for pid in self._beats.still(monotonic()):
                 self._beats.forget(pid)
                 for name, child in self._running.items():

@@ -11,8 +11,8 @@ from holdfast.console.protecting.found import Found, Listener
 from holdfast.errors import HoldfastError
 from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.container import clients
-from holdfast.kinds.container.described import PROJECT, Container
 from holdfast.kinds.container.engine import SOCKETS, Engine, find
+from holdfast.kinds.container.models import PROJECT, Container
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.structs import replace
 

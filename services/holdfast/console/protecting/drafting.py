@@ -15,7 +15,7 @@ from holdfast.console.protecting.found import ANY, Found, Listener
 from holdfast.errors import HoldfastError
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.section import TcpCheck
-from holdfast.typed.text import decoded_loosely
+from holdfast.parsing.text import decoded_loosely
 
 NAME = "the new cluster file"
 KEEP = "surrogateescape"

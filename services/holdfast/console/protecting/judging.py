@@ -10,7 +10,7 @@ from holdfast.console.protecting.found import ANY, Found
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.section import ResourceSection
-from holdfast.local.storage import shared
+from holdfast.local.mounts import is_shared_storage
 from holdfast.structs import replace
 from holdfast.wire.surveys import Surveyed
 
@@ -85,7 +85,7 @@ def of_data(
             )
         elif local_data or path not in draft.found.written or len(draft.nodes) == 1:
             continue
-        elif not shared(here):
+        elif not is_shared_storage(here):
             yield (
                 f"{path} would not move with it: put it on a volume or on network storage, or "
                 "give --local-data if each node may have its own"

@@ -11,7 +11,7 @@ import psutil
 
 from holdfast.console.protecting.found import Listener
 from holdfast.errors import HoldfastError
-from holdfast.kinds.filesystem import mounts
+from holdfast.local import mounts
 
 SYSTEM = ("/dev", "/proc", "/sys", "/run", "/var/run")
 _EXPENDABLE = (*SYSTEM, "/tmp", "/var/tmp", "/var/log", "/var/cache")  # noqa: S108

@@ -14,7 +14,7 @@ from typing import Literal
 
 from rich.console import Console
 
-from holdfast.applied.record import digest
+from holdfast.applied.signed import digest
 from holdfast.bus.bus import Bus
 from holdfast.clock import monotonic
 from holdfast.console.ask import ask, status_where

@@ -2,7 +2,7 @@
 
 What makes it safe: every key is checked against the agent's metadata before use; `off` counts only
 when `status` of every device of the level says off after every `off`, and `status` alone only when
-it says so in words (`holdfast.fence_agents.answers`); a time-out is a failure; and before each step
+it says so in words (`holdfast.fence_agents.program`); a time-out is a failure; and before each step
 it is asked again whether the order still stands.
 """
 
@@ -12,8 +12,8 @@ from pathlib import Path
 from typing import Literal
 
 from holdfast.config.model import FenceDevice, Node
-from holdfast.fence_agents import answers, options, program
-from holdfast.fence_agents.errors import FenceError
+from holdfast.fence_agents import options, program
+from holdfast.fence_agents.metadata import FenceError
 
 Outcome = Literal["off", "on", "failed"]
 Stands = Callable[[], bool]
@@ -92,7 +92,7 @@ def _short(said: str) -> str:
 def _unclear(code: int, said: str) -> str:
     """Why an answer to `status` is none."""
     told = f"status exited with {code}: {_short(said) or 'no word'}"
-    if code != answers.EXIT_OFF:
+    if code != program.EXIT_OFF:
         return told
     return f"{told}; errors share that code, so off counts only if it says `Status: OFF`, too"
 
@@ -130,7 +130,7 @@ class _Level:
         seen: list[Outcome] = []
         for device in looks:
             code, said = await self._tell(device, "status")
-            seen.append(answers.status(code, said, after_off=after_off))
+            seen.append(program.power_status(code, said, after_off=after_off))
             if together(seen, len(looks)) == "on":
                 return FenceResult(
                     "on", device.agent, "status says on", (label(device, self._node),)

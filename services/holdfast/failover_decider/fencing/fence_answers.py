@@ -14,7 +14,7 @@ from holdfast.failover_decider.messages import FenceDone
 from holdfast.failover_decider.state import NodeView, SaidOff, Suspicion, Trail
 from holdfast.failover_decider.turn import Turn
 from holdfast.structs import replace
-from holdfast.wire import FencedOff, HandsPulse, MonitorPulse
+from holdfast.wire import FencedOff, MonitorPulse, RecoveryPulse
 
 
 def on_off(turn: Turn, view: NodeView, suspicion: Suspicion, done: FenceDone, said: Trail) -> None:
@@ -49,7 +49,7 @@ def believe(turn: Turn, view: NodeView, suspicion: Suspicion) -> None:
     turn.set_suspicion(view.node, replace(suspicion, proof=off.proof, proof_trail=off.said))
 
 
-def weighed(turn: Turn, view: NodeView, pulse: HandsPulse | MonitorPulse) -> NodeView:
+def weighed(turn: Turn, view: NodeView, pulse: RecoveryPulse | MonitorPulse) -> NodeView:
     """The view once a pulse of this boot was held against what a device said of it."""
     suspicion = view.suspicion
     off = suspicion.said_off if suspicion is not None else None

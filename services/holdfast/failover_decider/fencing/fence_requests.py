@@ -7,6 +7,7 @@ the leader that was told: after a change of leader it is said again, by somebody
 must take its lease away all the same: an operator who is wrong about a node that lives is refused.
 """
 
+from holdfast.confirmation import text
 from holdfast.events.fields import node_entity
 from holdfast.events.ownership import DecisionRefused
 from holdfast.events.system import OperatorRequest
@@ -15,9 +16,8 @@ from holdfast.failover_decider.fencing.restraint import restraint
 from holdfast.failover_decider.messages import Answer, FenceAsked
 from holdfast.failover_decider.state import NodeView
 from holdfast.failover_decider.turn import Turn
-from holdfast.signed_word import text
 from holdfast.structs import replace
-from holdfast.wire import Begun, FenceRequest, LeaseExpired, OperatorWord, Refused
+from holdfast.wire import Begun, FenceRequest, LeaseExpired, OperatorConfirmation, Refused
 
 
 def on_fence_asked(turn: Turn, asked: FenceAsked) -> None:
@@ -56,7 +56,7 @@ def on_fence_asked(turn: Turn, asked: FenceAsked) -> None:
     if request.action == "allow":
         turn.set_suspicion(view.node, replace(view.suspicion, allowed=True))
     else:
-        proof = OperatorWord(
+        proof = OperatorConfirmation(
             node=view.node,
             boot=request.boot,
             operator=request.operator,

@@ -1,12 +1,12 @@
 """The kinds of fence proof, as the record names and explains them, and what each is worth."""
 
 from holdfast.ownership import OwnershipRecord, Phase
-from holdfast.wire import FencedOff, LeaseExpired, OperatorWord, Proof, WatchdogExpired
+from holdfast.wire import FencedOff, LeaseExpired, OperatorConfirmation, Proof, WatchdogExpired
 
 _KINDS: dict[type[Proof], str] = {
     FencedOff: "fenced_off",
     WatchdogExpired: "watchdog_expired",
-    OperatorWord: "operator_word",
+    OperatorConfirmation: "operator_word",
     LeaseExpired: "lease_expired",
 }
 
@@ -31,7 +31,7 @@ def suffices(proof: Proof | None, record: OwnershipRecord, *, managed: bool = Tr
 
 def is_off(proof: Proof | None) -> bool:
     """Whether it says that the machine itself was off, so that nothing of that boot runs."""
-    return isinstance(proof, FencedOff | OperatorWord)
+    return isinstance(proof, FencedOff | OperatorConfirmation)
 
 
 def detail(proof: Proof, ttl: float) -> str:
@@ -44,7 +44,7 @@ def detail(proof: Proof, ttl: float) -> str:
                 f"a majority has heard nothing from it for {ttl} s; {proof.timeout:g} s more have "
                 "passed, after which its armed watchdog has reset it, even if recovery died late"
             )
-        case OperatorWord():
+        case OperatorConfirmation():
             return f"{proof.operator} confirms that it is off, signed by {proof.key}"
         case LeaseExpired():
             return (

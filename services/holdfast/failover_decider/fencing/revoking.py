@@ -11,7 +11,7 @@ from holdfast.failover_decider.messages import AskVoters
 from holdfast.failover_decider.state import Newcomer, NodeView, Suspicion, Trail, revocation
 from holdfast.failover_decider.turn import Turn
 from holdfast.structs import replace
-from holdfast.wire import FencedOff, OperatorWord, Vote
+from holdfast.wire import FencedOff, OperatorConfirmation, Vote
 
 REVOKE_AGAIN = 0.5
 MAKES_WAY = 2
@@ -54,7 +54,7 @@ def ask(turn: Turn, view: NodeView) -> None:
     counting, request = counting.request(
         turn.now,
         proof if isinstance(proof, FencedOff) else None,
-        vouched=proof.boot if isinstance(proof, OperatorWord) else "",
+        vouched=proof.boot if isinstance(proof, OperatorConfirmation) else "",
     )
     turn.set_node(replace(view, revocation=counting))
     turn.do(AskVoters(request))

@@ -16,7 +16,7 @@ from holdfast.events.health import HealthSignal
 from holdfast.failover_decider.state import NodeView, State, Suspicion, Trail
 from holdfast.failover_decider.turn import Turn
 from holdfast.structs import replace
-from holdfast.wire import HandsPulse, MonitorPulse, Proof, WatchdogExpired
+from holdfast.wire import MonitorPulse, Proof, RecoveryPulse, WatchdogExpired
 
 
 def endable(state: State, view: NodeView) -> bool:
@@ -68,13 +68,13 @@ def unproven(view: NodeView) -> str:
     return "it has no fence device, and did not report an armed watchdog for its groups"
 
 
-def outlived(state: State, view: NodeView, pulse: MonitorPulse | HandsPulse) -> bool:
+def outlived(state: State, view: NodeView, pulse: MonitorPulse | RecoveryPulse) -> bool:
     """Whether the node goes on though its watchdog should have ended it. Hands vouch anew.
 
     By the node's own clock: a pulse that was sent before and is late says nothing.
     """
     said = view.hands.watchdog if view.hands is not None else None
-    if isinstance(pulse, HandsPulse) or view.hands is None or said is None:
+    if isinstance(pulse, RecoveryPulse) or view.hands is None or said is None:
         return False
     over = view.hands.now + state.timing.ttl + said.timeout + state.timing.suspect_after
     return view.outlived or (said.armed and pulse.now >= over)

@@ -20,7 +20,7 @@ from holdfast.lease import majority
 from holdfast.wire import Terms
 
 FILE = "buckets.json"
-LOOK_AGAIN = 2.0
+POLL_AGAIN = 2.0
 _decoder = msgspec.json.Decoder(dict[str, str])
 _log = logging.getLogger("holdfast.decider")
 
@@ -73,7 +73,7 @@ class Buckets:
                 self._memory.store(known or await bucket_times(self._bus))
             except (BusError, voter_store.VoterStoreError) as error:
                 _log.info("the buckets are not known yet: %s", error.problem)
-            await asyncio.sleep(LOOK_AGAIN)
+            await asyncio.sleep(POLL_AGAIN)
 
     async def _known(self) -> dict[str, str]:
         known = self._memory.known

@@ -11,7 +11,7 @@ from holdfast.failover_decider.leadership.buckets import Buckets
 from holdfast.failover_decider.leadership.voter_store import VoterStoreError
 from holdfast.service import Runtime
 
-LOOK_EVERY = 10.0
+POLL_INTERVAL = 10.0
 _log = logging.getLogger("holdfast.decider")
 
 
@@ -19,7 +19,7 @@ async def keep_to_voters(runtime: Runtime, buckets: Buckets, leads: Callable[[],
     """Whenever this place leads, until it has seen that only voters keep streams."""
     said, settled = "", False
     while True:
-        await asyncio.sleep(LOOK_EVERY)
+        await asyncio.sleep(POLL_INTERVAL)
         if not leads():
             continue
         try:

@@ -19,11 +19,11 @@ from holdfast.lease import (
     VoterState,
     another_electorate,
     answer,
-    changing,
     forgotten,
     inherited,
     learn,
     pledged,
+    reconfiguration,
     settled,
     teach,
 )
@@ -158,7 +158,7 @@ class Voter:
 
     async def change(self, nodes: list[str]) -> None:
         """Follow a change of the voters that the cluster file names, or that this place missed."""
-        while self._state.blank or not changing.arrived(self._state):
+        while self._state.blank or not reconfiguration.arrived(self._state):
             await asyncio.sleep(LEARN_AGAIN)
             if self._state.blank:
                 continue
@@ -166,16 +166,16 @@ class Voter:
             replies = {reply.voter: reply for reply in await self.ask_others()}
             try:
                 await self._step(replies, nodes, asked_at)
-                self._progress = changing.progress(self._state, replies, nodes)[:1000]
+                self._progress = reconfiguration.progress(self._state, replies, nodes)[:1000]
             except voter_store.VoterStoreError as error:
                 self._progress = f"the list of voters cannot change: {error}"[:1000]
-        self._progress = changing.progress(self._state, {}, nodes)
+        self._progress = reconfiguration.progress(self._state, {}, nodes)
 
     async def _step(self, replies: dict[str, Terms], nodes: list[str], asked_at: float) -> None:
         async with self._lock:
             await self._settle()
             now = clock.monotonic()
-            state = changing.advance(self._state, replies, nodes, asked_at=asked_at, now=now)
+            state = reconfiguration.advance(self._state, replies, nodes, asked_at=asked_at, now=now)
             if state is self._state:
                 return
             # The terms first: under the new list it must never vote without them.

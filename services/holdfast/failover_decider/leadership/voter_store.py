@@ -11,8 +11,8 @@ from typing import Any
 import msgspec
 
 from holdfast.errors import HoldfastError
-from holdfast.lease.lasting import Seconds
-from holdfast.local.room import store_json
+from holdfast.lease.extension import Seconds
+from holdfast.local.disk_reserve import store_json
 from holdfast.structs import replace
 from holdfast.timing import LONGEST_TTL
 from holdfast.wire import LeaseTerm

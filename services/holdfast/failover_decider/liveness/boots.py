@@ -20,7 +20,7 @@ from holdfast.failover_decider.state import Newcomer, NodeView, Sighting, State
 from holdfast.failover_decider.turn import Turn
 from holdfast.ownership import OwnershipRecord
 from holdfast.structs import replace
-from holdfast.wire import HandsPulse, MonitorPulse, WatchdogExpired
+from holdfast.wire import MonitorPulse, RecoveryPulse, WatchdogExpired
 
 NEXT = 0.75
 """Of the time between two pulses: what two of them are apart at least; pulses of several services
@@ -29,7 +29,7 @@ FURTHEST = 4
 """Times between two pulses that may lie between those that are compared, for some are lost."""
 
 
-def believed(turn: Turn, view: NodeView, pulse: MonitorPulse | HandsPulse) -> NodeView | None:
+def believed(turn: Turn, view: NodeView, pulse: MonitorPulse | RecoveryPulse) -> NodeView | None:
     """The view that this pulse adds to, a fresh one for another boot; None: not believed so far."""
     if view.boot is None:
         view = _of_record(turn.state, view, turn.now)
@@ -118,7 +118,7 @@ def _of_record(state: State, view: NodeView, now: float) -> NodeView:
 
 
 def _paced(
-    turn: Turn, first: Sighting | None, pulse: MonitorPulse | HandsPulse
+    turn: Turn, first: Sighting | None, pulse: MonitorPulse | RecoveryPulse
 ) -> tuple[bool, Sighting | None]:
     """Whether a boot beats, judged by this pulse and one before; and what to judge the next by."""
     every = turn.state.timing.pulse_every
@@ -131,17 +131,17 @@ def _paced(
     return in_step(passed, theirs, every), seen
 
 
-def _reject(turn: Turn, view: NodeView, pulse: MonitorPulse | HandsPulse) -> None:
+def _reject(turn: Turn, view: NodeView, pulse: MonitorPulse | RecoveryPulse) -> None:
     """A pulse of a boot that may be over, while the known one beats. Elsewhere it says nothing."""
     if view.clock > 0 and turn.now - view.heard < turn.state.timing.suspect_after:
         reason = f"a pulse of boot {pulse.boot}, while boot {view.boot} of {view.node} is alive"
         turn.do(Reject(subjects.pulse(view.node), "stale", reason))
 
 
-def _took_the_lease(view: NodeView, pulse: MonitorPulse | HandsPulse) -> bool:
+def _took_the_lease(view: NodeView, pulse: MonitorPulse | RecoveryPulse) -> bool:
     """Whether a majority gave the node's lease to this boot, after the known one had it."""
     before = view.hands.term if view.hands is not None else 0
-    return isinstance(pulse, HandsPulse) and pulse.lease_valid and pulse.term > before
+    return isinstance(pulse, RecoveryPulse) and pulse.lease_valid and pulse.term > before
 
 
 def _is_over(turn: Turn, view: NodeView, newcomer: Newcomer) -> bool:
@@ -173,14 +173,14 @@ def _reborn(turn: Turn, view: NodeView, newcomer: Newcomer) -> NodeView:
     )
 
 
-def _beats_beside(turn: Turn, view: NodeView, pulse: MonitorPulse | HandsPulse) -> NodeView:
+def _beats_beside(turn: Turn, view: NodeView, pulse: MonitorPulse | RecoveryPulse) -> NodeView:
     """The known boot beats: if it does so at its own pace since another one came, both live."""
     newcomer = view.newcomer
     if newcomer is None or pulse.now <= newcomer.clock + turn.state.timing.pulse_every:
         return view
     steady, again = _paced(turn, newcomer.again, pulse)
     beside = turn.now if steady else newcomer.beside
-    holds = isinstance(pulse, HandsPulse) and pulse.lease_valid
+    holds = isinstance(pulse, RecoveryPulse) and pulse.lease_valid
     free_at = 0.0 if holds else newcomer.free_at
     newcomer = replace(newcomer, again=again, beside=beside, free_at=free_at)
     return replace(view, newcomer=newcomer)

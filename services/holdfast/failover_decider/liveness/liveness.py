@@ -14,10 +14,10 @@ from holdfast.failover_decider.state import NodeView, State, Suspicion
 from holdfast.failover_decider.turn import Turn
 from holdfast.ownership import Phase
 from holdfast.structs import replace
-from holdfast.wire import HandsPulse, MonitorPulse
+from holdfast.wire import MonitorPulse, RecoveryPulse
 
 
-def on_pulse(turn: Turn, pulse: MonitorPulse | HandsPulse) -> None:
+def on_pulse(turn: Turn, pulse: MonitorPulse | RecoveryPulse) -> None:
     """A node beats: note what it says of itself, its groups and its layers."""
     known = turn.state.nodes.get(pulse.node)
     view = boots.believed(turn, known, pulse) if known is not None else None
@@ -35,10 +35,10 @@ def on_pulse(turn: Turn, pulse: MonitorPulse | HandsPulse) -> None:
     volumes, booted = view.volumes, view.booted
     held = view.held
     match pulse:
-        case HandsPulse() if hands is None or pulse.now >= hands.now:
+        case RecoveryPulse() if hands is None or pulse.now >= hands.now:
             hands, hands_heard = pulse, turn.now
             held = held or pulse.lease_valid
-        case HandsPulse():
+        case RecoveryPulse():
             pass  # overtaken by a later one: what it says of the groups is the past
         case MonitorPulse():
             signals = {**signals, pulse.service: tuple(pulse.signals)}
@@ -84,7 +84,7 @@ def _to_be_fenced_although_heard(state: State, view: NodeView) -> bool:
     )
 
 
-def _counts_as_alive(view: NodeView, pulse: MonitorPulse | HandsPulse) -> bool:
+def _counts_as_alive(view: NodeView, pulse: MonitorPulse | RecoveryPulse) -> bool:
     """Whether a pulse of the current boot ends what has been begun against it.
 
     Not while it is being switched off, nor once it is said to be off: what arrives then is late, or
@@ -94,13 +94,13 @@ def _counts_as_alive(view: NodeView, pulse: MonitorPulse | HandsPulse) -> bool:
     suspicion = view.suspicion
     if view.revocation is not None and view.revocation.term > 0:
         return (
-            isinstance(pulse, HandsPulse)
+            isinstance(pulse, RecoveryPulse)
             and pulse.lease_valid
             and pulse.term > view.revocation.term
         )
     if suspicion is None:
         return True
-    if suspicion.hands_only and not isinstance(pulse, HandsPulse):
+    if suspicion.hands_only and not isinstance(pulse, RecoveryPulse):
         return False
     return not ending(suspicion)
 
@@ -111,7 +111,7 @@ def ending(suspicion: Suspicion) -> bool:
     return switching_off or suspicion.said_off is not None
 
 
-def _beats_on(turn: Turn, view: NodeView, pulse: MonitorPulse | HandsPulse) -> NodeView:
+def _beats_on(turn: Turn, view: NodeView, pulse: MonitorPulse | RecoveryPulse) -> NodeView:
     """What should have ended the node has not done so yet: until its next silence it is heard."""
     suspicion = view.suspicion
     if suspicion is None or not (suspicion.hands_only or ending(suspicion)):

@@ -9,6 +9,7 @@ from typing import Protocol
 
 from holdfast import clock
 from holdfast.bus import subjects
+from holdfast.confirmation import ConfirmationError, verify
 from holdfast.failover_decider.inputs.codec import Snapshot, pack
 from holdfast.failover_decider.leadership.voter import Voter
 from holdfast.failover_decider.messages import (
@@ -27,7 +28,6 @@ from holdfast.failover_decider.operators.trying import try_group
 from holdfast.failover_decider.placement.placement import alive
 from holdfast.failover_decider.state import State
 from holdfast.service import Runtime
-from holdfast.signed_word import WordError, verify
 from holdfast.structs import replace
 from holdfast.wire import (
     AdminRequest,
@@ -36,8 +36,8 @@ from holdfast.wire import (
     FenceRequest,
     GroupRequest,
     LeadRequest,
-    Looked,
     MaintenanceRequest,
+    PreflightReply,
     Refused,
     ScheduleRequest,
     SnapshotReply,
@@ -61,12 +61,12 @@ Applying = AppliedReply | ConfigurationReply | PlaceReply
 Reply = StatusReply | Begun | Refused | SnapshotReply | TryReply | SurveyReply | Applying
 
 
-class Look(Protocol):
+class Observer(Protocol):
     """Has the hands of a node look at a group: what they say, and the core is told."""
 
     def __call__(
         self, group: str, node: str, boot: str, *, thorough: bool = False
-    ) -> Awaitable[Looked | None]: ...
+    ) -> Awaitable[PreflightReply | None]: ...
 
 
 class Admin:
@@ -79,7 +79,7 @@ class Admin:
         state: Callable[[], State],
         feed: Callable[[Input], None],
         answers: dict[int, Begun | Refused],
-        look: Look,
+        look: Observer,
         configurations: Configurations,
     ) -> None:
         self._rt, self._voter = runtime, voter
@@ -154,7 +154,7 @@ class Admin:
                 secrets=self._rt.secrets,
                 now=datetime.now(UTC),
             )
-        except WordError as error:
+        except ConfirmationError as error:
             self._rt.rejects.reject(subjects.admin("decider"), "forged", str(error)[:900])
             return Refused(reason=f"{error.problem}: {error.cure}")
         number = next(self._numbers)

@@ -1,6 +1,6 @@
 """What speaks against a configuration that an operator wants to apply, and its events. Pure."""
 
-from holdfast.applied.record import signed
+from holdfast.applied.signed import signed
 from holdfast.config.capacity import refused
 from holdfast.config.live import fixed
 from holdfast.config.model import ClusterFile

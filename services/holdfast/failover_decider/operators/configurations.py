@@ -11,14 +11,16 @@ import logging
 from collections.abc import Callable
 from datetime import UTC, datetime
 
-from holdfast.applied.kept import Kept
-from holdfast.applied.record import NotApplicable, digest, named, pack, without_text
+from holdfast.applied.cluster_file import in_words
+from holdfast.applied.signed import NotApplicable, digest, named, pack, without_text
+from holdfast.applied.stored import Kept
 from holdfast.bus import subjects
 from holdfast.bus.bus import BusError, BusTimeout, BusUnavailable
-from holdfast.bus.bus_errors import Conflict
+from holdfast.bus.errors import Conflict
 from holdfast.bus.store import OwnershipStore
 from holdfast.clock import monotonic
 from holdfast.config import ClusterFile
+from holdfast.confirmation import lately
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import cluster_entity
 from holdfast.events.system import ConfigurationApplied, ConfigurationRefused
@@ -29,10 +31,8 @@ from holdfast.failover_decider.operators.applying import (
     requested,
 )
 from holdfast.failover_decider.state import State
-from holdfast.local.cluster_file import in_words
-from holdfast.record.spool import SpoolError
+from holdfast.outbox.spool import SpoolError
 from holdfast.service import Runtime
-from holdfast.signed_word import lately
 from holdfast.structs import replace
 from holdfast.wire import Refused
 from holdfast.wire.configurations import (

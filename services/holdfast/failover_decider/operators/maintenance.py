@@ -8,7 +8,7 @@ from holdfast.events.policies import Scope
 from holdfast.failover_decider.placement.placement import marked
 from holdfast.failover_decider.rules.verdicts import Decision, Refusal, Verdict
 from holdfast.failover_decider.state import GroupView, State
-from holdfast.standing import Mark
+from holdfast.overrides import Mark
 
 BORNE: dict[str, tuple[Scope, ...]] = {
     "owner_leaves": (Scope.NODE,),

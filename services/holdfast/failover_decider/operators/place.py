@@ -4,10 +4,10 @@ import asyncio
 from pathlib import Path
 
 from holdfast.applied import restarts
+from holdfast.applied.cluster_file import in_words
 from holdfast.config import ClusterFile
 from holdfast.errors import HoldfastError
 from holdfast.fence_agents.check import check_devices
-from holdfast.local.cluster_file import in_words
 from holdfast.service import Runtime
 from holdfast.structs import replace
 from holdfast.wire.configurations import PlaceReply, PlaceRequest

@@ -16,8 +16,8 @@ from holdfast.failover_decider.operators import maintenance, requests, standing
 from holdfast.failover_decider.rules.verdicts import Decision, Refusal
 from holdfast.failover_decider.state import State, Trail
 from holdfast.failover_decider.turn import Turn
+from holdfast.overrides import MAX_SWITCHOVERS, Switchover, utc
 from holdfast.ownership import OwnershipRecord, Phase
-from holdfast.standing import MAX_SWITCHOVERS, Switchover, utc
 from holdfast.structs import replace
 from holdfast.wire import Begun, GroupRequest, Refused, ScheduleRequest
 

@@ -22,7 +22,7 @@ from holdfast.failover_decider.messages import Reject, StandingSeen, StandingWri
 from holdfast.failover_decider.rules import cures
 from holdfast.failover_decider.state import StandingView, State, Trail
 from holdfast.failover_decider.turn import Turn
-from holdfast.standing import MAX_MARKS, STANDING_KEY, Mark, Standing, Switchover, utc
+from holdfast.overrides import MAX_MARKS, OVERRIDES_KEY, Mark, Overrides, Switchover, utc
 from holdfast.structs import replace
 
 WRITE_AGAIN = 0.5
@@ -105,7 +105,7 @@ def on_seen(turn: Turn, seen: StandingSeen) -> None:
     if seen.revision <= view.revision:
         return
     if seen.standing is None:
-        turn.do(Reject(f"$KV.{subjects.OWNERSHIP_BUCKET}.{STANDING_KEY}", "malformed", "restored"))
+        turn.do(Reject(f"$KV.{subjects.OWNERSHIP_BUCKET}.{OVERRIDES_KEY}", "malformed", "restored"))
         _set(turn, replace(view, revision=seen.revision, writing=view.writing or view.stored))
     elif seen.standing == view.writing:
         _adopt(turn, seen.standing, seen.revision)
@@ -144,12 +144,12 @@ def _same(one: Mark, other: Mark) -> bool:
 def _write(turn: Turn, marks: list[Mark], switchovers: list[Switchover] | None = None) -> None:
     view = turn.state.standing
     kept = view.stored.switchovers if switchovers is None else switchovers
-    wanted = Standing(marks=marks, switchovers=kept)
+    wanted = Overrides(marks=marks, switchovers=kept)
     _set(turn, replace(view, writing=wanted, in_flight=True))
     turn.do(WriteStanding(wanted, view.revision))
 
 
-def _adopt(turn: Turn, standing: Standing, revision: int) -> None:
+def _adopt(turn: Turn, standing: Overrides, revision: int) -> None:
     """A write of ours is in the bucket: say what began and what ended."""
     view = turn.state.standing
     before = {key(mark): mark for mark in view.stored.marks}

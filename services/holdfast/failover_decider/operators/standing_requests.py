@@ -13,8 +13,8 @@ from holdfast.failover_decider.operators.suspending import CATCHES_UP
 from holdfast.failover_decider.placement.placement import marked
 from holdfast.failover_decider.state import GroupView, State, Trail
 from holdfast.failover_decider.turn import Turn
+from holdfast.overrides import Mark
 from holdfast.ownership import OwnershipRecord, Phase
-from holdfast.standing import Mark
 from holdfast.structs import replace
 from holdfast.wire import Begun, ClearRequest, MaintenanceRequest, Refused
 from holdfast.wire.leases import LONGEST_WORK

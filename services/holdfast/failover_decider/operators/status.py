@@ -15,8 +15,8 @@ from holdfast.failover_decider.rules import again, cures, disabled
 from holdfast.failover_decider.rules.verdicts import DISABLED
 from holdfast.failover_decider.state import GroupView, NodeView, State
 from holdfast.ids import moment
+from holdfast.overrides import Mark, Switchover, utc
 from holdfast.ownership import OwnershipRecord, Phase
-from holdfast.standing import Mark, Switchover, utc
 from holdfast.structs import replace
 from holdfast.wire import (
     GroupStatus,

@@ -7,10 +7,10 @@ from holdfast import clock
 from holdfast.failover_decider.placement.placement import alive, failed_start, why_not
 from holdfast.failover_decider.state import NodeView, State
 from holdfast.ownership import Phase
-from holdfast.wire import Looked, Refused, Tried, TryReply, TryRequest
+from holdfast.wire import PreflightReply, Refused, Tried, TryReply, TryRequest
 
-UNANSWERED = Looked(obstacles=["nothing was checked: recovery there did not answer"])
-Ask = Callable[[str, str, str], Awaitable[Looked | None]]
+UNANSWERED = PreflightReply(obstacles=["nothing was checked: recovery there did not answer"])
+Ask = Callable[[str, str, str], Awaitable[PreflightReply | None]]
 """The hands of a node, thoroughly: group, node, boot."""
 
 
@@ -28,7 +28,7 @@ async def try_group(
     return TryReply(group=request.group, nodes=tried)
 
 
-async def _look(state: State, group: str, node: NodeView, ask: Ask) -> Looked | None:
+async def _look(state: State, group: str, node: NodeView, ask: Ask) -> PreflightReply | None:
     hears = node.boot is not None and node.hands is not None and node.hands.looks
     if not hears or not alive(state, node, clock.monotonic()):
         return None
@@ -36,7 +36,7 @@ async def _look(state: State, group: str, node: NodeView, ask: Ask) -> Looked | 
     return await ask(group, node.node, node.boot)
 
 
-def _tried(state: State, group: str, node: str, said: Looked) -> Tried:
+def _tried(state: State, group: str, node: str, said: PreflightReply) -> Tried:
     record = state.groups[group].record
     runs = record.owner == node and record.phase == Phase.ACTIVE
     unable = said.unable if runs else why_not(state, group, node, clock.monotonic())

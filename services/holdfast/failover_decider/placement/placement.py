@@ -11,8 +11,8 @@ from holdfast.events.ownership import Alternative
 from holdfast.events.policies import Scope
 from holdfast.failover_decider.placement import constraints, copies
 from holdfast.failover_decider.state import GroupView, NodeView, State
+from holdfast.overrides import Mark
 from holdfast.ownership import Phase
-from holdfast.standing import Mark
 
 
 class Choice(msgspec.Struct, frozen=True):

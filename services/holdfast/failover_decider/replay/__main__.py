@@ -16,7 +16,7 @@ from holdfast.events import MAX_EVENT_BYTES, Envelope, MalformedEvent, decode_en
 from holdfast.failover_decider.inputs.journal import SUFFIX, JournalUnreadable, Segment
 from holdfast.failover_decider.replay.public_record import Comparison, compare
 from holdfast.failover_decider.replay.run import Replay, SegmentReport
-from holdfast.typed.text import SAVE_AS, TextError, opened
+from holdfast.parsing.text import SAVE_AS, TextError, opened
 
 SAME, DIFFERENT, UNREADABLE = 0, 1, 2
 

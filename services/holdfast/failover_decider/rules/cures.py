@@ -24,8 +24,8 @@ from holdfast.failover_decider.rules import claims, damping, disabled, strangers
 from holdfast.failover_decider.rules.unserved import volume_unserved
 from holdfast.failover_decider.rules.verdicts import Refusal, owner_of
 from holdfast.failover_decider.state import GroupView, NodeView, State
+from holdfast.overrides import Mark
 from holdfast.ownership import Phase
-from holdfast.standing import Mark
 
 MAX_REASON = 1000
 FIRST_START_WITHIN = 60.0

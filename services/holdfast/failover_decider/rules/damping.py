@@ -13,8 +13,8 @@ from holdfast.failover_decider.placement.placement import alive, marked
 from holdfast.failover_decider.rules.verdicts import Refusal
 from holdfast.failover_decider.state import Failure, GroupView, NodeView, State, Trail
 from holdfast.failover_decider.turn import Turn
+from holdfast.overrides import Mark
 from holdfast.ownership import OwnershipRecord, Phase
-from holdfast.standing import Mark
 from holdfast.structs import replace
 
 COUNTED = (MoveKind.START, MoveKind.RELOCATE, MoveKind.FAILBACK)

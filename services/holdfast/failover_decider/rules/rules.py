@@ -32,7 +32,7 @@ from holdfast.wire import GroupReport
 
 WAIT_FOR_PREFERRED = 10.0
 """Seconds a new leader gives a group's first node to appear before it looks elsewhere."""
-LOOK_AGAIN = 10.0
+POLL_AGAIN = 10.0
 """Seconds for which hands try again to stop what did not stop, before a host is ended for it."""
 SETTLE = 1.0
 """Seconds after a change before a report of an older epoch is taken for more than a straggler."""
@@ -188,7 +188,7 @@ def failed_at_owner(state: State, view: GroupView, now: float) -> Verdict:
 def stop_failed_there(state: State, view: GroupView, now: float) -> Verdict:
     """Its owner was spared although it did not stop there, and by now nothing speaks for that."""
     owner = owner_of(state, view)
-    if not state.cluster.nodes[owner.node].fence or now - view.phase_since < LOOK_AGAIN:
+    if not state.cluster.nodes[owner.node].fence or now - view.phase_since < POLL_AGAIN:
         return None
     report = current_report(state, view, now)
     if report is None or report.state != "unknown" or worth.spared_because(state, view, now):

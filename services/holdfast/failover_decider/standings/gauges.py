@@ -6,10 +6,10 @@ from typing import TYPE_CHECKING
 from holdfast.clock import monotonic
 from holdfast.failover_decider.standings.seen import SeenGroup, SeenNode, seen
 from holdfast.failover_decider.state import State
-from holdfast.record.metrics import GROUP, NODE
+from holdfast.telemetry.metrics import GROUP, NODE
 
 if TYPE_CHECKING:
-    from holdfast.record.otlp import Telemetry
+    from holdfast.telemetry.otlp import Telemetry
 
 Values = Iterable[tuple[float, dict[str, str]]]
 

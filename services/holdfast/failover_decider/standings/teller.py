@@ -10,9 +10,9 @@ from collections import deque
 from collections.abc import Callable
 
 from holdfast import clock, ids
-from holdfast.bus import last_values, readers
+from holdfast.bus import readers
 from holdfast.bus.bus import BusError
-from holdfast.bus.bus_errors import Conflict
+from holdfast.bus.errors import Conflict
 from holdfast.events import (
     Draft,
     EventData,
@@ -26,7 +26,7 @@ from holdfast.failover_decider.standings.noticed import Noticed
 from holdfast.failover_decider.standings.seen import Seen, SeenGroup
 from holdfast.failover_decider.standings.told import Told, tell
 from holdfast.failover_decider.state import State
-from holdfast.record.spool import SpoolError
+from holdfast.outbox.spool import SpoolError
 from holdfast.service import Runtime
 
 MAX_WAITING = 4096
@@ -148,7 +148,7 @@ class Teller:
                 if not self._ensured:
                     await readers.ensure(self._rt.bus, len(self._rt.cluster.cluster.voters))
                     self._ensured = True
-                raw, self._revisions[name] = await last_values.read(self._rt.bus, name)
+                raw, self._revisions[name] = await readers.read_last_value(self._rt.bus, name)
             except BusError as error:
                 self._ensured = False
                 if clock.monotonic() >= until:
@@ -170,8 +170,10 @@ class Teller:
                 return
             try:
                 if name not in self._revisions:
-                    _, self._revisions[name] = await last_values.read(self._rt.bus, name)
-                written = await last_values.write(self._rt.bus, name, value, self._revisions[name])
+                    _, self._revisions[name] = await readers.read_last_value(self._rt.bus, name)
+                written = await readers.write_last_value(
+                    self._rt.bus, name, value, self._revisions[name]
+                )
             except Conflict:
                 self._revisions.pop(name, None)
             except BusError as error:

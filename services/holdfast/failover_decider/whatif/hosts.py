@@ -10,7 +10,7 @@ from holdfast.failover_decider.state import NodeView
 from holdfast.lease import HolderState, VoterState, node_lease
 from holdfast.structs import replace
 from holdfast.timing import Timing
-from holdfast.wire import GroupReport, HandsPulse, MonitorPulse, Order, OrderReply
+from holdfast.wire import GroupReport, MonitorPulse, Order, OrderReply, RecoveryPulse
 
 START_TAKES = 1.0
 STOP_TAKES = 0.5
@@ -64,10 +64,10 @@ class Host:
         """This host's own monotonic seconds; `now` is the model's."""
         return self._clock_at_start + now
 
-    def pulses(self, now: float) -> list[HandsPulse | MonitorPulse]:
+    def pulses(self, now: float) -> list[RecoveryPulse | MonitorPulse]:
         """What it tells of itself every `pulse_every` seconds."""
         clock = self.clock(now)
-        hands = HandsPulse(
+        hands = RecoveryPulse(
             node=self.name,
             boot=self.boot,
             now=clock,

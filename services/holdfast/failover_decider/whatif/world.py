@@ -40,8 +40,8 @@ from holdfast.failover_decider.messages import (
 from holdfast.failover_decider.whatif.hosts import FENCE_TAKES, Host
 from holdfast.failover_decider.whatif.place import Place
 from holdfast.lease import LEADER_LEASE, answer
+from holdfast.overrides import Overrides
 from holdfast.ownership import OwnershipRecord
-from holdfast.standing import Standing
 from holdfast.wire import Begun, GroupRequest, Refused, Release, Vote
 
 TICK = 0.1
@@ -192,7 +192,7 @@ class World:
         for other in [place for place in self.places if place != name]:
             self._feed(other, RecordSeen(record, new))
 
-    def _write_standing(self, name: str, standing: Standing, revision: int) -> None:
+    def _write_standing(self, name: str, standing: Overrides, revision: int) -> None:
         if self._standing != revision:
             self._feed(name, StandingWritten(standing, "conflict"))
             return

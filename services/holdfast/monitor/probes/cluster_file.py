@@ -7,14 +7,14 @@ could. So it speaks neither against the host nor against what runs there: its la
 import asyncio
 from pathlib import Path
 
-from holdfast.applied.kept import Home
+from holdfast.applied.cluster_file import Watched
+from holdfast.applied.stored import Home
 from holdfast.events.fields import Health, Layer, node_entity
-from holdfast.local.cluster_file import Watched
 from holdfast.local.threads import PatientCall
 from holdfast.monitor.observation import Subject
 from holdfast.monitor.probes.base import Report
 
-LOOK_EVERY = 1.0
+POLL_INTERVAL = 1.0
 DEADLINE = 3.0
 
 
@@ -33,4 +33,4 @@ class ClusterFileProbe:
             problem = await self._problem(DEADLINE)
             state = Health.DEGRADED if problem else Health.OK
             report(self.subject.seen(state, problem or "it is well"))
-            await asyncio.sleep(LOOK_EVERY)
+            await asyncio.sleep(POLL_INTERVAL)

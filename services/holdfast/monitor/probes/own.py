@@ -8,7 +8,7 @@ import asyncio
 
 from holdfast import clock
 from holdfast.checks.probe import Own
-from holdfast.checks.result import UNTOLD
+from holdfast.checks.result import INCONCLUSIVE
 from holdfast.events.fields import Health
 from holdfast.monitor.observation import Subject
 from holdfast.monitor.probes.base import Report
@@ -36,6 +36,6 @@ class OwnProbe:
                 said = f"it hung {hangs} times in a row: {said}; if it is slow, raise `deadline`"
                 failures = 1
             elif hung:
-                state, said = Health.UNKNOWN, f"{UNTOLD}: {said}"
+                state, said = Health.UNKNOWN, f"{INCONCLUSIVE}: {said}"
             report(self.subject.seen(state, said, failures=failures))
             await asyncio.sleep(max(0.0, check.interval - (clock.monotonic() - started)))

@@ -6,7 +6,7 @@ Until its next start two configurations may be what runs: stopped is what both s
 from collections.abc import Awaitable, Callable
 
 from holdfast.kinds.base import ActionFailed, Kind, Running, Severable, Stopped
-from holdfast.kinds.command.running import CommandKind
+from holdfast.kinds.command.kind import CommandKind
 from holdfast.recovery.journal import JournalError
 from holdfast.recovery.messages import RunAction
 from holdfast.recovery.state import ResourceState

@@ -7,7 +7,7 @@ import sys
 import uvloop
 
 from holdfast.errors import HoldfastError
-from holdfast.local import io_flusher
+from holdfast.local import block_device
 from holdfast.local.arguments import OneLine, log_level
 from holdfast.local.child_log import Bounded
 from holdfast.storage_replication.data_path import member, process
@@ -21,7 +21,7 @@ def main() -> int:
     name = f"data_path@{settings.volume}"
     handler.setFormatter(OneLine(f"%(asctime)s %(levelname)s {name} %(name)s: %(message)s"))
     logging.basicConfig(level=log_level(), handlers=[handler])
-    if not io_flusher.mark():  # before any thread starts
+    if not block_device.mark_io_flusher():  # before any thread starts
         logging.getLogger("holdfast.volume").info(
             "without CAP_SYS_RESOURCE, a volume that is mounted on this host can hang when memory "
             "runs short: run storage_replication as root"

@@ -22,7 +22,7 @@ from holdfast.storage_replication.files import replace_durably
 from holdfast.wire import Acknowledged, VolumeOrder
 from holdfast.wire.volumes import NodeLease, VolumeAnswer, VolumePulse, VolumeRequest
 
-LOOK_EVERY = 3.0
+POLL_INTERVAL = 3.0
 """Seconds: DRBD has no event for the progress of a resync."""
 SET_UP_EVERY = 10.0
 CALM = 6
@@ -82,7 +82,7 @@ class DrbdAgent:
             if self._member.status.role:
                 with contextlib.suppress(DrbdFailed):  # the next look says why
                     await self._member.resource.follow(self._hear)
-            await asyncio.sleep(LOOK_EVERY)
+            await asyncio.sleep(POLL_INTERVAL)
 
     def _hear(self, event: str) -> None:
         self._member.split |= tells_split_brain(event)
@@ -102,7 +102,7 @@ class DrbdAgent:
                     _log.warning("volume %s: %s", self._member.volume, error.problem)
             self._changed()
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(self._pace(LOOK_EVERY)):
+                async with asyncio.timeout(self._pace(POLL_INTERVAL)):
                     await self._news.wait()
 
     def _pace(self, seconds: float) -> float:

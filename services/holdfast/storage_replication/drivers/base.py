@@ -9,7 +9,7 @@ class VolumeProblem(Exception):
     """The volume is not usable, or not by us. Its text is the reason, for people."""
 
 
-class Looked(NamedTuple):
+class ProbeResult(NamedTuple):
     """What a node sees of a volume that it need not own."""
 
     size: int
@@ -51,6 +51,6 @@ class Driver(Protocol):
 class Telling(Driver, Protocol):
     """A driver whose volumes stand in `holdfast volume status`, whoever owns them."""
 
-    def look(self) -> Looked:
+    def look(self) -> ProbeResult:
         """What this node sees of it; nothing is changed. Raises VolumeProblem or OSError."""
         ...

@@ -24,7 +24,7 @@ from holdfast.storage_replication.replicated.reports import Reports
 from holdfast.storage_replication.replicated.requests import carry_out
 from holdfast.structs import replace
 from holdfast.volumes import VolumeRecord, VolumeStore
-from holdfast.wire import Acknowledged, HandsPulse, MonitorPulse, Pulse, VolumeOrder
+from holdfast.wire import Acknowledged, MonitorPulse, Pulse, RecoveryPulse, VolumeOrder
 from holdfast.wire.volumes import NodeLease, VolumeAnswer, VolumePulse, VolumeRequest
 
 Spawn = Callable[[Coroutine[Any, Any, None], str], asyncio.Task[None]]
@@ -154,7 +154,7 @@ class Fleet:
             if name in self._founding:
                 self._tasks[name].append(spawn(self._founding[name].run(), f"new volume {name}"))
 
-    def _hear(self, pulse: MonitorPulse | HandsPulse) -> None:
+    def _hear(self, pulse: MonitorPulse | RecoveryPulse) -> None:
         if isinstance(pulse, MonitorPulse):
             for one in pulse.volumes:
                 if one.volume in self._founding:

@@ -27,7 +27,7 @@ from holdfast.storage_replication.replicated.transitions import ChangeRefused
 from holdfast.wire.volumes import BlankCopy, VolumePulse
 
 CREATE_WITHIN = 8.0
-LOOK_EVERY = 1.0
+POLL_INTERVAL = 1.0
 
 
 class Heard(NamedTuple):
@@ -108,7 +108,7 @@ class Founding:
             self._news.clear()
             if not self._survey.unfinished:
                 with contextlib.suppress(TimeoutError):
-                    async with asyncio.timeout(LOOK_EVERY):
+                    async with asyncio.timeout(POLL_INTERVAL):
                         await self._news.wait()
         self.blank = None
 

@@ -11,7 +11,7 @@ from pathlib import Path
 
 import msgspec
 
-from holdfast.local.durable import replace_atomically
+from holdfast.local.files import replace_atomically
 from holdfast.storage_replication import control
 from holdfast.storage_replication.control import Ask, Happened, State
 from holdfast.storage_replication.replicated.client import Client

@@ -4,13 +4,13 @@ from collections.abc import Callable, Collection, Iterable
 from functools import partial
 from typing import TYPE_CHECKING, NamedTuple
 
-from holdfast.record.metrics import MEMBER, VOLUME
 from holdfast.storage_replication.control import MemberState, State
 from holdfast.storage_replication.replicated.agent import Agent
+from holdfast.telemetry.metrics import MEMBER, VOLUME
 from holdfast.volumes import VolumeRecord
 
 if TYPE_CHECKING:
-    from holdfast.record.otlp import Telemetry
+    from holdfast.telemetry.otlp import Telemetry
 
 Values = Iterable[tuple[float, dict[str, str]]]
 

@@ -9,7 +9,7 @@ from holdfast.storage_replication.replicated.transitions import holding
 from holdfast.volumes import VolumeRecord
 from holdfast.wire.volumes import BlankCopy, Comparing, MemberPulse, VolumePulse
 
-Standing = Literal["in_sync", "following", "accepted", "behind", "none"]
+Overrides = Literal["in_sync", "following", "accepted", "behind", "none"]
 
 
 def pulse(
@@ -48,7 +48,7 @@ def pulse(
     )
 
 
-def standing(record: VolumeRecord | None, node: str, now: str) -> Standing:
+def standing(record: VolumeRecord | None, node: str, now: str) -> Overrides:
     """What the record says of a member at the wall time `now`."""
     if record is None or node not in record.members:
         return "none"

@@ -5,7 +5,7 @@ import logging
 from collections.abc import Callable
 
 from holdfast.bus.bus import BusError
-from holdfast.bus.bus_errors import Conflict
+from holdfast.bus.errors import Conflict
 from holdfast.clock import monotonic
 from holdfast.errors import HoldfastError
 from holdfast.storage_replication.replicated.transitions import ChangeRefused

@@ -9,7 +9,7 @@ from pathlib import Path
 from holdfast.clock import monotonic
 from holdfast.errors import HoldfastError
 from holdfast.local.child_log import last_line
-from holdfast.local.standstill import LOOK_EVERY, Standstill
+from holdfast.local.heartbeat import POLL_INTERVAL, Standstill
 from holdfast.storage_replication.blocks.lost_pages import LostPages
 from holdfast.storage_replication.control import Ask, Happened, State
 from holdfast.storage_replication.replicated import membership
@@ -151,7 +151,7 @@ class Supervisor:
             unfit = self._failures.due(self.state, record, self._place.node, monotonic())
             if unfit := unfit or self._elsewhere():
                 return unfit
-            await asyncio.wait({hearing}, timeout=LOOK_EVERY)
+            await asyncio.wait({hearing}, timeout=POLL_INTERVAL)
         return ""
 
     def _elsewhere(self) -> str:

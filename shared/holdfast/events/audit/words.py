@@ -5,12 +5,12 @@ from collections.abc import Collection
 
 import msgspec
 
-from holdfast.applied.record import signed
+from holdfast.applied.signed import signed
+from holdfast.confirmation import fits, text
 from holdfast.events.audit.findings import Finding, Kind
 from holdfast.events.envelope import Envelope, MalformedEvent
 from holdfast.events.registry import decode_data
 from holdfast.events.system import OperatorRequest
-from holdfast.signed_word import fits, text
 from holdfast.wire import FenceRequest
 from holdfast.wire.configurations import Configuration
 

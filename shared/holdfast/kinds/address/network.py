@@ -5,8 +5,9 @@ import errno
 import os
 import socket
 import struct
-from collections.abc import Awaitable, Callable, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
+from contextlib import asynccontextmanager
 from dataclasses import dataclass
 from ipaddress import IPv4Interface, IPv6Interface, ip_interface
 from typing import Any, TypeVar
@@ -14,13 +15,21 @@ from typing import Any, TypeVar
 from pyroute2 import AsyncIPRoute
 from pyroute2.netlink import NLM_F_ACK, NLM_F_REQUEST
 from pyroute2.netlink.exceptions import NetlinkDumpInterrupted, NetlinkError
-from pyroute2.netlink.rtnl import RTM_SETLINK
+from pyroute2.netlink.rtnl import (
+    RTM_DELADDR,
+    RTM_DELLINK,
+    RTM_NEWADDR,
+    RTM_NEWLINK,
+    RTM_SETLINK,
+    RTMGRP_IPV4_IFADDR,
+    RTMGRP_IPV6_IFADDR,
+    RTMGRP_LINK,
+)
 
 from holdfast.kinds.base import ActionFailed, Unable
 
 T = TypeVar("T")
 Interface = IPv4Interface | IPv6Interface
-
 TENTATIVE, DAD_FAILED = 0x40, 0x08
 MARK = 18502
 """The metric of a service address, which tells it from the host's own. Every kernel since 4.18
@@ -30,6 +39,8 @@ _SECONDARY, _NO_DAD, _NO_PREFIX_ROUTE = 0x01, 0x02, 0x200
 _UP, _LOOPBACK, _NO_ARP = 0x1, 0x8, 0x80
 _AF_SPEC, _INET_CONF, _PROMOTE_SECONDARIES = 26, 1, 20
 _FAMILIES = {4: socket.AF_INET, 6: socket.AF_INET6}
+FALLBACK_POLL = 30.0
+"""Seconds without news after which it is looked all the same: the kernel drops what overflows."""
 
 
 class Interrupted(OSError):
@@ -273,3 +284,33 @@ def _refused(what: str, error: NetlinkError) -> ActionFailed:
     if error.code == errno.EPERM:
         return Unable(f"{what}: recovery needs CAP_NET_ADMIN, or to run as root")
     return ActionFailed(f"{what}: {error.args[-1]}")
+
+
+@asynccontextmanager
+async def changes() -> AsyncIterator["Changes"]:
+    """From here on nothing is missed."""
+    netlink = AsyncIPRoute()
+    async with netlink:
+        await netlink.bind(groups=RTMGRP_LINK | RTMGRP_IPV4_IFADDR | RTMGRP_IPV6_IFADDR)
+        yield Changes(netlink)
+
+
+class Changes:
+    """What the kernel said since, in order."""
+
+    def __init__(self, netlink: AsyncIPRoute) -> None:
+        self._netlink = netlink
+
+    async def next(self, timeout: float = FALLBACK_POLL) -> Held | Link | None:
+        """What changed next, as it is now, or was if it is gone; None after `timeout` seconds."""
+        try:
+            async with asyncio.timeout(timeout):
+                while True:
+                    async for message in self._netlink.get():
+                        kind = message["header"]["type"]  # `event` may be an attribute of the link
+                        if kind in (RTM_NEWADDR, RTM_DELADDR):
+                            return held_of(message)
+                        if kind in (RTM_NEWLINK, RTM_DELLINK):
+                            return link_of(message)
+        except TimeoutError:
+            return None

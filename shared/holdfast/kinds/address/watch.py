@@ -3,8 +3,7 @@
 import asyncio
 
 from holdfast.events.fields import Health
-from holdfast.kinds.address.changes import changes
-from holdfast.kinds.address.network import Interrupted, Network
+from holdfast.kinds.address.network import Interrupted, Network, changes
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.base import Report, ResourceState
 
@@ -12,7 +11,7 @@ PUT_BACK_WITHIN = 15.0
 """Seconds for which it may be away: recovery puts it back once the host has its own address."""
 LINK_BACK_WITHIN = 3.0
 """Seconds for which its interface may be down."""
-LOOK_AGAIN = 1.0
+POLL_AGAIN = 1.0
 
 
 def make(config: AddressResource, known: ResourceState) -> "AddressWatcher":
@@ -36,7 +35,7 @@ class AddressWatcher:
                     grace, reason = await self._look(network)
                 except Interrupted as error:
                     report(Health.UNKNOWN, str(error))
-                    await asyncio.sleep(LOOK_AGAIN)
+                    await asyncio.sleep(POLL_AGAIN)
                     continue
                 if grace is None:
                     fails_at.clear()

@@ -1,13 +1,286 @@
-"""Commands, for recovery; and whether this node has the user that they run as."""
+"""`command`: commands start, stop and probe it. Only the probe says whether it runs."""
 
-from holdfast.checks import command
-from holdfast.kinds.command.running import CommandKind
+import asyncio
+import errno
+import math
+from collections.abc import Callable
+from pathlib import Path
+from typing import ClassVar
+
+from holdfast import clock
+from holdfast.checks import command, probe
+from holdfast.checks.probe import Answer
+from holdfast.kinds.base import (
+    ActionFailed,
+    ResourceState,
+    RunAction,
+    Running,
+    RunsOn,
+    Spawned,
+    Stopped,
+    Unable,
+    epoch_instance,
+)
+from holdfast.kinds.command.section import CommandResource
 from holdfast.kinds.program import ProgramSection
 from holdfast.kinds.section import CommandCheck, ResourceSection
 from holdfast.kinds.site import Site
+from holdfast.local import cgroup
+from holdfast.local.cgroup import Cgroup
+from holdfast.local.child_log import KILLED, last_line, size
+from holdfast.local.environment import of_resource
+from holdfast.workloads import footprint, logins, processes
+from holdfast.workloads.deadman import DeadMan
+from holdfast.workloads.footprint import Footprint
+from holdfast.workloads.launcher import HANGS, Child, Launcher
+from holdfast.workloads.processes import Process, Workload
 
+KILL_GRACE = 2.0
+LAST_LOOK = 1.5
+"""Seconds for the probe when a stop has used up its time: with the grace, within OVERTIME."""
+ASK_AGAIN = 0.1
+ASK_AT_LEAST = 1.0
+"""Seconds between two looks of the probe at what is on its way; the pause grows."""
+_AS_A_SHELL = {errno.ENOENT: 127, errno.ENOTDIR: 127, errno.EACCES: 126, errno.ENOEXEC: 126}
+"""A script that is missing means the same whether a shell was to run it or we were."""
 NO_SUCH_USER = 2
 """Exit code of getent."""
+
+
+class CommandKind:
+    """Its commands get HOLDFAST_GROUP, _RESOURCE, _EPOCH and _NODE in their environment.
+
+    A command that was given up and does not end may still do what it was for, so nothing is
+    believed before it has ended. A start command, and what it leaves running, is under the dead
+    man's switch; `spawned` is told of it, so that a restart of this service finds it.
+    """
+
+    may_be_half_up: ClassVar[bool] = False
+    """Whether the probe also says "stopped" of a resource of which only a part has ended."""
+    cannot_stop: ClassVar[frozenset[int]] = frozenset()
+    """With `may_be_half_up`: exit codes of a stop command that found nothing to act on."""
+
+    def __init__(
+        self,
+        config: CommandResource,
+        *,
+        node: str,
+        log: Path,
+        dead_man: DeadMan,
+        spawned: Callable[[Spawned], None],
+    ) -> None:
+        self._config, self._node, self._log = config, node, log
+        self._dead_man, self._spawned = dead_man, spawned
+        self._launcher = Launcher()
+        self._before = 0
+        """How long the log was before the last command."""
+        self._unended: set[Process] = set()
+
+    async def start(self, action: RunAction) -> Running:
+        """Run the start command, then ask the probe until it runs: many return before it does.
+
+        Where the probe says that it cannot run, nothing is executed. The caller limits the time.
+        """
+        await self._end_earlier(action)
+        answer, said = await self._ask(action, action.timeout)
+        if answer is Answer.ABSENT:
+            raise Unable(f"it cannot run here, nothing was executed: the probe {said}")
+        token = action.known.token
+
+        group = cgroup.of_log(self._log)
+
+        def born(process: Process) -> None:
+            self._dead_man.hold(token, process, group)
+            self._spawned(Spawned(action.resource, token, process.instance, 0))
+
+        code, said = await self._run(
+            self._config.start,
+            action,
+            action.timeout + action.patience,
+            group=group,
+            not_after=self._dead_man.due_at,
+            born=born,
+        )
+        if code is not None and not group.populated():
+            self._dead_man.drop(token)
+        if code != 0:
+            raise ActionFailed(f"the start command {said}")
+        await self._until_it_runs(action)
+        return Running(epoch_instance(action), lives=lambda: self._lives(action))
+
+    async def _until_it_runs(self, action: RunAction) -> None:
+        """A little less than the caller waits, so that the reason is told."""
+        asked = clock.monotonic()
+        pause = ASK_AGAIN
+        while True:
+            answer, said = await self._ask(action, action.timeout)
+            if answer is Answer.RUNNING:
+                return
+            # What says neither yes nor no, as a database in its recovery, lives.
+            more = 0.0 if answer is Answer.STOPPED else action.patience
+            if clock.monotonic() + pause > asked + 0.9 * action.timeout + more:
+                waited = clock.monotonic() - asked
+                raise ActionFailed(
+                    f"after the start command, the probe {said}, even {waited:.0f} s later; if it "
+                    "needs longer, raise `start_timeout`"
+                )
+            await asyncio.sleep(pause)
+            pause = min(2 * pause, ASK_AT_LEAST)
+
+    async def _lives(self, action: RunAction) -> bool:
+        answer, _ = await self._ask(action, action.timeout)
+        return answer is not Answer.STOPPED
+
+    async def stop(self, action: RunAction) -> Stopped:
+        """By its commands. What they leave running is part of its footprint."""
+        stopped = await self.by_commands(action)
+        killed = self._dead_man.drop(action.known.token) or stopped.killed
+        return Stopped(found=stopped.found or killed, killed=killed)
+
+    async def footprint(self, known: ResourceState) -> Footprint:
+        """What its commands start."""
+        held = self._dead_man.held(known.token)
+        return footprint.of_programs(cgroup.of_log(self._log), self._log, held)
+
+    async def by_commands(self, action: RunAction) -> Stopped:
+        """Probe; if it runs, or the probe does not know, stop it, and probe until it is gone.
+
+        What was not started here since it was last seen to be stopped does not run because a probe
+        cannot tell: it may be gone with the program, which nobody has to switch off a host for.
+        """
+        deadline = clock.monotonic() + action.timeout
+        await self._end_earlier(action)
+        # A probe that hangs with the resource must leave the stop command its time.
+        first = action.timeout / 4 if action.known.may_run else action.timeout
+        answer, said = await self._ask(action, first)
+        known = action.known
+        # What was begun and never seen to run may come up yet: it is told to stop in any case.
+        coming = known.may_run and (known.state != "running" or self.may_be_half_up)
+        if answer is Answer.STOPPED and not coming:
+            return Stopped(found=False)
+        if answer is Answer.ABSENT and not known.may_run:
+            return Stopped(found=False)
+        if known.state == "stopped" and answer is not Answer.RUNNING:
+            return Stopped(found=False)
+        found = answer is Answer.RUNNING or (known.may_run and answer is not Answer.STOPPED)
+        code, how = await self._run(self._config.stop, action, deadline - clock.monotonic())
+        killed = last_line(self._log, self._before).startswith(KILLED)
+        doubted = self.may_be_half_up and known.may_run and code not in {0, *self.cannot_stop}
+        pause = ASK_AGAIN
+        while True:
+            left = deadline - clock.monotonic()
+            answer, said = await self._ask(action, max(left, LAST_LOOK))
+            if answer is Answer.STOPPED and not doubted:
+                return Stopped(found=found, killed=killed)
+            if code is not None and code != 0:
+                # It said that it did not do it.
+                failed = RunsOn if answer is Answer.RUNNING else ActionFailed
+                raise failed(f"the stop command {how}; the probe {said}")
+            if code is None:
+                raise ActionFailed(f"the stop command {how}; the probe {said}")
+            if left <= pause:
+                raise ActionFailed(
+                    f"after the stop command, the probe {said}, {action.timeout:g} s after it was "
+                    "told to stop; if it needs longer, raise `stop_timeout`"
+                )
+            await asyncio.sleep(pause)
+            pause = min(2 * pause, ASK_AT_LEAST)
+
+    def alive(self, known: ResourceState) -> bool:
+        """Only its probe can tell, and that takes time: the monitor asks it."""
+        return bool(known.instance)
+
+    def hold(self, known: ResourceState) -> None:
+        """What an earlier run of this service started is under the switch, too."""
+        process, group = processes.parse_instance(known.instance), cgroup.of_log(self._log)
+        if known.token and (process is not None or group.populated()):
+            self._dead_man.hold(known.token, process, group)
+
+    async def _end_earlier(self, action: RunAction) -> None:
+        """Be sure that no command of an action that was given up runs on. Raises ActionFailed."""
+        left = set(self._unended)
+        if (begun := processes.parse_instance(action.known.instance)) is not None:
+            left.add(begun)
+        for process in left:
+            if processes.alive(process) or process in self._unended:
+                processes.kill(Workload(process, ""))
+                if not await processes.wait_gone(Workload(process, ""), KILL_GRACE):
+                    raise ActionFailed(
+                        "a command that was given up may still take effect: SIGKILL did not end it "
+                        f"(pid {process.pid} hangs in the kernel)"
+                    )
+                self._unended.discard(process)
+        if not await self._launcher.settled(KILL_GRACE):
+            raise ActionFailed(HANGS)
+
+    async def _ask(self, action: RunAction, timeout: float) -> tuple[Answer, str]:
+        """What the probe says, and how, with the cure if that is neither yes nor no."""
+        code, said = await self._run(self._config.probe, action, timeout)
+        answer = probe.read(code, last_line(self._log, self._before))
+        if answer in (Answer.ABSENT, Answer.UNCLEAR):
+            said = f"{said} ({probe.explain(code)})"
+        return answer, said
+
+    async def _run(
+        self,
+        command: list[str],
+        action: RunAction,
+        timeout: float,
+        *,
+        group: Cgroup | None = None,
+        not_after: Callable[[], float] = lambda: math.inf,
+        born: Callable[[Process], None] = lambda _: None,
+    ) -> tuple[int | None, str]:
+        """Exit code and what became of it, in words. None: killed, as it took too long."""
+        if timeout <= 0:
+            return None, "had no time left"
+        begun: list[Process] = []
+        child: Child | None = None
+        self._before = size(self._log)
+
+        def noted(process: Process) -> None:
+            begun.append(process)
+            self._unended.add(process)
+            born(process)
+
+        try:
+            async with asyncio.timeout(timeout):
+                child = await self._launcher.launch(
+                    command,
+                    environment=self._environment(action),
+                    directory=None,
+                    log=self._log,
+                    cgroup=group,
+                    not_after=not_after,
+                    born=noted,
+                )
+                await child.ended.wait()
+        except TimeoutError:
+            pass
+        except OSError as error:
+            self._unended.difference_update(begun)
+            code = _AS_A_SHELL.get(error.errno or 0) if error.filename == command[0] else None
+            return code, f"cannot be run: {command[0]}: {error.strerror or error}"
+        finally:
+            # Given up or too slow: the whole group goes. What a finished command left runs on.
+            if child is not None and child.code is not None:
+                self._unended.difference_update(begun)
+            else:
+                for process in begun:
+                    processes.kill(Workload(process, "", cgroup=group))
+        if child is not None and child.code is not None:
+            said = last_line(self._log, self._before)
+            how = f"exited with {child.code}: {said}" if said else f"exited {child.code}"
+            return child.code, how
+        for process in begun:
+            if not await processes.wait_gone(Workload(process, "", cgroup=group), KILL_GRACE):
+                return None, f"took longer than {timeout:.1f} s, and SIGKILL did not end it"
+            self._unended.discard(process)
+        return None, f"took longer than {timeout:.1f} s and was killed"
+
+    def _environment(self, action: RunAction) -> dict[str, str]:
+        ours = of_resource(action.group, action.resource, action.epoch, self._node)
+        return ours | {logins.VARIABLE: logins.of_log(self._log)} | self._config.environment
 
 
 def make(config: ResourceSection, site: Site) -> CommandKind:

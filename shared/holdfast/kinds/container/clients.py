@@ -13,8 +13,8 @@ from datetime import datetime
 
 from holdfast.kinds.base import Unable
 from holdfast.kinds.container.connection import NoEngine
-from holdfast.kinds.container.described import PROJECT, Container
 from holdfast.kinds.container.engine import Engine, find
+from holdfast.kinds.container.models import PROJECT, Container
 
 PROGRAMS = ("docker", "podman", "docker-compose", "podman-compose")
 PODMAN = "/run/podman/podman.sock"

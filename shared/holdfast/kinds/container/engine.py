@@ -14,7 +14,7 @@ import msgspec
 
 from holdfast.kinds.base import Unable
 from holdfast.kinds.container.connection import Refused, Unsure, call, opened
-from holdfast.kinds.container.described import PROJECT, Container, Image, last_line
+from holdfast.kinds.container.models import PROJECT, Container, Image, last_line
 
 SOCKETS = ("/run/docker.sock", "/var/run/docker.sock", "/run/podman/podman.sock")
 ANSWER_WITHIN = 10.0

@@ -7,7 +7,7 @@ import contextlib
 from collections.abc import Iterable
 from pathlib import Path
 
-from holdfast.kinds.container.described import Container
+from holdfast.kinds.container.models import Container
 from holdfast.local import cgroup
 from holdfast.workloads import processes
 from holdfast.workloads.footprint import Footprint, of_cgroups

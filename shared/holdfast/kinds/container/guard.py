@@ -12,13 +12,13 @@ from contextlib import asynccontextmanager
 
 from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.container.connection import Refused
-from holdfast.kinds.container.described import Container
 from holdfast.kinds.container.engine import Engine, find
 from holdfast.kinds.container.footprint import of_containers, whole
 from holdfast.kinds.container.members import Members
+from holdfast.kinds.container.models import Container
 from holdfast.workloads.footprint import Footprint
 
-LOOK_ANYWAY = 60.0
+FALLBACK_POLL = 60.0
 """Seconds without news after which it is looked all the same."""
 ASK_AGAIN, ASK_AT_LEAST = 1.0, 10.0
 """Seconds between tries to reach an engine that is away."""
@@ -103,7 +103,7 @@ class Guard:
                     pause = ASK_AGAIN
                     while True:
                         await self._look(engine)
-                        await news.next(LOOK_ANYWAY)
+                        await news.next(FALLBACK_POLL)
             await asyncio.sleep(pause)
             pause = min(2 * pause, ASK_AT_LEAST)
 

@@ -16,19 +16,18 @@ from holdfast.kinds.base import (
     epoch_instance,
 )
 from holdfast.kinds.container.connection import NoEngine, Refused, Unsure
-from holdfast.kinds.container.described import KILLED
 from holdfast.kinds.container.engine import Engine, find
-from holdfast.kinds.container.findings import explain
 from holdfast.kinds.container.footprint import of_containers
 from holdfast.kinds.container.guard import Guard, calm, fixed_policy
-from holdfast.kinds.container.members import Members, layers
+from holdfast.kinds.container.members import Members, explain_start_failure, layers
+from holdfast.kinds.container.models import KILLED
 from holdfast.kinds.container.readiness import bring_up, ended
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.workloads.footprint import Footprint
 
 KILL_GRACE = 4.0
 """Seconds for what SIGKILL ends to be gone, and for the engine to say so."""
-LOOK_AGAIN = 0.2
+POLL_AGAIN = 0.2
 
 
 def make(config: ContainerResource, host: Host) -> "ContainerKind":
@@ -64,7 +63,7 @@ class ContainerKind:
         except (Unable, Refused) as error:
             # Nothing has begun, and nobody will stop it.
             self._guard.stand()
-            raise explain(error, self._config.image) from error
+            raise explain_start_failure(error, self._config.image) from error
         try:
             await calm(engine, containers)
             await bring_up(engine, containers, project=bool(self._config.compose))
@@ -165,14 +164,14 @@ class ContainerKind:
                 raise ActionFailed(f"{left[0].called} is {left[0].said()} after SIGKILL")
             for one in left:
                 await engine.kill(one.id)
-            await asyncio.sleep(LOOK_AGAIN)
+            await asyncio.sleep(POLL_AGAIN)
         ended, ran = await self._members.find(engine), {one.id for one in running}
         killed = any(one.id in ran and one.state.exit_code == KILLED for one in ended)
         return Stopped(found=bool(running), killed=killed)
 
     async def _refused(self, engine: Engine, error: Refused) -> ActionFailed:
         """Docker looks for some of what a container needs only when it starts it."""
-        told = explain(error, self._config.image)
+        told = explain_start_failure(error, self._config.image)
         if isinstance(told, Unable) and any(one.up for one in await self._members.find(engine)):
             return ActionFailed(str(told))
         if isinstance(told, Unable):
@@ -195,6 +194,6 @@ class ContainerKind:
             except NoEngine:
                 if clock.monotonic() >= deadline or (stopping and self._guard.over):
                     raise
-                await asyncio.sleep(LOOK_AGAIN)
+                await asyncio.sleep(POLL_AGAIN)
             else:
                 return engine

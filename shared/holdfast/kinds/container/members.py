@@ -2,23 +2,66 @@
 
 import asyncio
 import os
+import re
 from graphlib import CycleError, TopologicalSorter
 from typing import Any
 
-from holdfast.kinds.base import Unable
+from holdfast.kinds.base import ActionFailed, Unable
 from holdfast.kinds.container.connection import Refused, root_of
-from holdfast.kinds.container.described import PROJECT, SERVICE, Container, Image
+from holdfast.kinds.container.creation import OURS, body, read_environment, uncovered
 from holdfast.kinds.container.engine import Engine
-from holdfast.kinds.container.findings import NO_FOLDER
-from holdfast.kinds.container.made import OURS, body, read_environment, uncovered
+from holdfast.kinds.container.models import PROJECT, SERVICE, Container, Image
+from holdfast.kinds.container.options import mount
 from holdfast.kinds.container.section import ContainerResource
-from holdfast.kinds.container.words import mount
 
+NO_FOLDER = (
+    "the folder {what} does not exist on this node: make it, or let what mounts it start before "
+    "(`after`)"
+)
+_MISSING = (
+    (
+        r"no such image:? *(?P<what>\S+)?",
+        "the image {what} is not on this node: `docker pull {what}`",
+    ),
+    (
+        r"bind source path does not exist: (?P<what>\S+)|statfs (?P<else>\S+): no such file",
+        NO_FOLDER,
+    ),
+    (
+        r"network (?P<what>\S+) not found|unable to find network with name or ID (?P<else>\S+):",
+        "the engine has no network {what} on this node: `docker network create {what}`",
+    ),
+)
+"""What this node lacks: nothing of the container has begun."""
+_FAILED = (
+    (
+        r":(?P<what>\d+)(?:/\w+)?:? .*(?:port is already allocated|address already in use)",
+        "port {what} of this node is taken: `ss -lntup 'sport = :{what}'` shows by whom",
+    ),
+    (
+        r"exec: \"(?P<what>[^\"]+)\".*(?:not found|no such file)",
+        "the image has no program {what}: see `command`",
+    ),
+    (r"(?P<what>no command) specified", "the image names no program to run: give it a `command`"),
+)
 DEPENDS_ON = "com.docker.compose.depends_on"
 COMPLETED = "service_completed_successfully"
 CONFLICT = 409
 TRIES = 3
-LOOK_AGAIN = 0.2
+POLL_AGAIN = 0.2
+
+
+def explain_start_failure(refused: ActionFailed, image: str | None = None) -> ActionFailed:
+    """The same with its cure, where that is known."""
+    if not isinstance(refused, Refused):
+        return refused
+    for table, kind in ((_MISSING, Unable), (_FAILED, ActionFailed)):
+        for pattern, words in table:
+            if found := re.search(pattern, refused.said, re.IGNORECASE | re.DOTALL):
+                groups = found.groupdict()
+                what = groups["what"] or groups.get("else") or image or "it needs"
+                return kind(words.format(what=what.strip("\"'`")))
+    return refused
 
 
 class Members:
@@ -75,7 +118,7 @@ class Members:
         """
         found = await self.services(engine)
         while any(one.stopping for one in found):  # the caller limits the time
-            await asyncio.sleep(LOOK_AGAIN)
+            await asyncio.sleep(POLL_AGAIN)
             found = await self.services(engine)
         if any(one.up for one in found):
             return found

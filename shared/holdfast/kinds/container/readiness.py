@@ -4,12 +4,12 @@ import asyncio
 
 from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.container.connection import Refused, Unsure
-from holdfast.kinds.container.described import SERVICE, Container
+from holdfast.kinds.container.creation import SECOND
 from holdfast.kinds.container.engine import Engine
-from holdfast.kinds.container.made import SECOND
 from holdfast.kinds.container.members import ending, layers
+from holdfast.kinds.container.models import SERVICE, Container
 
-LOOK_AGAIN, LOOK_AT_LEAST = 0.1, 2.0
+POLL_AGAIN, LOOK_AT_LEAST = 0.1, 2.0
 CHECK_WITHIN = 30.0
 """Seconds, as engines give a health check that names no limit."""
 START_AGAIN = 1.0
@@ -37,7 +37,7 @@ async def bring_up(engine: Engine, containers: list[Container], *, project: bool
 
 async def _up(engine: Engine, one: Container, *, ends: bool, project: bool) -> bool:
     """Wait until it is. False: it failed, and may be started again."""
-    pause = LOOK_AGAIN
+    pause = POLL_AGAIN
     while True:
         now = await engine.container(one.id)
         if now is None:

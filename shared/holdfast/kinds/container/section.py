@@ -8,7 +8,7 @@ from typing import Annotated
 from msgspec import Meta
 
 from holdfast.kinds import adoptable
-from holdfast.kinds.container.words import BadWord, mount, port
+from holdfast.kinds.container.options import BadOption, mount, port
 from holdfast.kinds.section import Claim, Fault
 from holdfast.sections import Command
 
@@ -105,7 +105,7 @@ class ContainerResource(
             for word in words:
                 try:
                     read(word)
-                except BadWord as error:
+                except BadOption as error:
                     yield Fault(key, error.problem, error.cure)
 
     def _of_a_project(self) -> Iterator[Fault]:

@@ -4,14 +4,14 @@ import asyncio
 
 from holdfast.events.fields import Health
 from holdfast.kinds.base import PAUSED, UNHEALTHY, ActionFailed, Report, ResourceState
-from holdfast.kinds.container.described import Container
 from holdfast.kinds.container.engine import Engine, find
 from holdfast.kinds.container.members import Members
+from holdfast.kinds.container.models import Container
 from holdfast.kinds.container.readiness import passes
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.structs import replace
 
-LOOK_ANYWAY = 30.0
+FALLBACK_POLL = 30.0
 """Seconds without news after which it is asked all the same: one that hangs has none."""
 ASK_AGAIN = 1.0
 DOUBT_AGAIN = 2.0
@@ -42,7 +42,7 @@ class ContainerWatcher:
                     while True:
                         found, doubted = await self._look(engine)
                         report(*judge(found, self._count))
-                        await news.next(DOUBT_AGAIN if doubted else LOOK_ANYWAY)
+                        await news.next(DOUBT_AGAIN if doubted else FALLBACK_POLL)
             except ActionFailed as error:
                 report(Health.UNKNOWN, str(error))
                 await asyncio.sleep(ASK_AGAIN)

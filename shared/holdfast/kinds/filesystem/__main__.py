@@ -7,17 +7,10 @@ the reason that recovery and the monitor tell.
 import os
 import sys
 
-from holdfast.kinds.filesystem import (
-    growing,
-    looking,
-    mounting,
-    mounts,
-    namespace,
-    trying,
-    unmounting,
-)
+from holdfast.kinds.filesystem import growing, mounting, namespace, probe, unmounting
 from holdfast.kinds.filesystem.programs import PATH, say
 from holdfast.kinds.filesystem.task import Problem, given
+from holdfast.local import mounts
 from holdfast.structs import replace
 
 
@@ -37,9 +30,9 @@ def main(verb: str) -> int:
             case "stop":
                 unmounting.stop(task)
             case "try":
-                trying.check(task, sys.argv[2:])
+                probe.check(task, sys.argv[2:])
             case _:
-                answer, why = (looking.look if verb == "look" else looking.probe)(task)
+                answer, why = (probe.look if verb == "look" else probe.probe)(task)
                 say(why)
                 return answer
     except Problem as error:
@@ -48,8 +41,8 @@ def main(verb: str) -> int:
         where = f"{error.filename}: " if error.filename else f"{task.mountpoint}: "
         say(f"{where}{error.strerror or error}")
     else:
-        return looking.Answer.THERE
-    return looking.Answer.FAILED if verb in ("start", "stop", "grow") else looking.Answer.UNCLEAR
+        return probe.Answer.THERE
+    return probe.Answer.FAILED if verb in ("start", "stop", "grow") else probe.Answer.UNCLEAR
 
 
 if __name__ == "__main__":

@@ -9,13 +9,14 @@ import os
 import time
 from pathlib import Path
 
-from holdfast.kinds.filesystem import mounts, notes
+from holdfast.kinds.filesystem import notes
 from holdfast.kinds.filesystem.programs import last, run
 from holdfast.kinds.filesystem.task import SOCKET, Problem, Task
 from holdfast.kinds.volume.attaching import attach as attaching
 from holdfast.kinds.volume.attaching import disk, sizing
+from holdfast.kinds.volume.attaching.attachments import AttachError, Attachment, Shelf
 from holdfast.kinds.volume.attaching.in_use import users
-from holdfast.kinds.volume.attaching.record import AttachError, Attachment, Shelf
+from holdfast.local import mounts
 from holdfast.nbd_protocol import OPEN_ENDED
 
 LINKS = Path("/dev/holdfast")

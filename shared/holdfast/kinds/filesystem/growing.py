@@ -6,10 +6,10 @@ import subprocess
 
 from holdfast.kinds.filesystem import notes, origin
 from holdfast.kinds.filesystem.disk import Disk
-from holdfast.kinds.filesystem.mounts import Mount
 from holdfast.kinds.filesystem.notes import Seen
 from holdfast.kinds.filesystem.programs import last, say
 from holdfast.kinds.filesystem.task import GROWABLE, GROWN, Problem, Task
+from holdfast.local.mounts import Mount
 from holdfast.structs import replace
 
 AT_START = 10.0

@@ -2,35 +2,105 @@
 
 import asyncio
 import os
+import re
+from dataclasses import dataclass
 from pathlib import Path
 
 from holdfast.checks import command
 from holdfast.kinds.base import Kind, Trial
-from holdfast.kinds.command import kind as by_commands
-from holdfast.kinds.filesystem.fstab import at_boot
+from holdfast.kinds.command import kind
+from holdfast.kinds.filesystem import origin
+from holdfast.kinds.filesystem.disk import LINKS
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.filesystem.task import ALONE, FIRST
 from holdfast.kinds.section import CommandCheck
 from holdfast.kinds.site import Site
 from holdfast.kinds.volume.attaching import device, file
+from holdfast.local import block_device, mounts
 from holdfast.local.environment import of_resource
 
+_IGNORE_NOAUTO = (
+    "x-systemd.automount",
+    "comment=systemd.automount",
+    "x-systemd.wanted-by=",
+    "x-systemd.required-by=",
+)
 KERNEL = Path("/proc/filesystems")
 MODULES = Path("/lib/modules")
 FSTAB = Path("/etc/fstab")
 HELPERS = ("/sbin", "/usr/sbin")
 
 
+@dataclass(frozen=True, slots=True)
+class FstabEntry:
+    """One line of fstab."""
+
+    source: str
+    point: str
+    options: tuple[str, ...]
+
+    def cure(self) -> str:
+        """What would keep the host from mounting it unasked; "" if it does not."""
+        if found := next((one for one in self.options if one.startswith(_IGNORE_NOAUTO)), ""):
+            return f"replace `{found}` by `noauto`"
+        said = [one for one in self.options if one in ("auto", "noauto")]
+        return "" if said[-1:] == ["noauto"] else "add `noauto`"
+
+
+def parse_fstab(text: str) -> list[FstabEntry]:
+    """As systemd reads it: the type and the options may be missing, and `#` begins a comment only
+    at the beginning of a line. Pure."""
+    found = []
+    for line in text.split("\n"):
+        fields = [mounts.unescape(one) for one in re.findall(r"[^ \t\r]+", line)]
+        if len(fields) >= 2 and not line.lstrip(" \t").startswith("#"):
+            options = tuple(fields[3].split(",")) if len(fields) > 3 else ()
+            found.append(FstabEntry(fields[0], fields[1], options))
+    return found
+
+
+def mounted_at_boot(config: FilesystemResource, fstab: str) -> str:
+    """Why the host itself would mount on the mount point, or the disk anywhere; "" if it would not.
+    A folder or an export may well be mounted twice."""
+    device = str(LINKS / config.volume) if config.volume else config.device or ""
+    for entry in parse_fstab(fstab):
+        if not (cure := entry.cure()):
+            continue
+        if _normal(entry.point) == _normal(config.mountpoint):
+            what = config.mountpoint
+        elif (disk := _disk(entry.source)) and disk == _disk(device):
+            what = f"{device} on {entry.point}"
+        else:
+            continue
+        return (
+            f"/etc/fstab mounts {what} by itself, wherever the group runs: remove that line, "
+            f"or {cure}"
+        )
+    return ""
+
+
+def _normal(path: str) -> str:
+    return os.path.normpath(re.sub("/+", "/", path))
+
+
+def _disk(source: str) -> str:
+    """The same text for every name of one disk, also of an absent one; "" for what is no disk."""
+    path = origin.path_of(source)
+    if not path.startswith("/dev/") or "\0" in path:  # any other path might hang
+        return ""
+    return "" if os.path.isdir(path) else block_device.number(path) or os.path.realpath(path)
+
+
 def make(config: FilesystemResource, site: Site) -> Kind:
     """For recovery."""
-    return by_commands.make(config.commands(site.volumes.get(config.volume or "", "")), site)
+    return kind.make(config.commands(site.volumes.get(config.volume or "", "")), site)
 
 
 async def missing(config: FilesystemResource) -> str:
     """Why this node could not have it mounted."""
     if os.geteuid() != 0:
         return "only root may mount: run recovery as root"
-    if why := await asyncio.to_thread(at_boot, config, _text(FSTAB)):
+    if why := await asyncio.to_thread(mounted_at_boot, config, _text(FSTAB)):
         return why
     if config.type and not await asyncio.to_thread(supported, config.type):
         return f"the kernel of this node has no file system `{config.type}`"

@@ -14,9 +14,9 @@ from pathlib import Path
 import msgspec
 
 from holdfast.clock import process_start_ticks
-from holdfast.kinds.filesystem.mounts import Mount
 from holdfast.kinds.filesystem.task import Problem, Task
-from holdfast.local.durable import replace_atomically
+from holdfast.local.files import replace_atomically
+from holdfast.local.mounts import Mount
 
 FOLDER = Path("/run/holdfast/filesystems")
 _NAME = "mounted.json"

@@ -8,12 +8,12 @@ import contextlib
 import os
 from collections.abc import Sequence
 
-from holdfast.kinds.filesystem import mounts, notes
+from holdfast.kinds.filesystem import notes
 from holdfast.kinds.filesystem.disk import Disk
-from holdfast.kinds.filesystem.mounts import Mount
 from holdfast.kinds.filesystem.notes import Note, Seen
 from holdfast.kinds.filesystem.task import Task
-from holdfast.local import block_device
+from holdfast.local import block_device, mounts
+from holdfast.local.mounts import Mount
 from holdfast.structs import replace
 
 _TAGS = {tag: f"/dev/disk/by-{tag.lower()}/" for tag in ("UUID", "LABEL", "PARTUUID", "PARTLABEL")}

@@ -7,11 +7,11 @@ and users of a mount that was unmounted lazily.
 from collections.abc import Sequence
 from dataclasses import dataclass
 
-from holdfast.kinds.filesystem import mounts, notes, origin, users
-from holdfast.kinds.filesystem.mounts import NETWORK, Mount
+from holdfast.kinds.filesystem import notes, origin, users
 from holdfast.kinds.filesystem.notes import Note, Seen
 from holdfast.kinds.filesystem.task import Task
-from holdfast.local import block_device
+from holdfast.local import block_device, mounts
+from holdfast.local.mounts import NETWORK, Mount
 
 _SHARED = (*NETWORK, "btrfs")
 """Types whose independent mounts of different folders have one device number."""

@@ -7,16 +7,16 @@ import subprocess
 import time
 
 from holdfast.clock import process_start_ticks
-from holdfast.kinds.filesystem import mounts, namespace, notes, origin, remains
+from holdfast.kinds.filesystem import namespace, notes, origin, remains
 from holdfast.kinds.filesystem.disk import Disk
-from holdfast.kinds.filesystem.mounts import NETWORK, Mount
 from holdfast.kinds.filesystem.notes import Note
 from holdfast.kinds.filesystem.programs import last, run, say
 from holdfast.kinds.filesystem.remains import Placed
 from holdfast.kinds.filesystem.task import Problem, Task
 from holdfast.kinds.filesystem.users import User, users
-from holdfast.local import pidfds
+from holdfast.local import mounts, pidfds
 from holdfast.local.child_log import KILLED
+from holdfast.local.mounts import NETWORK, Mount
 from holdfast.structs import replace
 
 USES = 0.8

@@ -13,8 +13,8 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from holdfast.kinds.filesystem import mounts
-from holdfast.kinds.filesystem.mounts import Mount
+from holdfast.local import mounts
+from holdfast.local.mounts import Mount
 
 PROC = Path("/proc")
 _LIBC = ctypes.CDLL(None)

@@ -15,13 +15,13 @@ from holdfast.checks import command
 from holdfast.checks.result import CheckResult
 from holdfast.events.fields import Health
 from holdfast.kinds.base import Report, ResourceState
-from holdfast.kinds.filesystem import mounts
-from holdfast.kinds.filesystem.looking import Answer
+from holdfast.kinds.filesystem.probe import Answer
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.section import CommandCheck
+from holdfast.local import mounts
 from holdfast.local.environment import clean_environment
 
-LOOK_EVERY, WITHIN = 10.0, 5.0
+POLL_INTERVAL, WITHIN = 10.0, 5.0
 GLANCE_EVERY = 1.0
 """Seconds between two readings of the mount table, which cost nothing."""
 HANGS = 30.0
@@ -60,7 +60,7 @@ class FilesystemWatcher:
                 if "exit_code" in result.measurements:
                     answered = now
                 report(*judge(result, now - answered))
-                await self._news(changed, now + LOOK_EVERY)
+                await self._news(changed, now + POLL_INTERVAL)
 
     async def _look(self, report: Report) -> CheckResult:
         """A slow one goes on: if each were cut short, a busy host would never get an answer."""

@@ -4,7 +4,7 @@ import asyncio
 
 from holdfast.config.problem import did_you_mean
 from holdfast.kinds.base import ResourceState, RunAction, Running, Unable
-from holdfast.kinds.command.running import CommandKind
+from holdfast.kinds.command.kind import CommandKind
 from holdfast.kinds.ocf.metadata import Agent, describe
 from holdfast.kinds.ocf.section import OcfResource
 from holdfast.kinds.site import Site

@@ -13,12 +13,12 @@ from pathlib import Path
 
 from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.container import clients
-from holdfast.kinds.container.described import Container
 from holdfast.kinds.container.engine import Engine
+from holdfast.kinds.container.models import Container
 from holdfast.kinds.systemd.manager import Manager, Unit
-from holdfast.local import cgroup
+from holdfast.local import cgroup, proctable
 from holdfast.local.cgroup import Cgroup
-from holdfast.workloads import logins, proctable
+from holdfast.workloads import logins
 from holdfast.workloads.footprint import Footprint, of_cgroups
 
 ENGINE_WITHIN = 2.0

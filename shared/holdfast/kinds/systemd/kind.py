@@ -16,9 +16,9 @@ from holdfast.kinds.base import (
     Unable,
     epoch_instance,
 )
-from holdfast.kinds.container.described import KILLED, Container
 from holdfast.kinds.container.engine import Engine
 from holdfast.kinds.container.footprint import of_containers
+from holdfast.kinds.container.models import KILLED, Container
 from holdfast.kinds.systemd import family
 from holdfast.kinds.systemd.guard import UNITS, Guard
 from holdfast.kinds.systemd.manager import Manager, Unit, booted, manager

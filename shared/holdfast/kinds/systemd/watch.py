@@ -10,7 +10,7 @@ from holdfast.kinds.systemd import family
 from holdfast.kinds.systemd.manager import Unit, manager
 from holdfast.kinds.systemd.section import AS_THE_UNIT_ASKS, SystemdResource
 
-LOOK_ANYWAY = 60.0
+FALLBACK_POLL = 60.0
 """Seconds without a signal after which it is asked all the same."""
 ASK_AGAIN = 1.0
 CRASHES = 3
@@ -58,7 +58,7 @@ class SystemdWatcher:
                         health, reason = _worst(units, seen)
                         paused = self._restarting(units) and health is Health.DEGRADED
                         report(health, f"{PAUSED} by systemd: {reason}" if paused else reason)
-                        await systemd.changed(ASK_AGAIN if paused else LOOK_ANYWAY)
+                        await systemd.changed(ASK_AGAIN if paused else FALLBACK_POLL)
             except ActionFailed as error:
                 report(Health.UNKNOWN, str(error))
                 await asyncio.sleep(ASK_AGAIN)

@@ -14,7 +14,7 @@ from pathlib import Path
 
 from holdfast.kinds.base import Unable
 from holdfast.kinds.vm.virsh import virsh
-from holdfast.local.durable import replace_durably
+from holdfast.local.files import replace_durably
 
 HOOKS = Path("/etc/libvirt/hooks/qemu.d")
 MARKS = Path("/run/holdfast/domains")

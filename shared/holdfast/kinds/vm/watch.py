@@ -11,7 +11,7 @@ from holdfast.kinds.vm.section import VmResource
 from holdfast.kinds.vm.virsh import Domain
 from holdfast.local.stopping import end
 
-LOOK_ANYWAY = 10
+FALLBACK_POLL = 10
 """Seconds. An event is missed if it comes before virsh has subscribed."""
 ASK_AGAIN = 1.0
 
@@ -35,11 +35,11 @@ class VmWatcher:
                 self._qemu = find(self._domain.name) or self._qemu
             changes: list[asyncio.Task[object]] = [asyncio.create_task(self._event())]
             if self._qemu is not None and not self._qemu.ended:
-                changes.append(asyncio.create_task(self._qemu.ends(LOOK_ANYWAY)))
+                changes.append(asyncio.create_task(self._qemu.ends(FALLBACK_POLL)))
             try:
                 health, reason = await self._look()
                 report(health, reason)
-                pause = ASK_AGAIN if health is Health.DEGRADED else LOOK_ANYWAY
+                pause = ASK_AGAIN if health is Health.DEGRADED else FALLBACK_POLL
                 await asyncio.wait(changes, timeout=pause, return_when=asyncio.FIRST_COMPLETED)
             finally:
                 await end(*changes)
@@ -58,7 +58,7 @@ class VmWatcher:
 
     async def _event(self) -> None:
         # With a time-out of its own, virsh does not outlive a monitor that is killed.
-        options = ("--event", "lifecycle", "--timeout", str(2 * LOOK_ANYWAY))
+        options = ("--event", "lifecycle", "--timeout", str(2 * FALLBACK_POLL))
         try:
             await self._domain.do("event", *options, within=None)
         except ActionFailed:

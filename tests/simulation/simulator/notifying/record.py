@@ -17,7 +17,7 @@ from tests.simulation.simulator.violation import Violation
 if TYPE_CHECKING:
     from tests.simulation.simulator.notifying.scene import NotifierService, Scene
 
-LOOK_EVERY = 0.5
+POLL_INTERVAL = 0.5
 LOST = 0.1
 """The share of acknowledgements that do not arrive while there is trouble."""
 
@@ -205,7 +205,7 @@ class BusOf:
                     messages = [Message(self._scene, self._notifier, one) for one in found]
                     await asyncio.sleep(0.002)
                     return messages
-                await asyncio.sleep(LOOK_EVERY)
+                await asyncio.sleep(POLL_INTERVAL)
 
     async def unsubscribe(self) -> None:
         """No more events."""

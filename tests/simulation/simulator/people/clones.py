@@ -20,7 +20,7 @@ from holdfast.lease import (
     forgotten,
     node_lease,
 )
-from holdfast.wire import GroupReport, HandsPulse, LeaseTerm, MonitorPulse, Vote
+from holdfast.wire import GroupReport, LeaseTerm, MonitorPulse, RecoveryPulse, Vote
 from tests.simulation.simulator.decider import DeciderService, Request
 from tests.simulation.simulator.fences import MISLEADS
 from tests.simulation.simulator.places import Place, Service
@@ -261,7 +261,7 @@ class CopiedHands(Service):
             )
             for group, (record, _) in records.items()
         ]
-        pulse = HandsPulse(
+        pulse = RecoveryPulse(
             node=name,
             boot=boot,
             now=now,

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING, Any
 
 from holdfast.config.model import CommandResource
 from holdfast.kinds.base import ActionFailed, RunAction, Stopped, epoch_instance
-from holdfast.kinds.command.running import CommandKind
+from holdfast.kinds.command.kind import CommandKind
 from holdfast.recovery.executor import Executor
 from holdfast.recovery.messages import ActionDone
 from holdfast.structs import replace

@@ -13,7 +13,7 @@ from holdfast.config.model import ClusterFile, CommandResource, Resource
 from holdfast.failover_decider.messages import GroupAsked, HandsLooked
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.structs import replace
-from holdfast.wire import GroupRequest, Looked
+from holdfast.wire import GroupRequest, PreflightReply
 from tests.simulation.simulator.machine import Machine, Process
 from tests.simulation.simulator.violation import Violation
 
@@ -123,7 +123,7 @@ class Programs:
                 continue
             for node in self._world.file.groups[group].nodes:
                 boot = self._world.places[node].boot
-                looked = Looked(unable=self.unable(node, group))
+                looked = PreflightReply(unable=self.unable(node, group))
                 decider.run(decider.feed, (HandsLooked(group, node, boot, looked),))
             decider.run(decider.feed, (GroupAsked(900_000, request),))
 

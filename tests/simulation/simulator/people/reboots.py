@@ -20,7 +20,7 @@ FIRST, LAST = 12.0, 40.0
 """True seconds between which the first one begins."""
 SAID_FOR = 6
 """Pulses after the last group has stopped, as `recovery.leaving` has it."""
-LOOK_EVERY = 0.2
+POLL_INTERVAL = 0.2
 GIVEN_UP_AFTER = 30.0
 """Seconds after which systemd ends what has not ended by itself."""
 OFF_FOR = 4.0
@@ -89,7 +89,7 @@ class Reboots:
             said = SAID_FOR * world.timing.pulse_every
             world.engine.after(said, self._off, place, boot)
         elif world.engine.now < until:
-            world.engine.after(LOOK_EVERY, self._wait, place, boot, until)
+            world.engine.after(POLL_INTERVAL, self._wait, place, boot, until)
         else:
             self._off(place, boot)
 

@@ -3,7 +3,7 @@
 from random import Random
 
 from holdfast.config.model import Witness
-from holdfast.lease import changing
+from holdfast.lease import reconfiguration
 from holdfast.structs import replace
 
 FIRST_SEED = 1_000_000
@@ -52,7 +52,7 @@ class VoterChange:
 
     def _agrees(self, name):
         decider = self._world.decider(name)
-        return decider and not decider.voter.blank and changing.arrived(decider.voter)
+        return decider and not decider.voter.blank and reconfiguration.arrived(decider.voter)
 
     def _roll(self, **keys):
         world = self._world

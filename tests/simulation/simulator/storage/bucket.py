@@ -6,7 +6,7 @@ from collections.abc import Callable
 from random import Random
 from typing import TYPE_CHECKING
 
-from holdfast.bus.bus_errors import BusTimeout, Conflict
+from holdfast.bus.errors import BusTimeout, Conflict
 from holdfast.volumes import VolumeRecord
 
 if TYPE_CHECKING:
@@ -14,7 +14,7 @@ if TYPE_CHECKING:
     from tests.simulation.simulator.storage.loop import VirtualLoop
     from tests.simulation.simulator.world import World
 
-LOOK_EVERY = 0.5
+POLL_INTERVAL = 0.5
 Done = Callable[[str, int], None]
 Handler = Callable[[VolumeRecord, int], None]
 
@@ -34,7 +34,7 @@ class Bucket:
         """Watches that missed something catch up."""
         for watch in list(self._watches.values()):
             self._show(watch)
-        self._world.engine.after(LOOK_EVERY, self.begin)
+        self._world.engine.after(POLL_INTERVAL, self.begin)
 
     def record(self, volume: str) -> VolumeRecord | None:
         """What stands there, in truth."""

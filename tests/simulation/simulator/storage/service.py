@@ -6,7 +6,7 @@ from typing import TYPE_CHECKING, Any
 import msgspec
 
 from holdfast import clock
-from holdfast.bus.bus_errors import BusTimeout, BusUnavailable
+from holdfast.bus.errors import BusTimeout, BusUnavailable
 from holdfast.storage_replication.memory import Memory, Remembered
 from holdfast.storage_replication.replicated.agent import Agent
 from holdfast.storage_replication.replicated.place import Place as Member

@@ -16,7 +16,7 @@ if TYPE_CHECKING:
     from tests.simulation.simulator.storage.path import DataPath
 
 LOGS = ("storage", "volume", "links", "control", "notifier")
-LOOK_EVERY = 0.1
+POLL_INTERVAL = 0.1
 FIRST_DAY = datetime(2026, 1, 1, tzinfo=UTC)
 
 
@@ -97,10 +97,10 @@ async def _kill(pid: int) -> bool:
 
 async def _gone(pid: int, within: float) -> bool:
     path = _path(pid)
-    for _ in range(round(within / LOOK_EVERY)):
+    for _ in range(round(within / POLL_INTERVAL)):
         if not path.alive:
             return True
-        await asyncio.sleep(LOOK_EVERY)
+        await asyncio.sleep(POLL_INTERVAL)
     return not path.alive
 
 

@@ -11,11 +11,11 @@ from pathlib import Path
 from holdfast.checks import command
 from holdfast.config.model import CommandCheck
 from holdfast.config.volumes import NFS_RECOVERY, NasVolume
-from holdfast.kinds.filesystem import mounts
 from holdfast.kinds.filesystem.kind import HELPERS
 from holdfast.kinds.filesystem.section import FilesystemResource
+from holdfast.local import mounts
 from holdfast.local.environment import clean_environment
-from holdfast.storage_replication.drivers.base import Looked, VolumeProblem
+from holdfast.storage_replication.drivers.base import ProbeResult, VolumeProblem
 from holdfast.storage_replication.drivers.nas import marks
 from holdfast.storage_replication.drivers.nas.ping import ping
 from holdfast.storage_replication.epochs import Mark, refusal
@@ -71,13 +71,13 @@ class NasDriver:
             about = os.statvfs(root)
         self._size = about.f_blocks * about.f_frsize
 
-    def look(self) -> Looked:
+    def look(self) -> ProbeResult:
         """Whether the server answers this node. The size is known where it has been mounted."""
         config = self._config
         if not any(Path(folder, "mount.nfs").exists() for folder in HELPERS):
             raise VolumeProblem("mount.nfs is not installed (Debian: nfs-common)")
         ping(config.server, config.port, int(config.version), config.probe_deadline / 2)
-        return Looked(self._size, 0)
+        return ProbeResult(self._size, 0)
 
     def _refuse_past(self, wanted: Mark) -> None:
         """Keep a late activation from taking the export away from a later owner.

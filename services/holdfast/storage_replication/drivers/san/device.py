@@ -9,8 +9,8 @@ from collections.abc import Iterator, Sequence
 from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
-from holdfast.kinds.filesystem import mounts
 from holdfast.kinds.volume.attaching.in_use import users
+from holdfast.local import mounts
 from holdfast.storage_replication.drivers.base import VolumeProblem
 from holdfast.storage_replication.drivers.san import command
 from holdfast.storage_replication.drivers.san.answering import Answering

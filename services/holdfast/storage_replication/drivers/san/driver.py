@@ -6,7 +6,7 @@ from collections.abc import Iterator, Sequence
 from contextlib import AbstractContextManager, contextmanager
 from typing import Protocol
 
-from holdfast.storage_replication.drivers.base import Looked, VolumeProblem
+from holdfast.storage_replication.drivers.base import ProbeResult, VolumeProblem
 from holdfast.storage_replication.drivers.san import taking
 from holdfast.storage_replication.drivers.san.keys import Names
 from holdfast.storage_replication.drivers.san.multipath import Map
@@ -76,7 +76,7 @@ class SanDriver:
         """The storage itself says whether this node may still write."""
         self._confirm(self._paths(), self._key(active))
 
-    def look(self) -> Looked:
+    def look(self) -> ProbeResult:
         """Its size, the epoch of the keys on it, and which one it is.
 
         A node without a key cannot take a disk that is in use there, and says so beforehand.
@@ -88,7 +88,7 @@ class SanDriver:
                 f"it is still in use here ({'; '.join(users)}): unmount it, and keep this host's "
                 "LVM and md from activating it"
             )
-        return Looked(size, self._names.latest(keys), number)
+        return ProbeResult(size, self._names.latest(keys), number)
 
     def _confirm(self, paths: list[LogicalUnit], key: int) -> None:
         """Check the reservation, and use again the paths that have the key by now."""

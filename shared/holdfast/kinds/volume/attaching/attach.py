@@ -8,7 +8,7 @@ from urllib.parse import quote
 from msgspec.structs import replace
 
 from holdfast.kinds.volume.attaching import device, disk, file
-from holdfast.kinds.volume.attaching.record import AttachError, Attachment, Shelf
+from holdfast.kinds.volume.attaching.attachments import AttachError, Attachment, Shelf
 from holdfast.local import unix_path
 
 ANSWER = 5.0

@@ -11,12 +11,12 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
+from holdfast.kinds.volume.attaching.attachments import AttachError, Attachment
 from holdfast.kinds.volume.attaching.in_use import in_use, users
-from holdfast.kinds.volume.attaching.record import AttachError, Attachment
 
 WITHIN = 20.0
 """Seconds for one run of nbd-client."""
-LOOK_AGAIN = 0.02
+POLL_AGAIN = 0.02
 BLOCKS = Path("/sys/block")
 
 
@@ -92,7 +92,7 @@ def _wait(done: Callable[[], bool], path: Path, what: str) -> None:
         if time.monotonic() > deadline:
             problem = f"it is not {what} after {WITHIN:g} s"
             raise AttachError(problem, place=str(path), cure="see the kernel's log")
-        time.sleep(LOOK_AGAIN)
+        time.sleep(POLL_AGAIN)
 
 
 def _devices() -> list[str]:

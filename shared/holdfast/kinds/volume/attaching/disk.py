@@ -5,8 +5,8 @@ import os
 import stat
 from pathlib import Path
 
+from holdfast.kinds.volume.attaching.attachments import Attachment
 from holdfast.kinds.volume.attaching.in_use import in_use, users
-from holdfast.kinds.volume.attaching.record import Attachment
 
 
 def is_one(path: str | Path) -> bool:

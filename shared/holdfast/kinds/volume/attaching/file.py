@@ -10,9 +10,9 @@ from pathlib import Path
 from msgspec.structs import replace
 
 from holdfast.clock import monotonic, process_start_ticks
+from holdfast.kinds.volume.attaching.attachments import AttachError, Attachment
 from holdfast.kinds.volume.attaching.in_use import in_use, users
-from holdfast.kinds.volume.attaching.record import AttachError, Attachment
-from holdfast.local import io_flusher, pidfds
+from holdfast.local import block_device, pidfds
 
 WITHIN = 20.0
 """Seconds to begin, and to end: what was written is written out then."""
@@ -39,7 +39,7 @@ def attach(attachment: Attachment) -> Attachment:
     path = Path(attachment.path)
     path.touch(mode=0o600)
     log = _log(path)
-    with log.open("wb") as said, io_flusher.inherited():
+    with log.open("wb") as said, block_device.inherit_io_flusher():
         process = subprocess.Popen(
             ["nbdfuse", str(path), attachment.uri],
             stdin=subprocess.DEVNULL,

@@ -4,7 +4,7 @@ import os
 import stat
 from pathlib import Path
 
-from holdfast.kinds.volume.attaching.record import AttachError
+from holdfast.kinds.volume.attaching.attachments import AttachError
 
 SHOWN = 5
 

@@ -1,0 +1,12 @@
+"""`python -m docs.generate`, or `make generate`: rewrite every generated page."""
+
+from pathlib import Path
+
+from docs.generate import commands, configuration, events, metrics
+
+DOCS = Path(__file__).parents[1]
+
+events.write(DOCS)
+configuration.write(DOCS)
+(DOCS / "commands.md").write_text(commands.page(), encoding="utf-8")
+(DOCS / "metrics.md").write_text(metrics.page(), encoding="utf-8")

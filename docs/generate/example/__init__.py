@@ -1,0 +1,1 @@
+"""A made-up event log with every event type, for the reference pages and for tests."""

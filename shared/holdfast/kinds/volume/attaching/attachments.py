@@ -1,0 +1,121 @@
+"""What is attached on this host, as one small file a volume, so that `detach` undoes just that."""
+
+import fcntl
+import os
+from collections.abc import Iterator
+from contextlib import contextmanager
+from pathlib import Path
+from typing import Literal
+
+import msgspec
+
+from holdfast.errors import HoldfastError
+from holdfast.local.files import replace_atomically
+
+HOST_WIDE = Path("/run/holdfast/volumes")
+"""Gone after a boot, as are the attachments."""
+
+
+class AttachError(HoldfastError):
+    """It could not be attached, or detached: it is as it was."""
+
+
+class Attachment(msgspec.Struct, frozen=True, kw_only=True):
+    """Written before anything is done, and again when it is."""
+
+    volume: str
+    uri: str
+    how: Literal["device", "file", "disk"]
+    """`disk`: the volume is one of this host; there was nothing to make."""
+    path: str
+    """Of the block device or file."""
+    door: str = ""
+    """Which socket it was: after a restart of its data path, or a move, there is another one."""
+    pid: int = 0
+    """Whom the kernel names for the device; of nbdfuse. 0: it was not finished."""
+    ticks: int = 0
+    """Of nbdfuse: its start, which with the pid names the process."""
+
+
+class Shelf:
+    """The attachments of this host, or of a user, in one folder."""
+
+    def __init__(self, folder: Path | None = None) -> None:
+        """Raises AttachError: there is no usual place for this user."""
+        self.folder = folder.absolute() if folder is not None else _usual()
+
+    @contextmanager
+    def locked(self, volume: str) -> Iterator[None]:
+        """One command at a time for a volume. Raises AttachError."""
+        lock = self.folder / f".{volume}.lock"
+        try:
+            self.folder.mkdir(mode=0o700, parents=True, exist_ok=True)
+            descriptor = os.open(lock, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600)
+        except OSError as error:
+            raise _unwritable(lock, error) from error
+        try:
+            fcntl.flock(descriptor, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            yield
+        except BlockingIOError as error:
+            raise AttachError(
+                "another command attaches or detaches it now",
+                place=f"volume {volume}",
+                cure="wait for that one to end",
+            ) from error
+        finally:
+            os.close(descriptor)
+
+    def file_of(self, volume: str) -> Path:
+        """Where nbdfuse shows it."""
+        return self.folder / volume
+
+    def read(self, volume: str) -> Attachment | None:
+        """None: it is not attached. Raises AttachError."""
+        try:
+            return msgspec.json.decode(self._record(volume).read_bytes(), type=Attachment)
+        except FileNotFoundError:
+            return None
+        except (OSError, msgspec.DecodeError) as error:
+            raise AttachError(
+                f"what was attached cannot be read: {error}",
+                place=str(self._record(volume)),
+                cure="look at `mount` and `nbd-client -c`, end it by hand, remove this file",
+            ) from error
+
+    def keep(self, attachment: Attachment) -> None:
+        """Raises AttachError."""
+        record = self._record(attachment.volume)
+        try:
+            replace_atomically(record, msgspec.json.encode(attachment), mode=0o600)
+        except OSError as error:
+            raise _unwritable(record, error) from error
+
+    def forget(self, volume: str) -> None:
+        """It is not attached any more. Raises AttachError."""
+        try:
+            self._record(volume).unlink(missing_ok=True)
+        except OSError as error:
+            raise _unwritable(self._record(volume), error) from error
+
+    def _record(self, volume: str) -> Path:
+        return self.folder / f".{volume}.json"
+
+
+def _unwritable(path: Path, error: OSError) -> AttachError:
+    return AttachError(
+        f"cannot be written: {error.strerror}",
+        place=str(path),
+        cure="free space, or choose a folder this user may write to (--at)",
+    )
+
+
+def _usual() -> Path:
+    if os.geteuid() == 0:
+        return HOST_WIDE
+    if own := os.environ.get("XDG_RUNTIME_DIR"):
+        return Path(own) / "holdfast" / "volumes"
+    raise AttachError(
+        "a user without $XDG_RUNTIME_DIR has no usual place for it",
+        place="--at",
+        cure="name a folder of your own, or be root",
+    )

@@ -1,0 +1,62 @@
+"""Room on the disk that is kept for us: what must be written is written though others filled it.
+
+A small file is two: the one that counts, and one beside it, `.new`, over which the next state is
+written before they change places. Neither ever gives its blocks back. A file that grows has blocks
+beyond its end. File systems that write nothing in place, as btrfs and zfs, keep no such promise.
+"""
+
+import contextlib
+import ctypes
+import errno
+import os
+from pathlib import Path
+
+from holdfast.local.files import replace_atomically
+
+LEAST = 16 * 1024
+_EXCHANGE = 2
+_KEEP_SIZE = 1
+_HERE = -100
+_libc = ctypes.CDLL(None, use_errno=True)
+
+
+def store_json(path: Path, content: bytes, *, sync: bool = True) -> None:
+    """Replace a JSON file; when this returns it survives a power loss, without `sync` only our
+    death. Raises OSError. Blanks fill its room: they mean nothing after JSON."""
+    beside = path.with_name(path.name + ".new")
+    size = _write_over(beside, content, sync=sync)
+    if not _exchange(beside, path):
+        beside.replace(path)
+        with contextlib.suppress(OSError):
+            replace_atomically(beside, b" " * size)
+    if sync:
+        folder = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
+        try:
+            os.fsync(folder)
+        finally:
+            os.close(folder)
+
+
+def keep(fd: int, size: int) -> bool:
+    """Have blocks for so many bytes of a file, also beyond its end. False: the disk is full."""
+    if _libc.fallocate(fd, _KEEP_SIZE, ctypes.c_int64(0), ctypes.c_int64(size)) == 0:
+        return True
+    return ctypes.get_errno() not in (errno.ENOSPC, errno.EDQUOT)
+
+
+def _write_over(path: Path, content: bytes, *, sync: bool) -> int:
+    """The file's size, which never shrinks: what is cut off would be room for others."""
+    fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o666)
+    with open(fd, "wb") as file:
+        size = max(os.fstat(fd).st_size, -(-len(content) // LEAST) * LEAST)
+        file.write(content.ljust(size))
+        file.flush()
+        if sync:
+            os.fsync(fd)
+    return size
+
+
+def _exchange(one: Path, other: Path) -> bool:
+    """Let two files change places at once. False: one is missing, or this system cannot."""
+    names = (_HERE, os.fsencode(one), _HERE, os.fsencode(other))
+    return bool(_libc.renameat2(*names, _EXCHANGE) == 0)

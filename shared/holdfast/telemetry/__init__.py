@@ -1,0 +1,1 @@
+"""Traces and metrics, derived from events and sent by OTLP."""

@@ -1,0 +1,223 @@
+"""Sending spans and metrics by OTLP over HTTP, from threads of their own, never in anyone's way.
+
+A queue is bounded and drops what does not fit; the exporter has a short deadline; shutting down
+has one, too. So a dead collector costs traces and nothing else. OpenTelemetry's variables go before
+every figure here.
+"""
+
+import os
+import threading
+import time
+from collections.abc import Callable, Iterable, Mapping
+from contextvars import ContextVar
+
+from opentelemetry.exporter.otlp.proto.http.metric_exporter import OTLPMetricExporter
+from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter
+from opentelemetry.metrics import CallbackOptions, Observation
+from opentelemetry.sdk.metrics import MeterProvider
+from opentelemetry.sdk.metrics.export import PeriodicExportingMetricReader
+from opentelemetry.sdk.metrics.view import ExplicitBucketHistogramAggregation, View
+from opentelemetry.sdk.resources import Resource
+from opentelemetry.sdk.trace import TracerProvider
+from opentelemetry.sdk.trace.export import BatchSpanProcessor
+from opentelemetry.sdk.trace.id_generator import IdGenerator, RandomIdGenerator
+from opentelemetry.sdk.trace.sampling import Decision
+from opentelemetry.trace import (
+    INVALID_SPAN,
+    NonRecordingSpan,
+    SpanContext,
+    Status,
+    StatusCode,
+    TraceFlags,
+    set_span_in_context,
+)
+
+from holdfast.clock import monotonic
+from holdfast.events import Draft, Envelope
+from holdfast.events.ownership import MoveCompleted
+from holdfast.ids import moment
+from holdfast.telemetry.collectors import Collectors
+from holdfast.telemetry.metrics import METRICS, counted
+from holdfast.telemetry.spans import Span, Spans
+
+EXPORT_TIMEOUT = 2
+QUEUE_SPANS = 4096
+SPANS_EVERY_MS = 500
+METRICS_EVERY_MS = 10_000
+SHUTDOWN_WITHIN = 1.0
+MAX_LATE_NS = 10 * 10**9
+"""An event that seems older when it is recorded was made before the clock was set."""
+FAILOVERS = "holdfast.failover.duration"
+FAILOVER_BUCKETS = (0.1, 0.25, 0.5, 1, 1.5, 2, 3, 4, 5, 7.5, 10, 15, 20, 30, 60, 120, 300)
+"""Seconds. The SDK's own are made for milliseconds: every failover would be in the first one."""
+
+_next_trace: ContextVar[int | None] = ContextVar("next_trace", default=None)
+_next_span: ContextVar[int | None] = ContextVar("next_span", default=None)
+
+
+class Telemetry:
+    """Spans and metrics of one service."""
+
+    def __init__(
+        self,
+        to: Collectors,
+        *,
+        cluster: str,
+        place: str,
+        service: str,
+        volumes: Mapping[str, str] | None = None,
+    ) -> None:
+        """`volumes`: the group that uses each volume."""
+        resource = Resource.create(
+            {
+                "service.name": os.environ.get("OTEL_SERVICE_NAME") or f"holdfast-{service}",
+                "service.instance.id": f"{service}@{place}",
+                "host.name": place,
+                "holdfast.node": place,
+                "holdfast.cluster": cluster,
+            }
+        )
+        self._traces = TracerProvider(
+            resource=resource, id_generator=_EventIds(), shutdown_on_exit=False
+        )
+        if to.traces:
+            self._traces.add_span_processor(
+                BatchSpanProcessor(
+                    OTLPSpanExporter(endpoint=to.traces, timeout=_timeout("TRACES")),
+                    max_queue_size=_or_said(QUEUE_SPANS, "OTEL_BSP_MAX_QUEUE_SIZE"),
+                    schedule_delay_millis=_or_said(SPANS_EVERY_MS, "OTEL_BSP_SCHEDULE_DELAY"),
+                    export_timeout_millis=_or_said(
+                        EXPORT_TIMEOUT * 1000, "OTEL_BSP_EXPORT_TIMEOUT"
+                    ),
+                )
+            )
+        readers = []
+        if to.metrics:
+            readers.append(
+                PeriodicExportingMetricReader(
+                    OTLPMetricExporter(endpoint=to.metrics, timeout=_timeout("METRICS")),
+                    export_interval_millis=_or_said(
+                        METRICS_EVERY_MS, "OTEL_METRIC_EXPORT_INTERVAL"
+                    ),
+                    export_timeout_millis=_or_said(
+                        EXPORT_TIMEOUT * 1000, "OTEL_METRIC_EXPORT_TIMEOUT"
+                    ),
+                )
+            )
+        buckets = View(
+            instrument_name=FAILOVERS,
+            aggregation=ExplicitBucketHistogramAggregation(FAILOVER_BUCKETS),
+        )
+        self._metrics = MeterProvider(
+            readers, resource=resource, shutdown_on_exit=False, views=[buckets]
+        )
+        self._tracer = self._traces.get_tracer("holdfast")
+        self._meter = self._metrics.get_meter("holdfast")
+        self._failovers = self._meter.create_histogram(
+            FAILOVERS, unit="s", description="from the last sign of life to the first answer"
+        )
+        self._spans = Spans(volumes or {})
+        self._counters = {
+            one.name: self._meter.create_counter(one.name, one.unit, one.meaning)
+            for one in METRICS
+            if one.kind == "counter"
+        }
+
+    def gauge(self, name: str, unit: str, read: Callable[[], float]) -> None:
+        """Report `read()` as a gauge. It is called from another thread and must only read."""
+
+        self.gauges(name, unit, lambda: [(read(), {})])
+
+    def gauges(
+        self, name: str, unit: str, read: Callable[[], Iterable[tuple[float, dict[str, str]]]]
+    ) -> None:
+        """The same of several things, each with the attributes that tell it from the others."""
+
+        def observe(options: CallbackOptions) -> Iterable[Observation]:
+            return [Observation(value, attributes) for value, attributes in read()]
+
+        assert any(one.name == name and one.unit == unit for one in METRICS), name
+        self._meter.create_observable_gauge(name, callbacks=[observe], unit=unit)
+
+    def record(self, _envelope: Envelope, draft: Draft) -> None:
+        """Take in one emitted event. Takes microseconds; never blocks."""
+        made = _made(draft)
+        for span in self._spans.see(draft, monotonic()):
+            self._send(span, made)
+        for name, attributes in counted(draft.data):
+            self._counters[name].add(1, attributes)
+        if isinstance(draft.data, MoveCompleted):
+            about = {"holdfast.group": draft.data.group, "holdfast.kind": str(draft.data.kind)}
+            self._failovers.record(draft.data.total, about)
+
+    def shutdown(self) -> None:
+        """Send what is queued; give up after SHUTDOWN_WITHIN seconds. Blocks that long at most."""
+        threads = [
+            threading.Thread(target=provider.shutdown, daemon=True)
+            for provider in (self._traces, self._metrics)
+        ]
+        for thread in threads:
+            thread.start()
+        deadline = time.monotonic() + SHUTDOWN_WITHIN
+        for thread in threads:
+            thread.join(max(0.0, deadline - time.monotonic()))
+
+    def _send(self, one: Span, made: int) -> None:
+        """`made`: when the event that completed it happened, in wall nanoseconds."""
+        end = made - int(one.ended * 1e9)
+        # Without a parent the context is an empty one: a span that merely is current is not ours.
+        context = set_span_in_context(INVALID_SPAN)
+        if one.parent is not None:
+            flags = TraceFlags(TraceFlags.SAMPLED if self._sampled(one) else TraceFlags.DEFAULT)
+            parent = SpanContext(one.trace, one.parent, is_remote=True, trace_flags=flags)
+            context = set_span_in_context(NonRecordingSpan(parent))
+        _next_trace.set(one.trace)
+        _next_span.set(one.own or RandomIdGenerator().generate_span_id())
+        span = self._tracer.start_span(
+            one.name,
+            context=context,
+            attributes=one.attributes,
+            start_time=end - int(one.took * 1e9),
+        )
+        for note in one.notes:
+            at = time.time_ns() - int((monotonic() - note.at) * 1e9)
+            span.add_event(note.name, {"holdfast.text": note.text}, timestamp=at)
+        if one.error:
+            span.set_status(Status(StatusCode.ERROR, one.error))
+        span.end(end)
+
+    def _sampled(self, one: Span) -> bool:
+        """What the sampler says of the root, wherever that is made: it goes by the trace's id."""
+        verdict = self._traces.sampler.should_sample(None, one.trace, one.name)
+        return verdict.decision is Decision.RECORD_AND_SAMPLE
+
+
+def _or_said(value: int, *variables: str) -> int | None:
+    """None, which has the SDK read the variable, if one of them is set."""
+    return None if any(os.environ.get(name) for name in variables) else value
+
+
+def _timeout(signal: str) -> int | None:
+    general = "OTEL_EXPORTER_OTLP_TIMEOUT"
+    return _or_said(EXPORT_TIMEOUT, general, f"OTEL_EXPORTER_OTLP_{signal}_TIMEOUT")
+
+
+def _made(draft: Draft) -> int:
+    """Its id says so: a busy disk may have delayed the recording, and steps would overlap."""
+    now, made = time.time_ns(), moment(draft.id)
+    then = int(made.timestamp() * 1000) * 10**6 if made else now
+    return then if 0 <= now - then < MAX_LATE_NS else now
+
+
+class _EventIds(IdGenerator):
+    """Hands the tracer the ids that the event already has."""
+
+    def generate_trace_id(self) -> int:
+        trace = _next_trace.get()
+        assert trace is not None
+        return trace
+
+    def generate_span_id(self) -> int:
+        span = _next_span.get()
+        assert span is not None
+        return span

@@ -1,0 +1,232 @@
+"""Bundles, cluster files from flags, and what stops a rolling restart."""
+
+import random
+import shlex
+import shutil
+import subprocess
+import sys
+
+import pytest
+
+from holdfast.config.live import fixed
+from holdfast.console import cli
+from holdfast.console.configuring import copies
+from holdfast.console.deploying import bundle, drafting, installer, remote
+from holdfast.console.deploying.doubts import disturbed, doubts, lost_copies
+from holdfast.console.deploying.flags import Fencing
+from holdfast.console.deploying.home import Home, locked
+from holdfast.console.deploying.installer import as_text
+from holdfast.console.deploying.package import read_package
+from holdfast.console.whereabouts import Which
+from holdfast.errors import HoldfastError
+from holdfast.events.policies import Scope
+from holdfast.lease.voter import NO_MEMORY
+from holdfast.structs import replace
+from holdfast.wire import MarkStatus
+from tests.support.documents import DOCS
+from tests.unit.console.test_commands import GROUP, NODE, REPLY
+
+PLACES = "--node alpha=10.0.0.1 --node beta=10.0.0.2 --witness witness=10.0.0.3"
+WEB = (DOCS / "examples/web.toml").read_text()
+
+
+@pytest.fixture
+def init(tmp_path, monkeypatch):
+    def run(flags):
+        monkeypatch.setattr(sys, "argv", ["", "init", "--out", str(tmp_path), *flags.split()])
+        with pytest.raises(SystemExit) as ended:
+            cli.main()
+        return ended.value.code
+
+    return run
+
+
+def test_a_bundle_holds_its_own_keys_only(init, tmp_path):
+    assert init(f"{PLACES} --watchdog --operator alpha") == 0
+    for place, owners in (("alpha", {"alpha", "operator"}), ("witness", {"witness"})):
+        held = bundle.read(tmp_path / f"{place}.tar.gz").values()
+        keys = [*tmp_path.glob("*/*.nk"), *tmp_path.glob("*/*.key")]
+        assert {key.parent.name for key in keys if key.read_text() in held} == owners
+        assert (tmp_path / f"{place}.tar.gz").stat().st_mode & 0o777 == 0o600
+    assert Which(state=tmp_path).find().secrets == tmp_path
+
+
+def test_a_second_init_changes_nothing(init, tmp_path):
+    init(f"{PLACES} --lease-only --compose holdfast:1")
+    before = bundle.read(tmp_path / "alpha.tar.gz")
+    assert (init(""), init(f"{PLACES} --watchdog")) == (0, 2)
+    assert bundle.read(tmp_path / "alpha.tar.gz") == before
+
+
+@pytest.mark.parametrize(
+    ("flags", "said"),
+    [
+        ("", "nothing could prove"),
+        ("--watchdog --node alpha=10.0.0.4", "one name"),
+        ("--watchdog --node gamma", "not name=value"),
+        ("--watchdog --node ../gamma=10.0.0.4", "gamma"),
+        ("--watchdog --operator gamma", "no such place"),
+        ("--watchdog --compose holdfast:1", "no watchdog"),
+        ("--lease-only --compose $IMAGE", "no image"),
+        ("--fence alpha=fence_ipmilan", "nodes.beta.fence"),
+        ("--fence alpha=fence_ipmilan,password=hunter2", "secret_file"),
+    ],
+)
+def test_bad_flags_write_nothing(init, tmp_path, capsys, flags, said):
+    assert init(f"{PLACES} {flags}") == 2
+    error = capsys.readouterr().err
+    assert said in error
+    assert "hunter2" not in error
+    assert not list(tmp_path.iterdir())
+
+
+def test_options_of_a_fence_device_stay_text():
+    draw = random.Random(1)
+    for _ in range(30):
+        value = "".join(draw.choices("a\"'\\=#[]{}$é", k=8))
+        fencing = Fencing(fence=(f"gamma=fence_ipmilan,ip={value}",))
+        cluster = bundle.parsed(drafting.with_node(WEB, "gamma", "10.0.0.4", fencing))
+        assert cluster.nodes["gamma"].fence[0].options == {"ip": value}
+
+
+@pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "latin-1"])
+def test_a_host_comes_and_goes_and_comments_stay(encoding):
+    gamma = ("gamma", "10.0.0.4", Fencing(watchdog=True))
+    added = drafting.with_node(as_text(f"# café\n{WEB}".encode(encoding)), *gamma)
+    assert drafting.with_node(added, *gamma) == added
+    removed = drafting.without_node(added, "gamma")
+    assert bundle.parsed(removed) == bundle.parsed(WEB) != bundle.parsed(added)
+    assert removed.count("#") == WEB.count("#") + 1
+
+
+def test_a_damaged_bundle_is_refused(init, tmp_path):
+    init(f"{PLACES} --watchdog")
+    path, draw = tmp_path / "alpha.tar.gz", random.Random(1)
+    whole, files = path.read_bytes(), bundle.read(path)
+    for at in draw.sample(range(100, len(whole) - 10), 30):
+        for damaged in (whole[:at], whole[:at] + bytes(8) + whole[at + 8 :]):
+            path.write_bytes(damaged)
+            with pytest.raises(HoldfastError, match="not a complete bundle"):
+                bundle.read(path)
+    for wrong in ({"secrets/../other": ""}, {"bundle.json": "{}"}):
+        bundle.save(path, files | wrong)
+        with pytest.raises(HoldfastError, match="not a complete bundle"):
+            bundle.read(path)
+
+
+def test_only_what_cannot_be_applied_asks_for_a_restart(init, tmp_path):
+    init(f"{PLACES} --watchdog")
+    texts = (WEB, WEB.replace("nginx", "caddy"), WEB.replace("10.0.0.2", "10.0.0.7"))
+    first, group, address = (Home(tmp_path).bundle(one, "alpha")["bundle.json"] for one in texts)
+    assert first == group != address
+
+
+def test_a_folder_knows_its_file_as_unedited_however_many_configurations_followed(tmp_path):
+    (tmp_path / "cluster.toml").write_text(WEB)
+    assert not copies.is_base(tmp_path, WEB.encode()), "it was never in use"
+    copies.note(tmp_path, WEB.encode())
+    for number in range(40):
+        copies.note(tmp_path, f"{WEB}# {number}".encode())
+    assert copies.is_base(tmp_path, WEB.encode())
+    assert not copies.is_base(tmp_path, f"{WEB}# 39".encode())
+
+
+def test_one_command_at_a_time_changes_a_cluster(init, tmp_path):
+    init(f"{PLACES} --watchdog")
+    with locked(tmp_path), pytest.raises(HoldfastError, match="another"), locked(tmp_path):
+        pass
+
+
+@pytest.mark.parametrize("versions", [[], ["1"], ["1", "2"]])
+def test_a_package_is_one_whole_wheel(tmp_path, versions):
+    for one in versions:
+        (tmp_path / f"holdfast-{one}-py3-none-any.whl").write_text("cut off")
+    with pytest.raises(HoldfastError, match="is no package"):
+        read_package(tmp_path)
+
+
+@pytest.mark.parametrize(
+    ("old", "new", "refused"),
+    [
+        ("10.0.9.2", "10.0.9.7", []),
+        ("10.0.0.2", "10.0.0.7", ["nodes.beta.address"]),
+        ("beta", "gamma", ["cluster.voters", "nodes.beta", "nodes.gamma"]),
+        ("[cluster]", '[cluster]\nprofile = "fast"', []),
+    ],
+)
+def test_voters_and_addresses_are_the_layout(old, new, refused):
+    found = fixed(bundle.parsed(WEB), bundle.parsed(WEB.replace(old, new)))
+    assert [one.key for one in found] == refused
+
+
+@pytest.mark.parametrize(
+    "trouble",
+    [
+        {"silent_voters": ["witness"]},
+        {"notices": {"witness": NO_MEMORY}},
+        {"nodes": [replace(NODE, lease_valid=False)]},
+        {"nodes": [replace(NODE, leaving="it shuts down")]},
+        {"groups": [replace(GROUP, reported="failed")]},
+    ],
+)
+def test_a_maintenance_hides_no_doubt(trouble):
+    about = {"scope": Scope.CLUSTER, "name": "demo", "reason": "", "operator": "", "incident": ""}
+    status = replace(REPLY, marks=[MarkStatus(kind="maintenance", left=60, **about)])
+    assert not doubts(status)
+    assert doubts(replace(status, **trouble))
+
+
+def test_a_deployment_does_not_wait_for_the_copy_of_a_blank_host():
+    cluster = bundle.parsed((DOCS / "examples/postgresql.toml").read_text())
+    assert lost_copies(cluster, ["beta"]) == [("orders", "beta")]
+    assert lost_copies(cluster, ["witness"]) == []
+
+
+def test_a_group_that_was_started_anew_was_disturbed():
+    assert disturbed(REPLY, REPLY) == []
+    assert disturbed(REPLY, replace(REPLY, groups=[replace(GROUP, epoch=2)])) == ["g"]
+
+
+@pytest.mark.parametrize(
+    ("default", "others", "chosen"),
+    [
+        ((3, 9), ["3.9", "3.11", "3.12"], "3.12"),
+        ((3, 11), ["3.13"], "default"),
+        ((3, 9), ["3.10"], None),
+    ],
+)
+async def test_a_step_runs_with_a_python_that_is_new_enough(
+    tmp_path, monkeypatch, default, others, chosen
+):
+    python = shlex.quote(sys.executable)
+    pretend = f"import sys; sys.version_info = {default}; del sys.argv[:3]; exec(sys.argv[0])"
+    programs = {
+        "ssh": 'for last; do :; done; exec /bin/sh -c "$last"',
+        "python3": f'CHOSEN=default exec {python} -c "{pretend}" "$@"',
+        **{f"python{one}": f'CHOSEN={one} exec {python} "$@"' for one in others},
+    }
+    for name, line in programs.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{line}\n")
+        (tmp_path / name).chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    source = "import json, os; print(json.dumps({'result': os.environ['CHOSEN']}))"
+    monkeypatch.setattr(remote, "_SOURCE", source)
+    step = remote.Remote("alpha", "127.0.0.1", "root").run(installer.prune)
+    if chosen:
+        assert await step == chosen
+    else:
+        with pytest.raises(HoldfastError, match=r"no Python 3\.11"):
+            await step
+
+
+@pytest.mark.skipif(not shutil.which("perl"), reason="needrestart's files are Perl")
+def test_needrestart_is_told_to_leave_every_unit_alone():
+    text = bundle.make(WEB, "alpha", {}, None)["systemd/needrestart.conf"]
+    units = ["holdfast-bus", "holdfast-workloads", "holdfast@recovery", "nginx", "holdfaster"]
+    restarted = """
+        for $unit (@ARGV) {
+            ($rule) = grep { "$unit.service" =~ /$_/ } keys %{$nrconf{override_rc}};
+            print "$unit " if !defined $rule || $nrconf{override_rc}{$rule};
+        }"""
+    said = subprocess.check_output(["perl", "-e", text + restarted, *units], text=True, timeout=30)
+    assert said.split() == ["nginx", "holdfaster"]

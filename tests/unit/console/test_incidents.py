@@ -1,0 +1,74 @@
+"""The list of incidents, and what `why GROUP` leaves out of one."""
+
+import msgspec
+from docs.generate.example.record import record
+from rich.console import Console
+
+from holdfast.console import why
+from holdfast.console.incidents import _show, summaries
+from holdfast.events import Envelope
+from holdfast.events.audit import group_of, read
+from holdfast.events.incidents import IncidentResolved
+
+RECORD = record()
+
+
+def renamed(envelope: Envelope, tail: str, group: str) -> Envelope:
+    """The same event of another group, in the same incident and from the same cause."""
+    data = msgspec.Raw(
+        bytes(envelope.data).replace(b'"group":"ledger"', f'"group":"{group}"'.encode())
+    )
+    subject = envelope.subject.replace("ledger", group)
+    return msgspec.structs.replace(envelope, id=envelope.id[:-4] + tail, subject=subject, data=data)
+
+
+def test_incidents_are_listed_newest_first_with_their_outcome() -> None:
+    unresolved = [one for one in RECORD if "incident_resolved" not in one.type]
+    listed = summaries(unresolved)
+    assert [one.began for one in listed] == sorted((one.began for one in listed), reverse=True)
+    assert {one.group for one in listed} == {"ledger"}
+    outcomes = {one.outcome for one in listed}
+    assert {"cured", "open"} <= outcomes <= {"cured", "open", "planned", "cured later"}
+    assert all((one.outage is not None) == (one.outcome == "cured") for one in listed)
+    # What is down is open until a later incident brings it back.
+    (last, *_) = [one for one in listed if one.outcome == "open"]
+    back = next(e for e in RECORD if "move_completed" in e.type)
+    later = msgspec.structs.replace(back, id="z", correlationid="z", time="2099-01-01T00:00:00Z")
+    again = {one.incident: one.outcome for one in summaries([*unresolved, later])}
+    assert again[last.incident] == "cured later"
+
+
+def test_why_of_a_group_shows_only_what_concerns_it() -> None:
+    decided = next(e for e in RECORD if "decision_made" in e.type)
+    whole = why.explain(RECORD, decided.correlationid)
+    others = [
+        renamed(step.envelope, "ffff", "shop")
+        for step in whole.steps()
+        if group_of(step.envelope, step.data) == "ledger"
+    ]
+    only = [e for e in RECORD if e.correlationid == decided.correlationid]
+    found = why.explain([*only, *others], "ledger")
+    assert found.left_out == len(others)
+    assert {step.envelope.id for step in found.steps()} == {e.id for e in only}
+    assert why.explain([*only, *others], decided.correlationid).left_out == 0
+
+
+def test_incidents_and_why_give_the_outage_of_the_event() -> None:
+    (end,) = [data for one in RECORD if isinstance(data := read(one), IncidentResolved)]
+    (listed,) = [one for one in summaries(RECORD) if one.incident == end.key]
+    assert (listed.outage, listed.outcome) == (end.lasted, "cured later")
+    assert why.standing(RECORD, why.explain(RECORD, end.key)).outages == {"ledger": end.lasted}
+
+
+def test_a_first_start_is_no_outage() -> None:
+    first = summaries(RECORD)[-1]
+    assert (first.outcome, first.outage) == ("planned", None)
+
+
+def test_the_cause_has_the_whole_width() -> None:
+    listed, console = summaries(RECORD), Console(width=80)
+    with console.capture() as shown:
+        _show(listed, console)
+    lines = shown.get().splitlines()
+    assert max(map(len, lines)) <= 80
+    assert len(lines) <= 1 + 3 * len(listed)

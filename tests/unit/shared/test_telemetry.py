@@ -1,0 +1,161 @@
+"""Which spans and counts follow from which events: pure projection."""
+
+import json
+import re
+from collections import Counter
+from pathlib import Path
+
+import pytest
+from docs.generate.metrics import page
+
+from holdfast import ids
+from holdfast.events import Draft, EventData, Health, Layer, hands, health
+from holdfast.events.ownership import DecisionMade, GroupHeld, MoveCompleted, MoveFailed, MoveKind
+from holdfast.events.storage import VolumeActivated
+from holdfast.telemetry.metrics import METRICS, prometheus
+from holdfast.telemetry.spans import RECOVERY, Span, Spans, root_span, trace_id, traceparent
+
+DOCS = Path(__file__).parents[3] / "docs"
+INCIDENT = ids.uuid7()
+WHERE = {"group": "web", "node": "two", "epoch": 3}
+
+
+def draft(data: EventData, incident: str | None = INCIDENT) -> Draft:
+    return Draft(id=ids.uuid7(), data=data, entity="group/web", incident=incident)
+
+
+def spans_of(*told: EventData, incident: str = INCIDENT) -> list[Span]:
+    spans = Spans({"data": "web"})
+    return [one for now, data in enumerate(told) for one in spans.see(draft(data, incident), now)]
+
+
+def decided(kind: MoveKind = MoveKind.FAILOVER) -> DecisionMade:
+    return DecisionMade(
+        group="web",
+        kind=kind,
+        rule="node_dead",
+        intent=ids.uuid7(),
+        source="one",
+        target="two",
+        epoch=3,
+        evidence=[],
+        alternatives=[],
+    )
+
+
+def completed() -> MoveCompleted:
+    phases = {"suspect": 1.5, "decide": 0.1, "fence": 0.4, "start": 0.5}
+    return MoveCompleted(
+        kind=MoveKind.FAILOVER, intent=ids.uuid7(), total=2.5, phases=phases, **WHERE
+    )
+
+
+def failed(step: str = "start") -> MoveFailed:
+    return MoveFailed(
+        kind=MoveKind.FAILOVER, intent=ids.uuid7(), step=step, reason="disk full", **WHERE
+    )
+
+
+ORDER = hands.OrderAccepted(action="start", intent=ids.uuid7(), **WHERE)
+STARTED = hands.ResourceStarted(resource="http", instance="1:2", took=0.4, **WHERE)
+VERIFIED = hands.GroupVerified(checks=1, took=0.1, **WHERE)
+
+
+def test_a_failover_is_a_root_with_its_steps_in_order() -> None:
+    root, *steps = spans_of(decided(), completed())
+    assert (root.name, root.took, root.parent, root.error) == ("failover web", 2.5, None, "")
+    told = {key: root.attributes[f"holdfast.{key}"] for key in ("from", "to", "rule", "kind")}
+    assert told == {"from": "one", "to": "two", "rule": "node_dead", "kind": "failover"}
+    assert [note.name for note in root.notes] == ["decision_made", "move_completed"]
+    assert [step.name for step in steps] == ["detect", "decide", "fence"]
+    began = [step.ended + step.took for step in steps]
+    assert began == pytest.approx([2.5, 1.0, 0.9])
+    assert {(step.trace, step.parent) for step in steps} == {(root.trace, root.own)}
+
+
+def test_the_hands_and_the_storage_find_the_same_root() -> None:
+    root = spans_of(decided(), completed())[0]
+    volume = VolumeActivated(volume="data", node="two", epoch=3, driver="nas", took=0.2)
+    steps = [*spans_of(volume), *spans_of(ORDER, STARTED, VERIFIED)]
+    assert [(step.name, step.took) for step in steps] == [
+        ("promote", 0.2),
+        ("start", 0.4),
+        ("verify", 0.1),
+    ]
+    assert {(step.trace, step.parent) for step in steps} == {(root.trace, root.own)}
+
+
+def test_a_step_begins_where_the_one_before_it_ended() -> None:
+    late = hands.GroupVerified(checks=1, took=5.0, **WHERE)  # counted from the order
+    assert [step.took for step in spans_of(ORDER, STARTED, late)] == [0.4, 1]
+
+
+def test_what_failed_is_an_error_on_its_step_and_on_the_root() -> None:
+    refused = hands.ResourceFailed(resource="http", action="start", reason="disk full", **WHERE)
+    (step,) = spans_of(ORDER, refused)
+    assert (step.name, step.took, step.error) == ("start", 1, "disk full")
+    assert spans_of(decided(), failed(), completed())[0].error == "start on two: disk full"
+    held = GroupHeld(group="web", epoch=3, reason="no node is left")
+    (root,) = spans_of(decided(), failed(), held)
+    assert (root.name, root.error) == ("failover web", "no node is left")
+
+
+def test_a_group_that_is_tried_again_has_one_root() -> None:
+    held = GroupHeld(group="web", epoch=3, reason="no node is left")
+    first, *rest = spans_of(decided(), held, decided(MoveKind.START), completed())
+    assert [one.parent for one in rest] == [first.own]
+
+
+def test_a_local_recovery_is_a_trace_of_its_own() -> None:
+    began = hands.RecoveryStarted(
+        resource="http", rule="restart", attempt=1, attempts_allowed=3, delay=0.0, **WHERE
+    )
+    done = hands.RecoverySucceeded(resource="http", attempt=1, took=0.6, **WHERE)
+    start, root = spans_of(began, STARTED, done)
+    assert (root.name, root.trace) == ("recover web", trace_id(INCIDENT, "web", RECOVERY))
+    assert (start.trace, start.parent) == (root.trace, root.own)
+
+
+def test_what_is_no_move_has_no_span() -> None:
+    signal = health.HealthSignal(
+        layer=Layer.APPLICATION,
+        node="one",
+        observer="one",
+        probe="process",
+        state=Health.FAILED,
+        previous=Health.OK,
+        reason="ended",
+    )
+    assert spans_of(signal, STARTED, VERIFIED) == []
+    assert spans_of(ORDER, STARTED, incident="not a uuid") == []
+
+
+def test_ids_are_spread_evenly_for_samplers_by_ratio() -> None:
+    found = [trace_id(ids.uuid7(), "web") or 0 for _ in range(4000)]
+    quarters = Counter((trace & (1 << 64) - 1) >> 62 for trace in found)
+    assert all(800 < quarters[quarter] < 1200 for quarter in range(4))
+
+
+def test_an_event_names_the_trace_of_its_group() -> None:
+    trace = trace_id(INCIDENT, "web")
+    assert trace
+    assert traceparent(draft(STARTED)) == f"00-{trace:032x}-{root_span(trace):016x}-01"
+    assert traceparent(draft(STARTED, "not a uuid")) is None
+
+
+def test_the_page_of_metrics_is_fresh() -> None:
+    assert (DOCS / "metrics.md").read_text("utf-8") == page(), "run `make generate`"
+
+
+@pytest.mark.parametrize("name", ["grafana.json", "alerts.yaml"])
+def test_the_examples_ask_for_metrics_that_exist(name: str) -> None:
+    text = (DOCS / "examples" / name).read_text("utf-8")
+    if name.endswith(".json"):
+        panels = json.loads(text)["panels"]
+        text = " ".join(target["expr"] for panel in panels for target in panel["targets"])
+    asked = set(re.findall(r"\bholdfast_[a-z_]+(?=[{)])", text))
+    known = {prometheus(one) for one in METRICS}
+    attributes = {a.replace(".", "_") for one in METRICS for a in one.attributes}
+    found = {one.removesuffix("_bucket") for one in asked} - attributes - {"holdfast_cluster"}
+    assert len(found) >= 4
+    assert found <= known

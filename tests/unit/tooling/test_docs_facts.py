@@ -1,0 +1,177 @@
+"""What the documentation states as fact is what the code holds."""
+
+import ast
+import configparser
+import re
+import tomllib
+from importlib.util import find_spec
+from pathlib import Path
+from typing import Any
+
+import msgspec
+import pytest
+from docs.generate import commands
+from docs.generate.configuration import PAGE, TAGS, reference
+from docs.generate.meanings import MEANINGS
+
+from holdfast.config.check import problems
+from holdfast.config.decode import fit
+from holdfast.config.model import ClusterFile
+from holdfast.console.deploying.installer import SERVICES
+from holdfast.events.severity import CRITICAL
+from holdfast.notifier.core import NOTABLE
+from holdfast.timing import PROFILES
+from tests.network.page import page
+from tests.network.runs import read
+from tests.support.documents import DOCS, PAGES, ROOT, blocks
+
+KINDS = ROOT / "shared/holdfast/kinds"
+SYSTEMD = DOCS / "examples/systemd"
+EXAMPLE, DATABASE = (
+    tomllib.loads((DOCS / f"examples/{name}.toml").read_text("utf-8"))
+    for name in ("cluster", "postgresql")
+)
+
+
+def test_the_reference_of_the_cluster_file_is_fresh() -> None:
+    assert (DOCS / PAGE).read_text("utf-8") == reference(), "run `make generate`"
+
+
+def test_the_page_of_commands_is_fresh() -> None:
+    assert _text("commands.md") == commands.page(), "run `make generate`"
+
+
+def test_every_key_has_a_meaning_and_no_meaning_is_left_over() -> None:
+    definitions = msgspec.json.schema(ClusterFile)["$defs"]
+    keys = {
+        name: set(definition["properties"]) - set(TAGS)
+        for name, definition in definitions.items()
+        if "properties" in definition
+    }
+    assert {name: set(texts) for name, texts in MEANINGS.items()} == keys
+
+
+FRAGMENTS = [(page.name, text) for page in PAGES for text in blocks(page, "toml")]
+FRAGMENTS += [
+    (kind, text)
+    for kind in ("process", "command")
+    for text in blocks(KINDS / kind / "README.md", "toml")
+]
+
+
+@pytest.mark.parametrize(("page", "text"), [("examples/cluster.toml", ""), *FRAGMENTS])
+def test_cluster_files_and_fragments_are_accepted(page: str, text: str) -> None:
+    tree = _merged(DATABASE if page == "postgresql.md" else EXAMPLE, tomllib.loads(text))
+    fitted = fit(tree, ClusterFile)
+    assert fitted.problems == []
+    assert problems(msgspec.convert(fitted.value, ClusterFile)) == []
+
+
+def _merged(below: dict[str, Any], above: dict[str, Any]) -> dict[str, Any]:
+    both = {
+        key: _merged(below[key], above[key])
+        for key in below.keys() & above.keys()
+        if isinstance(below[key], dict) and isinstance(above[key], dict)
+    }
+    return {**below, **above, **both}
+
+
+def test_the_table_of_profiles_is_that_of_the_code() -> None:
+    rows = re.findall(r"^\| `?([\w ]+)`? \|(.+?)\|(.+?)\|(.+?)\|", _text("tuning.md"), re.MULTILINE)
+    table = {name: tuple(map(_number, cells)) for name, *cells in rows}
+    profiles = [PROFILES[name] for name in ("fast", "standard", "tolerant")]
+    for field in msgspec.structs.fields(PROFILES["fast"]):
+        assert table.pop(field.name) == tuple(getattr(one, field.name) for one in profiles)
+    stalls = tuple(one.stall for one in profiles)
+    assert table.pop("stall that moves nothing") == pytest.approx(stalls)
+
+
+def _number(cell: str) -> float | str:
+    try:
+        return float(cell)
+    except ValueError:
+        return cell
+
+
+def test_names_in_the_failure_guide_exist_in_the_code() -> None:
+    code = "\n".join(
+        path.read_text("utf-8")
+        for part in ("services", "shared")
+        for path in (ROOT / part).rglob("*.py")
+    )
+    names = set(re.findall(r"`([a-z]+(?:_[a-z]+)+)`", _text("failures.md")))
+    assert len(names) > 30
+    assert not {name for name in names if not re.search(rf"\b{name}\b", code)}
+
+
+def test_sections_that_messages_name_exist() -> None:
+    named = {
+        (page, heading)
+        for part in ("services", "shared")
+        for path in (ROOT / part).rglob("*.py")
+        if "docs/" in (source := path.read_text("utf-8"))
+        for node in ast.walk(ast.parse(source))
+        if isinstance(node, ast.Constant) and isinstance(node.value, str)
+        for heading, page in re.findall(r"`([A-Z][^`]+)` in docs/([\w-]+\.md)", node.value)
+    }
+    assert len(named) > 5
+    assert not {(page, heading) for page, heading in named if f"# {heading}\n" not in _text(page)}
+
+
+def test_the_figures_of_the_readme_are_those_of_the_benchmark() -> None:
+    readme = (ROOT / "README.md").read_text("utf-8").partition("## How fast it is")[2]
+    medians = re.findall(r"\*\*(\d+\.\d+)\*\*", _text("benchmarks/failover.md"))
+    shown = re.findall(r"\| (\d+\.\d+) (?=\|)", readme)
+    assert len(shown) == 5
+    assert set(shown) <= set(medians)
+
+
+def test_every_kind_has_a_page_that_the_list_of_resources_links_to() -> None:
+    for section in KINDS.glob("*/section.py"):
+        assert section.with_name("README.md").exists()
+        assert f"kinds/{section.parent.name}/README.md" in _text("resources.md")
+
+
+def test_the_units_start_services_that_exist_and_spare_the_workloads() -> None:
+    service = _unit("holdfast@.service")["Service"]
+    program = service["ExecStart"].rpartition(" ")[2]
+    for name in re.findall(r"holdfast@([a-z_]+)", _text("install.md")):
+        assert find_spec(program.replace("%i", name)), name
+    assert service["RestartPreventExitStatus"] == "2"
+    beats = (service["Type"], service["WatchdogSec"], service["WatchdogSignal"])
+    assert beats == ("notify", f"{PROFILES['standard'].frozen_after:.0f}s", "SIGKILL")
+    workloads = _unit("holdfast@recovery.service.d/workloads.conf")["Service"]
+    assert workloads["KillMode"] == "process"
+    names = re.findall(r"^(HOLDFAST_\w+)=", (SYSTEMD / "place.env").read_text(), re.MULTILINE)
+    assert names == [f"HOLDFAST_{name}" for name in ("CONFIG", "PLACE", "STATE", "SECRETS")]
+
+
+def test_every_slice_above_a_unit_protects_as_much_memory_as_the_units_below_it() -> None:
+    def low(name: str, section: str) -> int:
+        return int(_unit(name)[section]["MemoryLow"].removesuffix("M"))
+
+    ours = low("system-holdfast.slice.d/00-holdfast.conf", "Slice")
+    assert ours == (len(SERVICES) - 1) * low("holdfast@.service", "Service")
+    bus = low("holdfast-bus.service", "Service")
+    assert low("system.slice.d/00-holdfast.conf", "Slice") == ours + bus
+
+
+def _unit(name: str) -> configparser.ConfigParser:
+    parser = configparser.ConfigParser(interpolation=None, strict=False)
+    parser.optionxform = str  # type: ignore[assignment, method-assign]
+    parser.read(SYSTEMD / name)
+    return parser
+
+
+def _text(page: str) -> str:
+    return Path(DOCS / page).read_text("utf-8")
+
+
+def test_the_network_soaks_page_says_what_its_runs_say() -> None:
+    assert _text("evidence/network-soak.md") == page(read(DOCS / "evidence/network-soak.json"))
+
+
+def test_the_manual_lists_the_default_notifications() -> None:
+    page = (DOCS / "status.md").read_text()
+    listed = page.partition("## Notifications")[2].partition("## Outages")[0]
+    assert [name for name in sorted(NOTABLE | CRITICAL) if f"`{name}`" not in listed] == []
