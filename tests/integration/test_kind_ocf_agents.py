@@ -18,7 +18,7 @@ from holdfast.kinds.ocf import metadata, pacemaker, section
 from holdfast.kinds.ocf.section import OcfResource
 from holdfast.local.environment import of_resource
 from holdfast.local.stopping import end
-from holdfast.monitor.probes import resource_probes
+from holdfast.monitor.shell.probes import resource_probes
 from holdfast.wire import WatchedResource
 
 PATIENCE = 60

@@ -27,20 +27,20 @@ from holdfast.events.health import HealthSignal
 from holdfast.events.sentences import describe
 from holdfast.events.system import ChannelState, NotificationFailed, NotificationSent
 from holdfast.local.stopping import end
-from holdfast.notifier import core
-from holdfast.notifier.channels import SendFailed, open_channel, webhook
-from holdfast.notifier.channels.webhook import Webhook
-from holdfast.notifier.delivered import Delivered, MemoryLost
-from holdfast.notifier.delivery import MAX_WAITING, PATIENCE, Delivery, Said, Ticket
-from holdfast.notifier.gate import Gate
-from holdfast.notifier.intake import ACK_WAIT, MAX_ACK_PENDING, Intake
+from holdfast.notifier.core import notifications
+from holdfast.notifier.core.ordering import TakeoverGate
+from holdfast.notifier.shell.channels import SendFailed, open_channel, webhook
+from holdfast.notifier.shell.channels.webhook import Webhook
+from holdfast.notifier.shell.delivered import Delivered, MemoryLost
+from holdfast.notifier.shell.delivery import MAX_WAITING, RETRY_FOR, Delivery, Outcome, Ticket
+from holdfast.notifier.shell.intake import ACK_WAIT, MAX_ACK_PENDING, Intake
 from tests.support.nats import MakeServers, NatsServer, free_ports
 from tests.support.users import authorization
 from tests.support.waiting import until
 from tests.support.webhooks import receiver
 
 RECORD = record()
-NOTABLE = [e for e in RECORD if core.notable(decode_data(e), None)]
+NOTABLE = [e for e in RECORD if notifications.notable(decode_data(e), None)]
 Reports = list[tuple[NotificationSent | NotificationFailed, Envelope]]
 
 
@@ -86,7 +86,7 @@ async def publish(bus: Bus, envelopes: list[Envelope]) -> None:
 def delivery(folder: Path, name: str, settings: Any, reports: Reports) -> Delivery:
     memory = Delivered(folder / f"{name}.delivered")
 
-    def report(data: Said, about: Envelope) -> None:
+    def report(data: Outcome, about: Envelope) -> None:
         if not isinstance(data, ChannelState):
             reports.append((data, about))
 
@@ -104,7 +104,7 @@ async def running(
     intake = Intake(
         bus,
         deliveries,
-        partial(core.notable, names=None),
+        partial(notifications.notable, names=None),
         lambda subject, kind, reason: rejected.append(kind),
     )
     work = [intake.run(), intake.acknowledge(), intake.keep(), *(d.run() for d in deliveries)]
@@ -377,7 +377,7 @@ async def test_what_a_receiver_misses_waits_in_the_order_of_each_group(tmp_path:
 async def test_after_a_day_it_is_given_up_and_the_state_of_the_channel_is_told(
     tmp_path: Path,
 ) -> None:
-    said: list[Said] = []
+    said: list[Outcome] = []
     closed = WebhookChannel(url=f"http://127.0.0.1:{free_ports(1)[0]}/")
     memory = Delivered(tmp_path / "hook.delivered")
     one = Delivery(
@@ -386,7 +386,7 @@ async def test_after_a_day_it_is_given_up_and_the_state_of_the_channel_is_told(
         memory,
         lambda data, about: said.append(data),
         wait=lambda attempt: 0.05,
-        age=lambda about: PATIENCE - 0.3,
+        age=lambda about: RETRY_FOR - 0.3,
     )
     await _delivered(one, NOTABLE[0])
     failed, state = said
@@ -432,11 +432,11 @@ async def test_what_an_ended_notifier_left_is_told_at_once_and_before_what_is_ne
 
 
 def test_what_is_owed_is_waited_for_only_so_long() -> None:
-    gate: Gate[str] = Gate(owed=2, until=30.0)
+    gate: TakeoverGate[str] = TakeoverGate(owed=2, until=30.0)
     assert gate.take(11, "new", again=False) == []
     assert gate.take(9, "old", again=True) == []
-    assert gate.look(29.0) == []
-    assert gate.look(30.0) == ["old", "new"]
+    assert gate.poll(29.0) == []
+    assert gate.poll(30.0) == ["old", "new"]
     assert gate.take(12, "newer", again=False) == ["newer"]
     assert gate.take(10, "late", again=True) == ["late"]
 
@@ -546,17 +546,17 @@ def test_a_memory_that_cannot_be_written_names_the_cure(tmp_path: Path) -> None:
 
 
 def test_notifications_about_notifications_do_not_exist() -> None:
-    for name in core.OWN:
+    for name in notifications.OWN:
         data = decode_data(examples()[f"holdfast.{name}.v1"])
-        assert not core.notable(data, None)
-        assert not core.notable(data, frozenset({name}))
-        with pytest.raises(core.UnknownEvents, match=name):
-            core.chosen([name])
+        assert not notifications.notable(data, None)
+        assert not notifications.notable(data, frozenset({name}))
+        with pytest.raises(notifications.UnknownEvents, match=name):
+            notifications.chosen([name])
 
 
 def test_what_is_decided_no_more_and_whose_votes_count_is_told() -> None:
     quarantine = decode_data(examples()["holdfast.quarantine_began.v1"])
-    assert core.notable(quarantine, None)
+    assert notifications.notable(quarantine, None)
     voters = HealthSignal(
         layer=Layer.NETWORK,
         node="omega",
@@ -566,23 +566,23 @@ def test_what_is_decided_no_more_and_whose_votes_count_is_told() -> None:
         previous=Health.UNKNOWN,
         reason="its votes count among others",
     )
-    assert core.notable(voters, None)
-    assert not core.notable(msgspec.structs.replace(voters, probe="lease"), None)
+    assert notifications.notable(voters, None)
+    assert not notifications.notable(msgspec.structs.replace(voters, probe="lease"), None)
 
 
 def test_the_configured_events_and_only_they_are_notable() -> None:
-    names = core.chosen(["group_started"])
-    told = {kind for kind, e in examples().items() if core.notable(decode_data(e), names)}
+    names = notifications.chosen(["group_started"])
+    told = {kind for kind, e in examples().items() if notifications.notable(decode_data(e), names)}
     assert told == {"holdfast.group_started.v1"}
-    assert core.chosen([]) is None
-    with pytest.raises(core.UnknownEvents, match="no_such_event"):
-        core.chosen(["no_such_event"])
+    assert notifications.chosen([]) is None
+    with pytest.raises(notifications.UnknownEvents, match="no_such_event"):
+        notifications.chosen(["no_such_event"])
 
 
 def test_the_default_names_exist_and_the_alarming_is_among_them() -> None:
     names = {kind.split(".")[1] for kind in event_types()}
-    assert names >= core.NOTABLE
+    assert names >= notifications.NOTABLE
     for kind in ("move_failed", "group_held", "lease_lost", "spool_set_aside"):
-        assert core.notable(decode_data(examples()[f"holdfast.{kind}.v1"]), None)
-    assert not core.notable(None, None)
-    assert [core.backoff(n) for n in (1, 2, 3, 20, 5000)] == [0.5, 1.0, 2.0, 10.0, 60.0]
+        assert notifications.notable(decode_data(examples()[f"holdfast.{kind}.v1"]), None)
+    assert not notifications.notable(None, None)
+    assert [notifications.backoff(n) for n in (1, 2, 3, 20, 5000)] == [0.5, 1.0, 2.0, 10.0, 60.0]

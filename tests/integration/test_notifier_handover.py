@@ -15,7 +15,7 @@ from holdfast.bus import subjects
 from holdfast.bus.streams import ensure_streams
 from holdfast.events import encode_envelope
 from holdfast.healthcheck import is_alive
-from holdfast.notifier.intake import ACK_WAIT
+from holdfast.notifier.shell.intake import ACK_WAIT
 from tests.support.buses import MakeBus
 from tests.support.cluster_file import write_cluster_file, write_seed
 from tests.support.nats import NatsServer

@@ -16,8 +16,8 @@ from holdfast.console import certificates
 from holdfast.console.connection import Unreachable, connect
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import Health
-from holdfast.monitor.observation import Observation
-from holdfast.monitor.probes.certificates import CertificatesProbe, judge
+from holdfast.monitor.core.observation import Observation
+from holdfast.monitor.shell.probes.certificates import CertificatesProbe, judge
 from tests.support.cluster_file import write_cluster_file
 from tests.support.nats import MakeServers
 from tests.support.users import authorization

@@ -3,20 +3,21 @@
 from typing import Any
 from unittest.mock import patch
 
-from holdfast.notifier import core, delivery, intake
+from holdfast.notifier.core import notifications
+from holdfast.notifier.shell import delivery, intake
 from tests.simulation.planted import Bug
 from tests.simulation.simulator.notifying import scene
 
 
 def acknowledged_before_it_is_told() -> Any:
     """What is handed to a channel counts as done; a notifier that dies takes it along."""
-    real = intake.Intake._hand_out
+    real = intake.Intake._dispatch
 
-    def hand_out(self: Any, envelope: Any, message: Any) -> None:
+    def dispatch(self: Any, envelope: Any, message: Any) -> None:
         self._settled.put_nowait(message)
         real(self, envelope, message)
 
-    return patch.object(intake.Intake, "_hand_out", hand_out)
+    return patch.object(intake.Intake, "_dispatch", dispatch)
 
 
 def remembered_before_it_is_told() -> Any:
@@ -37,7 +38,7 @@ def given_again_is_told_again() -> Any:
 
 def held_groups_are_nobodys_business() -> Any:
     """What people must hear of most is not among what is told."""
-    return patch.object(core, "NOTABLE", core.NOTABLE - {"group_held"})
+    return patch.object(notifications, "NOTABLE", notifications.NOTABLE - {"group_held"})
 
 
 def given_up_in_silence() -> Any:

@@ -5,8 +5,8 @@ import itertools
 from holdfast.events import Draft
 from holdfast.events.fields import Health, Layer
 from holdfast.events.health import HealthSignal
-from holdfast.monitor import core
-from holdfast.monitor.observation import Observation, Subject
+from holdfast.monitor.core import signals
+from holdfast.monitor.core.observation import Observation, Subject
 
 OK, DEGRADED, FAILED, UNKNOWN = Health.OK, Health.DEGRADED, Health.FAILED, Health.UNKNOWN
 
@@ -15,7 +15,7 @@ class Run:
     """A core being fed, with the drafts it gave."""
 
     def __init__(self) -> None:
-        self.state = core.State(observer="alpha")
+        self.state = signals.State(observer="alpha")
         self.drafts: list[Draft] = []
         self._ids = (f"id-{n}" for n in itertools.count(1))
 
@@ -44,13 +44,13 @@ class Run:
             failures=failures,
             hold=hold,
         )
-        self.state, drafts = core.observe(self.state, seen, at, self._ids.__next__)
+        self.state, drafts = signals.observe(self.state, seen, at, self._ids.__next__)
         self.drafts.extend(drafts)
         return drafts[0] if drafts else None
 
     @property
     def pulse(self) -> list[tuple[str, Health]]:
-        return [(signal.probe, signal.state) for signal in core.pulse_signals(self.state)]
+        return [(signal.probe, signal.state) for signal in signals.pulse_signals(self.state)]
 
 
 def health(draft: Draft | None) -> HealthSignal:

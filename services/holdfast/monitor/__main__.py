@@ -1,4 +1,4 @@
-from holdfast.monitor.shell import main
+from holdfast.monitor.service import main
 from holdfast.service import run
 
 run("monitor", main, on_hosts=True)

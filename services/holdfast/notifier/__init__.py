@@ -1,1 +1,1 @@
-"""Tells people and systems what happened; see DESIGN.md."""
+"""The notifier: sends notable events to people and systems. See DESIGN.md."""

@@ -1,6 +1,6 @@
 """Entry point: `python -m holdfast.notifier`."""
 
-from holdfast.notifier.shell import main
+from holdfast.notifier.service import main
 from holdfast.service import run
 
 run("notifier", main)

@@ -6,8 +6,8 @@ from typing import TYPE_CHECKING
 
 from holdfast.events import Health, Layer
 from holdfast.events.fields import resource_entity
-from holdfast.monitor import core
-from holdfast.monitor.observation import Subject
+from holdfast.monitor.core import signals
+from holdfast.monitor.core.observation import Subject
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.wire import MonitorPulse, SignalSummary, Watch, WatchedResource
 from tests.simulation.simulator.places import Place, Service
@@ -123,7 +123,7 @@ class MonitorService(Service):
 
     def __init__(self, world: "World", place: Place) -> None:
         super().__init__(world, place)
-        self._state = core.State(observer=place.name)
+        self._state = signals.State(observer=place.name)
         self._watched: dict[tuple[str, str], WatchedResource] = {}
         self._signals: list[SignalSummary] = []
 
@@ -144,9 +144,9 @@ class MonitorService(Service):
                 entity = resource_entity(*key)
                 new = wanted.get(key)
                 self._state = (
-                    core.reset(self._state, entity, new.instance)
+                    signals.reset(self._state, entity, new.instance)
                     if new
-                    else core.forget(self._state, entity)
+                    else signals.forget(self._state, entity)
                 )
         for key, resource in wanted.items():
             if key not in self._watched:
@@ -155,7 +155,7 @@ class MonitorService(Service):
                 named = (resource.resource, resource.instance)
                 lives = any((p.resource, p.instance) == named for p in mine)
                 self._see(resource, Health.OK if lives else Health.FAILED)
-        self._signals = core.pulse_signals(self._state)
+        self._signals = signals.pulse_signals(self._state)
 
     def ended(self, process: Process) -> None:
         """A pidfd became readable, or a probe tells."""
@@ -174,12 +174,12 @@ class MonitorService(Service):
             instance=resource.instance,
         )
         reason = "its process lives" if state is Health.OK else "its process ended"
-        self._state, drafts = core.observe(
+        self._state, drafts = signals.observe(
             self._state, subject.seen(state, reason), self.clock(), self.world.mint
         )
         for draft in drafts:
             self.world.emitted(self.place, self.slot, draft)
-        self._signals = core.pulse_signals(self._state)
+        self._signals = signals.pulse_signals(self._state)
 
     def _beat(self) -> None:
         self._pulse()

@@ -14,7 +14,7 @@ from holdfast.failover_decider.operators.status import status
 from holdfast.failover_decider.operators.trying import _tried
 from holdfast.failover_decider.rules import cures
 from holdfast.failover_decider.state import GroupView, NodeView
-from holdfast.notifier.core import notable
+from holdfast.notifier.core.notifications import notable
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.structs import replace
 from holdfast.wire import Begun, PreflightReply, WatchdogReport

@@ -4,7 +4,7 @@ from holdfast.events import Health
 from holdfast.events.health import HealthSignal
 from holdfast.events.ownership import DecisionMade
 from holdfast.failover_decider.operators.status import status
-from holdfast.notifier.core import notable
+from holdfast.notifier.core.notifications import notable
 from tests.support.decider_world import Host, World, cluster
 
 

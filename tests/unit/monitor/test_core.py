@@ -5,8 +5,8 @@ import pytest
 
 from holdfast.events.fields import Layer
 from holdfast.kinds.base import PAUSED
-from holdfast.monitor import core
-from holdfast.monitor.observation import Subject
+from holdfast.monitor.core import signals
+from holdfast.monitor.core.observation import Subject
 from holdfast.wire import MAX_MESSAGE_BYTES, MonitorPulse
 from tests.support.monitor_core import DEGRADED, FAILED, OK, UNKNOWN, Run, health
 
@@ -27,7 +27,7 @@ def test_a_process_death_is_a_signal_at_once() -> None:
     assert draft is not None
     assert draft.incident is None
     assert draft.correlation == draft.id
-    (summary,) = core.pulse_signals(run.state)
+    (summary,) = signals.pulse_signals(run.state)
     assert (summary.event, summary.incident, summary.since) == (draft.id, draft.id, 2.0)
 
 
@@ -110,7 +110,7 @@ def test_nothing_joins_a_probe_that_is_merely_blind() -> None:
 def test_a_new_instance_has_a_clean_sheet_and_ends_the_incident_of_the_old() -> None:
     run = Run()
     failed = run.see(FAILED, instance="1:1")
-    run.state = core.reset(run.state, "resource/g/r", "2:2")
+    run.state = signals.reset(run.state, "resource/g/r", "2:2")
     assert run.pulse == []
     assert run.see(FAILED, instance="2:2", failures=2) is None
     recovered = run.see(OK, instance="2:2")
@@ -134,8 +134,8 @@ def test_what_is_forgotten_is_not_pulsed() -> None:
     run = Run()
     run.see(FAILED)
     run.see(FAILED, entity="node/alpha", instance="")
-    run.state = core.forget(run.state, "resource/g/r")
-    assert [signal.entity for signal in core.pulse_signals(run.state)] == ["node/alpha"]
+    run.state = signals.forget(run.state, "resource/g/r")
+    assert [signal.entity for signal in signals.pulse_signals(run.state)] == ["node/alpha"]
 
 
 def test_a_pulse_shows_the_worst_first_and_fits_a_message() -> None:
@@ -143,10 +143,10 @@ def test_a_pulse_shows_the_worst_first_and_fits_a_message() -> None:
     for number in range(100):
         state = (UNKNOWN, DEGRADED, FAILED)[number % 3]
         run.see(state, entity=f"resource/{'g' * 64}/{number:064d}", probe="é" * 90, at=number)
-    signals = core.pulse_signals(run.state)
-    assert len(signals) <= core.MAX_PULSE_SIGNALS
-    assert [signal.state for signal in signals[:34]] == [FAILED] * 33 + [DEGRADED]
-    pulse = MonitorPulse(node="alpha", boot="b", now=1.0, signals=signals)
+    shown = signals.pulse_signals(run.state)
+    assert len(shown) <= signals.MAX_PULSE_SIGNALS
+    assert [signal.state for signal in shown[:34]] == [FAILED] * 33 + [DEGRADED]
+    pulse = MonitorPulse(node="alpha", boot="b", now=1.0, signals=shown)
     assert len(msgspec.json.encode(pulse)) < MAX_MESSAGE_BYTES
     assert msgspec.json.decode(msgspec.json.encode(pulse), type=MonitorPulse) == pulse
 
@@ -155,6 +155,6 @@ def test_a_pulse_shows_the_worst_first_and_fits_a_message() -> None:
 def test_long_reasons_are_cut(length: int) -> None:
     subject = Subject(entity="node/a", node="a", layer=Layer.HOST_OS, probe="p")
     seen = subject.seen(FAILED, "x" * length)
-    state, drafts = core.observe(core.State(observer="a"), seen, 0.0, lambda: "id")
-    assert len(health(drafts[0]).reason) == min(length, core.MAX_REASON)
-    assert core.pulse_signals(state)[0].reason == health(drafts[0]).reason
+    state, drafts = signals.observe(signals.State(observer="a"), seen, 0.0, lambda: "id")
+    assert len(health(drafts[0]).reason) == min(length, signals.MAX_REASON)
+    assert signals.pulse_signals(state)[0].reason == health(drafts[0]).reason

@@ -13,15 +13,14 @@ from hypothesis import strategies as st
 
 from holdfast.config.model import Thresholds
 from holdfast.events.fields import Health
-from holdfast.monitor import core
-from holdfast.monitor.observation import Observation
-from holdfast.monitor.probes import disk, load, memory, netlink, psi
-from holdfast.monitor.probes.base import ProbeUnavailable
-from holdfast.monitor.probes.cluster_file import ClusterFileProbe
-from holdfast.monitor.probes.links import Links
-from holdfast.monitor.probes.netlink import LIST_ENDS, Change
-from holdfast.monitor.probes.peers import Silence
-from holdfast.monitor.probes.sampling import Threshold
+from holdfast.monitor.core import signals
+from holdfast.monitor.core.observation import Observation
+from holdfast.monitor.shell.probes import disk, host, netlink, pressure
+from holdfast.monitor.shell.probes.base import ProbeUnavailable, Threshold
+from holdfast.monitor.shell.probes.cluster_file import ClusterFileProbe
+from holdfast.monitor.shell.probes.links import Links
+from holdfast.monitor.shell.probes.netlink import LIST_ENDS, Change
+from holdfast.monitor.shell.probes.peers import Silence
 from holdfast.timing import PROFILES
 from tests.support.cluster_file import write_cluster_file
 
@@ -31,7 +30,7 @@ full avg10=1.00 avg60=0.50 avg300=0.25 total=12
 
 
 def test_pressure_file() -> None:
-    measured = psi.parse(PRESSURE, place="cpu")
+    measured = pressure.parse(PRESSURE, place="cpu")
     assert measured["some_avg10_percent"] == 41.5
     assert measured["full_avg300_percent"] == 0.25
 
@@ -39,34 +38,34 @@ def test_pressure_file() -> None:
 @pytest.mark.parametrize("text", ["", "some", "some avg10=x avg60=0 avg300=0", "full avg10=1.0"])
 def test_an_unreadable_pressure_file_is_named(text: str) -> None:
     with pytest.raises(ProbeUnavailable, match="/proc/pressure/io"):
-        psi.parse(text, place="/proc/pressure/io")
+        pressure.parse(text, place="/proc/pressure/io")
 
 
 @pytest.mark.skipif(
     not Path("/proc/pressure").is_dir(), reason="this kernel has no PSI (/proc/pressure)"
 )
-@pytest.mark.parametrize("resource", psi.RESOURCES)
+@pytest.mark.parametrize("resource", pressure.RESOURCES)
 def test_this_kernels_pressure(resource: str) -> None:
     path = Path("/proc/pressure") / resource
-    measured = psi.parse(path.read_text(encoding="ascii"), place=str(path))
+    measured = pressure.parse(path.read_text(encoding="ascii"), place=str(path))
     assert 0 <= measured["some_avg10_percent"] <= 100
 
 
 def test_a_kernel_without_pressure_is_told_once_and_nothing_is_amiss(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
-    assert psi.probes("alpha", Thresholds(), root=tmp_path) == []
+    assert pressure.probes("alpha", Thresholds(), root=tmp_path) == []
     assert caplog.text.count("CONFIG_PSI") == 1
 
 
 async def test_of_a_calm_machine_nothing_is_read_until_something_stalls(tmp_path: Path) -> None:
     levels = {"enter": 40.0, "calm": 10.0}
     seen: asyncio.Queue[Observation] = asyncio.Queue()
-    for resource in psi.RESOURCES:
+    for resource in pressure.RESOURCES:
         (tmp_path / resource).write_text(PRESSURE.replace("41.50", str(levels["calm"])))
     stalled = asyncio.Event()
-    with patch.object(psi.PriorityEvents, "wait", lambda _: stalled.wait()):
-        probe = psi.probes("alpha", Thresholds(interval=0.01), root=tmp_path)[0]
+    with patch.object(pressure.PriorityEvents, "wait", lambda _: stalled.wait()):
+        probe = pressure.probes("alpha", Thresholds(interval=0.01), root=tmp_path)[0]
         task = asyncio.create_task(probe.run(seen.put_nowait))
         async with asyncio.timeout(10):
             assert (await seen.get()).state is Health.OK
@@ -80,7 +79,7 @@ async def test_of_a_calm_machine_nothing_is_read_until_something_stalls(tmp_path
 
 async def test_the_kernel_tells_of_a_stall_or_is_not_waited_for() -> None:
     """Whether this kernel takes the trigger or not: one that is due at once returns."""
-    events = psi.PriorityEvents(lambda: psi._trigger(Path("/proc/pressure/cpu"), 0.5))
+    events = pressure.PriorityEvents(lambda: pressure._trigger(Path("/proc/pressure/cpu"), 0.5))
     busy = "while True: pass"
     async with asyncio.timeout(30):
         waiting = asyncio.create_task(events.wait())
@@ -98,24 +97,24 @@ async def test_the_kernel_tells_of_a_stall_or_is_not_waited_for() -> None:
 
 def test_memory() -> None:
     text = "MemTotal:        1000 kB\nMemFree:    1 kB\nMemAvailable:     40 kB\n"
-    sample = memory.parse(text, place="meminfo")
+    sample = host.parse_meminfo(text, place="meminfo")
     assert sample.value == pytest.approx(4.0)
     with pytest.raises(ProbeUnavailable, match="meminfo"):
-        memory.parse("MemTotal: 0 kB\nMemAvailable: 0 kB\n", place="meminfo")
+        host.parse_meminfo("MemTotal: 0 kB\nMemAvailable: 0 kB\n", place="meminfo")
 
 
 def test_steal_is_measured_between_two_readings() -> None:
-    before = load.parse_cpu_ticks("cpu  100 0 100 800 0 0 0 0 50 0\ncpu0 1 2 3\n")
-    after = load.parse_cpu_ticks("cpu  150 0 100 825 0 0 0 25 100 0\n")
-    assert load.steal_percent(before, after) == pytest.approx(25.0)
-    assert load.steal_percent(after, after) == 0.0
-    assert load.steal_percent([], after) == pytest.approx(100 * 25 / 1100)
+    before = host.parse_cpu_ticks("cpu  100 0 100 800 0 0 0 0 50 0\ncpu0 1 2 3\n")
+    after = host.parse_cpu_ticks("cpu  150 0 100 825 0 0 0 25 100 0\n")
+    assert host.steal_percent(before, after) == pytest.approx(25.0)
+    assert host.steal_percent(after, after) == 0.0
+    assert host.steal_percent([], after) == pytest.approx(100 * 25 / 1100)
 
 
 @pytest.mark.parametrize("text", ["", "intr 1 2 3", "cpu 1 2 3", "cpu a b c d e f g h"])
 def test_unreadable_cpu_ticks(text: str) -> None:
     with pytest.raises(ProbeUnavailable, match="/proc/stat"):
-        load.parse_cpu_ticks(text)
+        host.parse_cpu_ticks(text)
 
 
 def test_the_scarcer_of_space_and_inodes_counts() -> None:
@@ -152,11 +151,11 @@ def test_threshold_directions() -> None:
 
 def test_a_value_between_the_levels_is_explained() -> None:
     above, below = Threshold.above(40.0, " %"), Threshold.below(5.0, " %")
-    assert above.words(50.0, exceeded=True) == "degraded from 40 %"
-    assert above.words(35.7, exceeded=True) == (
+    assert above.describe(50.0, exceeded=True) == "degraded from 40 %"
+    assert above.describe(35.7, exceeded=True) == (
         "degraded since it reached 40 %, until it is below 30 %"
     )
-    assert below.words(6.0, exceeded=True) == (
+    assert below.describe(6.0, exceeded=True) == (
         "degraded since it reached 5 %, until it is above 7.5 %"
     )
 
@@ -238,7 +237,7 @@ def test_what_a_bridge_says_of_its_port_is_not_about_a_network_card(family: int)
 
 
 def test_a_veth_that_ends_with_its_container_was_never_down() -> None:
-    links, state, minted = Links("alpha"), core.State(observer="alpha"), iter("abcdef")
+    links, state, minted = Links("alpha"), signals.State(observer="alpha"), iter("abcdef")
     changes = [
         up("cali1", kind="veth"),
         LIST_ENDS,
@@ -248,7 +247,7 @@ def test_a_veth_that_ends_with_its_container_was_never_down() -> None:
     drafts = []
     for at, change in enumerate(changes):
         for seen in links.take(change):
-            state, made = core.observe(state, seen, at * 0.01, lambda: next(minted))
+            state, made = signals.observe(state, seen, at * 0.01, lambda: next(minted))
             drafts += made
     assert drafts == []
 
@@ -271,16 +270,16 @@ STEP = TIMING.pulse_every
 def test_a_peer_counts_from_when_it_was_first_heard() -> None:
     silence = Silence(["beta", "gamma"], TIMING)
     assert not silence.heard("alpha", 0.0)
-    assert silence.look(100.0, connected=True) == []
+    assert silence.poll(100.0, connected=True) == []
     assert silence.heard("beta", 100.1)
-    assert [one.subject.entity for one in silence.look(100.2, connected=True)] == ["node/beta"]
+    assert [one.subject.entity for one in silence.poll(100.2, connected=True)] == ["node/beta"]
 
 
 def _listen(silence: Silence, start: float, seconds: float, connected: bool = True) -> float:
     now = start
     while now < start + seconds:
         now += STEP
-        silence.look(now, connected)
+        silence.poll(now, connected)
     return now
 
 
@@ -288,40 +287,40 @@ def test_silence_beyond_the_suspicion_time_is_a_failure_until_the_next_pulse() -
     silence = Silence(["beta"], TIMING)
     silence.heard("beta", 10.0)
     now = _listen(silence, 10.0, TIMING.suspect_after - STEP)
-    assert silence.look(now, True)[0].state is Health.OK
+    assert silence.poll(now, True)[0].state is Health.OK
     now = _listen(silence, now, 2 * STEP)
-    (failed,) = silence.look(now, True)
+    (failed,) = silence.poll(now, True)
     assert failed.state is Health.FAILED
     assert failed.reason.startswith("no pulse for ")
     silence.heard("beta", now + 0.1)
-    assert silence.look(now + STEP, True)[0].state is Health.OK
+    assert silence.poll(now + STEP, True)[0].state is Health.OK
 
 
 def test_time_off_the_bus_is_not_the_peers_silence() -> None:
     silence = Silence(["beta"], TIMING)
     silence.heard("beta", 10.0)
     now = _listen(silence, 10.0, 30.0, connected=False)
-    assert silence.look(now + STEP, True) == []
+    assert silence.poll(now + STEP, True) == []
     now = _listen(silence, now + STEP, TIMING.suspect_after + STEP)
-    assert silence.look(now, True)[0].state is Health.FAILED
+    assert silence.poll(now, True)[0].state is Health.FAILED
 
 
 def test_time_spent_frozen_is_not_the_peers_silence() -> None:
     silence = Silence(["beta"], TIMING)
     silence.heard("beta", 10.0)
-    silence.look(10.1, True)
-    assert silence.look(40.0, True) == []
+    silence.poll(10.1, True)
+    assert silence.poll(40.0, True) == []
     silence.heard("beta", 40.1)
-    assert silence.look(40.2, True)[0].state is Health.OK
+    assert silence.poll(40.2, True)[0].state is Health.OK
 
 
 def test_being_deaf_makes_no_silent_peer_well() -> None:
     silence = Silence(["beta"], TIMING)
     silence.heard("beta", 10.0)
     now = _listen(silence, 10.0, 5.0)
-    assert silence.look(now, True)[0].state is Health.FAILED
-    silence.look(now + 30, True)
-    assert silence.look(now + 30 + STEP, True) == []
+    assert silence.poll(now, True)[0].state is Health.FAILED
+    silence.poll(now + 30, True)
+    assert silence.poll(now + 30 + STEP, True) == []
 
 
 async def test_a_cluster_file_is_judged_when_it_is_saved(tmp_path: Path) -> None:

@@ -8,7 +8,7 @@ import msgspec
 import pytest
 
 from holdfast.config.model import Group, ProcessResource, TcpCheck
-from holdfast.monitor.as_started import FILE, AsStarted
+from holdfast.monitor.shell.started import FILE, StartedSections
 from holdfast.wire import WatchedResource
 from tests.support.decider_world import cluster
 
@@ -48,16 +48,16 @@ def changed(resource: ProcessResource = WEB, **change: Any) -> ProcessResource:
 def test_only_other_times_count_for_what_runs(
     tmp_path: Path, new: ProcessResource | None, counts: bool, restarted: bool
 ) -> None:
-    started = AsStarted(tmp_path, "boot")
+    started = StartedSections(tmp_path, "boot")
     assert started.section(file(WEB), WATCHED) == WEB
     if restarted:
-        started = AsStarted(tmp_path, "boot")
+        started = StartedSections(tmp_path, "boot")
     assert started.section(file(new), WATCHED) == (new if counts else WEB)
     assert started.section(file(new), AGAIN) == new, "its next start is by the new file"
 
 
 def test_another_port_waits_also_when_times_change_after_it(tmp_path: Path) -> None:
-    started = AsStarted(tmp_path, "boot")
+    started = StartedSections(tmp_path, "boot")
     started.section(file(WEB), WATCHED)
     for interval in (2.0, 3.0):
         other = changed(checks=[TcpCheck(host="127.0.0.1", port=81, interval=interval)])
@@ -65,22 +65,22 @@ def test_another_port_waits_also_when_times_change_after_it(tmp_path: Path) -> N
 
 
 def test_what_was_not_known_yet_gets_its_checks(tmp_path: Path) -> None:
-    started = AsStarted(tmp_path, "boot")
+    started = StartedSections(tmp_path, "boot")
     assert started.section(file(None), WATCHED) is None
     assert started.section(file(WEB), WATCHED) == WEB
 
 
 def test_what_runs_no_more_is_forgotten_and_so_is_another_boot(tmp_path: Path) -> None:
     other = changed(command=["new"])
-    started = AsStarted(tmp_path, "boot")
+    started = StartedSections(tmp_path, "boot")
     started.section(file(WEB), WATCHED)
-    assert AsStarted(tmp_path, "next boot").section(file(other), WATCHED) == other
-    started = AsStarted(tmp_path, "boot")
+    assert StartedSections(tmp_path, "next boot").section(file(other), WATCHED) == other
+    started = StartedSections(tmp_path, "boot")
     started.only([AGAIN])
     assert started.section(file(other), WATCHED) == other
 
 
 def test_a_damaged_file_keeps_no_monitor_from_starting(tmp_path: Path) -> None:
     (tmp_path / FILE).write_text("{half")
-    assert AsStarted(tmp_path, "boot").section(file(WEB), WATCHED) == WEB
+    assert StartedSections(tmp_path, "boot").section(file(WEB), WATCHED) == WEB
     assert (tmp_path / FILE).stat().st_mode & 0o77 == 0

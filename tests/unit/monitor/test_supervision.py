@@ -1,4 +1,4 @@
-"""Probes that fail, hang or are let go: what the crew says, and what it leaves behind."""
+"""Probes that fail, hang or are let go: what the supervisor reports, and what it leaves behind."""
 
 import asyncio
 import threading
@@ -7,10 +7,10 @@ import pytest
 
 from holdfast.events.fields import Health, Layer
 from holdfast.local.threads import PatientCall
-from holdfast.monitor import supervise
-from holdfast.monitor.crew import Crew
-from holdfast.monitor.observation import Observation, Subject
-from holdfast.monitor.probes.base import Probe, ProbeUnavailable, Report
+from holdfast.monitor.core.observation import Observation, Subject
+from holdfast.monitor.shell import supervisor
+from holdfast.monitor.shell.probes.base import Probe, ProbeUnavailable, Report
+from holdfast.monitor.shell.supervisor import Supervisor
 from holdfast.wire import WatchedResource
 from tests.support.waiting import until
 
@@ -35,21 +35,23 @@ class Moody:
             self.cancelled.set()
 
 
-def crew_of(seen: list[Observation], probe: Probe) -> tuple[Crew, list[object]]:
-    told: list[object] = []
-    crew = Crew(seen.append, lambda _: [probe], lambda *pair: told.append(pair), told.append)
-    return crew, told
+def supervisor_of(seen: list[Observation], probe: Probe) -> tuple[Supervisor, list[object]]:
+    notified: list[object] = []
+    running = Supervisor(
+        seen.append, lambda _: [probe], lambda *pair: notified.append(pair), notified.append
+    )
+    return running, notified
 
 
 async def test_a_failing_probe_is_blind_and_tried_again(monkeypatch: pytest.MonkeyPatch) -> None:
-    monkeypatch.setattr(supervise, "FIRST_BACKOFF", 0.01)
+    monkeypatch.setattr(supervisor, "FIRST_BACKOFF", 0.01)
     seen: list[Observation] = []
     unavailable = ProbeUnavailable("no such file", place="/proc/x", cure="mount it")
     probe = Moody(unavailable, ValueError("defect"))
-    crew, _ = crew_of(seen, probe)
-    crew.start([probe])
+    running, _ = supervisor_of(seen, probe)
+    running.start([probe])
     await until(lambda: len(seen) == 3)
-    await crew.dismiss()
+    await running.stop()
     assert [one.state for one in seen] == [Health.UNKNOWN, Health.UNKNOWN, Health.OK]
     assert seen[0].reason == "/proc/x: no such file; cure: mount it"
     assert "defect" in seen[1].reason
@@ -60,8 +62,8 @@ async def test_a_defect_of_the_monitor_itself_is_told() -> None:
         raise RuntimeError("core")
 
     faults: list[BaseException] = []
-    crew = Crew(broken, lambda _: [], lambda *_: None, faults.append)
-    crew.start([Moody()])
+    running = Supervisor(broken, lambda _: [], lambda *_: None, faults.append)
+    running.start([Moody()])
     await until(lambda: bool(faults))
     assert str(faults[0]) == "core"
 
@@ -69,19 +71,19 @@ async def test_a_defect_of_the_monitor_itself_is_told() -> None:
 async def test_only_a_new_instance_gets_new_probes() -> None:
     seen: list[Observation] = []
     probe = Moody()
-    crew, told = crew_of(seen, probe)
+    running, notified = supervisor_of(seen, probe)
     one = WatchedResource(group="g", resource="r", instance="1:1", pid=1)
     two = WatchedResource(group="g", resource="r", instance="2:2", pid=2)
-    crew.watch([one])
+    running.watch([one])
     await until(lambda: len(seen) == 1)
-    crew.watch([one])
-    assert told == []
-    crew.watch([two])
+    running.watch([one])
+    assert notified == []
+    running.watch([two])
     await asyncio.wait_for(probe.cancelled.wait(), 10)
     await until(lambda: len(seen) == 2)
-    crew.watch([])
-    assert told == [(one, two), (two, None)]
-    await crew.dismiss()
+    running.watch([])
+    assert notified == [(one, two), (two, None)]
+    await running.stop()
 
 
 async def test_a_call_that_hangs_is_not_repeated_and_its_late_answer_counts() -> None:

@@ -8,8 +8,8 @@ from docs.generate.example.record import examples
 
 from holdfast.config.model import WebhookChannel
 from holdfast.events.sentences import describe
-from holdfast.notifier.channels.alertmanager import alerts, is_alertmanager
-from holdfast.notifier.channels.webhook import PLAIN_JSON, Webhook
+from holdfast.notifier.shell.channels.alertmanager import alerts, is_alertmanager
+from holdfast.notifier.shell.channels.webhook import PLAIN_JSON, Webhook
 
 FAILED = examples()["holdfast.move_failed.v1"]
 

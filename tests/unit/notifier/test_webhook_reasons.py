@@ -7,7 +7,7 @@ import ssl
 import pytest
 
 from holdfast.checks.exchange import Answer
-from holdfast.notifier.channels import webhook
+from holdfast.notifier.shell.channels import webhook
 
 
 @pytest.mark.parametrize(

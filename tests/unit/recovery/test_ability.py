@@ -19,8 +19,8 @@ from holdfast.events.fields import Health, Layer
 from holdfast.kinds.filesystem import kind
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.volume.attaching import device, file
-from holdfast.monitor.observation import Observation, Subject
-from holdfast.monitor.probes import own
+from holdfast.monitor.core.observation import Observation, Subject
+from holdfast.monitor.shell.probes import resource_checks
 from holdfast.recovery import ability, inspection
 from holdfast.recovery.plan import GroupPlan
 from holdfast.recovery.state import GroupState, blank
@@ -157,5 +157,5 @@ async def test_the_monitor_judges_death_alone(tmp_path: Path, code: int, state: 
 
     check = CommandCheck(command=[script(tmp_path, f"exit {code}")])
     with pytest.raises(Enough):
-        await own.OwnProbe(subject, Own(check, Setting({"PATH": "/bin"}))).run(report)
+        await resource_checks.OwnProbe(subject, Own(check, Setting({"PATH": "/bin"}))).run(report)
     assert seen[0].state is state

@@ -14,9 +14,9 @@ from holdfast.kinds.ocf.kind import unfit
 from holdfast.kinds.ocf.metadata import Agent
 from holdfast.kinds.process.kind import ProcessKind
 from holdfast.local.stopping import end
-from holdfast.monitor import core
-from holdfast.monitor.observation import Subject
-from holdfast.monitor.probes import resource_probes
+from holdfast.monitor.core import signals
+from holdfast.monitor.core.observation import Subject
+from holdfast.monitor.shell.probes import resource_probes
 from holdfast.recovery import executor as executing
 from holdfast.recovery.executor import Executor
 from holdfast.recovery.plan import GroupPlan
@@ -152,9 +152,9 @@ async def test_a_resource_whose_probe_hangs_still_gets_its_stop_command(tmp_path
 
 def test_a_look_that_could_not_tell_does_not_count_as_a_failure():
     subject = Subject(entity="resource/web/it", node="a", layer=Layer.APPLICATION, probe="tcp-1")
-    state, signalled = core.State(observer="a"), []
+    state, signalled = signals.State(observer="a"), []
     for health in (Health.OK, Health.UNKNOWN, Health.FAILED, Health.FAILED):
-        state, drafts = core.observe(state, subject.seen(health, "", failures=2), 0.0, ids.uuid7)
+        state, drafts = signals.observe(state, subject.seen(health, "", failures=2), 0.0, ids.uuid7)
         signalled.append(len(drafts))
     assert signalled == [0, 0, 0, 1]
 

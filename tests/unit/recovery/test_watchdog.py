@@ -8,7 +8,7 @@ import pytest
 
 from holdfast.events import Draft, Health
 from holdfast.events.health import HealthSignal
-from holdfast.notifier.core import notable
+from holdfast.notifier.core.notifications import notable
 from holdfast.recovery.watchdog import JUST_BEFORE, NOT_FRESH, TRY_AGAIN, Watchdog
 from holdfast.recovery.watchdog_device import (
     CAN_CLOSE,

@@ -19,7 +19,7 @@ from holdfast.config.decode import fit
 from holdfast.config.model import ClusterFile
 from holdfast.console.deploying.installer import SERVICES
 from holdfast.events.severity import CRITICAL
-from holdfast.notifier.core import NOTABLE
+from holdfast.notifier.core.notifications import NOTABLE
 from holdfast.timing import PROFILES
 from tests.network.page import page
 from tests.network.runs import read

@@ -11,7 +11,7 @@ from nats.js.api import ConsumerConfig
 
 from holdfast.events import Envelope
 from holdfast.events.envelope import encode_envelope
-from holdfast.notifier.intake import ACK_WAIT, MAX_ACK_PENDING, SETTINGS, STAND_BY
+from holdfast.notifier.shell.intake import ACK_WAIT, MAX_ACK_PENDING, SETTINGS, STAND_BY
 from tests.simulation.simulator.violation import Violation
 
 if TYPE_CHECKING:

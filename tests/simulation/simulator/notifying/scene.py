@@ -16,11 +16,11 @@ from holdfast.events.hands import RecoveryExhausted
 from holdfast.events.ownership import DecisionMade, DecisionRefused, GroupHeld, MoveFailed
 from holdfast.events.storage import VolumeDiskFailed, VolumeFrozen, VolumeRefused
 from holdfast.events.system import NotificationFailed
-from holdfast.notifier.channels import SendFailed
-from holdfast.notifier.core import line, notable
-from holdfast.notifier.delivered import Delivered
-from holdfast.notifier.delivery import Delivery, Said
-from holdfast.notifier.intake import Intake
+from holdfast.notifier.core.notifications import line, notable
+from holdfast.notifier.shell.channels import SendFailed
+from holdfast.notifier.shell.delivered import Delivered
+from holdfast.notifier.shell.delivery import Delivery, Outcome
+from holdfast.notifier.shell.intake import Intake
 from tests.simulation.simulator.engine import Engine
 from tests.simulation.simulator.notifying.record import BusOf, Record
 from tests.simulation.simulator.places import Place, Service
@@ -146,7 +146,7 @@ class NotifierService(Service):
         self.loop.work(intake.keep(), "keep")
         self.loop.work(intake.run(), "intake")
 
-    def _report(self, channel: str, data: Said, about: Envelope) -> None:
+    def _report(self, channel: str, data: Outcome, about: Envelope) -> None:
         if isinstance(data, NotificationFailed):
             self.scene.seen["given up"] += 1
             self.scene.told.given_up.add((channel, about.id))

@@ -23,8 +23,8 @@ from holdfast.failover_decider.messages import PulseHeard
 from holdfast.failover_decider.operators.status import status
 from holdfast.failover_decider.state import initial
 from holdfast.ids import uuid7
-from holdfast.monitor.probes.paths import BACK_AFTER, Lost
-from holdfast.notifier.core import notable
+from holdfast.monitor.shell.probes.peers import BACK_AFTER, LostPaths
+from holdfast.notifier.core.notifications import notable
 from holdfast.sections import PRIMARY
 from holdfast.timing import PROFILES
 from holdfast.wire import MonitorPulse, PathStatus, RecoveryPulse, SignalSummary
@@ -201,14 +201,14 @@ def test_what_is_not_for_it_to_judge_is_let_through() -> None:
 # --- signals -------------------------------------------------------------------------------------
 
 
-def seen(lost: Lost, now: float, **up: bool) -> dict[str, tuple[Health, float]]:
+def seen(lost: LostPaths, now: float, **up: bool) -> dict[str, tuple[Health, float]]:
     """What is said of paths to beta: by network, the state and how long it must last to count."""
-    looked = lost.look({("beta", network): is_up for network, is_up in up.items()}, now)
+    looked = lost.poll({("beta", network): is_up for network, is_up in up.items()}, now)
     return {one.subject.probe: (one.state, one.hold) for one in looked}
 
 
 def test_one_path_down_is_degraded_once_it_lasts_and_ok_only_after_a_while() -> None:
-    lost = Lost(LOST_AFTER)
+    lost = LostPaths(LOST_AFTER)
     assert seen(lost, 0.0, lan=True, san=False) == {
         "path-lan": (Health.OK, BACK_AFTER),
         "path-san": (Health.DEGRADED, LOST_AFTER),
@@ -216,7 +216,7 @@ def test_one_path_down_is_degraded_once_it_lasts_and_ok_only_after_a_while() -> 
 
 
 def test_a_place_that_is_out_of_reach_is_no_matter_of_paths() -> None:
-    lost = Lost(LOST_AFTER)
+    lost = LostPaths(LOST_AFTER)
     assert not seen(lost, 0.0, lan=False, san=False)
     # It is back, and its connections come one after another.
     assert set(seen(lost, 1.0, lan=True, san=False)) == {"path-lan"}

@@ -1,0 +1,199 @@
+"""The monitor service: runs the probes, emits their signals, sends the pulse, serves `Watch`."""
+
+import asyncio
+import logging
+from collections import deque
+
+from holdfast import clock
+from holdfast.bus import subjects
+from holdfast.checks import names
+from holdfast.errors import HoldfastError
+from holdfast.events import Draft
+from holdfast.events.fields import resource_entity
+from holdfast.ids import uuid7
+from holdfast.local import machine
+from holdfast.monitor.core import signals
+from holdfast.monitor.core.observation import Observation
+from holdfast.monitor.shell.probes import host_probes, resource_probes
+from holdfast.monitor.shell.probes.certificates import CertificatesProbe
+from holdfast.monitor.shell.probes.cluster_file import ClusterFileProbe
+from holdfast.monitor.shell.probes.peers import PathsProbe, PeersProbe
+from holdfast.monitor.shell.started import StartedSections
+from holdfast.monitor.shell.supervisor import Supervisor
+from holdfast.service import Runtime
+from holdfast.wire import Acknowledged, MonitorPulse, Pulse, Watch, WatchedResource
+
+MAX_UNSPOOLED = 1024
+"""Events kept in memory while the disk takes none; beyond, the oldest is given up, and logged."""
+MIN_PULSE_GAP = 0.02
+"""Seconds between pulses: changes that come together travel together."""
+_log = logging.getLogger("holdfast.monitor")
+
+
+class NotANode(HoldfastError):
+    """The monitor was started at a place that is no host."""
+
+
+async def main(rt: Runtime) -> None:
+    """Observe this node until told to stop."""
+    if rt.place not in rt.cluster.nodes:
+        raise NotANode(
+            f"{rt.place} is not one of the nodes ({', '.join(rt.cluster.nodes)})",
+            place="--place",
+            cure="run the monitor on nodes only; a witness has nothing to observe",
+        )
+    await Monitor(rt).run()
+
+
+class Monitor:
+    """One node's monitor."""
+
+    def __init__(self, rt: Runtime) -> None:
+        self._rt = rt
+        self._commands = subjects.command(rt.place, "monitor")
+        self._state = signals.State(observer=rt.place)
+        self._changed = asyncio.Event()
+        self._unspooled: deque[Draft] = deque()
+        peers = [node for node in rt.cluster.nodes if node != rt.place]
+        self._peers = PeersProbe(rt.place, peers, rt.timing, lambda: rt.bus.connected)
+        self._started = StartedSections(rt.state, rt.boot)
+        self._supervisor = Supervisor(
+            self._report,
+            lambda watched: resource_probes(
+                self._started.section(rt.cluster, watched), rt.place, watched
+            ),
+            self._ended,
+            rt.bus.on_fault,
+        )
+
+    async def run(self) -> None:
+        """Start the probes, listen, and send pulses until stopping."""
+        rt = self._rt
+        rt.paths.start(rt.spawn)
+        rt.spawn(names.keep_known(lambda: rt.cluster, rt.place), "names")
+        self._cluster, rt.reconfigured = rt.cluster, self._reconfigured
+        self._of_host = self._supervisor.start(host_probes(rt.cluster, rt.place, rt.state))
+        self._supervisor.start([self._peers])
+        self._supervisor.start([ClusterFileProbe(rt.place, rt.config_file, rt.home)])
+        # The own nats-server, and those of places that have no monitor.
+        asked = {rt.place: rt.cluster.nodes[rt.place], **rt.cluster.witnesses}
+        servers = {name: (one.address, one.bus.client_port) for name, one in asked.items()}
+        self._supervisor.start([CertificatesProbe(rt.place, rt.secrets, servers)])
+        if rt.cluster.networks:
+            self._supervisor.start([PathsProbe(rt.place, rt.paths.up, rt.timing)])
+        try:
+            await rt.paths.hear(self._on_pulse)
+            await rt.bus.serve(self._commands, Watch, self._watch)
+            while not rt.stopping.is_set():
+                self._spool()
+                await self._pulse()
+                await asyncio.sleep(MIN_PULSE_GAP)
+                await self._next_pulse()
+        finally:
+            await self._supervisor.stop()
+
+    def _reconfigured(self) -> None:
+        """The cluster file is another one now."""
+        old, new, section = self._cluster, self._rt.cluster, self._started.section
+        self._cluster = new
+        self._supervisor.replace_probes(
+            lambda watched: section(old, watched) != section(new, watched)
+        )
+        if (old.monitor, old.volumes) != (new.monitor, new.volumes):
+            for task in self._of_host:
+                task.cancel()
+            self._of_host = self._supervisor.start(host_probes(new, self._rt.place, self._rt.state))
+
+    # --- observations --------------------------------------------------------------------------
+
+    def _report(self, seen: Observation) -> None:
+        self._state, drafts = signals.observe(self._state, seen, clock.monotonic(), uuid7)
+        for draft in drafts:
+            _log.info("%s: %s", draft.entity, seen.reason)
+            self._unspooled.append(draft)
+        if drafts:
+            self._changed.set()
+            self._spool()
+
+    def _ended(self, old: WatchedResource, new: WatchedResource | None) -> None:
+        entity = resource_entity(old.group, old.resource)
+        if new is None:
+            self._state = signals.forget(self._state, entity)
+        else:
+            self._state = signals.reset(self._state, entity, new.instance)
+        self._changed.set()
+
+    def _spool(self) -> None:
+        """Spool what was signalled, in order. A full disk delays the event log, never the pulse."""
+        while self._unspooled:
+            try:
+                self._rt.outbox.emit(self._unspooled[0])
+            except HoldfastError as error:
+                if len(self._unspooled) > MAX_UNSPOOLED:
+                    lost = self._unspooled.popleft()
+                    _log.critical("event %s is lost, it cannot be recorded: %s", lost.id, error)
+                return
+            self._unspooled.popleft()
+
+    # --- the pulse -----------------------------------------------------------------------------
+
+    async def _pulse(self) -> None:
+        self._changed.clear()
+        pulse = MonitorPulse(
+            node=self._rt.place,
+            boot=self._rt.boot,
+            now=clock.monotonic(),
+            signals=signals.pulse_signals(self._state),
+            machine=machine.described(),
+            uptime=clock.uptime(),
+        )
+        await self._rt.paths.beat(pulse, within=self._rt.timing.pulse_every)
+
+    async def _next_pulse(self) -> None:
+        """Wait until a pulse is due, something changed, or it is time to stop."""
+        waiting = [
+            asyncio.create_task(self._changed.wait()),
+            asyncio.create_task(self._rt.stopping.wait()),
+        ]
+        try:
+            await asyncio.wait(
+                waiting,
+                timeout=self._rt.timing.pulse_every,
+                return_when=asyncio.FIRST_COMPLETED,
+            )
+        finally:
+            for task in waiting:
+                task.cancel()
+
+    # --- messages in ---------------------------------------------------------------------------
+
+    def _on_pulse(self, pulse: Pulse) -> None:
+        if not self._peers.heard(pulse.node) and pulse.node != self._rt.place:
+            reason = f"a pulse of {pulse.node}, which is not in this cluster file"
+            self._rt.rejects.reject(subjects.PULSES, "forged", reason)
+
+    async def _watch(self, watch: Watch) -> Acknowledged:
+        kind, problem = _refusal(watch, self._rt.place, self._rt.boot)
+        if problem:
+            self._rt.rejects.reject(self._commands, kind, problem)
+            return Acknowledged(ok=False, error=problem)
+        if not self._supervisor.observes(watch.resources):
+            await self._rt.catch_up()  # they run as recovery's cluster file has them
+        self._supervisor.watch(watch.resources)
+        self._started.only(watch.resources)
+        return Acknowledged(ok=True)
+
+
+def _refusal(watch: Watch, node: str, boot: str) -> tuple[str, str]:
+    """Why a Watch is not obeyed, as the kind of rejection and its reason; ("", "") if it is."""
+    if watch.node != node:
+        return "stale", f"meant for node {watch.node}, this is {node}"
+    if watch.boot != boot:
+        return "stale", f"meant for boot {watch.boot} of {node}, this is boot {boot}"
+    keys = [(resource.group, resource.resource) for resource in watch.resources]
+    if len(set(keys)) != len(keys):
+        return "malformed", "it names a resource twice"
+    for resource in watch.resources:
+        if resource.pid and not resource.instance.startswith(f"{resource.pid}:"):
+            return "malformed", f"instance {resource.instance} is not one of pid {resource.pid}"
+    return "", ""

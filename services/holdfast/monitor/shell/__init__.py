@@ -1,0 +1,1 @@
+"""The monitor's probes, their supervisor, and its file on disk."""

@@ -1,0 +1,74 @@
+"""The lists of probes for a host and for a resource. A new probe is added here."""
+
+from pathlib import Path
+
+from holdfast import checks
+from holdfast.checks import probe
+from holdfast.config.model import ClusterFile, ProcessCheck, Resource
+from holdfast.events.fields import Layer, resource_entity
+from holdfast.kinds import registry
+from holdfast.kinds.base import ResourceState
+from holdfast.monitor.core.observation import Subject
+from holdfast.monitor.shell.probes import disk, host, pressure
+from holdfast.monitor.shell.probes.base import Probe, Report, UnavailableProbe
+from holdfast.monitor.shell.probes.links import LinksProbe
+from holdfast.monitor.shell.probes.process import ProcessProbe
+from holdfast.monitor.shell.probes.resource_checks import CheckProbe, KindProbe, OwnProbe
+from holdfast.wire import WatchedResource
+
+__all__ = ["Probe", "Report", "host_probes", "resource_probes"]
+
+
+def host_probes(cluster: ClusterFile, node: str, state: Path) -> list[Probe]:
+    """The probes of the host itself; the network's other half, `peers`, needs the bus as well."""
+    return [
+        *pressure.probes(node, cluster.monitor),
+        host.memory_probe(node, cluster.monitor),
+        host.load_probe(node, cluster.monitor),
+        *disk.probes(node, cluster, state),
+        LinksProbe(node),
+    ]
+
+
+def resource_probes(resource: Resource | None, node: str, watched: WatchedResource) -> list[Probe]:
+    """The probes of one running resource: its process, if it has one, and its checks."""
+    if resource is None:
+        reason = "this monitor's cluster file does not know the resource: its checks do not run"
+        unknown: list[Probe] = [UnavailableProbe(_subject(node, watched, "checks"), reason)]
+        return [*_process(node, watched), *unknown]
+    found = _process(node, watched)
+    if not found and any(isinstance(check, ProcessCheck) for check in resource.checks):
+        reason = "a process check, but this kind of resource has no process of its own"
+        found.append(UnavailableProbe(_subject(node, watched, "process"), reason))
+    setting = checks.Setting.of(resource, watched.group, watched.resource, _epoch(watched), node)
+    for name, check in checks.active(resource).items():
+        found.append(CheckProbe(_subject(node, watched, name), check, setting))
+    if (own := probe.Own.of(resource, setting)) is not None:
+        found.append(OwnProbe(_subject(node, watched, probe.NAME), own))
+    if registry.complete(resource):
+        known = ResourceState(state="running", instance=watched.instance)
+        subject = _subject(node, watched, str(resource.__struct_config__.tag))
+        found.append(KindProbe(subject, registry.watcher(resource.on_node(node), known)))
+    return found
+
+
+def _epoch(watched: WatchedResource) -> int:
+    """That of the start which the instance names; the instance of a process names none."""
+    epoch = watched.instance.removeprefix("epoch:").partition(".")[0]
+    return int(epoch) if epoch.isdecimal() else watched.epoch
+
+
+def _process(node: str, watched: WatchedResource) -> list[Probe]:
+    if watched.pid == 0:
+        return []
+    return [ProcessProbe(_subject(node, watched, "process"), watched.pid)]
+
+
+def _subject(node: str, watched: WatchedResource, probe: str) -> Subject:
+    return Subject(
+        entity=resource_entity(watched.group, watched.resource),
+        node=node,
+        layer=Layer.APPLICATION,
+        probe=probe,
+        instance=watched.instance,
+    )

@@ -1,0 +1,81 @@
+"""The probes that poll a resource: its checks, its own `probe` command, its kind's watcher."""
+
+import asyncio
+
+from holdfast import checks, clock
+from holdfast.checks.probe import Own
+from holdfast.checks.result import INCONCLUSIVE
+from holdfast.events.fields import Health
+from holdfast.kinds.base import Watcher
+from holdfast.monitor.core.observation import Subject
+from holdfast.monitor.shell.probes.base import Report
+
+MIN_PAUSE = 0.05
+"""Seconds between the end of a check and the next, however short the interval."""
+HANGS = 3
+"""Runs in a row that exceed the deadline, after which the resource has failed."""
+
+
+class CheckProbe:
+    """Runs one check again and again; its deadline bounds each run."""
+
+    def __init__(
+        self, subject: Subject, check: checks.ActiveCheck, setting: checks.Setting
+    ) -> None:
+        self.subject = subject
+        self._check, self._setting = check, setting
+
+    async def run(self, report: Report) -> None:
+        """Check, report, wait for the rest of the interval."""
+        check = self._check
+        while True:
+            started = clock.monotonic()
+            result = await checks.run(check, self._setting)
+            seen = self.subject.seen(
+                result.health, result.reason, result.measurements, failures=check.failures
+            )
+            report(seen)
+            took = clock.monotonic() - started
+            await asyncio.sleep(max(MIN_PAUSE, check.interval - took))
+
+
+class OwnProbe:
+    """Runs the `probe` command of a resource that has no checks. It detects death only.
+
+    A command that is missing, mistyped or slow once says nothing about the resource, so that is
+    `unknown`. A command that hangs again and again waits for a resource that hangs.
+    """
+
+    def __init__(self, subject: Subject, own: Own) -> None:
+        self.subject = subject
+        self._own = own
+
+    async def run(self, report: Report) -> None:
+        """Ask, report, wait for the rest of the interval."""
+        check, hangs = self._own.check, 0
+        while True:
+            started = clock.monotonic()
+            result, hung = await self._own.run()
+            hangs = hangs + 1 if hung else 0
+            state, reason, failures = result.health, result.reason, check.failures
+            if hangs >= HANGS:
+                reason = (
+                    f"it hung {hangs} times in a row: {reason}; if it is slow, raise `deadline`"
+                )
+                failures = 1
+            elif hung:
+                state, reason = Health.UNKNOWN, f"{INCONCLUSIVE}: {reason}"
+            report(self.subject.seen(state, reason, failures=failures))
+            await asyncio.sleep(max(0.0, check.interval - (clock.monotonic() - started)))
+
+
+class KindProbe:
+    """Passes on what the kind's watcher says."""
+
+    def __init__(self, subject: Subject, watcher: Watcher) -> None:
+        self.subject = subject
+        self._watcher = watcher
+
+    async def run(self, report: Report) -> None:
+        """Until the watcher has nothing left to see."""
+        await self._watcher.run(lambda health, why: report(self.subject.seen(health, why)))

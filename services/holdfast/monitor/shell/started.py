@@ -1,0 +1,117 @@
+"""Remembers the configuration that each running resource was started with.
+
+If the cluster file now names another program, port or address, the new checks would fail the old
+process, and recovery would restart a healthy resource. So they wait for its next start. Only
+intervals, deadlines and failure counts change at once. The sections are stored on disk, because a
+restarted monitor knows only the new file.
+"""
+
+import logging
+from collections.abc import Collection
+from pathlib import Path
+
+import msgspec
+
+from holdfast.config.model import ClusterFile, CommandResource, Resource
+from holdfast.kinds.adoptable import AdoptableSection
+from holdfast.kinds.ocf.section import OcfResource
+from holdfast.kinds.section import Check, LocalRecovery, ProcessCheck
+from holdfast.local.files import replace_atomically
+from holdfast.wire import WatchedResource
+
+FILE = "started.json"
+_log = logging.getLogger("holdfast.monitor")
+
+
+class Started(msgspec.Struct, frozen=True, kw_only=True):
+    """One running resource, and its section of the cluster file when its checks began."""
+
+    watched: WatchedResource
+    section: Resource
+
+
+class StartedFile(msgspec.Struct, frozen=True, kw_only=True):
+    """The file. Instances are told apart within one boot only."""
+
+    boot: str
+    started: list[Started] = []
+
+
+class StartedSections:
+    """Of everything that runs on this node."""
+
+    def __init__(self, folder: Path, boot: str) -> None:
+        self._path, self._boot = folder / FILE, boot
+        self._known: dict[WatchedResource, Resource] = {}
+        try:
+            kept = msgspec.json.decode(self._path.read_bytes(), type=StartedFile)
+        except FileNotFoundError:
+            return
+        except (OSError, msgspec.DecodeError) as error:
+            _log.error(
+                "%s cannot be read: checks are as in the cluster file: %s", self._path, error
+            )
+            return
+        if kept.boot == boot:
+            self._known = {one.watched: one.section for one in kept.started}
+
+    def section(self, cluster: ClusterFile, watched: WatchedResource) -> Resource | None:
+        """By which a running resource is looked at; None: nobody ever said how."""
+        group = cluster.groups.get(watched.group)
+        filed = group.resources.get(watched.resource) if group else None
+        watched = _start(watched)
+        started = self._known.get(watched)
+        if started is None:
+            if filed is not None:
+                self._known[watched] = filed
+                self._store()
+            return filed
+        return (
+            filed
+            if filed is not None and _without_timing(filed) == _without_timing(started)
+            else started
+        )
+
+    def only(self, running: Collection[WatchedResource]) -> None:
+        """Forget what runs no more."""
+        running = set(map(_start, running))
+        left = {one: section for one, section in self._known.items() if one in running}
+        if len(left) != len(self._known):
+            self._known = left
+            self._store()
+
+    def _store(self) -> None:
+        """It may name passwords, so nobody else reads it."""
+        started = [Started(watched=one, section=section) for one, section in self._known.items()]
+        content = msgspec.json.encode(StartedFile(boot=self._boot, started=started))
+        try:
+            replace_atomically(self._path, content, mode=0o600)
+        except OSError as error:
+            _log.error("%s cannot be written: %s", self._path, error.strerror)
+
+
+def _start(watched: WatchedResource) -> WatchedResource:
+    """What names one start: the epoch may rise while it runs, and older versions sent none."""
+    return msgspec.structs.replace(watched, epoch=0)
+
+
+def _without_timing(resource: Resource) -> Resource:
+    """What it is when it runs: without times, and without what is done when it fails."""
+    if isinstance(resource, AdoptableSection):
+        resource = msgspec.structs.replace(resource, managed=True)
+    if isinstance(resource, CommandResource | OcfResource):
+        resource = msgspec.structs.replace(resource, interval=1.0, deadline=1.0)
+    return msgspec.structs.replace(
+        resource,
+        checks=[_check(check) for check in resource.checks],
+        recovery=LocalRecovery(),
+        after=[],
+        start_timeout=1.0,
+        stop_timeout=1.0,
+    )
+
+
+def _check(check: Check) -> Check:
+    if isinstance(check, ProcessCheck):
+        return check
+    return msgspec.structs.replace(check, interval=1.0, deadline=1.0, failures=1)

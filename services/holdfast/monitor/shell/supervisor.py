@@ -1,0 +1,118 @@
+"""Runs the probes: the host's from start to end, a resource's as long as it runs here.
+
+A probe that raises is reported as `unknown`, and is run again after a growing delay.
+"""
+
+import asyncio
+import logging
+from collections.abc import Callable, Iterable
+
+from holdfast import clock
+from holdfast.errors import HoldfastError
+from holdfast.events.fields import Health
+from holdfast.monitor.shell.probes import Probe, Report
+from holdfast.wire import WatchedResource
+
+FIRST_BACKOFF = 1.0
+MAX_BACKOFF = 60.0
+"""Seconds. A probe that ran longer than this before it failed begins again with the first."""
+_log = logging.getLogger("holdfast.monitor")
+Key = tuple[str, str]
+STOP_TIMEOUT = 2.0
+
+
+async def supervise(probe: Probe, report: Report) -> None:
+    """Run a probe until it has nothing left to see. Never raises for what the probe does."""
+    backoff = FIRST_BACKOFF
+    while True:
+        started = clock.monotonic()
+        try:
+            await probe.run(report)
+            return
+        except HoldfastError as error:
+            _log.warning("probe %s cannot run: %s", _name(probe), error)
+            reason = f"{error.place}: {error.problem}; cure: {error.cure}"
+        except Exception as error:
+            _log.exception("probe %s failed", _name(probe))
+            reason = f"the probe failed: {error!r}"
+        report(probe.subject.seen(Health.UNKNOWN, reason))
+        if clock.monotonic() - started > MAX_BACKOFF:
+            backoff = FIRST_BACKOFF
+        await asyncio.sleep(backoff)
+        backoff = min(backoff * 2, MAX_BACKOFF)
+
+
+def _name(probe: Probe) -> str:
+    return f"{probe.subject.probe} of {probe.subject.entity}"
+
+
+class Supervisor:
+    """Starts and stops probes. `make_probes` makes the probes of one resource."""
+
+    def __init__(
+        self,
+        report: Report,
+        make_probes: Callable[[WatchedResource], list[Probe]],
+        ended: Callable[[WatchedResource, WatchedResource | None], None],
+        on_fault: Callable[[BaseException], None],
+    ) -> None:
+        """`ended` is called with a resource no longer observed, and its new instance, if any.
+
+        `on_fault` is called with a defect of the monitor itself: it can no longer be relied on.
+        """
+        self._report = report
+        self._make_probes = make_probes
+        self._ended = ended
+        self._on_fault = on_fault
+        self._tasks: set[asyncio.Task[None]] = set()
+        self._watched: dict[Key, tuple[WatchedResource, list[asyncio.Task[None]]]] = {}
+
+    def start(self, probes: Iterable[Probe]) -> list[asyncio.Task[None]]:
+        """Run probes, each in a supervised task."""
+        tasks = [
+            asyncio.create_task(supervise(probe, self._report), name=probe.subject.probe)
+            for probe in probes
+        ]
+        for task in tasks:
+            self._tasks.add(task)
+            task.add_done_callback(self._finished)
+        return tasks
+
+    def _finished(self, task: asyncio.Task[None]) -> None:
+        self._tasks.discard(task)
+        if not task.cancelled() and (error := task.exception()) is not None:
+            self._on_fault(error)
+
+    def watch(self, resources: Iterable[WatchedResource]) -> None:
+        """Make the observed set this one: a new instance gets new probes, the rest go on."""
+        wanted = {(resource.group, resource.resource): resource for resource in resources}
+        for key, (old, tasks) in list(self._watched.items()):
+            new = wanted.get(key)
+            if new != old:
+                for task in tasks:
+                    task.cancel()
+                del self._watched[key]
+                self._ended(old, new)
+        for key, resource in wanted.items():
+            if key not in self._watched:
+                self._watched[key] = (resource, self.start(self._make_probes(resource)))
+
+    def observes(self, resources: Iterable[WatchedResource]) -> bool:
+        """Whether probes observe each of these instances already."""
+        known = [watched for watched, _ in self._watched.values()]
+        return all(resource in known for resource in resources)
+
+    def replace_probes(self, wanted: Callable[[WatchedResource], bool]) -> None:
+        """New probes for those of the observed resources; what they saw so far still counts."""
+        for key, (resource, tasks) in self._watched.items():
+            if wanted(resource):
+                for task in tasks:
+                    task.cancel()
+                self._watched[key] = (resource, self.start(self._make_probes(resource)))
+
+    async def stop(self) -> None:
+        """Stop all, within STOP_TIMEOUT."""
+        for task in self._tasks:
+            task.cancel()
+        if self._tasks:
+            await asyncio.wait(self._tasks, timeout=STOP_TIMEOUT)

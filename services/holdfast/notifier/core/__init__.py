@@ -1,0 +1,1 @@
+"""The pure part of the notifier: which events are notified, and in which order."""

@@ -1,0 +1,156 @@
+"""Selects the events that are notified, and gives their text and their delay between attempts."""
+
+from collections.abc import Iterable
+
+import msgspec
+
+from holdfast.errors import HoldfastError
+from holdfast.events import Envelope, EventData, Health, Layer, event_name, event_types
+from holdfast.events.audit import read
+from holdfast.events.fields import (
+    CERTIFICATES_PROBE,
+    CHECK_PROBES,
+    PATH_PROBE,
+    READINESS_PROBE,
+    REDUNDANCY_PROBE,
+)
+from holdfast.events.health import HealthSignal
+from holdfast.events.ownership import FenceFinished
+from holdfast.events.sentences import describe
+from holdfast.events.severity import command, severity
+from holdfast.events.standings import GroupState
+
+NOTABLE = frozenset(
+    {
+        "incident_opened",
+        "incident_resolved",
+        "node_suspected",
+        "node_cleared",
+        "decision_made",
+        "decision_refused",
+        "move_completed",
+        "move_failed",
+        "group_held",
+        "quarantine_began",
+        "recovery_started",
+        "recovery_succeeded",
+        "recovery_exhausted",
+        "role_command_failed",
+        "lease_lost",
+        "leader_elected",
+        "volume_refused",
+        "volume_member_lost",
+        "volume_member_joined",
+        "volume_loss_accepted",
+        "volume_disk_failed",
+        "volume_data_path_ended",
+        "message_rejected",
+        "spool_set_aside",
+    }
+)
+"""What an operator wants to hear of without being asked, besides all that is critical, and
+`_serious`."""
+
+OWN = frozenset({"notification_sent", "notification_failed", "channel_state"})
+"""Never notified, whatever is configured: each notification would cause the next."""
+
+LONG_AWAY = 60
+"""Attempts after which a channel is asked less often: it was away for some ten minutes."""
+
+_BELOW = frozenset({Layer.HARDWARE, Layer.HYPERVISOR, Layer.STORAGE})
+_SERVICES = frozenset({"vote", "voters", "monitor"})
+"""A voter that is silent, a place that votes among others than its cluster file names, a node of
+which only the hands beat."""
+_SPACE = frozenset({"disk", "filesystem"})
+"""Probes that say `degraded` of a file system that is nearly full."""
+_NAMES = frozenset(event_name(cls) for cls in event_types().values())
+
+
+class UnknownEvents(HoldfastError):
+    """The configuration lists events that do not exist, or that cannot be notified."""
+
+
+class Line(msgspec.Struct, frozen=True, kw_only=True):
+    """A notification as one line of JSON. `id` is the event's: the same id is the same news."""
+
+    time: str
+    event: str
+    text: str
+    entity: str
+    incident: str
+    source: str
+    id: str
+    severity: str = "info"
+    command: str = ""
+    """What a person has to type; empty: nobody is needed."""
+
+
+def chosen(configured: Iterable[str]) -> frozenset[str] | None:
+    """The names to notify; None for the default. Raises UnknownEvents."""
+    names = frozenset(configured)
+    wrong = sorted(names - _NAMES | names & OWN)
+    if wrong:
+        raise UnknownEvents(
+            f"cannot be notified: {', '.join(wrong)}",
+            place="[notifications] events",
+            cure=f"use names of docs/events.md, but none of {', '.join(sorted(OWN))}",
+        )
+    return names or None
+
+
+def notable(data: EventData | None, names: frozenset[str] | None) -> bool:
+    """Whether people are told of this event. `names` comes from `chosen`."""
+    if data is None or event_name(data) in OWN:
+        return False
+    if names is not None:
+        return event_name(data) in names
+    if isinstance(data, GroupState):  # its incident, or a refusal, says the same
+        return False
+    return event_name(data) in NOTABLE or severity(data) == "critical" or _serious(data)
+
+
+def line(envelope: Envelope) -> Line:
+    """The notification in words."""
+    return Line(
+        time=envelope.time,
+        event=envelope.type.split(".")[1],
+        text=describe(envelope),
+        entity=envelope.subject,
+        incident=envelope.correlationid,
+        source=envelope.source,
+        id=envelope.id,
+        severity=envelope.severitytext or "info",
+        command=command(read(envelope)),
+    )
+
+
+def queue_of(envelope: Envelope) -> str:
+    """The event's queue: that of its group, or of whatever else it is about."""
+    kind, _, rest = envelope.subject.partition("/")
+    return f"group/{rest.split('/')[0]}" if kind in ("group", "resource") else envelope.subject
+
+
+def backoff(attempt: int) -> float:
+    """Seconds to wait after the given attempt failed, counted from 1."""
+    return float(min(10.0, 0.25 * 2**attempt)) if attempt < LONG_AWAY else 60.0
+
+
+def _serious(data: EventData) -> bool:
+    """Events that are notable for what they say."""
+    match data:
+        case HealthSignal():
+            if data.probe == REDUNDANCY_PROBE:
+                return True
+            if data.probe in _SPACE and data.state is Health.DEGRADED:
+                return True
+            if data.probe.startswith(PATH_PROBE):
+                return data.state is Health.DEGRADED
+            if data.probe.startswith(CHECK_PROBES):  # no restart follows that would be notified
+                return data.state is Health.UNKNOWN
+            if data.probe in (CERTIFICATES_PROBE, READINESS_PROBE):
+                return data.state in (Health.DEGRADED, Health.FAILED)
+            return data.state is Health.FAILED and (data.layer in _BELOW or data.probe in _SERVICES)
+        case FenceFinished():
+            return data.outcome in ("failed", "timeout")
+        case _:
+            return False
