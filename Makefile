@@ -1,6 +1,7 @@
 # Everything runs in a virtual environment of its own, with the versions of constraints.txt: what is
-# installed is what was tested. PYTHON may name any Python >= 3.11.
-PYTHON ?= python3
+# installed is what was tested. PYTHON may name any Python >= 3.11. The default is the distribution's
+# own, which hosts run too and which is built with optimisations; else the first on the path.
+PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, tomllib; print("/usr/bin/python3")' 2>/dev/null || echo python3)
 VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import gc
 import logging
 import os
 import signal
@@ -183,6 +184,7 @@ def run(service: str, main: Main, *, before_bus: bool = False, on_hosts: bool = 
     `on_hosts`: it has nothing to do on a witness.
     A cluster file that cannot be used counts only if there never was one that could.
     """
+    gc.freeze()  # what was imported stays, so no collection needs to scan it
     settings = arguments(service)
     log_to_stderr(settings)
     try:
