@@ -10,8 +10,7 @@ from holdfast.kinds.ocf import section
 from holdfast.kinds.ocf.section import OcfResource
 from holdfast.kinds.volume.kind import VolumeKind
 from holdfast.kinds.volume.section import VolumeResource
-from holdfast.recovery import residue
-from holdfast.recovery.kinds import confirmed
+from holdfast.recovery.shell.groups import footprints, wrappers
 from tests.support.loop_device import loop_device
 from tests.support.mounting import cleared, need_mounts
 from tests.support.network_namespace import neighbours
@@ -103,7 +102,7 @@ async def test_an_address_that_an_agent_leaves_is_removed(agent, lan, by, tmp_pa
 
 
 async def test_a_lazy_unmount_is_no_stop_while_a_file_is_open(agent, disk, tmp_path, monkeypatch):
-    monkeypatch.setattr(confirmed, "RELEASED_WITHIN", 0.0)
+    monkeypatch.setattr(wrappers, "RELEASED_WITHIN", 0.0)
     data = tmp_path / "data"
     config = agent(
         "Filesystem", f"mount {disk} {data}", f"umount -l {data}; true", directory=str(data)
@@ -137,8 +136,10 @@ async def test_a_volumes_device_is_left_while_it_is_mounted_or_open_for_writing(
     )
     footprint = await volume.footprint(ResourceState())
     with open(disk, "rb"):  # noqa: ASYNC230
-        assert residue.left(footprint) == ""
+        assert footprints.leftover(footprint) == ""
     with open(disk, "wb"):  # noqa: ASYNC230
-        assert f"pid {os.getpid()} still has {disk} open for writing" in residue.left(footprint)
+        assert f"pid {os.getpid()} still has {disk} open for writing" in footprints.leftover(
+            footprint
+        )
     run("mount", disk, tmp_path / "data")
-    assert residue.left(footprint) == f"{disk} is still mounted at {tmp_path}/data"
+    assert footprints.leftover(footprint) == f"{disk} is still mounted at {tmp_path}/data"

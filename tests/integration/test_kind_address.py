@@ -19,11 +19,11 @@ from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.address.watch import make
 from holdfast.kinds.base import ActionFailed, ResourceState, RunAction, Trial, Unable
 from holdfast.local.stopping import end
-from holdfast.recovery.returns import Returns
+from holdfast.recovery.service import Reconnections
 from tests.support.buses import MakeBus
-from tests.support.hands_host import PATIENCE, host
 from tests.support.nats import NatsServer
 from tests.support.network_namespace import neighbours, present
+from tests.support.recovery_host import PATIENCE, host
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root for a network of its own")
@@ -118,7 +118,7 @@ async def test_the_neighbours_learn_where_it_is_now(other, when, monkeypatch) ->
     """The other machine has talked to it elsewhere: an old entry in its table."""
     monkeypatch.setattr("holdfast.kinds.address.maintainer.ANNOUNCE_AT", (600.0,))
     service = kind()
-    returns = Returns(1.5, service.announce)
+    returns = Reconnections(1.5, service.announce)
     returns.voted("witness", 10.0)
     async with AsyncIPRoute(netns=other) as there:
         if when != "it starts":

@@ -22,10 +22,10 @@ from holdfast.local import mounts
 from holdfast.local.stopping import end
 from tests.support.buses import MakeBus
 from tests.support.data_path import DataPath, running
-from tests.support.hands_host import Host, host
 from tests.support.loop_device import loop_device
 from tests.support.mounting import Mounted, cleared, need_mounts
 from tests.support.nats import NatsServer
+from tests.support.recovery_host import Host, host
 from tests.support.waiting import until
 from tests.volumes.tools import run
 

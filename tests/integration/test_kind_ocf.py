@@ -14,8 +14,8 @@ from holdfast.kinds.ocf.metadata import describe, parse
 from holdfast.kinds.ocf.section import ROOT, OcfResource
 from holdfast.local.environment import of_resource
 from tests.support.buses import MakeBus
-from tests.support.hands_host import host
 from tests.support.nats import NatsServer
+from tests.support.recovery_host import host
 
 DUMMY = ROOT / "resource.d/heartbeat/Dummy"
 installed = pytest.mark.skipif(not DUMMY.exists(), reason="needs the package resource-agents")

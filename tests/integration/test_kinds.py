@@ -8,9 +8,9 @@ import pytest
 from holdfast.bus import subjects
 from holdfast.wire import PreflightReply, PreflightRequest
 from tests.support.buses import MakeBus
-from tests.support.hands_host import BOOT, PATIENCE, Host, host
 from tests.support.kind_parts import PARTS, Part
 from tests.support.nats import NatsServer
+from tests.support.recovery_host import BOOT, PATIENCE, Host, host
 from tests.support.waiting import until
 
 GROUP = """

@@ -25,8 +25,8 @@ from holdfast.events.hands import (
 from holdfast.events.health import HealthSignal
 from holdfast.timing import PROFILES
 from tests.support.buses import MakeBus
-from tests.support.hands_host import BOOT, PATIENCE, PROFILE, Host, host, workloads
 from tests.support.nats import NatsServer, free_ports
+from tests.support.recovery_host import BOOT, PATIENCE, PROFILE, Host, host, workloads
 from tests.support.waiting import gone, until
 
 SERVER = """

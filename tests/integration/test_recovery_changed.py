@@ -7,8 +7,8 @@ from pathlib import Path
 import pytest
 
 from tests.support.buses import MakeBus
-from tests.support.hands_host import BOOT, Host, host, workloads
 from tests.support.nats import NatsServer
+from tests.support.recovery_host import BOOT, Host, host, workloads
 
 GROUP = """
 [groups.web]

@@ -11,9 +11,9 @@ import pytest
 from holdfast import clock
 from holdfast.timing import PROFILES
 from tests.support.buses import MakeBus
-from tests.support.hands_host import PATIENCE, PROFILE, Host, host
-from tests.support.hands_hung import hung_log, hung_program
 from tests.support.nats import NatsServer
+from tests.support.recovery_host import PATIENCE, PROFILE, Host, host
+from tests.support.recovery_hung import hung_log, hung_program
 from tests.support.waiting import gone, until
 
 PROGRAM = """

@@ -8,8 +8,8 @@ from holdfast.events.hands import GroupStopped, ResourceFailed, ResourceStarted,
 from holdfast.events.health import HealthSignal
 from holdfast.events.storage import VolumeActivated, VolumeReleased
 from tests.support.buses import MakeBus
-from tests.support.hands_host import PATIENCE, Host, host, kill_workloads
 from tests.support.nats import NatsServer
+from tests.support.recovery_host import PATIENCE, Host, host, kill_workloads
 from tests.support.waiting import until
 
 COMMAND = """

@@ -9,8 +9,8 @@ import pytest
 
 from holdfast.events.hands import RecoveryExhausted
 from tests.support.buses import MakeBus
-from tests.support.hands_host import PATIENCE, Host, host, workloads
 from tests.support.nats import NatsServer
+from tests.support.recovery_host import PATIENCE, Host, host, workloads
 from tests.support.waiting import until
 
 NODES = 'nodes = ["alpha", "beta"]'

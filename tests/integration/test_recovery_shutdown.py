@@ -12,8 +12,8 @@ from holdfast.bus.bus import Bus
 from holdfast.events.hands import GroupStopped, RecoveryStarted, ResourceStopped
 from holdfast.local import shutdown
 from tests.support.buses import MakeBus
-from tests.support.hands_host import BOOT, Host, host, workloads
 from tests.support.nats import NatsServer
+from tests.support.recovery_host import BOOT, Host, host, workloads
 from tests.support.waiting import until
 
 GROUPS = """

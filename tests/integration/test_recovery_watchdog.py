@@ -13,9 +13,9 @@ from holdfast.bus.bus import BusTimeout
 from holdfast.events import Health, decode_data
 from holdfast.events.health import HealthSignal
 from tests.support.buses import MakeBus
-from tests.support.hands_armed import answered, armed_start
-from tests.support.hands_host import BOOT, PATIENCE, host
 from tests.support.nats import NatsServer
+from tests.support.recovery_armed import answered, armed_start
+from tests.support.recovery_host import BOOT, PATIENCE, host
 from tests.support.waiting import until
 
 GROUPS = """

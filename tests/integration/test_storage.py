@@ -17,8 +17,8 @@ from holdfast.storage_replication.drivers.directory import LOCK, DirectoryDriver
 from holdfast.storage_replication.epochs import Mark
 from holdfast.wire import Acknowledged, MonitorPulse, Pulse, VolumeOrder
 from tests.support.buses import MakeBus
-from tests.support.hands_host import BOOT, PATIENCE, Host
 from tests.support.nats import NatsServer
+from tests.support.recovery_host import BOOT, PATIENCE, Host
 from tests.support.waiting import until
 
 VOLUME = """

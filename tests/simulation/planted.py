@@ -24,10 +24,10 @@ from holdfast.failover_decider.moves import orders as sending
 from holdfast.failover_decider.rules import reboots, rules
 from holdfast.lease import holder, voter
 from holdfast.overrides import Overrides
-from holdfast.recovery import core as hands_core
-from holdfast.recovery import orders as receiving
-from holdfast.recovery import resume, watchdog, work
-from holdfast.recovery.messages import Resumed
+from holdfast.recovery.core import decide as hands_core
+from holdfast.recovery.core import orders, results, resume
+from holdfast.recovery.core.messages import Resumed
+from holdfast.recovery.shell.lease import watchdog
 from holdfast.structs import replace
 from holdfast.wire import LeaseExpired
 from tests.simulation.simulator import deadman, store
@@ -235,7 +235,7 @@ def predecessors_order_repeated_unseen() -> Any:
 
 
 def _receiving_without(*checks: str) -> Any:
-    real = receiving._refusal
+    real = orders._refusal
 
     def refusal(turn: Any, received: Any) -> Any:
         order, known = received.order, turn.state
@@ -248,7 +248,7 @@ def _receiving_without(*checks: str) -> Any:
         seen = replace(received, order=msgspec.structs.replace(order, **fine))
         return real(turn, replace(seen, act_until=1e9) if "act_until" in checks else seen)
 
-    return patch.object(receiving, "_refusal", refusal)
+    return patch.object(orders, "_refusal", refusal)
 
 
 def hands_do_not_stop_with_the_lease() -> Any:
@@ -279,14 +279,14 @@ def adopts_after_the_lease_ended() -> Any:
 
 def failed_stop_at_hands_counts_as_stopped() -> Any:
     """The hands take a stop that did not work for one that did."""
-    real = work.action_done
+    real = results.action_done
 
     def done(turn: Any, ended: Any) -> None:
         known = turn.state.work
         stop = known is not None and known.steps and known.steps[0].verb == "stop"
         real(turn, replace(ended, ok=True) if stop else ended)
 
-    return patch.object(work, "action_done", done)
+    return patch.object(results, "action_done", done)
 
 
 def journal_written_after_the_deed() -> Any:
@@ -303,7 +303,7 @@ def journal_written_after_the_deed() -> Any:
 def repeated_order_acts_again() -> Any:
     """A repetition of an order is taken for a new one."""
     return _both(
-        patch.object(receiving, "_same", lambda *_: False),
+        patch.object(orders, "_same", lambda *_: False),
         _receiving_without("epoch"),
     )
 

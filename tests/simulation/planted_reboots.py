@@ -10,7 +10,7 @@ from holdfast.failover_decider.liveness import leaving
 from holdfast.failover_decider.moves import ordering_phase
 from holdfast.failover_decider.rules import leaving as rules
 from holdfast.failover_decider.rules import rules as of_owners
-from holdfast.recovery import orders
+from holdfast.recovery.core import orders
 from tests.simulation.planted import Bug
 
 

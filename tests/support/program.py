@@ -8,9 +8,9 @@ from pathlib import Path
 from holdfast import clock, ids
 from holdfast.config.model import ProcessResource
 from holdfast.kinds.process.kind import ProcessKind
-from holdfast.recovery.following import Follower
-from holdfast.recovery.messages import RunAction
-from holdfast.recovery.state import ResourceState
+from holdfast.recovery.core.messages import RunAction
+from holdfast.recovery.core.state import ResourceState
+from holdfast.recovery.shell.ancestry import AncestryTracker
 from holdfast.workloads.deadman import DeadMan
 from tests.support.waiting import until
 
@@ -30,7 +30,7 @@ class Resource:
         self.folder = folder
         self.dead_man = DeadMan()
         self.dead_man.arm(clock.monotonic() + 3600.0)
-        self.follower = Follower(self.dead_man, folder)
+        self.follower = AncestryTracker(self.dead_man, folder)
         command = ["/bin/sh", "-c", script.format(folder=folder)]
         self.kind = ProcessKind(
             ProcessResource(command=command),

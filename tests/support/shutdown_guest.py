@@ -10,8 +10,8 @@ from pathlib import Path
 
 from holdfast import clock
 from holdfast.bus.bus import Bus
-from tests.support.hands_host import PATIENCE
 from tests.support.nats import NatsServer, free_ports
+from tests.support.recovery_host import PATIENCE
 from tests.support.systemd_guest import FOLDER, Unit, say, systemctl
 from tests.support.waiting import until
 

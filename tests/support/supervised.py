@@ -6,9 +6,9 @@ from holdfast import clock, ids
 from holdfast.kinds import registry
 from holdfast.kinds.base import ResourceState, RunAction
 from holdfast.kinds.site import Site
-from holdfast.recovery.journal import Journal
-from holdfast.recovery.kinds.confirmed import ConfirmedKind
-from holdfast.recovery.tracker import Tracker
+from holdfast.recovery.shell.groups.footprints import FootprintTracker
+from holdfast.recovery.shell.groups.wrappers import ConfirmedKind
+from holdfast.recovery.shell.journal import Journal
 from holdfast.structs import replace
 from holdfast.workloads.deadman import DeadMan
 
@@ -27,7 +27,9 @@ class Supervised:
         self.log = journal.logs / "web.server.log"
         site = Site("alpha", "boot", self.log, self._dead_man, lambda _: None, None, self._volumes)
         self.inner = registry.make(self._config, site)
-        self.tracker = Tracker(self.inner, self._config.claims(), journal, "web.server", "boot")
+        self.tracker = FootprintTracker(
+            self.inner, self._config.claims(), journal, "web.server", "boot"
+        )
         self.kind = ConfirmedKind(self.inner, self.tracker, self._dead_man, "web/server")
 
     def _action(self, verb, timeout):

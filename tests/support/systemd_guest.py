@@ -14,8 +14,8 @@ import sys
 from pathlib import Path
 
 from holdfast.bus.bus import Bus
-from tests.support.hands_host import BOOT, PATIENCE, Host
 from tests.support.nats import NatsServer, free_ports
+from tests.support.recovery_host import BOOT, PATIENCE, Host
 from tests.support.waiting import until
 
 UNITS = Path(__file__).parents[2] / "docs/examples/systemd"

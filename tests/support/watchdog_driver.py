@@ -10,7 +10,7 @@ import struct
 import sys
 
 from holdfast.clock import monotonic
-from holdfast.recovery.watchdog_device import (
+from holdfast.recovery.shell.lease.watchdog_device import (
     CAN_CLOSE,
     CAN_SET_TIMEOUT,
     GET_SUPPORT,

@@ -16,9 +16,9 @@ from holdfast.clock import monotonic
 from holdfast.config.check import longest_watchdog
 from holdfast.config.load import load
 from holdfast.wire import WatchdogReport
-from tests.support.hands_armed import answered, armed_start
-from tests.support.hands_host import PATIENCE, Host, host
 from tests.support.nats import NatsServer, free_ports
+from tests.support.recovery_armed import answered, armed_start
+from tests.support.recovery_host import PATIENCE, Host, host
 from tests.support.waiting import until
 
 FOLDER = Path("/run/alpha")

@@ -1,9 +1,9 @@
-"""`python -m holdfast.fence_host.watchdog`: the watchdog of a simulated host, outside of it.
+"""`python -m holdfast.fence_host.watchdog`: the watchdog of a simulated host, outside that host.
 
 It stands in for a hardware watchdog: armed and not petted in time, it kills every process of the
-boot that armed it. It speaks the words of recovery/watchdog_device.py on a socket: `T<seconds>`
-arms, `K` pets, `V` disarms, each answered by `ok`. A client that goes away without `V` leaves it
-armed, and a later client may take it over.
+boot that armed it. Recovery's `SocketWatchdog` sends it commands on a socket: `T<seconds>` arms,
+`K` pets, `V` disarms, each answered by `ok`. A client that goes away without `V` leaves it armed,
+and a later client may take it over.
 """
 
 import argparse

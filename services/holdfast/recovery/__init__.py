@@ -1,1 +1,1 @@
-"""The hands of one node: start, stop and locally recover its groups, under the node's lease."""
+"""The recovery service: starts, stops and restarts one node's groups, under the node's lease."""

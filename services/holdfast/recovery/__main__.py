@@ -1,6 +1,6 @@
 """`python -m holdfast.recovery`."""
 
-from holdfast.recovery.hands import main
+from holdfast.recovery.service import main
 from holdfast.service import run
 
 run("recovery", main, before_bus=True, on_hosts=True)

@@ -23,7 +23,7 @@ from holdfast.structs import replace
 from tests.integration import test_kinds as conformance
 from tests.lab.ear import PORT
 from tests.lab.vm import guest
-from tests.support import hands_host
+from tests.support import recovery_host
 from tests.support.kind_parts import Deception, Part, forgotten
 from tests.support.waiting import gone, until
 
@@ -149,7 +149,7 @@ def kind():
 
 @pytest.fixture
 def part(vm, monkeypatch):
-    for module in hands_host, conformance:
+    for module in recovery_host, conformance:
         monkeypatch.setattr(module, "PATIENCE", 2 * WITHIN)
 
     def lost():

@@ -2,12 +2,12 @@
 
 from typing import TYPE_CHECKING
 
-from holdfast.recovery.messages import ActionDone, RunAction, Spawned
+from holdfast.recovery.core.messages import ActionDone, RunAction, Spawned
 from holdfast.structs import replace
 from tests.simulation.simulator.machine import Process
 
 if TYPE_CHECKING:
-    from tests.simulation.simulator.hands import Actor, HandsService
+    from tests.simulation.simulator.recovery import Actor, HandsService
 
 KILL_GRACE = 3.0
 LOOKS_AGAIN = 10.0

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 from tests.simulation.simulator.machine import Process
 
 if TYPE_CHECKING:
-    from tests.simulation.simulator.hands import HandsService
+    from tests.simulation.simulator.recovery import HandsService
 
 LATEST = 0.02
 AGAIN = 0.1

@@ -28,10 +28,10 @@ from holdfast.failover_decider.messages import (
 )
 from holdfast.lease import LEADER_LEASE, Answer, node_lease
 from holdfast.ownership import OwnershipRecord, Phase
-from holdfast.recovery import core as hands_core
-from holdfast.recovery.messages import Effect as HandsEffect
-from holdfast.recovery.messages import Input as HandsInput
-from holdfast.recovery.messages import OrderReceived, Refuse, Reply, RunAction, SignalHeard
+from holdfast.recovery.core import decide
+from holdfast.recovery.core.messages import Effect as HandsEffect
+from holdfast.recovery.core.messages import Input as HandsInput
+from holdfast.recovery.core.messages import OrderReceived, Refuse, Reply, RunAction, SignalHeard
 from holdfast.wire import Claim, Release, Renew
 from tests.simulation.simulator.machine import Process
 from tests.simulation.simulator.outlive import Workloads
@@ -42,7 +42,7 @@ from tests.simulation.simulator.violation import Violation
 
 if TYPE_CHECKING:
     from tests.simulation.simulator.decider import DeciderService
-    from tests.simulation.simulator.hands import Actor, HandsService
+    from tests.simulation.simulator.recovery import Actor, HandsService
     from tests.simulation.simulator.world import World
 
 REPEAT = 0.02
@@ -310,7 +310,7 @@ class Invariants:
                 raise Violation("I2", f"{place.name} obeys an order of a past epoch: {order}")
         if isinstance(event, OrderReceived | SignalHeard) and self._world.chance.random() < 0.2:
             now = hands.clock()
-            again, more = hands_core.decide(actor.plan, state, event, now, self._world.mint)
+            again, more = decide.decide(actor.plan, state, event, now, self._world.mint)
             if again != state or any(not isinstance(e, Reply | Refuse) for e in more):
                 raise Violation("I8", f"{type(event).__name__} at {place.name} repeated: {more}")
 

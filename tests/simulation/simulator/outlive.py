@@ -7,7 +7,7 @@ process is not judged but given: processes are the machine's, whatever becomes o
 from typing import TYPE_CHECKING
 
 from holdfast.ownership import OwnershipRecord
-from holdfast.recovery.messages import (
+from holdfast.recovery.core.messages import (
     ActionDone,
     Input,
     LeaseEnded,
@@ -16,11 +16,11 @@ from holdfast.recovery.messages import (
     RunAction,
     SignalHeard,
 )
-from holdfast.recovery.state import Work
+from holdfast.recovery.core.state import Work
 from tests.simulation.simulator.violation import Violation
 
 if TYPE_CHECKING:
-    from tests.simulation.simulator.hands import Actor, HandsService
+    from tests.simulation.simulator.recovery import Actor, HandsService
     from tests.simulation.simulator.world import World
 
 ORDERED = ("start", "stop")

@@ -27,7 +27,6 @@ from holdfast.timing import PROFILES, Timing
 from tests.simulation.simulator.decider import DeciderService
 from tests.simulation.simulator.engine import Engine
 from tests.simulation.simulator.fences import Fences
-from tests.simulation.simulator.hands import HandsService
 from tests.simulation.simulator.invariants import Invariants
 from tests.simulation.simulator.machine import Machine, MonitorService
 from tests.simulation.simulator.network import Network
@@ -35,6 +34,7 @@ from tests.simulation.simulator.people.programs import Programs, has_programs, w
 from tests.simulation.simulator.people.voters import with_next_voters
 from tests.simulation.simulator.places import Place, Service
 from tests.simulation.simulator.policies import has_policies, with_policies
+from tests.simulation.simulator.recovery import HandsService
 from tests.simulation.simulator.storage.drawn import with_volumes
 from tests.simulation.simulator.storage.service import StorageService
 from tests.simulation.simulator.storage.volumes import Volumes

@@ -20,7 +20,7 @@ from holdfast.kinds.section import TcpCheck
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.wire.surveys import Surveyed
 from tests.support.documents import DOCS
-from tests.support.hands_world import World, plan_of, resource
+from tests.support.recovery_world import World, plan_of, resource
 
 FILE = (DOCS / "examples/web.toml").read_bytes()
 CLUSTER = as_new(FILE).cluster

@@ -7,7 +7,7 @@ import pytest
 from holdfast.events.ownership import DecisionRefused, FenceStarted
 from holdfast.failover_decider.liveness.patience import BOOT_WITHIN
 from holdfast.ownership import Phase
-from holdfast.recovery.booting import awaited
+from holdfast.recovery.shell.lifecycle import awaited_units
 from holdfast.structs import replace
 from holdfast.wire import Begun
 from tests.support.decider_world import World, cluster
@@ -182,4 +182,4 @@ def test_recovery_waits_only_for_starts_of_units_that_it_is_ordered_after() -> N
         "83 docker.service restart running\n84 libvirtd.service stop running\nNo jobs running."
     )
     after = "libvirtd.service remote-fs.target docker.service dbus.service"
-    assert awaited(after, jobs) == ["docker.service", "remote-fs.target"]
+    assert awaited_units(after, jobs) == ["docker.service", "remote-fs.target"]

@@ -21,9 +21,9 @@ from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.volume.attaching import device, file
 from holdfast.monitor.core.observation import Observation, Subject
 from holdfast.monitor.shell.probes import resource_checks
-from holdfast.recovery import ability, inspection
-from holdfast.recovery.plan import GroupPlan
-from holdfast.recovery.state import GroupState, blank
+from holdfast.recovery.core.plan import GroupPlan
+from holdfast.recovery.core.state import GroupState, blank
+from holdfast.recovery.shell.readiness import ability, inspection
 from holdfast.structs import replace
 
 

@@ -12,7 +12,7 @@ from holdfast import ids
 from holdfast.config.model import CommandResource
 from holdfast.local import cgroup
 from holdfast.local.cgroup import Cgroup
-from holdfast.recovery.state import ResourceState
+from holdfast.recovery.core.state import ResourceState
 from holdfast.workloads import processes
 from holdfast.workloads.processes import Workload
 from tests.support.program import Resource, open_folder

@@ -17,10 +17,10 @@ from holdfast.local.stopping import end
 from holdfast.monitor.core import signals
 from holdfast.monitor.core.observation import Subject
 from holdfast.monitor.shell.probes import resource_probes
-from holdfast.recovery import executor as executing
-from holdfast.recovery.executor import Executor
-from holdfast.recovery.plan import GroupPlan
-from holdfast.recovery.second_look import SecondLook
+from holdfast.recovery.core.plan import GroupPlan
+from holdfast.recovery.shell.groups import executor as executing
+from holdfast.recovery.shell.groups.executor import Executor
+from holdfast.recovery.shell.groups.recheck import Recheck
 from holdfast.structs import replace
 from holdfast.wire import SignalSummary, WatchedResource
 from holdfast.workloads.deadman import DeadMan
@@ -77,7 +77,7 @@ async def test_a_program_that_goes_into_the_background_while_it_starts_is_named(
 def looking(config):
     recorded = []
     plan = GroupPlan(group="web", node="alpha", boot="boot", resources={"it": config})
-    return SecondLook(plan, recorded.append), recorded
+    return Recheck(plan, recorded.append), recorded
 
 
 def failed(probe):

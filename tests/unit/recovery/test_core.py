@@ -15,16 +15,11 @@ from holdfast.events.hands import (
     ResourceStarted,
 )
 from holdfast.events.health import HealthSignal
-from holdfast.recovery.messages import (
-    ActionDone,
-    LeaseEnded,
-    OrderReceived,
-    Spawned,
-)
-from holdfast.recovery.resume import LEASE_PASSED
-from holdfast.recovery.state import GroupState
+from holdfast.recovery.core.messages import ActionDone, LeaseEnded, OrderReceived, Spawned
+from holdfast.recovery.core.resume import LEASE_PASSED
+from holdfast.recovery.core.state import GroupState
 from holdfast.wire import Order
-from tests.support.hands_world import World, plan_of, resource
+from tests.support.recovery_world import World, plan_of, resource
 
 LEASE_ENDED = LeaseEnded("lost", "lease-signal", "the lease runs out")
 

@@ -11,8 +11,8 @@ import pytest
 from holdfast.local import disk_reserve
 from holdfast.outbox.spool import SEGMENT_BYTES, SpoolFull
 from holdfast.outbox.spool_reader import open_spool
-from holdfast.recovery.journal import Journal
-from holdfast.recovery.state import ResourceState, blank
+from holdfast.recovery.core.state import ResourceState, blank
+from holdfast.recovery.shell.journal import Journal
 from holdfast.structs import replace
 from tests.unit.shared.test_spool import append
 

@@ -13,10 +13,10 @@ from holdfast.config.model import CommandResource, ProcessResource
 from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.command.kind import CommandKind
 from holdfast.kinds.process.kind import ProcessKind
-from holdfast.recovery.messages import RunAction, Spawned
-from holdfast.recovery.state import ResourceState, Verb
+from holdfast.recovery.core.messages import RunAction, Spawned
+from holdfast.recovery.core.state import ResourceState, Verb
 from holdfast.workloads.deadman import DeadMan
-from tests.support.hands_hung import hung_log, hung_program
+from tests.support.recovery_hung import hung_log, hung_program
 from tests.support.waiting import until
 
 LATER = 1.0

@@ -10,7 +10,7 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 
 from holdfast.lease import HolderState, VoterState, answer, node_lease
-from holdfast.recovery.tenure import Tenure
+from holdfast.recovery.shell.lease.holder import Tenure
 from holdfast.structs import replace
 from holdfast.timing import PROFILES, Timing
 from holdfast.wire import Claim, FencedOff, Vote

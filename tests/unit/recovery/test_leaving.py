@@ -3,9 +3,9 @@
 import pytest
 
 from holdfast.events.hands import GroupStopped, ResourceStopped
-from holdfast.recovery.messages import LeaseEnded, MachineEnds, OrderReceived
+from holdfast.recovery.core.messages import LeaseEnded, MachineEnds, OrderReceived
 from holdfast.wire import Order
-from tests.support.hands_world import World, plan_of, resource
+from tests.support.recovery_world import World, plan_of, resource
 
 DOWN = MachineEnds("down", "down", "the machine shuts down")
 LOST = LeaseEnded("lost", "lease-signal", "the lease runs out")

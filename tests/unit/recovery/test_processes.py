@@ -16,8 +16,8 @@ from holdfast.config.model import ProcessResource
 from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.process.kind import ProcessKind
 from holdfast.local.child_log import MAX_BYTES, last_line
-from holdfast.recovery.messages import RunAction, Spawned
-from holdfast.recovery.state import ResourceState
+from holdfast.recovery.core.messages import RunAction, Spawned
+from holdfast.recovery.core.state import ResourceState
 from holdfast.workloads import gate, launcher, processes
 from holdfast.workloads.deadman import DeadMan
 from holdfast.workloads.launcher import Launcher

@@ -9,25 +9,25 @@ from holdfast.config.model import HttpCheck, ProcessResource, TcpCheck
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.filesystem.section import FilesystemResource
-from holdfast.recovery import ability, inspection, readiness
-from holdfast.recovery.readiness_signals import ReadinessSignals
+from holdfast.recovery.shell.readiness import ability, inspection, poller
+from holdfast.recovery.shell.reporter import ReadinessSignals
 from tests.unit.recovery.test_ability import commanded, plan, script, stopped
 
 
 @pytest.fixture(autouse=True)
 def patient(monkeypatch):
     monkeypatch.setattr(inspection, "WITHIN", 60.0)
-    monkeypatch.setattr(readiness, "PATIENCE", 60.0)
+    monkeypatch.setattr(poller, "PATIENCE", 60.0)
 
 
 def passive(**resources):
     made = plan(**resources)
-    return readiness.Readiness(made, lambda: stopped(made), lambda: None)
+    return poller.Readiness(made, lambda: stopped(made), lambda: None)
 
 
 async def test_a_taken_port_is_found_within_a_day_and_its_cure_within_a_minute(monkeypatch):
     now, told = [0.0], []
-    monkeypatch.setattr(readiness.clock, "monotonic", lambda: now[0])
+    monkeypatch.setattr(poller.clock, "monotonic", lambda: now[0])
     signals = ReadinessSignals("alpha", told.append)
 
     async def after(seconds):
@@ -54,7 +54,7 @@ async def test_a_slow_look_takes_no_finding_back(tmp_path, monkeypatch):
     await node.refresh()
     script(tmp_path, "sleep 60")
     monkeypatch.setattr(ability, "WITHIN", 0.1)
-    monkeypatch.setattr(readiness, "PATIENCE", 0.1)
+    monkeypatch.setattr(poller, "PATIENCE", 0.1)
     assert "a program is missing" in (await node.glance()).unable
     assert "could not be checked" in (await node.inspect(idle=True)).obstacles[0]
 

@@ -2,8 +2,8 @@
 
 from holdfast.config.model import Resource
 from holdfast.events.hands import RecoveryExhausted
-from holdfast.recovery.plan import OVERTIME, with_retired
-from tests.support.hands_world import World, plan_of, resource
+from holdfast.recovery.core.plan import OVERTIME, with_retired
+from tests.support.recovery_world import World, plan_of, resource
 
 
 def starting(**resources: Resource) -> World:

@@ -8,9 +8,9 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from holdfast.recovery import role_answers
-from holdfast.recovery.role_answers import answer
-from holdfast.recovery.role_commands import RoleCommands
+from holdfast.recovery.shell import role_endpoint
+from holdfast.recovery.shell.role_endpoint import answer
+from holdfast.recovery.shell.roles import RoleCommands
 from tests.support.nats import free_ports
 from tests.support.waiting import until
 
@@ -51,7 +51,7 @@ def test_only_a_request_for_an_active_group_is_answered_with_200(request: bytes)
 async def test_it_answers_on_a_socket_and_hangs_for_nobody() -> None:
     (port,) = free_ports(1)
     serving = asyncio.create_task(
-        role_answers.serve(["127.0.0.1"], port, "one", lambda: STATES), name="serve"
+        role_endpoint.serve(["127.0.0.1"], port, "one", lambda: STATES), name="serve"
     )
 
     async def ask() -> bytes:

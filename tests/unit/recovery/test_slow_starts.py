@@ -7,7 +7,7 @@ import pytest
 
 from holdfast.config.model import CommandCheck, ProcessResource
 from holdfast.kinds.base import ResourceState, RunAction, Running, Stopped
-from holdfast.recovery.executor import Executor
+from holdfast.recovery.shell.groups.executor import Executor
 from tests.support.waiting import until
 
 

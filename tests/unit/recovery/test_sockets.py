@@ -9,9 +9,9 @@ import pytest
 from holdfast.kinds.command.section import CommandResource
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.filesystem.task import SOCKET
-from holdfast.recovery import build
-from holdfast.recovery.journal import Journal
-from tests.support.hands_world import plan_of
+from holdfast.recovery.shell.groups import builder as build
+from holdfast.recovery.shell.journal import Journal
+from tests.support.recovery_world import plan_of
 
 
 async def test_a_new_volumes_socket_is_known(

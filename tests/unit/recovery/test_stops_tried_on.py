@@ -3,8 +3,8 @@
 import pytest
 
 from holdfast.events.hands import ResourceFailed
-from holdfast.recovery.messages import ActionDone, LeaseEnded, LookAgain
-from tests.support.hands_world import World, plan_of, resource
+from holdfast.recovery.core.messages import ActionDone, LeaseEnded, LookAgain
+from tests.support.recovery_world import World, plan_of, resource
 
 LEASE_ENDED = LeaseEnded("lost", "lease-signal", "the lease runs out")
 

@@ -5,10 +5,10 @@ import pytest
 from holdfast.events.fields import Health, Layer
 from holdfast.kinds.container import models
 from holdfast.kinds.container.watch import judge
-from holdfast.recovery.messages import LeaseEnded
-from holdfast.recovery.suspended import TOLD_WITHIN, Suspended
+from holdfast.recovery.core.messages import LeaseEnded
+from holdfast.recovery.shell.maintenance import TOLD_WITHIN, Maintenance
 from holdfast.wire import SignalSummary, Suspend
-from tests.support.hands_world import World, plan_of, resource
+from tests.support.recovery_world import World, plan_of, resource
 
 
 @pytest.fixture
@@ -105,7 +105,7 @@ def about_work(until: float | None, not_after: float) -> Suspend:
 
 
 def test_while_the_network_is_worked_on_only_a_program_that_ended_counts() -> None:
-    suspended = Suspended("alpha", "boot-1", 100.0)
+    suspended = Maintenance("alpha", "boot-1", 100.0)
     suspended.hear(about_work(400.0, 140.0), 110.0)
     sick, exited = (
         judge([models.Container(id="c", state=state)], 1)[1]
@@ -119,13 +119,13 @@ def test_while_the_network_is_worked_on_only_a_program_that_ended_counts() -> No
     for one in failed("process"), failed("systemd"), failed("container", exited):
         assert not suspended.leaves_alone("web", one, 399.0, 395.0)
     assert not suspended.leaves_alone("web", failed("address"), 401.0, 406.0), "it is over"
-    restarted = Suspended("alpha", "boot-1", 200.0)
+    restarted = Maintenance("alpha", "boot-1", 200.0)
     assert restarted.leaves_alone("web", failed("address"), 210.0, 395.0)
     assert not restarted.leaves_alone("web", failed("address"), 210.0, 215.0), "a lease as ever"
 
 
 def test_a_word_about_the_network_that_was_overtaken_does_not_end_the_work() -> None:
-    suspended = Suspended("alpha", "boot-1", 100.0)
+    suspended = Maintenance("alpha", "boot-1", 100.0)
     suspended.hear(about_work(400.0, 140.0), 110.0)
     suspended.hear(about_work(0.0, 138.0), 111.0)  # of an earlier leader, held back
     assert suspended.work_until == 400.0
@@ -137,7 +137,7 @@ def test_a_word_about_the_network_that_was_overtaken_does_not_end_the_work() -> 
 
 def test_hands_that_have_just_started_listen_first() -> None:
     """What was told to those before them counts for a group on which somebody works."""
-    suspended = Suspended("alpha", "boot-1", 100.0)
+    suspended = Maintenance("alpha", "boot-1", 100.0)
     assert suspended.covers("web", 100.0 + TOLD_WITHIN / 2)
     assert not suspended.covers("web", 100.1 + TOLD_WITHIN)
     told = Suspend(node="alpha", boot="boot-1", groups=["web"], not_after=130.0)

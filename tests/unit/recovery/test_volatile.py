@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from holdfast.recovery import volatile
-from holdfast.recovery.journal import Journal, JournalError, StoredLease
-from holdfast.recovery.state import blank
+from holdfast.recovery.core.state import blank
+from holdfast.recovery.shell import journal
+from holdfast.recovery.shell.journal import Journal, JournalError, StoredLease
 from holdfast.structs import replace
 
 STATE = blank("web", ("server",))
@@ -15,7 +15,7 @@ STATE = blank("web", ("server",))
 @pytest.fixture(autouse=True)
 def memory(tmp_path: Path, monkeypatch: pytest.MonkeyPatch) -> Path:
     """A place of the test's own."""
-    monkeypatch.setattr(volatile, "RUN", tmp_path / "run")
+    monkeypatch.setattr(journal, "VOLATILE_ROOT", tmp_path / "run")
     return tmp_path / "run"
 
 

@@ -9,8 +9,8 @@ import pytest
 from holdfast.events import Draft, Health
 from holdfast.events.health import HealthSignal
 from holdfast.notifier.core.notifications import notable
-from holdfast.recovery.watchdog import JUST_BEFORE, NOT_FRESH, TRY_AGAIN, Watchdog
-from holdfast.recovery.watchdog_device import (
+from holdfast.recovery.shell.lease.watchdog import JUST_BEFORE, NOT_FRESH, TRY_AGAIN, Watchdog
+from holdfast.recovery.shell.lease.watchdog_device import (
     CAN_CLOSE,
     CAN_SET_TIMEOUT,
     GET_SUPPORT,
@@ -24,7 +24,7 @@ from holdfast.recovery.watchdog_device import (
     Unstoppable,
     WatchdogError,
 )
-from holdfast.recovery.watchdog_signals import WatchdogSignals
+from holdfast.recovery.shell.reporter import WatchdogSignals
 
 HEADER = Path("/usr/include/linux/watchdog.h")
 

@@ -9,15 +9,15 @@ from typing import TYPE_CHECKING, Any
 from holdfast.config.model import CommandResource
 from holdfast.kinds.base import ActionFailed, RunAction, Stopped, epoch_instance
 from holdfast.kinds.command.kind import CommandKind
-from holdfast.recovery.executor import Executor
-from holdfast.recovery.messages import ActionDone
+from holdfast.recovery.core.messages import ActionDone
+from holdfast.recovery.shell.groups.executor import Executor
 from holdfast.structs import replace
 from tests.simulation.simulator.machine import Process
 from tests.simulation.simulator.storage.loop import VirtualLoop
 
 if TYPE_CHECKING:
-    from tests.simulation.simulator.hands import Actor, HandsService
     from tests.simulation.simulator.people.programs import Programs
+    from tests.simulation.simulator.recovery import Actor, HandsService
 
 NO_LOG = Path("/nowhere")
 LOOKS_AGAIN = 0.25

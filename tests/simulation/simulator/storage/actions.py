@@ -5,8 +5,8 @@ from typing import TYPE_CHECKING, Any
 
 from holdfast.config.model import VolumeResource
 from holdfast.kinds.volume.kind import VolumeKind
-from holdfast.recovery.executor import Executor
-from holdfast.recovery.messages import ActionDone, RunAction
+from holdfast.recovery.core.messages import ActionDone, RunAction
+from holdfast.recovery.shell.groups.executor import Executor
 from holdfast.structs import replace
 from tests.simulation.simulator.actions import Action
 from tests.simulation.simulator.people.commands import CommandAction
@@ -14,7 +14,7 @@ from tests.simulation.simulator.storage.loop import VirtualLoop
 from tests.simulation.simulator.storage.service import LocalBus
 
 if TYPE_CHECKING:
-    from tests.simulation.simulator.hands import Actor, HandsService
+    from tests.simulation.simulator.recovery import Actor, HandsService
 
 
 class VolumeAction:

@@ -21,7 +21,7 @@ from tests.simulation.simulator.storage.service import MemberHere, StorageServic
 from tests.simulation.simulator.storage.wires import Wires
 
 if TYPE_CHECKING:
-    from tests.simulation.simulator.hands import HandsService
+    from tests.simulation.simulator.recovery import HandsService
     from tests.simulation.simulator.world import World
 
 CREATE_FIRST, CREATE_AGAIN = 2.5, 4.0

@@ -4,7 +4,7 @@ import pytest
 
 from holdfast.config.load import load
 from holdfast.config.problem import ConfigError
-from holdfast.recovery.plan import plans
+from holdfast.recovery.core.plan import plans
 from tests.unit.shared.config.test_volumes import GOOD
 
 BOTH = f"""{GOOD}

@@ -1,0 +1,116 @@
+"""The core of one group: `decide(plan, state, input, now, mint) -> (state, effects)`.
+
+A group has one job at a time, and runs one action of that job at a time. A higher epoch, a stop
+order or the end of the lease replaces the job. What runs is known from the resources' states,
+never from the job.
+"""
+
+from holdfast.events import Health, Layer
+from holdfast.events.fields import resource_entity
+from holdfast.ids import Mint
+from holdfast.recovery.core import jobs, orders, restart, results, resume
+from holdfast.recovery.core.messages import (
+    ActionDone,
+    Effect,
+    Input,
+    LeaseEnded,
+    LookAgain,
+    MachineEnds,
+    OrderReceived,
+    Resumed,
+    SignalHeard,
+    Spawned,
+    Tick,
+)
+from holdfast.recovery.core.plan import GroupPlan
+from holdfast.recovery.core.state import GroupState, Work
+from holdfast.recovery.core.step import Turn
+from holdfast.wire import SignalSummary
+
+RUNNING = ("active", "recovering")
+
+
+def decide(
+    plan: GroupPlan,
+    state: GroupState,
+    event: Input,
+    now: float,
+    mint: Mint,
+    suspended_until: float = 0.0,
+) -> tuple[GroupState, list[Effect]]:
+    """What one input leads to. Total: any input is allowed at any time. `now` is monotonic, and so
+    is the time until which maintenance keeps it from restarting what failed."""
+    turn = Turn(plan, state, now, mint, suspended_until)
+    match event:
+        case OrderReceived():
+            orders.receive(turn, event)
+        case SignalHeard():
+            _heed(turn, event)
+        case Spawned():
+            _spawned(turn, event)
+        case ActionDone():
+            results.action_done(turn, event)
+        case LeaseEnded() | MachineEnds():
+            _end_all(turn, event)
+        case Resumed():
+            resume.resume(turn, event)
+        case Tick():
+            jobs.go_on(turn)
+        case LookAgain():
+            jobs.look_again(turn)
+    return turn.finish()
+
+
+def failed_resource(plan: GroupPlan, state: GroupState, signal: SignalSummary) -> str | None:
+    """The resource that a signal would restart: it is ours, runs, and is not handled already."""
+    if state.phase != "active" or signal.state is not Health.FAILED:
+        return None
+    if signal.layer is not Layer.APPLICATION or signal.node != plan.node:
+        return None
+    for name, known in state.resources.items():
+        ours = signal.entity == resource_entity(plan.group, name)
+        running = bool(known.instance) and known.instance == signal.instance
+        if ours and running and known.handled != signal.event:
+            return name
+    return None
+
+
+def _heed(turn: Turn, heard: SignalHeard) -> None:
+    """A failed application is restarted here."""
+    signal = heard.signal
+    if (name := failed_resource(turn.plan, turn.state, signal)) is not None:
+        turn.set_resource(name, handled=signal.event)
+        since = min(signal.since, turn.now)
+        restart.recover(turn, name, signal.event, signal.incident, since, heard.ended)
+
+
+def _spawned(turn: Turn, event: Spawned) -> None:
+    """Note a new process while its start goes on, so that a stop, or a restart of us, finds it."""
+    if turn.state.resource(event.resource).token == event.token:
+        turn.set_resource(event.resource, instance=event.instance, pid=event.pid)
+
+
+def _end_all(turn: Turn, event: LeaseEnded | MachineEnds) -> None:
+    """Stop everything. Only an order with a higher epoch starts the group again."""
+    state = turn.state
+    stopping = state.work is not None and state.work.kind in ("stop", "lease", "confirm")
+    if stopping:
+        jobs.look_again(turn)
+        return
+    if state.work is None and state.all_stopped():
+        return
+    turn.set_order(done=True, error=event.reason, event=event.event, lease_ended=True)
+    turn.set(resumable=state.phase in RUNNING)
+    jobs.begin(
+        turn,
+        Work(
+            kind="lease",
+            steps=jobs.stop_steps(turn.plan.names),
+            root=event.event,
+            last=event.event,
+            incident=event.incident,
+            began=turn.now,
+            reason=event.reason,
+        ),
+        phase="stopping",
+    )

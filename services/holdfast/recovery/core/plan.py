@@ -1,0 +1,114 @@
+"""The configuration of one group on this node, in the form that the core needs."""
+
+from collections.abc import Mapping
+from dataclasses import dataclass, field
+from typing import Literal
+
+from holdfast.config import ordering
+from holdfast.config.model import ClusterFile, ProcessCheck, Resource, VolumeResource
+from holdfast.config.volume_check import devices
+from holdfast.config.volumes import DrbdVolume, NasVolume
+from holdfast.structs import replace
+
+OVERTIME = 6.0
+"""What a stop may take beyond its timeout: killing, and being sure."""
+
+
+@dataclass(frozen=True, slots=True)
+class GroupPlan:
+    """One group: its resources in starting order, each after those it names in `after`."""
+
+    group: str
+    node: str
+    boot: str
+    resources: dict[str, Resource]
+    retired: frozenset[str] = frozenset()
+    """Those of `resources` that the file has run here no more, and that may run here still: they
+    are stopped with the group, held by the lease, and never started."""
+    former: dict[str, Resource] = field(default_factory=dict)
+    """As what those of `resources` may run still that the file has otherwise by now, where that
+    is another way to stop them."""
+    disks: Mapping[str, str] = field(default_factory=dict)
+    """By name, volumes that every node has as a disk."""
+    shares_machine: bool = False
+    """The node has a loopback address: the others run on the same machine."""
+
+    @property
+    def startable(self) -> tuple[str, ...]:
+        """What a start of the group starts, in starting order."""
+        return tuple(name for name in self.resources if name not in self.retired)
+
+    @property
+    def names(self) -> tuple[str, ...]:
+        """Resources in starting order; stopping is the reverse."""
+        return tuple(self.resources)
+
+    def takes(self, action: Literal["start", "stop"]) -> float:
+        """Seconds that an order may take if all of it is slow; a start stops what is left first."""
+        stops = sum(config.stop_timeout + OVERTIME for config in self.resources.values())
+        if action == "stop":
+            return stops
+        started = [self.resources[name] for name in self.startable]
+        looks = sum(
+            check.deadline * check.failures
+            for config in started
+            for check in config.checks
+            if not isinstance(check, ProcessCheck)
+        )
+        return stops + sum(config.start_timeout for config in started) + looks
+
+    def with_dependents(self, resource: str) -> tuple[str, ...]:
+        """The resource and all that, directly or not, were started after it; starting order."""
+        return ordering.with_dependents(self.resources, resource)
+
+
+def plans(cluster: ClusterFile, node: str, boot: str) -> dict[str, GroupPlan]:
+    """The plan of every group that may run on `node`."""
+    disks = devices(cluster)
+    return {
+        name: GroupPlan(
+            group=name,
+            node=node,
+            boot=boot,
+            resources=_ordered({key: _timed(cluster, one) for key, one in group.resources.items()}),
+            disks=disks,
+            shares_machine=cluster.nodes[node].address.startswith(("127.", "localhost", "::1")),
+        )
+        for name, group in cluster.groups.items()
+        if node in group.nodes
+    }
+
+
+def with_retired(plan: GroupPlan, left: Mapping[str, Resource]) -> GroupPlan:
+    """The plan, and what may be left of an earlier one. `left` is in starting order."""
+    retired = {name: config for name, config in left.items() if name not in plan.resources}
+    return GroupPlan(
+        group=plan.group,
+        node=plan.node,
+        boot=plan.boot,
+        resources=_ordered({**retired, **plan.resources}),
+        retired=frozenset(retired),
+        former={
+            name: config
+            for name, config in left.items()
+            if name in plan.resources and config.ending() != plan.resources[name].ending()
+        },
+        disks=plan.disks,
+        shares_machine=plan.shares_machine,
+    )
+
+
+def _timed(cluster: ClusterFile, resource: Resource) -> Resource:
+    """A volume gets at least the time that its driver may need."""
+    volume = cluster.volumes.get(resource.volume) if isinstance(resource, VolumeResource) else None
+    if not isinstance(volume, DrbdVolume | NasVolume):
+        return resource
+    return replace(
+        resource,
+        start_timeout=max(resource.start_timeout, volume.takes),
+        stop_timeout=max(resource.stop_timeout, volume.takes),
+    )
+
+
+def _ordered(resources: dict[str, Resource]) -> dict[str, Resource]:
+    return {name: resources[name] for name in ordering.starting_order(resources)}

@@ -1,0 +1,152 @@
+"""Local recovery: restart a failed resource on this node, or escalate to the decider.
+
+Times are monotonic seconds. The names of the rules appear in the events that they cause.
+"""
+
+from dataclasses import dataclass
+
+from holdfast.config.model import LocalRecovery
+from holdfast.events.hands import RecoveryExhausted, RecoveryStarted
+from holdfast.recovery.core import jobs
+from holdfast.recovery.core.state import Phase, Work
+from holdfast.recovery.core.step import Turn
+
+RESTART = "restart_resource"
+DISABLED = "recovery_disabled"
+USED_UP = "attempts_used_up"
+STOP_FAILED = "stop_failed"
+TOO_SLOW = "start_too_slow"
+RETIRED = "the cluster file no longer runs it here, so it is not started again"
+
+
+@dataclass(frozen=True, slots=True)
+class Restart:
+    """Restart it, as attempt number `attempt` of the window, after `delay` seconds."""
+
+    rule: str
+    attempt: int
+    delay: float
+
+
+@dataclass(frozen=True, slots=True)
+class Escalate:
+    """Nothing more is to be done here: the decider must move the group."""
+
+    rule: str
+    reason: str
+
+
+def judge(policy: LocalRecovery, attempts: tuple[float, ...], now: float) -> Restart | Escalate:
+    """The first restart is immediate, each further one of the window waits longer."""
+    if policy.attempts == 0:
+        return Escalate(DISABLED, f"{DISABLED}: local recovery is off for this resource")
+    recent = len(within(policy, attempts, now))
+    if recent >= policy.attempts:
+        return Escalate(
+            USED_UP,
+            f"{USED_UP}: {recent} of {policy.attempts} restarts within {policy.window:g} s",
+        )
+    delay = policy.backoff * policy.backoff_factor ** (recent - 1) if recent else 0.0
+    return Restart(RESTART, recent + 1, min(delay, policy.window))
+
+
+def within(policy: LocalRecovery, attempts: tuple[float, ...], now: float) -> tuple[float, ...]:
+    """The attempts that still count: those of the last `window` seconds."""
+    return tuple(at for at in attempts if now - at < policy.window)
+
+
+def recover(
+    turn: Turn, resource: str, cause: str, incident: str, since: float, ended: str = ""
+) -> None:
+    """Restart a resource and what depends on it, or escalate. `since`: when it was seen to fail.
+
+    `ended`: how its process ended, if that is known.
+    """
+    work = Work(
+        kind="recover",
+        steps=(),
+        root=cause,
+        last=cause,
+        incident=incident,
+        began=since,
+        resource=resource,
+    )
+    renamed = _renamed(turn, resource)
+    if resource not in turn.plan.startable and not renamed:
+        escalate(turn, work, cause=cause, reason=f"retired: {RETIRED}", phase="failed")
+        return
+    rules = turn.plan.resources[resource].recovery
+    known = turn.state.resource(resource)
+    verdict = judge(rules, known.attempts, turn.now)
+    if isinstance(verdict, Escalate):
+        reason = f"{verdict.reason}; {ended}"[:1000] if ended else verdict.reason
+        escalate(turn, work, cause=cause, reason=reason, phase="failed")
+        return
+    attempts = (*within(rules, known.attempts, turn.now), turn.now)
+    turn.set_resource(resource, attempts=attempts)
+    started = turn.emit(
+        RecoveryStarted(
+            group=turn.plan.group,
+            resource=resource,
+            node=turn.plan.node,
+            epoch=turn.state.epoch,
+            rule=verdict.rule,
+            attempt=verdict.attempt,
+            attempts_allowed=rules.attempts,
+            delay=verdict.delay,
+            ended=ended,
+        ),
+        incident=incident,
+        cause=cause,
+        resource=resource,
+    )
+    touched = renamed or turn.plan.with_dependents(resource)
+    again = tuple(name for name in touched if name not in turn.plan.retired)
+    begun = Work(
+        kind="recover",
+        steps=jobs.stop_steps(touched) + jobs.start_steps(again),
+        root=started,
+        last=started,
+        incident=incident,
+        began=since,
+        not_before=turn.now + verdict.delay,
+        resource=resource,
+        attempt=verdict.attempt,
+        reason=f"{resource} failed; restart {verdict.attempt} of {rules.attempts}",
+    )
+    jobs.begin(turn, begun, phase="recovering")
+
+
+def _renamed(turn: Turn, resource: str) -> tuple[str, ...]:
+    """What to restart for a retired resource that a new one of its kind replaces; else nothing.
+
+    Nothing says which new name is whose. So all that is retired or changed stops before anything
+    new starts, and no program runs under two names.
+    """
+    plan = turn.plan
+    if resource not in plan.retired or turn.state.work is not None:
+        return ()
+    new = [name for name in plan.startable if turn.state.resource(name).state != "running"]
+    if not any(type(plan.resources[name]) is type(plan.resources[resource]) for name in new):
+        return ()
+    changed = (*plan.retired, *plan.former, *new)
+    touched = {one for name in changed for one in plan.with_dependents(name)}
+    return tuple(name for name in plan.names if name in touched)
+
+
+def escalate(turn: Turn, work: Work, *, cause: str, reason: str, phase: Phase) -> None:
+    event = turn.emit(
+        RecoveryExhausted(
+            group=turn.plan.group,
+            resource=work.resource,
+            node=turn.plan.node,
+            epoch=turn.state.epoch,
+            reason=reason,
+        ),
+        incident=work.incident,
+        cause=cause,
+        resource=work.resource,
+    )
+    jobs.settle(turn, phase, event=event, reason=reason)
+    turn.set(incident=work.incident)
+    turn.set_order(error=reason, event=event)

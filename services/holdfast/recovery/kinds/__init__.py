@@ -1,1 +1,0 @@
-"""What recovery wraps around a kind: the footprint, a changed section, `managed = false`."""

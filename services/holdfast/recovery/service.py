@@ -1,0 +1,349 @@
+"""The recovery service of one node: connects its groups, its lease and its pulse to the bus."""
+
+import asyncio
+import logging
+from collections.abc import Callable
+from typing import Literal
+
+from holdfast.bus import subjects
+from holdfast.checks import names
+from holdfast.clock import monotonic
+from holdfast.config.check import longest_watchdog
+from holdfast.errors import HoldfastError
+from holdfast.events import Draft, EventData, Health, Layer
+from holdfast.events.fields import node_entity
+from holdfast.events.hands import LeaseAcquired, LeaseLost
+from holdfast.events.health import HealthSignal
+from holdfast.ids import uuid7
+from holdfast.kinds.base import Host
+from holdfast.kinds.volume.served import sockets
+from holdfast.lease import electorate
+from holdfast.local.stopping import end
+from holdfast.recovery.core.messages import LeaseEnded, LookAgain, OrderReceived
+from holdfast.recovery.core.orders import NOT_ARMED, begins, refuse
+from holdfast.recovery.shell.ancestry import AncestryTracker
+from holdfast.recovery.shell.emitter import Emitter
+from holdfast.recovery.shell.groups.actor import Actor
+from holdfast.recovery.shell.groups.builder import Builder
+from holdfast.recovery.shell.groups.manager import GroupManager
+from holdfast.recovery.shell.journal import Journal
+from holdfast.recovery.shell.lease.holder import LeaseHolder
+from holdfast.recovery.shell.lease.watchdog import Watchdog
+from holdfast.recovery.shell.lease.watchdog_device import device
+from holdfast.recovery.shell.lifecycle import Booting, Leaving
+from holdfast.recovery.shell.maintenance import Maintenance
+from holdfast.recovery.shell.readiness.survey import Surveyor
+from holdfast.recovery.shell.reporter import Reporter
+from holdfast.recovery.shell.roles import Roles
+from holdfast.service import Runtime
+from holdfast.structs import replace
+from holdfast.wire import (
+    MonitorPulse,
+    Order,
+    OrderReply,
+    PreflightReply,
+    PreflightRequest,
+    Pulse,
+    SignalSummary,
+    Suspend,
+)
+from holdfast.wire.surveys import Survey, Surveyed
+from holdfast.workloads.deadman import DeadMan
+
+LOST = "no majority of voters renewed the lease in time, or it was taken away"
+_log = logging.getLogger("holdfast.recovery")
+
+
+class Reconnections:
+    """`back` is called for a place that was not heard for `silence` seconds, and is now."""
+
+    def __init__(self, silence: float, back: Callable[[], None]) -> None:
+        self._silence, self._back = silence, back
+        self._voted: dict[str, float] = {}
+        self._missed: set[str] = set()
+
+    def voted(self, voter: str, now: float) -> None:
+        """A witness is heard by its votes alone."""
+        last, self._voted[voter] = self._voted.get(voter), now
+        if last is None or now - last >= self._silence:
+            self._back()
+
+    def monitored(self, pulse: MonitorPulse) -> None:
+        """This node's monitor names the hosts that it does not hear, voters or not."""
+        if pulse.service == "monitor":
+            missed = {signal.node for signal in pulse.signals} - {pulse.node}
+            if self._missed - missed:
+                self._back()
+            self._missed = missed
+
+
+class NotANode(HoldfastError):
+    """The hands were started at a place that is no host."""
+
+
+async def main(rt: Runtime) -> None:
+    """Be the hands of this node until told to stop. The workloads go on (I10)."""
+    if rt.place not in rt.cluster.nodes:
+        raise NotANode(
+            f"{rt.place} is not one of the nodes ({', '.join(rt.cluster.nodes)})",
+            place="--place",
+            cure="run recovery on nodes only; a witness runs nothing",
+        )
+    hands = Recovery(rt)
+    try:
+        await hands.run()
+    finally:
+        hands.close()
+
+
+class Recovery:
+    """One node's hands. It works without the bus: what must end with the lease ends then."""
+
+    def __init__(self, rt: Runtime) -> None:
+        """Take up what the journal holds. Raises JournalError."""
+        self._rt = rt
+        self._subject = subjects.command(rt.place, "recovery")
+        self._dead_man = DeadMan()
+        self._suspended = Maintenance(rt.place, rt.boot, monotonic())
+        journal = Journal(rt.state)
+        self._follower = AncestryTracker(self._dead_man, journal.logs)
+        self._starting = 0
+        self._booting = Booting()
+        self._last_pet: asyncio.TimerHandle | None = None
+        config = rt.cluster.nodes[rt.place].watchdog
+        self._watchdog = Watchdog(
+            device(config.device) if config else None,
+            (config and config.timeout) or longest_watchdog(rt.cluster),
+        )
+        self._lease = LeaseHolder(
+            node=rt.place,
+            boot=rt.boot,
+            electorate=electorate(*rt.cluster.cluster.voter_lists()),
+            timing=rt.timing,
+            paths=rt.paths,
+            reject=lambda subject, why: rt.rejects.reject(subject, "forged", why),
+            journal=journal,
+            dead_man=self._dead_man,
+            looked=self._lease_looked_at,
+            changed=self._lease_changed,
+            suspended=self._suspended,
+        )
+        if rt.telemetry is not None:
+            lease = self._lease
+            rt.telemetry.gauge(
+                "holdfast.lease.left", "s", lambda: max(0.0, lease.valid_until - monotonic())
+            )
+        self._recorder = Emitter(
+            rt.outbox.emit, lambda kind, why: rt.rejects.reject(self._subject, kind, why)
+        )
+        self._reporter = Reporter(rt, self._lease, self._watchdog, self._recorder.record)
+        builder = Builder(
+            bus=rt.bus,
+            journal=journal,
+            dead_man=self._dead_man,
+            recorder=self._recorder,
+            changed=self._group_changed,
+            suspended=self._suspended,
+            sockets=lambda: sockets(rt.cluster, rt.place, rt.state.parent),
+            booted=self._booting.over,
+        )
+        self._returns = Reconnections(rt.timing.suspect_after, builder.announce)
+        self._lease.voted = self._returns.voted
+        self._groups = GroupManager(rt, journal, builder, lambda: self._lease.tenure.held)
+        self._actors = self._reporter.actors = self._groups.actors
+        self._leaving = Leaving(rt, self._actors, self._recorder.record, self._reporter.changed.set)
+        self._reporter.leaving = lambda: self._leaving.reason
+        self._reporter.booting = lambda: self._booting.reason
+        self._roles = Roles(rt, self._actors, self._lease, self._recorder)
+        self._surveyor = Surveyor(Host(rt.place, rt.boot))
+        rt.reconfigured = self._reconfigured
+        self._dead_man.start()
+        self._follower.start()
+
+    async def run(self) -> None:
+        """Work until stopping."""
+        self._rt.paths.start(self._rt.spawn)
+        self._groups.run()
+        self._rt.before_stopping = self._leaving.before_the_end
+        lease = self._rt.spawn(self._lease.run(), "lease")
+        await self._booting.look()  # before the first pulse and the first order
+        tasks = [
+            lease,
+            self._rt.spawn(self._booting.wait(self._booted), "boot"),
+            self._rt.spawn(self._reporter.run_pulse(), "pulse"),
+            self._rt.spawn(self._reporter.run_watch(), "watch"),
+            self._rt.spawn(self._reporter.run_lease(), "lease of volumes"),
+            self._rt.spawn(self._listen(), "listen"),
+            self._rt.spawn(self._roles.run(), "changes of role"),
+            self._rt.spawn(self._roles.answer(), "answers to load balancers"),
+            self._rt.spawn(names.keep_known(lambda: self._rt.cluster, self._rt.place), "names"),
+        ]
+        await self._rt.stopping.wait()
+        await self._groups.end()
+        await end(*tasks)
+        if self._leaving.reason and not self._owns():
+            await self._lease.release()
+
+    def close(self) -> None:
+        """End without touching a workload. An armed watchdog stays so: a successor must come."""
+        if self._last_pet is not None:
+            self._last_pet.cancel()
+        self._follower.close()
+        self._dead_man.close()
+
+    async def _listen(self) -> None:
+        await self._rt.bus.ready.wait()
+        await self._rt.bus.subscribe(subjects.pulse(self._rt.place), Pulse, self._heard)
+        await self._rt.bus.serve(
+            self._subject, Order | Suspend | PreflightRequest | Survey, self._ordered
+        )
+
+    async def _ordered(
+        self, order: Order | Suspend | PreflightRequest | Survey
+    ) -> OrderReply | PreflightReply | Surveyed | None:
+        if isinstance(order, Survey):
+            ours = order.boot == self._rt.boot
+            return await self._surveyor.survey(order.proposal) if ours else None
+        if isinstance(order, Suspend):
+            self._suspended.hear(order, monotonic())
+            return None
+        if isinstance(order, PreflightRequest):
+            asked = self._actors.get(order.group) if order.boot == self._rt.boot else None
+            return await asked.look(order) if asked is not None else None
+        if order.group not in self._actors:
+            await self._rt.catch_up()  # who leads has a new cluster file a moment before
+        current = self._groups.renewed(order.group)
+        actor = self._actors.get(order.group)
+        if actor is None:
+            reason = f"{self._rt.place} does not run group {order.group}"
+            refusal = refuse(order, self._rt.place, uuid7(), "forged", reason)
+            self._recorder.refused(refusal)
+            return refusal.reply if order.boot == self._rt.boot else None
+        if not current and actor.settles:
+            return None  # it goes on with a new file in a moment: ask again
+        leaving = self._leaving.reason
+        unarmed = "" if leaving else NOT_ARMED
+        received = OrderReceived(order, self._lease.tenure.act_until, unarmed, leaving)
+        # Only for what would begin: nobody disarms what a refused order armed on an idle node.
+        if not leaving and begins(actor.plan, actor.state, received, monotonic()):
+            unguarded = self._booting.reason or self._watchdog.arm(
+                self._lease.valid_until, monotonic(), owns=self._owns()
+            )
+            received = replace(received, unguarded=unguarded)
+        # Counted until the group itself says that it starts: else the watchdog had no reason.
+        self._starting += 1
+        try:
+            reply = await actor.order(received)
+            # Another machine may live under this name, and its answer must not be overtaken.
+            return reply if order.boot == self._rt.boot else None
+        except asyncio.CancelledError:
+            return None
+        finally:
+            self._starting -= 1
+            self._group_changed()
+
+    def _owns(self) -> bool:
+        """Whether anything may run here: a group counts until each part was seen to be stopped."""
+        return self._starting > 0 or any(
+            actor.state.work is not None or not actor.state.all_stopped()
+            for actor in self._actors.values()
+        )
+
+    def _booted(self) -> None:
+        """What could not be probed while the machine was booting may answer now."""
+        for actor in self._actors.values():
+            if actor.state.phase == "unknown" and actor.state.action == 0:
+                actor.tell(LookAgain())
+        self._reporter.changed.set()
+
+    def _reconfigured(self) -> None:
+        """The cluster file is another one now."""
+        self._groups.reconfigured()
+        self._roles.reconfigured()
+        self._reporter.changed.set()
+
+    def _group_changed(self) -> None:
+        # Not before its turn is over.
+        asyncio.get_running_loop().call_soon(self._groups.renew)
+        if not self._owns():
+            self._watchdog.idle()
+        self._leaving.group_changed()
+        self._reporter.group_changed()
+        self._roles.look()
+
+    def _lease_looked_at(self, valid_until: float) -> None:
+        now = monotonic()
+        self._watchdog.look(valid_until, now, owns=self._owns())
+        if self._last_pet is not None:
+            self._last_pet.cancel()
+            self._last_pet = None
+        at = self._watchdog.last_pet(valid_until)
+        if at is not None and at > now:
+            loop = asyncio.get_running_loop()
+            self._last_pet = loop.call_later(at - now, self._lease_looked_at, valid_until)
+
+    def _heard(self, pulse: Pulse) -> None:
+        if not isinstance(pulse, MonitorPulse):
+            return
+        if (pulse.node, pulse.boot) != (self._rt.place, self._rt.boot):
+            reason = f"a pulse of {pulse.node}, boot {pulse.boot}"
+            self._rt.rejects.reject(subjects.pulse(self._rt.place), "stale", reason)
+            return
+        self._returns.monitored(pulse)
+        for signal in pulse.signals:
+            kind, _, rest = signal.entity.partition("/")
+            actor = self._actors.get(rest.partition("/")[0])
+            if actor is None or self._left_alone(actor, signal):
+                continue
+            if kind == "resource" and signal.state is Health.FAILED:
+                self._rt.spawn(self._heed(actor, signal), "heed a failure")
+
+    async def _heed(self, actor: Actor, signal: SignalSummary) -> None:
+        heard = await actor.confirmed(signal)
+        if await self._leaving.explains_a_failure() or heard is None:
+            return
+        if not self._left_alone(actor, signal):  # maintenance may have begun during the look
+            actor.hint(heard)
+
+    def _left_alone(self, actor: Actor, signal: SignalSummary) -> bool:
+        group, lease_until = actor.plan.group, self._lease.valid_until
+        return self._suspended.leaves_alone(group, signal, monotonic(), lease_until)
+
+    def _lease_changed(self, change: Literal["acquired", "lost"]) -> None:
+        """Say so, and if it is lost stop the groups. The signal is what everything follows from."""
+        held = change == "acquired"
+        place, boot, term = self._rt.place, self._rt.boot, self._lease.term
+        reason = f"a majority of voters granted term {term}" if held else LOST
+        signal = HealthSignal(
+            layer=Layer.NETWORK,
+            node=place,
+            observer=place,
+            probe="lease",
+            state=Health.OK if held else Health.FAILED,
+            previous=Health.FAILED if held else Health.OK,
+            reason=reason,
+        )
+        seen = self._record(signal, None, None)
+        if held:
+            ttl = self._rt.timing.ttl
+            acquired = LeaseAcquired(node=place, boot=boot, term=term, ttl=ttl)
+            self._record(acquired, seen, seen)
+        else:
+            lost = self._record(
+                LeaseLost(node=place, boot=boot, term=term, reason=reason), seen, seen
+            )
+            for actor in self._actors.values():
+                actor.tell(LeaseEnded(lost, seen, reason))
+        _log.warning("lease %s: %s", change, reason)
+        self._reporter.changed.set()
+
+    def _record(self, data: EventData, incident: str | None, cause: str | None) -> str:
+        draft = Draft(
+            id=uuid7(),
+            data=data,
+            entity=node_entity(self._rt.place),
+            incident=incident,
+            cause=cause,
+        )
+        self._recorder.record(draft)
+        return draft.id

@@ -1,0 +1,81 @@
+"""Tracks which processes belong to each workload, while their parents are still alive.
+
+Once a parent has died, nothing shows whose its children were. A control group makes that harmless,
+but not every machine lets recovery create one, and systemd-logind moves what `su` starts into a
+group of its own. So a thread polls the ancestry of processes.
+"""
+
+import logging
+import threading
+from pathlib import Path
+
+from holdfast import clock
+from holdfast.local import cgroup, proctable
+from holdfast.local.proctable import Table
+from holdfast.workloads import log_keeping, processes
+from holdfast.workloads.deadman import DeadMan
+from holdfast.workloads.processes import Process, Workload
+
+EVERY = 1.0
+SHARE = 0.01
+"""Of a processor, at most: on a machine with very many processes it looks less often."""
+_LOGINS = Path("/run/systemd/seats")
+_log = logging.getLogger("holdfast.recovery")
+
+
+class AncestryTracker:
+    """Tells the dead man's switch whom what it holds consists of. Sees to their logs, too."""
+
+    def __init__(self, dead_man: DeadMan, logs: Path) -> None:
+        self._dead_man, self._logs = dead_man, logs
+        self._ending = threading.Event()
+
+    def start(self) -> None:
+        """Begin to look."""
+        threading.Thread(target=self._run, name="follower", daemon=True).start()
+
+    def close(self) -> None:
+        """Look no more."""
+        self._ending.set()
+
+    def _run(self) -> None:
+        cgroup.sweep()
+        pause = 0.0
+        while not self._ending.wait(pause):
+            began = clock.monotonic()
+            try:
+                self.look()
+                log_keeping.ensure(self._logs)
+            except Exception:
+                _log.exception("the workloads' processes cannot be followed; trying again")
+            pause = max(EVERY, (clock.monotonic() - began) / SHARE)
+
+    def look(self) -> None:
+        """Once."""
+        held = {token: one for token, one in self._dead_man.all_held().items() if _may_stray(one)}
+        table = proctable.table() if held else {}
+        for token, workload in held.items():
+            found = processes.related(workload, table)
+            _gather(workload, found, table)
+            self._dead_man.know(token, frozenset(found))
+
+
+def _may_stray(workload: Workload) -> bool:
+    group = workload.cgroup
+    return group is None or not group.populated() or _LOGINS.exists()
+
+
+def _gather(workload: Workload, found: set[Process], table: Table) -> None:
+    """What runs in our own control group, as an older version left it, comes into its own."""
+    group = workload.cgroup
+    if group is None:
+        return
+    inside, ours = group.pids(), cgroup.name_of("self")
+    for process in found:
+        if process.pid in inside or process.pid not in table:
+            continue
+        try:
+            if ours and cgroup.name_of(process.pid) == ours:
+                group.enter(process.pid)
+        except OSError:
+            return

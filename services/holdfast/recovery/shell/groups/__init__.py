@@ -1,0 +1,1 @@
+"""Running the groups: an actor for each, which carries out the effects of its core."""

@@ -1,0 +1,326 @@
+"""The shell around one group's core: one input, one effect, one action at a time."""
+
+import asyncio
+import contextlib
+import logging
+from collections.abc import Callable
+
+import msgspec
+
+from holdfast import clock, ids
+from holdfast.local.stopping import end
+from holdfast.recovery.core.decide import decide, failed_resource
+from holdfast.recovery.core.messages import (
+    ActionDone,
+    Effect,
+    Emit,
+    Input,
+    LookAgain,
+    OrderReceived,
+    Refuse,
+    Reply,
+    RunAction,
+    SignalHeard,
+    Tick,
+)
+from holdfast.recovery.core.messages import Journal as StoreState
+from holdfast.recovery.core.plan import GroupPlan
+from holdfast.recovery.core.state import GroupState
+from holdfast.recovery.shell.emitter import Emitter
+from holdfast.recovery.shell.groups.executor import Executor
+from holdfast.recovery.shell.groups.recheck import Recheck
+from holdfast.recovery.shell.journal import Journal, JournalError
+from holdfast.recovery.shell.readiness import ability
+from holdfast.recovery.shell.readiness.poller import POLL_INTERVAL, Readiness
+from holdfast.structs import replace
+from holdfast.wire import (
+    GroupReport,
+    OrderReply,
+    PreflightReply,
+    PreflightRequest,
+    SignalSummary,
+    WatchedResource,
+)
+
+MAX_WAITING = 64
+GIVE_UP_WITHIN = 5.0
+STORE_AGAIN_AFTER = 1.0
+KILL_REPORTED_FOR = 86_400.0
+MAX_LEFT = 64
+"""Names in a report."""
+_log = logging.getLogger("holdfast.recovery")
+Answer = asyncio.Future[OrderReply]
+
+
+class Inputs:
+    """What waits for a group's core, in order."""
+
+    def __init__(self) -> None:
+        # Without a bound of its own: what must not be lost is at most one per action or lease end.
+        self._queue: asyncio.Queue[tuple[Input, Answer | None]] = asyncio.Queue()
+
+    @property
+    def full(self) -> bool:
+        """Whether others than the lease and the actions must come again later."""
+        return self._queue.qsize() >= MAX_WAITING
+
+    @property
+    def empty(self) -> bool:
+        """Whether nothing waits."""
+        return self._queue.empty()
+
+    def tell(self, event: Input) -> None:
+        """Add an input."""
+        self._queue.put_nowait((event, None))
+
+    async def ask(self, event: Input) -> OrderReply:
+        """Add an input and wait for its answer."""
+        answer: Answer = asyncio.get_running_loop().create_future()
+        self._queue.put_nowait((event, answer))
+        return await answer
+
+    async def next(self, timeout: float | None) -> tuple[Input, Answer | None]:
+        """The oldest input, or a Tick after `timeout` seconds."""
+        try:
+            async with asyncio.timeout(timeout):
+                return await self._queue.get()
+        except TimeoutError:
+            return Tick(), None
+
+
+class Actor:
+    """One group. What it knows is in `state`; what is not on disk yet is told to nobody."""
+
+    def __init__(
+        self,
+        plan: GroupPlan,
+        state: GroupState,
+        inputs: Inputs,
+        executor: Executor,
+        journal: Journal,
+        recorder: Emitter,
+        changed: Callable[[], None],
+        suspended_until: Callable[[], float],
+        booted: asyncio.Event | None = None,
+    ) -> None:
+        """`changed` is called after each turn; `suspended_until`: see `core.decide`."""
+        self.plan, self.state = plan, state
+        self._executor, self._journal = executor, journal
+        self._recorder, self._changed = recorder, changed
+        self._suspended_until, self._booted = suspended_until, booted
+        self._inputs = inputs
+        self._action: asyncio.Task[None] | None = None
+        self._problem = ""
+        """Why the newest state is not on disk."""
+        self.readiness = Readiness(plan, lambda: self.state, changed)
+        self._second_look = Recheck(plan, recorder.record)
+        self._changes = asyncio.Event()
+        """Set at the end of the next turn."""
+        self._waits = False
+        """For an input."""
+
+    @property
+    def rests(self) -> bool:
+        """Whether it has nothing to do, and all that it knows is in the journal: another actor can
+        go on from there."""
+        acts = self._action is not None and not self._action.done()
+        idle = self._waits and self._inputs.empty and not acts
+        return idle and self.state.work is None and not self._problem
+
+    @property
+    def settles(self) -> bool:
+        """Whether it comes to rest this moment."""
+        return self.state.work is None and not self._problem and not self.rests
+
+    def tell(self, event: Input) -> None:
+        """An input that must not be lost."""
+        self._inputs.tell(event)
+
+    def hint(self, event: Input) -> None:
+        """An input that is repeated anyway; dropped when many wait."""
+        if not self._inputs.full:
+            self._inputs.tell(event)
+
+    async def confirmed(self, signal: SignalSummary) -> SignalHeard | None:
+        """The input for a failed signal; None if it restarts nothing, or its check passes again."""
+        name = failed_resource(self.plan, self.state, signal)
+        if name is None or name not in self.plan.resources:
+            return None
+        if not await self._second_look.confirms(name, self.state.epoch, signal):
+            return None
+        return SignalHeard(signal, self._executor.ended(name, signal.instance))
+
+    async def order(self, event: OrderReceived) -> OrderReply | None:
+        """The answer to an order; None (no answer, ask again) when too many inputs wait."""
+        return None if self._inputs.full else await self._inputs.ask(event)
+
+    def report(self) -> GroupReport:
+        """What the pulse says. What is not stored is not said: a crash would take it back."""
+        state, kill = self.state, self.state.kill
+        return GroupReport(
+            group=self.plan.group,
+            epoch=state.epoch,
+            state="unknown" if self._problem else state.phase,
+            reason=self._problem or self._executor.slow or state.reason,
+            event=state.event,
+            incident=state.incident,
+            left=self._left(),
+            unable=self.readiness.unable,
+            obstacle=self.readiness.obstacle,
+            resumable=state.phase == "stopped" and state.resumable,
+            unmanaged=list(state.unmanaged),
+            kill=kill if kill and clock.monotonic() - kill.at < KILL_REPORTED_FOR else None,
+        )
+
+    async def look(self, asked: PreflightRequest) -> PreflightReply:
+        """Whether this node could run the group, or stop what it runs of it; seen just now."""
+        if self.state.phase == "unknown" and self.state.action == 0:
+            self.tell(LookAgain())
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(ability.WITHIN):
+                    await self._changed_phase()
+        if asked.thorough:
+            looked = await self.readiness.inspect(idle=asked.idle)
+        else:
+            looked = await self.readiness.glance()
+        return replace(looked, report=self.report())
+
+    async def _keep_looking(self) -> None:
+        """Now and then, so that what was repaired or removed meanwhile is known."""
+        if self._booted is not None:
+            await self._booted.wait()  # until then a program may only seem to be missing
+        while True:
+            await self.readiness.refresh()
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(POLL_INTERVAL):
+                    await self._changed_phase()
+
+    async def _changed_phase(self) -> None:
+        phase = self.state.phase
+        while self.state.phase == phase:
+            await self._changes.wait()
+
+    def _left(self) -> list[str]:
+        """What of the retired resources was not seen to be stopped."""
+        retired, resource = sorted(self.plan.retired), self.state.resource
+        return [name for name in retired if resource(name).state != "stopped"][:MAX_LEFT]
+
+    def watched(self) -> list[WatchedResource]:
+        """The resources the monitor must observe: what ends as it was asked to has not failed."""
+        if self.state.phase == "stopping":
+            return []
+        return [
+            WatchedResource(
+                group=self.plan.group,
+                resource=name,
+                instance=known.instance,
+                pid=known.pid,
+                epoch=self.state.epoch,
+            )
+            for name, known in self.state.resources.items()
+            if known.state == "running"
+        ]
+
+    async def run(self) -> None:
+        """Work until cancelled. Being cancelled gives up the action in flight, no workload."""
+        looking = asyncio.create_task(self._keep_looking(), name=f"look {self.plan.group}")
+        try:
+            while True:
+                event, answer = await self._next()
+                try:
+                    await self._turn(event, answer)
+                finally:
+                    if answer is not None and not answer.done():
+                        answer.cancel()
+        finally:
+            await end(looking)
+            await self._give_up_action()
+
+    async def _next(self) -> tuple[Input, Answer | None]:
+        wake_at = self.state.wake_at()
+        wait = None if wake_at is None else max(0.0, wake_at - clock.monotonic())
+        if self._problem:
+            wait = STORE_AGAIN_AFTER if wait is None else min(wait, STORE_AGAIN_AFTER)
+        self._waits = True
+        try:
+            return await self._inputs.next(wait)
+        finally:
+            self._waits = False
+
+    async def _turn(self, event: Input, answer: Answer | None) -> None:
+        self.state, effects = decide(
+            self.plan,
+            self.state,
+            event,
+            clock.monotonic(),
+            ids.uuid7,
+            self._suspended_until(),
+        )
+        if self._problem:
+            await self._store(self.state)
+        for effect in effects:
+            await self._carry_out(effect, answer)
+        self._changes.set()
+        self._changes = asyncio.Event()
+        self._changed()
+
+    async def _carry_out(self, effect: Effect, answer: Answer | None) -> None:
+        match effect:
+            case Emit():
+                self._recorder.record(effect.draft)
+            case StoreState():
+                await self._store(effect.state)
+            case RunAction():
+                await self._begin(effect)
+            case Refuse():
+                self._recorder.refused(effect)
+                _answer(answer, effect.reply)
+            case Reply():
+                _answer(answer, self._honest(effect.reply))
+
+    async def _store(self, state: GroupState) -> None:
+        try:
+            await asyncio.to_thread(self._journal.store, state)
+            self._problem = ""
+        except JournalError as error:
+            if not self._problem:
+                _log.critical("group %s: %s", self.plan.group, error)
+            self._problem = f"the journal cannot be written: {error.problem}"
+
+    def _honest(self, reply: OrderReply) -> OrderReply:
+        """A promise that is not on disk is not given."""
+        if not self._problem:
+            return reply
+        return msgspec.structs.replace(
+            reply, accepted=False, done=False, event=None, error=self._problem
+        )
+
+    async def _begin(self, action: RunAction) -> None:
+        await self._give_up_action()
+        unstored = self._problem or self._journal.problem(action.group)
+        problem = unstored or self._recorder.problem
+        if action.verb == "start" and problem:
+            self.tell(ActionDone(number=action.number, ok=False, took=0.0, reason=problem))
+            return
+        self._action = asyncio.create_task(self._act(action), name=f"{action.verb} {action.group}")
+
+    async def _act(self, action: RunAction) -> None:
+        try:
+            done = await self._executor.run(action)
+        except Exception as error:
+            _log.exception("group %s: %s of %s", action.group, action.verb, action.resource)
+            done = ActionDone(number=action.number, ok=False, took=0.0, reason=f"defect: {error!r}")
+        self.tell(replace(done, number=action.number))
+
+    async def _give_up_action(self) -> None:
+        task, self._action = self._action, None
+        if task is None or task.done():
+            return
+        task.cancel()
+        with contextlib.suppress(asyncio.CancelledError):
+            await asyncio.wait({task}, timeout=GIVE_UP_WITHIN)
+
+
+def _answer(answer: Answer | None, reply: OrderReply) -> None:
+    if answer is not None and not answer.done():
+        answer.set_result(reply)

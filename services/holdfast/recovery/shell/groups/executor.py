@@ -1,0 +1,171 @@
+"""Runs one action on one resource within its time-out, and always returns a result.
+
+"Verify" and "started" mean the same as for the monitor: the configured checks pass. A check that
+cannot tell fails neither, since no other node would do better; the monitor reports that check.
+"""
+
+import asyncio
+
+from holdfast import checks, clock
+from holdfast.config.model import ProcessCheck, Resource
+from holdfast.kinds.base import ActionFailed, Kind, Running, RunsOn, Unable
+from holdfast.local.stopping import end
+from holdfast.recovery.core.messages import ActionDone, RunAction
+from holdfast.recovery.core.plan import OVERTIME
+from holdfast.structs import replace
+
+CHECK_EVERY = 0.05
+"""Between tries while something comes up: that a port answers is not an event anywhere."""
+SLOW_EVERY = 2.0
+"""The same for what is slower than it may be, and goes on."""
+UNSEEN_START = 3.0
+"""Seconds that a start is given to come up, or to end, when a check cannot see the resource."""
+
+
+class TooSlow(ActionFailed):
+    """A start that lived until its time was over."""
+
+
+class Ended(ActionFailed):
+    """The process of a start has ended; `how` it did is empty if that is not known."""
+
+    def __init__(self, what: str, how: str) -> None:
+        super().__init__(f"{what}: {how}" if how else what)
+        self.how = how
+
+
+class Executor:
+    """The resources of one group."""
+
+    def __init__(
+        self, kinds: dict[str, Kind], configs: dict[str, Resource], node: str = ""
+    ) -> None:
+        self._kinds, self._configs, self._node = kinds, configs, node
+        self._started: dict[str, Running] = {}
+        self.slow = ""
+        """What a start waits for that is beyond its time-out, in words."""
+
+    def ended(self, resource: str, instance: str) -> str:
+        """How the process of that start ended; "" if it runs, or was not started by this object."""
+        running = self._started.get(resource)
+        if running is None or running.instance != instance or running.died is None:
+            return ""
+        return running.how()[:800] if running.died.is_set() else ""
+
+    async def run(self, action: RunAction) -> ActionDone:
+        """Never raises for a failed action; the reason is in the result."""
+        began = clock.monotonic()
+        failed = ActionDone(number=action.number, ok=False, took=0.0)
+        try:
+            done = await self._run(action)
+        except ActionFailed as error:
+            done = replace(
+                failed,
+                reason=str(error)[:900],
+                unbegun=isinstance(error, Unable),
+                runs_on=isinstance(error, RunsOn),
+                slow=isinstance(error, TooSlow),
+                ended=error.how if isinstance(error, Ended) else "",
+            )
+        except TimeoutError:
+            done = replace(failed, reason=f"it did not end within {action.timeout:g} s")
+        except OSError as error:
+            done = replace(failed, reason=f"{type(error).__name__}: {error}"[:900])
+        finally:
+            self.slow = ""
+        return replace(done, took=clock.monotonic() - began)
+
+    async def _run(self, action: RunAction) -> ActionDone:
+        kind = self._kinds[action.resource]
+        done = ActionDone(number=action.number, ok=True, took=0.0)
+        match action.verb:
+            case "start":
+                return replace(done, instance=await self._start(kind, action))
+            case "stop":
+                async with asyncio.timeout(action.timeout + OVERTIME):
+                    stopped = await kind.stop(action)
+                return replace(done, found=stopped.found, killed=stopped.killed)
+            case "verify":
+                return replace(done, checks=await self._verify(kind, action))
+
+    async def _start(self, kind: Kind, action: RunAction) -> str:
+        progress, began = [""], clock.monotonic()
+        limit = action.timeout + action.patience
+        slow = asyncio.get_running_loop().call_later(action.timeout, self._say_slow, action)
+        try:
+            async with asyncio.timeout(limit):
+                running = self._started[action.resource] = await kind.start(action)
+                await self._until_ready(action, running, progress, began + limit)
+        except TimeoutError:
+            why = f": {progress[0]}" if progress[0] else ""
+            raise TooSlow(
+                f"not up within {limit:g} s{why}; if it needs longer, raise `start_timeout`"
+            ) from None
+        finally:
+            slow.cancel()
+        return running.instance
+
+    def _say_slow(self, action: RunAction) -> None:
+        if action.patience:
+            self.slow = (
+                f"{action.resource} is not up after {action.timeout:g} s (`start_timeout`); it is "
+                f"alive and no other node is better, so it has {action.patience:g} s more"
+            )
+
+    async def _until_ready(
+        self, action: RunAction, running: Running, progress: list[str], until: float
+    ) -> None:
+        """Until every check passes; fails the moment the process ends."""
+        ready = asyncio.create_task(self._until_checks_pass(action, running, progress, until))
+        waiting: list[asyncio.Task[object]] = [ready]
+        if running.died is not None:
+            waiting.append(asyncio.create_task(running.died.wait()))
+        try:
+            await asyncio.wait(waiting, return_when=asyncio.FIRST_COMPLETED)
+        finally:
+            await end(*waiting)
+        if running.died is not None and running.died.is_set():
+            raise Ended("it ended while it was starting", running.how()[:800])
+        ready.result()
+
+    async def _until_checks_pass(
+        self, action: RunAction, running: Running, progress: list[str], until: float
+    ) -> None:
+        """`until`: when the start's time is over. A check that cannot tell must not use it up."""
+        setting, now = self._setting(action), clock.monotonic()
+        unseen_until = now + min(UNSEEN_START, (until - now) / 4)
+        for check in checks.active(self._configs[action.resource]).values():
+            while True:
+                result = await checks.run(check, setting, (until - clock.monotonic()) / 4)
+                if result.alive:
+                    break
+                progress[0] = result.reason
+                enough = result.unknown and clock.monotonic() >= unseen_until
+                if (self.slow or enough) and running.lives and not await running.lives():
+                    raise ActionFailed(f"it ended while it was starting: {result.reason}")
+                if enough:
+                    break
+                await asyncio.sleep(SLOW_EVERY if self.slow else CHECK_EVERY)
+
+    async def _verify(self, kind: Kind, action: RunAction) -> int:
+        """Every check once more, with as many failures as the monitor allows; how many passed."""
+        passed, setting = 0, self._setting(action)
+        for check in self._configs[action.resource].checks:
+            if isinstance(check, ProcessCheck):
+                if not kind.alive(action.known):
+                    how = self.ended(action.resource, action.known.instance)
+                    raise Ended("its process is gone", how)
+                passed += 1
+                continue
+            for _ in range(check.failures):
+                result = await checks.run(check, setting)
+                if result.ok or result.unknown:
+                    break
+            else:
+                raise ActionFailed(f"check {checks.kind(check)}: {result.reason}")
+            passed += result.ok
+        return passed
+
+    def _setting(self, action: RunAction) -> checks.Setting:
+        config = self._configs[action.resource]
+        return checks.Setting.of(config, action.group, action.resource, action.epoch, self._node)

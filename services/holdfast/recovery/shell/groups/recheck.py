@@ -1,0 +1,104 @@
+"""Runs a failed check once more, just before the restart that its signal would cause.
+
+A signal may be seconds old, and a service that works again is best left alone. The core receives a
+signal only after the recheck, so a recheck changes no state and uses up no attempt. The monitor
+repeats its signal with every pulse, so a failure that lasts is rechecked.
+"""
+
+import logging
+from collections.abc import Awaitable, Callable
+from dataclasses import dataclass
+
+from holdfast import checks, clock, ids
+from holdfast.checks import CheckResult, probe
+from holdfast.events import Draft, Health
+from holdfast.events.health import HealthSignal
+from holdfast.recovery.core.plan import GroupPlan
+from holdfast.structs import replace
+from holdfast.wire import SignalSummary
+
+PROBE = "second-look"
+_log = logging.getLogger("holdfast.recovery")
+
+
+@dataclass(slots=True)
+class _Looked:
+    """The looks at one signal. No other look begins before `not_before`, in monotonic seconds."""
+
+    event: str
+    not_before: float = 0.0
+    last: CheckResult | None = None
+
+
+class Recheck:
+    """For the resources of one group."""
+
+    def __init__(self, plan: GroupPlan, record: Callable[[Draft], object]) -> None:
+        self._plan, self._record = plan, record
+        self._looked: dict[tuple[str, str], _Looked] = {}
+
+    async def confirms(self, resource: str, epoch: int, signal: SignalSummary) -> bool:
+        """Whether to act on a failed signal now. What is no check, as an exit, counts at once."""
+        if (found := self._check(resource, epoch, signal.probe)) is None:
+            return True
+        check, run = found
+        looked = self._looked.get((resource, signal.probe))
+        if looked is None or looked.event != signal.event:
+            looked = self._looked[resource, signal.probe] = _Looked(signal.event)
+        if clock.monotonic() < looked.not_before:
+            return False
+        looked.not_before = float("inf")
+        try:
+            result = await run()
+        except Exception:  # a look must not end the service that holds the lease
+            _log.exception("group %s: second look at %s", self._plan.group, resource)
+            return True
+        finally:
+            looked.not_before = 0.0
+        before, looked.last = looked.last, result
+        # A look that cannot tell puts off what the monitor saw, until the monitor has looked anew.
+        if not result.alive and (not result.unknown or (before is not None and not before.alive)):
+            return True
+        rounds = 1 if result.alive else check.failures
+        looked.not_before = clock.monotonic() + rounds * (check.interval + check.deadline)
+        if before is None:
+            self._record(self._not_restarted(signal, result))
+        return False
+
+    def _check(
+        self, resource: str, epoch: int, name: str
+    ) -> tuple[checks.ActiveCheck, Callable[[], Awaitable[CheckResult]]] | None:
+        """The check whose signals have this probe name, and how to run it."""
+        plan, config = self._plan, self._plan.resources[resource]
+        setting = checks.Setting.of(config, plan.group, resource, epoch, plan.node)
+        if (check := checks.active(config).get(name)) is not None:
+            return check, lambda: checks.run(check, setting)
+        if name != probe.NAME or (own := probe.Own.of(config, setting)) is None:
+            return None
+        # Twice the time tells a probe that is slow from one that hangs.
+        patient = probe.Own(replace(own.check, deadline=2 * own.check.deadline), own.setting)
+
+        async def run() -> CheckResult:
+            result, _ = await patient.run()
+            return result
+
+        return own.check, run
+
+    def _not_restarted(self, signal: SignalSummary, result: CheckResult) -> Draft:
+        data = HealthSignal(
+            layer=signal.layer,
+            node=signal.node,
+            observer=self._plan.node,
+            probe=PROBE,
+            state=result.health,
+            previous=Health.FAILED,
+            reason=f"not restarted, because {signal.probe} no longer fails: {result.reason}",
+            instance=signal.instance,
+        )
+        return Draft(
+            id=ids.uuid7(),
+            data=data,
+            entity=signal.entity,
+            incident=signal.incident,
+            cause=signal.event,
+        )

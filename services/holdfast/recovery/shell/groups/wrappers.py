@@ -1,0 +1,228 @@
+"""The wrappers that recovery puts around a kind.
+
+- `ConfirmedKind`: only an empty footprint confirms a stop (I11). The dead man's switch kills the
+  same footprint, from before a start until a confirmed stop.
+- `ChangedKind`: the cluster file changed while the resource ran. Until its next start either
+  configuration may be running, so both must confirm a stop.
+- `UnmanagedKind`: a resource with `managed = false` is never touched. Its stop proves nothing,
+  which is why the cluster file allows such a group only one node.
+"""
+
+import asyncio
+import logging
+from collections.abc import Awaitable, Callable
+
+from holdfast import clock
+from holdfast.kinds.adoptable import Adoptable
+from holdfast.kinds.base import (
+    ActionFailed,
+    Kind,
+    ResourceState,
+    RunAction,
+    Running,
+    Severable,
+    Stopped,
+    Unable,
+    epoch_instance,
+)
+from holdfast.kinds.command.kind import CommandKind
+from holdfast.recovery.shell.groups import footprints
+from holdfast.recovery.shell.groups.footprints import WHILE_RUNNING, FootprintTracker
+from holdfast.recovery.shell.journal import JournalError
+from holdfast.workloads import processes
+from holdfast.workloads.deadman import DeadMan
+from holdfast.workloads.footprint import Footprint, Traceable
+from holdfast.workloads.launcher import LATE
+from holdfast.workloads.termination import NotEnded, terminate
+
+TRACE_WITHIN = 0.5
+"""Seconds by which a manager that hangs may delay the beginning of a stop."""
+LAST_GRACE = 1.5
+"""Seconds that leftovers get even if the manager has used up the stop's time."""
+RELEASED_WITHIN = 3.0
+"""Seconds for the kernel to release a device. A stop that fails for that is repeated."""
+POLL = 0.1
+_log = logging.getLogger("holdfast.recovery")
+
+
+class ConfirmedKind:
+    """`name` is what the dead man's switch knows the resource by."""
+
+    def __init__(self, kind: Kind, tracker: FootprintTracker, dead_man: DeadMan, name: str) -> None:
+        self._kind, self._tracker = kind, tracker
+        self._dead_man, self._name = dead_man, name
+        self._killed_with_lease = False
+
+    async def start(self, action: RunAction) -> Running:
+        """Record the footprint, then start, unless the lease is about to end."""
+        await self._tracker.begin(action.known)
+        if clock.monotonic() >= self._dead_man.due_at():
+            raise ActionFailed(LATE)
+        self._dead_man.cut_off(self._name, self.sever)
+        try:
+            running = await self._kind.start(action)
+        except Unable:  # nothing was begun, and no stop follows
+            self._release()
+            raise
+        await self._tracker.started(action.known)
+        return running
+
+    async def stop(self, action: RunAction) -> Stopped:
+        """Let the kind stop the resource, then end what the kernel still has of it."""
+        began, known = clock.monotonic(), action.known
+        self._tracker.pause()
+        try:
+            await self._tracker.trace(known, TRACE_WITHIN)
+            stopped = await self._kind.stop(action)
+            await self._tracker.trace(known)
+            footprint = self._tracker.footprint
+            deadline = began + min(action.timeout, stopped.within)
+            found, killed = await _end_processes(footprint, deadline)
+            await _confirm_released(footprint)
+        except ActionFailed:
+            self._tracker.follow(known, WHILE_RUNNING, pause=WHILE_RUNNING)
+            raise
+        if found:
+            how = "killed" if killed else "ended"
+            _log.warning("%s: processes outlived its stop, and were %s", self._name, how)
+        killed |= stopped.killed or self._killed_with_lease
+        self._release()
+        return Stopped(found=stopped.found or found or killed, killed=killed)
+
+    def alive(self, known: ResourceState) -> bool:
+        """As its kind sees it."""
+        return self._kind.alive(known)
+
+    def hold(self, known: ResourceState) -> None:
+        """What may run is under the switch again."""
+        self._kind.hold(known)
+        if known.may_run:
+            self._tracker.resume(known)
+        if known.state != "stopped" and (known.instance or known.token):
+            self._dead_man.cut_off(self._name, self.sever)
+
+    def sever(self) -> None:
+        """For the dead man's switch. The kind goes first, so that its manager restarts nothing."""
+        footprint = self._tracker.footprint
+        # Noted before the kill, because whoever sees the death may ask at once.
+        self._killed_with_lease |= (populated := footprint.populated())
+        try:
+            if isinstance(self._kind, Severable):
+                self._kind.sever()
+        finally:
+            if populated:
+                processes.kill(footprint.workload())
+            footprints.remove_addresses(footprint)
+
+    def _release(self) -> None:
+        self._dead_man.let_go(self._name)
+        self._tracker.forget()
+        self._killed_with_lease = False
+
+
+async def _end_processes(footprint: Footprint, deadline: float) -> tuple[bool, bool]:
+    """Whether any was left, and whether any had to be killed. Raises ActionFailed."""
+    workload, ended = footprint.workload(), (False, False)
+    if footprint.populated():
+        try:
+            ended = await terminate(workload, max(LAST_GRACE, deadline - clock.monotonic()))
+        except NotEnded as error:
+            raise ActionFailed(f"of the processes that it left: {error}") from error
+        if footprint.populated():
+            raise ActionFailed("its processes are started again, or are hidden from recovery")
+    for group in workload.cgroups:
+        group.remove()
+    return ended
+
+
+async def _confirm_released(footprint: Footprint) -> None:
+    """Return once no mount, device or address is left. Raises ActionFailed."""
+    if not (footprint.mounts or footprint.devices or footprint.addresses):
+        return
+    deadline = clock.monotonic() + RELEASED_WITHIN
+    await asyncio.to_thread(footprints.remove_addresses, footprint)
+    while left := await asyncio.to_thread(footprints.leftover, footprint):
+        if clock.monotonic() >= deadline:
+            raise ActionFailed(f"it was reported stopped, but {left}: release that by hand")
+        await asyncio.sleep(POLL)
+
+
+class ChangedKind:
+    """`forget` makes the journal forget the former configuration; durable when it returns."""
+
+    def __init__(self, former: Kind, now: Kind, forget: Callable[[], Awaitable[None]]) -> None:
+        self._former: Kind | None = former
+        self._now, self._forget = now, forget
+
+    async def start(self, action: RunAction) -> Running:
+        """As the file has it. It was seen to be stopped before, so nothing runs as it was."""
+        if self._former is not None:
+            try:
+                await self._forget()
+            except JournalError as error:
+                raise ActionFailed(f"the journal cannot be written: {error.problem}") from error
+            self._former = None
+        return await self._now.start(action)
+
+    async def stop(self, action: RunAction) -> Stopped:
+        """Both ways. Of commands the new ones first: they may mend the old ones."""
+        if self._former is None:
+            return await self._now.stop(action)
+        ways = [self._former, self._now]
+        if isinstance(self._former, CommandKind) and isinstance(self._now, CommandKind):
+            ways.reverse()
+        found, failures = list[Stopped](), list[ActionFailed]()
+        for kind in ways:
+            try:
+                found.append(await kind.stop(action))
+            except ActionFailed as error:
+                failures.append(error)
+        if failures:
+            raise failures[0]
+        killed, within = any(one.killed for one in found), min(one.within for one in found)
+        return Stopped(any(one.found for one in found), killed, within)
+
+    async def footprint(self, known: ResourceState) -> Footprint:
+        """Of what runs."""
+        kind = self._former or self._now
+        return await kind.footprint(known) if isinstance(kind, Traceable) else Footprint()
+
+    def sever(self) -> None:
+        """Cut off what runs."""
+        if isinstance(kind := self._former or self._now, Severable):
+            kind.sever()
+
+    def alive(self, known: ResourceState) -> bool:
+        """As what runs sees it."""
+        return (self._former or self._now).alive(known)
+
+    def hold(self, known: ResourceState) -> None:
+        """As what runs."""
+        (self._former or self._now).hold(known)
+
+
+class UnmanagedKind:
+    """`name` is what the dead man's switch knows it by while it is managed."""
+
+    def __init__(self, kind: Adoptable, dead_man: DeadMan, name: str) -> None:
+        self._kind, self._dead_man, self._name = kind, dead_man, name
+
+    async def start(self, action: RunAction) -> Running:
+        """Succeeds if it runs already. The instance tells the monitor how many parts to expect."""
+        parts = await self._kind.running()
+        if not parts:
+            raise Unable("it does not run, and has `managed = false`: start it, or remove that key")
+        return Running(f"{epoch_instance(action)}/{len(parts)}")
+
+    async def stop(self, action: RunAction) -> Stopped:
+        """Leave it as it is."""
+        return Stopped(found=False)
+
+    def alive(self, known: ResourceState) -> bool:
+        """As its kind sees it."""
+        return self._kind.alive(known)
+
+    def hold(self, known: ResourceState) -> None:
+        """Let go of it, in case it was managed until now."""
+        self._dead_man.let_go(self._name)
+        self._kind.release()

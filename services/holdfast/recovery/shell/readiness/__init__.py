@@ -1,0 +1,1 @@
+"""Whether this node could run a group or a proposed service. Nothing here changes the node."""

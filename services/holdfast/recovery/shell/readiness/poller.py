@@ -1,0 +1,103 @@
+"""Polls whether this node is ready for a stopped group, so that it is known before a failover."""
+
+import logging
+from collections.abc import Callable
+
+from holdfast import clock
+from holdfast.events import Health
+from holdfast.recovery.core.plan import GroupPlan
+from holdfast.recovery.core.state import GroupState
+from holdfast.recovery.shell.readiness import ability, inspection
+from holdfast.wire import PreflightReply
+
+POLL_INTERVAL = 60.0
+"""Seconds between two looks at what is certain, and at obstacles for as long as there are any."""
+INSPECT_EVERY = 86_400.0
+PATIENCE = 6.0
+"""Seconds for a look that no move waits for."""
+_log = logging.getLogger("holdfast.recovery")
+
+
+class Readiness:
+    """Of one group. `changed` is called when there is something new to report."""
+
+    def __init__(
+        self, plan: GroupPlan, state: Callable[[], GroupState], changed: Callable[[], None]
+    ) -> None:
+        self._plan, self._state, self._changed = plan, state, changed
+        self._unable = ""
+        self._obstacle: str | None = None
+        """None until it was inspected."""
+        self._inspect_at = clock.monotonic() + POLL_INTERVAL
+
+    @property
+    def unable(self) -> str:
+        """Why a start here would fail for certain."""
+        return self._unable if self._stopped else ""
+
+    @property
+    def obstacle(self) -> str:
+        """Why it might."""
+        return (self._obstacle or "") if self._stopped else ""
+
+    @property
+    def health(self) -> Health:
+        """Both in one word."""
+        if self.unable or self.obstacle:
+            return Health.FAILED if self.unable else Health.DEGRADED
+        inspected = self._stopped and self._obstacle is not None
+        return Health.OK if inspected or self._state().phase == "active" else Health.UNKNOWN
+
+    @property
+    def _stopped(self) -> bool:
+        return self._state().phase == "stopped"
+
+    async def glance(self) -> PreflightReply:
+        """Before a move. If that takes too long, the last finding stands."""
+        found = await self._ability(ability.WITHIN)
+        return PreflightReply(unable=self.unable if found is None else found)
+
+    async def inspect(self, *, idle: bool) -> PreflightReply:
+        """For `holdfast try`. `idle`: the group runs on no node."""
+        found = await self._ability(PATIENCE)
+        obstacles = await self._obstacles(idle=idle)
+        if found is None:
+            found, obstacles = self.unable, [*obstacles, inspection.too_slow(PATIENCE)]
+        versions = await inspection.versions(self._plan)
+        return PreflightReply(unable=found, obstacles=obstacles[:32], versions=versions)
+
+    async def refresh(self) -> None:
+        """What is due, every POLL_INTERVAL and when the group's phase has changed."""
+        if not self._stopped:
+            self._unable, self._obstacle = "", None
+            self._inspect_at = clock.monotonic() + POLL_INTERVAL
+            return
+        try:
+            await self._ability(PATIENCE)
+            if self._obstacle or clock.monotonic() >= self._inspect_at:
+                self._inspect_at = clock.monotonic() + INSPECT_EVERY
+                await self._obstacles(idle=False)
+        except Exception:  # a kind from another package must not end the looking
+            _log.exception("group %s: its readiness is not known", self._plan.group)
+
+    async def _ability(self, within: float) -> str | None:
+        before = self._state()
+        found = await ability.unable(self._plan, before, within)
+        if found is not None and self._rested(before) and found != self._unable:
+            self._unable = found
+            self._changed()
+        return found
+
+    async def _obstacles(self, *, idle: bool) -> list[str]:
+        before = self._state()
+        found = await inspection.obstacles(self._plan, idle=idle) if self._stopped else []
+        if not self._rested(before):
+            return []  # what seemed to be in its way may be the group itself
+        # Some obstacles to a first start are normal once the group runs on another node.
+        if not idle or not found:
+            self._obstacle = "; ".join(found)[:500]
+            self._changed()
+        return found
+
+    def _rested(self, before: GroupState) -> bool:
+        return self._stopped and (before.phase, before.epoch) == ("stopped", self._state().epoch)

@@ -1,0 +1,77 @@
+"""Surveys a service that is not in the cluster file yet: could this node run it, and does it?"""
+
+import asyncio
+import importlib
+import logging
+
+from holdfast import checks
+from holdfast.kinds import registry
+from holdfast.kinds.address.section import AddressResource
+from holdfast.kinds.adoptable import Adoptable
+from holdfast.kinds.base import ActionFailed, Host
+from holdfast.kinds.registry import explain_absent
+from holdfast.kinds.section import TcpCheck
+from holdfast.local.mounts import storage_of
+from holdfast.recovery.shell.readiness.inspection import package_of
+from holdfast.wire.surveys import Proposal, Surveyed
+
+WITHIN = 40.0
+"""Seconds; the decider waits a little longer."""
+_log = logging.getLogger("holdfast.recovery")
+
+
+class Surveyor:
+    """Answers for one node."""
+
+    def __init__(self, host: Host) -> None:
+        self._host = host
+        self._reading: asyncio.Task[dict[str, str]] | None = None
+
+    async def survey(self, proposal: Proposal) -> Surveyed:
+        """Whatever goes wrong is the answer's `unable`."""
+        try:
+            async with asyncio.timeout(WITHIN):
+                return await self._survey(proposal)
+        except TimeoutError:
+            return Surveyed(unable=f"no result within {WITHIN:.0f} s: is it busy, or stuck?")
+        except ImportError as error:
+            return Surveyed(unable=explain_absent(error))
+        except ActionFailed as error:
+            return Surveyed(unable=str(error)[:1000])
+        except Exception as error:  # a question must not end the service that holds the lease
+            _log.exception("a survey has failed")
+            return Surveyed(unable=repr(error)[:1000])
+
+    async def _survey(self, proposal: Proposal) -> Surveyed:
+        service = proposal.service
+        for config in filter(None, [service, proposal.address]):
+            # On a busy node a first import takes seconds, in which the lease must be renewed.
+            module = f"holdfast.kinds.{config.__struct_config__.tag}.kind"
+            await asyncio.to_thread(importlib.import_module, module)
+        kind, missing = registry.make(service, self._host), await registry.missing(service)
+        if missing or not isinstance(kind, Adoptable):
+            return Surveyed(unable=missing[:1000])
+        probes = [TcpCheck(host="127.0.0.1", port=port) for port in proposal.ports]
+        answers = await asyncio.gather(*map(checks.run, probes))
+        return Surveyed(
+            unable=await kind.unguardable(),
+            running=await kind.running(),
+            address_in_use=await _in_use(proposal.address) if proposal.address else "",
+            ports_in_use=[one.port for one, said in zip(probes, answers, strict=True) if said.ok],
+            storage=await self._storage(proposal.paths),
+            package=await package_of(service),
+        )
+
+    async def _storage(self, paths: list[str]) -> dict[str, str]:
+        """One thread at most: storage that hangs must not use up those that the journal needs."""
+        while self._reading is not None and not self._reading.done():
+            await asyncio.wait({self._reading})
+        self._reading = asyncio.create_task(asyncio.to_thread(storage_of, paths))
+        return await asyncio.shield(self._reading)
+
+
+async def _in_use(config: AddressResource) -> str:
+    # Recovery also runs without the extra `host`.
+    from holdfast.kinds.address.kind import in_use
+
+    return await in_use(config)

@@ -1,0 +1,219 @@
+"""Recovery's periodic reports: the pulse, the monitor's watch list, and the lease for volumes.
+
+A change of the watchdog's health or of a group's readiness also becomes a health signal here.
+"""
+
+import asyncio
+import contextlib
+import logging
+from collections.abc import Callable, Mapping
+
+from holdfast import clock
+from holdfast.bus import subjects
+from holdfast.bus.bus import BusError
+from holdfast.config.volume_check import copied
+from holdfast.events import Draft, Health, Layer
+from holdfast.events.fields import READINESS_PROBE, group_entity, node_entity
+from holdfast.events.health import HealthSignal
+from holdfast.ids import uuid7
+from holdfast.local import machine
+from holdfast.recovery.shell.groups.actor import Actor
+from holdfast.recovery.shell.lease.holder import LeaseHolder
+from holdfast.recovery.shell.lease.watchdog import Watchdog
+from holdfast.recovery.shell.readiness.poller import Readiness
+from holdfast.service import Runtime
+from holdfast.wire import Acknowledged, RecoveryPulse, Watch, WatchdogReport, WatchedResource
+from holdfast.wire.volumes import NodeLease
+
+WATCH_EVERY = 2.0
+WATCH_DEADLINE = 1.0
+POLL_INTERVAL = 0.5
+"""Seconds until it is looked whether the cluster file has volumes by now."""
+MIN_PULSE_GAP = 0.02
+"""Seconds between pulses: changes that come together travel together."""
+_log = logging.getLogger("holdfast.recovery")
+
+
+class ReadinessSignals:
+    """Says each change once. `record` takes an event."""
+
+    def __init__(self, node: str, record: Callable[[Draft], object]) -> None:
+        self._node, self._record = node, record
+        self._told: dict[str, tuple[Health, Draft]] = {}
+        """The last signal about each group that this node is not ready for."""
+
+    def see(self, groups: Mapping[str, Readiness]) -> None:
+        """How every group stands now."""
+        self._told = {name: told for name, told in self._told.items() if name in groups}
+        for name, readiness in groups.items():
+            self._see(name, readiness.health, readiness.unable or readiness.obstacle)
+
+    def _see(self, group: str, health: Health, why: str) -> None:
+        previous, before = self._told.get(group, (Health.OK, None))
+        if health in (previous, Health.UNKNOWN):
+            return
+        ready = f"is not ready to run it: {why}" if why else "is ready to run it again"
+        signal = HealthSignal(
+            layer=Layer.APPLICATION,
+            node=self._node,
+            observer=self._node,
+            probe=READINESS_PROBE,
+            state=health,
+            previous=previous,
+            reason=f"{self._node} {ready}"[:1000],
+        )
+        draft = Draft(
+            id=uuid7(),
+            data=signal,
+            entity=group_entity(group),
+            incident=before.correlation if before else None,
+            cause=before.id if before else None,
+        )
+        self._record(draft)
+        if why:
+            self._told[group] = health, draft
+        else:
+            del self._told[group]
+
+
+class WatchdogSignals:
+    """Says it once; another reason is no news. `record` takes an event."""
+
+    def __init__(self, place: str, boot: str, record: Callable[[Draft], object]) -> None:
+        self._place, self._boot, self._record = place, boot, record
+        self._failed: Draft | None = None
+
+    def see(self, report: WatchdogReport | None) -> None:
+        """What the watchdog reports now; None for a node without one."""
+        problem = report.problem if report is not None else ""
+        before = self._failed
+        if bool(problem) == (before is not None):
+            return
+        signal = HealthSignal(
+            layer=Layer.HARDWARE,
+            node=self._place,
+            observer=self._place,
+            probe="watchdog",
+            state=Health.FAILED if problem else Health.OK,
+            previous=Health.FAILED if before else Health.UNKNOWN,
+            reason=problem or "it works again",
+            instance=self._boot,
+        )
+        draft = Draft(
+            id=uuid7(),
+            data=signal,
+            entity=node_entity(self._place),
+            incident=before.correlation if before else None,
+            cause=before.id if before else None,
+        )
+        self._failed = draft if problem else None
+        self._record(draft)
+
+
+class Reporter:
+    """Level-triggered: all is said again and again, so a lost message heals with the next."""
+
+    def __init__(
+        self,
+        rt: Runtime,
+        lease: LeaseHolder,
+        watchdog: Watchdog,
+        record: Callable[[Draft], object],
+    ) -> None:
+        self._rt, self._lease, self._watchdog = rt, lease, watchdog
+        self._watchdog_signals = WatchdogSignals(rt.place, rt.boot, record)
+        self._readiness_signals = ReadinessSignals(rt.place, record)
+        self.actors: Mapping[str, Actor] = {}
+        self.leaving: Callable[[], str] = str
+        """Why nothing is started here any more; empty: all is as ever."""
+        self.booting: Callable[[], str] = str
+        """What the boot of the machine still waits for."""
+        self.changed = asyncio.Event()
+        self._watch_changed = asyncio.Event()
+        self._watched: list[WatchedResource] = []
+
+    def group_changed(self) -> None:
+        """Told at once: a monitor that hears of a stop too late takes it for a failure."""
+        self._compare_watched()
+        self.changed.set()
+
+    async def run_pulse(self) -> None:
+        """Send pulses until cancelled: every `pulse_every`, and at once on a change."""
+        while True:
+            self.changed.clear()
+            self._compare_watched()
+            self._watchdog_signals.see(self._watchdog.report())
+            self._readiness_signals.see({n: one.readiness for n, one in self.actors.items()})
+            await self._rt.paths.beat(self._pulse(), within=self._rt.timing.pulse_every)
+            await asyncio.sleep(MIN_PULSE_GAP)
+            await _set_within(self.changed, self._rt.timing.pulse_every)
+
+    async def run_watch(self) -> None:
+        """Tell the monitor what runs until cancelled: every WATCH_EVERY, at once on a change."""
+        while True:
+            self._watch_changed.clear()
+            watch = Watch(node=self._rt.place, boot=self._rt.boot, resources=self._watched)
+            subject = subjects.command(self._rt.place, "monitor")
+            try:
+                reply = await self._rt.bus.request(
+                    subject, watch, Acknowledged, timeout=WATCH_DEADLINE
+                )
+                if not reply.ok:
+                    _log.error("the monitor refuses to watch: %s", reply.error)
+            except BusError as error:
+                _log.debug("the monitor did not answer: %s", error.problem)
+            await _set_within(self._watch_changed, WATCH_EVERY)
+
+    async def run_lease(self) -> None:
+        """Tell the storage service the end of the lease until cancelled, with each renewal.
+
+        Volumes of this node answer nobody without it. Nothing to do while there are none.
+        """
+        subject = subjects.command(self._rt.place, "storage_replication")
+        while True:
+            volumes = copied(self._rt.cluster).values()
+            if not any(self._rt.place in volume.members for volume in volumes):
+                await asyncio.sleep(POLL_INTERVAL)
+                continue
+            lease = NodeLease(
+                node=self._rt.place,
+                boot=self._rt.boot,
+                since=self._lease.tenure.since,
+                valid_until=self._lease.told_until,
+            )
+            with contextlib.suppress(BusError):
+                await self._rt.bus.publish(subject, lease)
+            await asyncio.sleep(self._rt.timing.renew_every)
+
+    def _pulse(self) -> RecoveryPulse:
+        return RecoveryPulse(
+            node=self._rt.place,
+            boot=self._rt.boot,
+            now=clock.monotonic(),
+            term=self._lease.term,
+            lease_valid=self._lease.tenure.held,
+            groups=[actor.report() for actor in self.actors.values()],
+            watchdog=self._watchdog.report(),
+            machine=machine.described(),
+            looks=True,
+            follows=True,
+            leaving=self.leaving(),
+            booting=self.booting(),
+            configuration=self._rt.configuration,
+            configuration_problem=self._rt.following.problem[:1000],
+            lease_until=self._lease.valid_until,
+            lease_kept_for=self._lease.kept_for,
+        )
+
+    def _compare_watched(self) -> None:
+        watched = [resource for actor in self.actors.values() for resource in actor.watched()]
+        if watched != self._watched:
+            self._watched = watched
+            self._watch_changed.set()
+
+
+async def _set_within(event: asyncio.Event, timeout: float) -> None:
+    """Return when the event is set, or after `timeout` seconds."""
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(timeout):
+            await event.wait()

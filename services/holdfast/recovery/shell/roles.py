@@ -1,0 +1,174 @@
+"""Publishes which groups are active on this node: to load balancers and to role commands.
+
+A role command is the operator's, and runs as `COMMAND GROUP ROLE NODE`. Nothing waits for it. One
+runs for each group at a time; the next gets the newest role, so a change that was undone meanwhile
+is skipped. The last reported roles are on disk, so a restart misses no change.
+"""
+
+import asyncio
+import logging
+import os
+from collections.abc import Callable, Mapping
+from functools import partial
+from pathlib import Path
+from typing import Literal
+
+import msgspec
+
+from holdfast.checks import command
+from holdfast.config.model import ClusterFile, CommandCheck
+from holdfast.events import Draft
+from holdfast.events.fields import group_entity
+from holdfast.events.hands import RoleCommandFailed
+from holdfast.ids import uuid7
+from holdfast.local.files import replace_atomically
+from holdfast.recovery.shell import role_endpoint
+from holdfast.recovery.shell.emitter import Emitter
+from holdfast.recovery.shell.groups.actor import Actor
+from holdfast.recovery.shell.lease.holder import LeaseHolder
+from holdfast.service import Runtime
+
+COMMAND_DEADLINE = 60.0
+FILE = "roles.json"
+_log = logging.getLogger("holdfast.recovery")
+ActiveGroups = Mapping[str, bool]
+"""Whether each group is active here; one whose role is changing is not in it."""
+_ROLES = {"active": True, "recovering": True, "stopped": False, "failed": False}
+"""What a phase says of the role; the others say that it is changing, or not known."""
+
+
+class RoleCommands:
+    """`commands`: by group. `failed` is told of those that did not end well."""
+
+    def __init__(
+        self,
+        commands: Mapping[str, list[str]],
+        node: str,
+        folder: Path,
+        roles: Callable[[], ActiveGroups],
+        failed: Callable[[RoleCommandFailed], object],
+    ) -> None:
+        self._commands = commands
+        self._node, self._file, self._roles, self._failed = node, folder / FILE, roles, failed
+        self._changed = asyncio.Event()
+        self._told = self._read()
+
+    def use(self, commands: Mapping[str, list[str]]) -> None:
+        """The cluster file has changed."""
+        self._commands = commands
+        self._changed.set()
+
+    def look(self) -> None:
+        """Something may have changed."""
+        self._changed.set()
+
+    async def run(self) -> None:
+        """Tell changes until cancelled; what runs then is ended."""
+        running: dict[str, asyncio.Task[None]] = {}
+        try:
+            while True:
+                await self._changed.wait()
+                self._changed.clear()
+                for group, active in self._roles().items():
+                    if not self._commands.get(group) or group in running:
+                        continue
+                    if self._told.get(group, False) == active:
+                        continue
+                    task = asyncio.create_task(
+                        self._tell(group, self._commands[group], active=active)
+                    )
+                    running[group] = task
+                    task.add_done_callback(partial(self._ended, running, group))
+        finally:
+            for task in running.values():
+                task.cancel()
+            await asyncio.gather(*running.values(), return_exceptions=True)
+
+    def _ended(self, running: dict[str, asyncio.Task[None]], group: str, _: object) -> None:
+        del running[group]
+        self._changed.set()
+
+    async def _tell(self, group: str, command_: list[str], *, active: bool) -> None:
+        role: Literal["active", "inactive"] = "active" if active else "inactive"
+        self._told[group] = active
+        words = [*command_, group, role, self._node]
+        names = {"HOLDFAST_GROUP": group, "HOLDFAST_ROLE": role, "HOLDFAST_NODE": self._node}
+        environment = {**os.environ, **names}
+        environment.pop("NOTIFY_SOCKET", None)
+        result = await command.run(
+            CommandCheck(command=words, deadline=COMMAND_DEADLINE), environment
+        )
+        if not result.ok:
+            _log.error("the command for %s being %s here failed: %s", group, role, result.reason)
+            self._failed(
+                RoleCommandFailed(
+                    group=group, node=self._node, role=role, reason=result.reason[:1000]
+                )
+            )
+        await asyncio.to_thread(self._write)
+
+    def _read(self) -> dict[str, bool]:
+        try:
+            return msgspec.json.decode(self._file.read_bytes(), type=dict[str, bool])
+        except (OSError, msgspec.DecodeError):
+            return {}  # then a group that is active here is told as a change
+
+    def _write(self) -> None:
+        try:
+            replace_atomically(self._file, msgspec.json.encode(self._told))
+        except OSError as error:
+            _log.warning("%s: %s; a restart may repeat role commands", self._file, error.strerror)
+
+
+class Roles:
+    """Beside the hands: what is done here holds up none of their work."""
+
+    def __init__(
+        self, rt: Runtime, actors: Mapping[str, Actor], lease: LeaseHolder, recorder: Emitter
+    ) -> None:
+        self._rt, self._actors, self._lease, self._recorder = rt, actors, lease, recorder
+        self._commands = RoleCommands(
+            _commands(rt.cluster), rt.place, rt.state, self._roles, self._failed
+        )
+
+    def reconfigured(self) -> None:
+        """The cluster file is another one now."""
+        self._commands.use(_commands(self._rt.cluster))
+
+    def look(self) -> None:
+        """A group, or the lease, has changed."""
+        self._commands.look()
+
+    async def run(self) -> None:
+        """Tell changes of role until cancelled."""
+        await self._commands.run()
+
+    async def answer(self) -> None:
+        """Answer load balancers until cancelled, if the cluster file says so."""
+        port = self._rt.cluster.cluster.group_port
+        if port is not None:
+            addresses = self._rt.cluster.nodes[self._rt.place].all_addresses()
+            await role_endpoint.serve(addresses, port, self._rt.place, self._states)
+
+    def _states(self) -> dict[str, str]:
+        """Without a lease nothing is active, whatever still runs."""
+        held = self._lease.tenure.held
+        phases = {name: actor.state.phase for name, actor in self._actors.items()}
+        return {
+            name: "stopping" if phase == "active" and not held else phase
+            for name, phase in phases.items()
+        }
+
+    def _roles(self) -> dict[str, bool]:
+        return {
+            name: _ROLES[actor.state.phase]
+            for name, actor in self._actors.items()
+            if actor.state.phase in _ROLES
+        }
+
+    def _failed(self, data: RoleCommandFailed) -> None:
+        self._recorder.record(Draft(id=uuid7(), data=data, entity=group_entity(data.group)))
+
+
+def _commands(cluster: ClusterFile) -> dict[str, list[str]]:
+    return {name: group.on_role_change for name, group in cluster.groups.items()}
