@@ -13,8 +13,8 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import BusError
 from holdfast.events import decode_data
 from holdfast.events.storage import VolumeActivated, VolumeRefused, VolumeReleased
-from holdfast.storage_replication.drivers.directory import LOCK, DirectoryDriver
-from holdfast.storage_replication.epochs import Mark
+from holdfast.storage_replication.core.epochs import Mark
+from holdfast.storage_replication.shell.drivers.directory import LOCK, DirectoryDriver
 from holdfast.wire import Acknowledged, MonitorPulse, Pulse, VolumeOrder
 from tests.support.buses import MakeBus
 from tests.support.nats import NatsServer

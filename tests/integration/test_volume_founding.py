@@ -17,11 +17,11 @@ from holdfast.config.volumes import ReplicatedVolume, VolumeMember
 from holdfast.events.health import HealthSignal
 from holdfast.events.storage import VolumeCreated
 from holdfast.local.stopping import end
-from holdfast.storage_replication.memory import Memory
-from holdfast.storage_replication.replicated.founding import Founding
-from holdfast.storage_replication.replicated.pulse import pulse
-from holdfast.storage_replication.replicated.reports import Reports
-from holdfast.storage_replication.replicated.requests import carry_out
+from holdfast.storage_replication.core.pulse import pulse
+from holdfast.storage_replication.shell.epoch_store import EpochStore
+from holdfast.storage_replication.shell.replicated.creation import AutoCreation
+from holdfast.storage_replication.shell.replicated.requests import carry_out
+from holdfast.storage_replication.shell.reports import Reports
 from holdfast.wire.volumes import CreateVolume
 from tests.support.buses import MakeBus
 from tests.support.nats import NatsServer, free_ports
@@ -44,8 +44,8 @@ class New:
         host = self.host
         host.start()
         reports = Reports(host.node, host.events.append, lambda: None)
-        self.founding = Founding(
-            host.place, host.register, Memory(host.folder), reports,
+        self.founding = AutoCreation(
+            host.place, host.register, EpochStore(host.folder), reports,
             heard_for=HEARD_FOR, changed=lambda: None,
         )  # fmt: skip
         self.tasks = [asyncio.create_task(one) for one in (self.founding.run(), self._speak())]

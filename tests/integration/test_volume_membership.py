@@ -10,12 +10,12 @@ from holdfast.bus import jetstream
 from holdfast.bus.store import ensure_streams
 from holdfast.bus.streams import VOLUMES_STREAM
 from holdfast.ids import uuid7
-from holdfast.storage_replication.replicated import membership, transitions
-from holdfast.storage_replication.replicated.measures import measure
-from holdfast.storage_replication.replicated.place import LOG
-from holdfast.storage_replication.replicated.process import kill
-from holdfast.storage_replication.replicated.requests import carry_out
-from holdfast.storage_replication.replicated.transitions import ChangeRefused
+from holdfast.storage_replication.core import membership, transitions
+from holdfast.storage_replication.core.transitions import ChangeRefused
+from holdfast.storage_replication.shell.replicated.local_copy import LOG
+from holdfast.storage_replication.shell.replicated.manager import register_gauges
+from holdfast.storage_replication.shell.replicated.requests import carry_out
+from holdfast.storage_replication.shell.replicated.supervisor import kill
 from holdfast.telemetry.collectors import collectors
 from holdfast.telemetry.otlp import Telemetry
 from holdfast.wire import VolumeOrder
@@ -117,7 +117,7 @@ async def test_a_collector_sees_how_each_member_stands(
     telemetry = Telemetry(
         collectors(collector.url, {}), cluster="c", place="alpha", service="storage_replication"
     )
-    measure(telemetry, [alpha.agent, beta.agent])
+    register_gauges(telemetry, [alpha.agent, beta.agent])
     await asyncio.to_thread(telemetry.shutdown)
     seen = {
         (metric.name, metric.unit, strings(point.attributes).get("holdfast.member"))

@@ -10,9 +10,9 @@ import pytest
 
 from holdfast.bus.errors import BusTimeout
 from holdfast.storage_replication.control import SetMembers
-from holdfast.storage_replication.replicated import transitions
-from holdfast.storage_replication.replicated.process import kill
-from holdfast.storage_replication.replicated.requests import carry_out
+from holdfast.storage_replication.core import transitions
+from holdfast.storage_replication.shell.replicated.requests import carry_out
+from holdfast.storage_replication.shell.replicated.supervisor import kill
 from holdfast.structs import replace
 from holdfast.volumes import VolumeRecord
 from holdfast.wire.volumes import AcceptLoss, FallBackVolume

@@ -10,12 +10,12 @@ import pytest
 from holdfast.bus.bus import Bus
 from holdfast.bus.store import ensure_streams
 from holdfast.local.stopping import end
-from holdfast.storage_replication.epochs import Mark
-from holdfast.storage_replication.memory import Memory, Remembered
-from holdfast.storage_replication.replicated import membership
-from holdfast.storage_replication.replicated.register import Register
-from holdfast.storage_replication.replicated.tenancy import Tenancy
-from holdfast.storage_replication.replicated.transitions import ChangeRefused
+from holdfast.storage_replication.core import membership
+from holdfast.storage_replication.core.epochs import Mark
+from holdfast.storage_replication.core.transitions import ChangeRefused
+from holdfast.storage_replication.shell.epoch_store import EpochStore, StoredEpoch
+from holdfast.storage_replication.shell.record_store import RecordStore
+from holdfast.storage_replication.shell.replicated.lease import VolumeLease
 from holdfast.structs import replace
 from holdfast.volumes import VolumeRecord, VolumeStore
 from holdfast.wire.volumes import NodeLease
@@ -35,13 +35,13 @@ class Node:
     """The storage service of one node, as far as its volume goes."""
 
     def __init__(self, bus: Bus, folder: Path) -> None:
-        self.register = Register(VolumeStore(bus), lambda _: self.news.set())
+        self.register = RecordStore(VolumeStore(bus), lambda _: self.news.set())
         self.news = asyncio.Event()
-        self.memory = Memory(folder)
+        self.memory = EpochStore(folder)
         self.turn = asyncio.Lock()
         self.told: list[float] = []
         self.passed_on = asyncio.Event()
-        self.tenancy = Tenancy("v", self.register, self.memory, self.turn, self._pass_on)
+        self.tenancy = VolumeLease("v", self.register, self.memory, self.turn, self._pass_on)
 
     def _pass_on(self) -> None:
         self.told.append(self.tenancy.valid_until)
@@ -65,7 +65,7 @@ async def serving(bus: Bus, folder: Path) -> AsyncIterator[Node]:
     try:
         first = membership.create("v", "uuid", 1 << 20, ["alpha", "beta"], "alpha")
         await node.register.create(replace(first, primary="alpha", epoch=MARK.epoch), within=WITHIN)
-        node.memory.store("v", Remembered(mark=MARK, active=True, since=100.0))
+        node.memory.store("v", StoredEpoch(mark=MARK, active=True, since=100.0))
         yield node
     finally:
         await end(*tasks)

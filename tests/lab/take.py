@@ -5,18 +5,18 @@
 
 import sys
 
-from holdfast.storage_replication.drivers.base import VolumeProblem
-from holdfast.storage_replication.drivers.san.device import Disk
-from holdfast.storage_replication.drivers.san.driver import SanDriver
-from holdfast.storage_replication.drivers.san.keys import Names
-from holdfast.storage_replication.epochs import Mark
+from holdfast.storage_replication.core.epochs import Mark
+from holdfast.storage_replication.shell.drivers.base import VolumeProblem
+from holdfast.storage_replication.shell.drivers.san.device import Disk
+from holdfast.storage_replication.shell.drivers.san.driver import SanDriver
+from holdfast.storage_replication.shell.drivers.san.reservations import Keys
 
 WITHIN = 10.0
 
 
 def main(device: str, action: str, node: str, epoch: str) -> int:
     """Once."""
-    driver = SanDriver(device, Disk(device, WITHIN), Names("shop", ("alpha", "beta")), node)
+    driver = SanDriver(device, Disk(device, WITHIN), Keys("shop", ("alpha", "beta")), node)
     mark = Mark(epoch=int(epoch), node=node)
     try:
         if action == "activate":

@@ -8,9 +8,9 @@ import sys
 import msgspec
 
 from holdfast.config.volumes import NasVolume
-from holdfast.storage_replication.drivers.base import VolumeProblem
-from holdfast.storage_replication.drivers.nas.driver import NasDriver
-from holdfast.storage_replication.epochs import Mark
+from holdfast.storage_replication.core.epochs import Mark
+from holdfast.storage_replication.shell.drivers.base import VolumeProblem
+from holdfast.storage_replication.shell.drivers.nas import NasDriver
 
 volume, action, node, epoch = sys.argv[1:]
 driver = NasDriver("orders", msgspec.json.decode(volume, type=NasVolume), fenced=True)

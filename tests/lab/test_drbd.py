@@ -2,7 +2,7 @@
 
 import pytest
 
-from holdfast.storage_replication.drbd.resource_file import HELPER
+from holdfast.storage_replication.core.drbd_config import HELPER
 from tests.lab import storages
 from tests.lab.machines import SAN
 from tests.lab.shop import opened

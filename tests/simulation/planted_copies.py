@@ -9,8 +9,9 @@ from unittest.mock import patch
 from holdfast.bus.errors import BusTimeout
 from holdfast.errors import HoldfastError
 from holdfast.failover_decider.liveness import liveness
-from holdfast.storage_replication.engine import accepting, membership, primary
-from holdfast.storage_replication.replicated import role, supervisor, tenancy, transitions
+from holdfast.storage_replication.core import transitions
+from holdfast.storage_replication.engine import handshake, membership, primary
+from holdfast.storage_replication.shell.replicated import lease, role, supervisor
 from holdfast.structs import replace
 from tests.simulation.planted import Bug
 from tests.simulation.simulator.storage import bucket
@@ -49,7 +50,7 @@ def member_dropped_without_the_record() -> Any:
 def lease_gap_ignored() -> Any:
     """After a gap in the lease the record is not asked whether the volume is still ours, and what
     was seen of it is not looked at."""
-    return patch.object(tenancy.Tenancy, "holds", lambda _self, known: known.active)
+    return patch.object(lease.VolumeLease, "holds", lambda _self, known: known.active)
 
 
 def lease_ignored() -> Any:
@@ -85,13 +86,13 @@ def released_without_demoting() -> Any:
 
 def older_primary_accepted() -> Any:
     """A member follows whoever says HELLO, whatever epoch that is."""
-    real = accepting.refusal
+    real = handshake.refusal
 
     def refusal(disk: Any, epoch: int, told: Any) -> str:
         problem = real(disk, epoch, told)
         return "" if "epoch" in problem else problem
 
-    return patch.object(accepting, "refusal", refusal)
+    return patch.object(handshake, "refusal", refusal)
 
 
 def lost_files_not_noticed() -> Any:

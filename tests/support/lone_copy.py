@@ -5,8 +5,8 @@ from pathlib import Path
 from holdfast import clock
 from holdfast.config.volumes import ReplicatedVolume, VolumeMember
 from holdfast.storage_replication.control import Bounds, Promote
-from holdfast.storage_replication.replicated.client import Client
-from holdfast.storage_replication.replicated.place import Place
+from holdfast.storage_replication.shell.replicated.client import Client
+from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
 from holdfast.volumes import MemberRecord, VolumeRecord
 
 VOLUME = "v1"
@@ -25,10 +25,10 @@ class Known:
 
 def lone_place(
     folder: Path, disk: Path, size: str, *, port: int = 0, frozen_after: float = 10.0
-) -> Place:
+) -> LocalCopy:
     """`disk`: the copy's file or device; `folder`: where its other files are."""
     member = VolumeMember(path=str(disk), port=0)
-    return Place(
+    return LocalCopy(
         volume=VOLUME, node="a", folder=folder / VOLUME, secrets=folder / "none",
         config=ReplicatedVolume(size=size, members={"a": member}),
         hosts={"a": ("127.0.0.1", port)}, member_timeout=1.5, frozen_after=frozen_after,

@@ -5,8 +5,8 @@ import struct
 from collections.abc import Callable, Iterator, Sequence
 from contextlib import contextmanager
 
-from holdfast.storage_replication.drivers.base import VolumeProblem
-from holdfast.storage_replication.drivers.san.command import Conflict, Unsupported
+from holdfast.storage_replication.shell.drivers.base import VolumeProblem
+from holdfast.storage_replication.shell.drivers.san.unit import Conflict, Unsupported
 
 
 class Target:

@@ -13,17 +13,16 @@ from holdfast.config.volumes import ReplicatedVolume, VolumeMember
 from holdfast.events import Draft
 from holdfast.ids import uuid7
 from holdfast.local.stopping import end
-from holdfast.storage_replication.blocks.smallfile import SmallFile
+from holdfast.storage_replication.blocks.smallfile import FolderStore, SmallFile
 from holdfast.storage_replication.disk import superblock
 from holdfast.storage_replication.disk.bitmap import PAGE, Bitmap, pages_for
-from holdfast.storage_replication.disk.files import FolderStore
 from holdfast.storage_replication.disk.member import ACTIVITY
-from holdfast.storage_replication.memory import Memory
-from holdfast.storage_replication.replicated.agent import Agent
-from holdfast.storage_replication.replicated.place import Place
-from holdfast.storage_replication.replicated.register import Register
-from holdfast.storage_replication.replicated.reports import Reports
-from holdfast.storage_replication.replicated.requests import carry_out
+from holdfast.storage_replication.shell.epoch_store import EpochStore
+from holdfast.storage_replication.shell.record_store import RecordStore
+from holdfast.storage_replication.shell.replicated.agent import Agent
+from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
+from holdfast.storage_replication.shell.replicated.requests import carry_out
+from holdfast.storage_replication.shell.reports import Reports
 from holdfast.timing import PROFILES
 from holdfast.volumes import VolumeRecord, VolumeStore
 from holdfast.wire import VolumeOrder
@@ -47,7 +46,7 @@ class Host:
         self.folder = folder / node
         self.folder.mkdir(exist_ok=True)
         self.disk = Path(config.members[node].path)
-        self.place = Place(
+        self.place = LocalCopy(
             volume=VOLUME,
             node=node,
             config=config,
@@ -60,14 +59,16 @@ class Host:
         self.events: list[Draft] = []
         self.pid = 0
         self.agent: Agent
-        self.register: Register
+        self.register: RecordStore
         self._tasks: list[asyncio.Task[None]] = []
 
     def start(self) -> None:
         """The service; a data path that runs is found."""
         reports = Reports(self.node, self.events.append, lambda: None)
-        self.register = Register(VolumeStore(self.bus), lambda record: self.agent.recorded(record))
-        self.agent = Agent(self.place, BOOT, self.register, Memory(self.folder), reports)
+        self.register = RecordStore(
+            VolumeStore(self.bus), lambda record: self.agent.recorded(record)
+        )
+        self.agent = Agent(self.place, BOOT, self.register, EpochStore(self.folder), reports)
         self.agent.lease(
             NodeLease(node=self.node, boot=BOOT, since=1.0, valid_until=clock.monotonic() + 600)
         )

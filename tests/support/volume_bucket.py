@@ -3,7 +3,7 @@
 from collections.abc import Callable
 
 from holdfast.bus.errors import BusTimeout, Conflict
-from holdfast.storage_replication.replicated import membership
+from holdfast.storage_replication.core import membership
 from holdfast.volumes import VolumeRecord
 
 FIRST = membership.create("v", "uuid", 1 << 20, ["alpha", "beta"], "alpha")

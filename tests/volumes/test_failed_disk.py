@@ -9,10 +9,9 @@ from pathlib import Path
 
 import pytest
 
+from holdfast.storage_replication.core import restarts
 from holdfast.storage_replication.engine.ports import DiskFailed
-from holdfast.storage_replication.replicated import failures
-from holdfast.storage_replication.replicated.process import kill
-from holdfast.storage_replication.replicated.supervisor import Supervisor
+from holdfast.storage_replication.shell.replicated.supervisor import Supervisor, kill
 from tests.support.lone_copy import Known, lead, lone_place, lone_record
 from tests.support.nbd_client import Client
 from tests.support.replicated import MIB, Volume, running
@@ -77,7 +76,7 @@ def test_a_replica_without_room_heals_when_there_is_room(tmp_path: Path, small: 
 async def test_the_last_copy_is_served_again_when_there_is_room(
     tmp_path: Path, small: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
-    monkeypatch.setattr(failures, "PAUSES", (0.5,))
+    monkeypatch.setattr(restarts, "PAUSES", (0.5,))
     place = lone_place(tmp_path / "state", small / "a.raw", "16MiB")
     known = Known(lone_record(SIZE, place.make_instance()))
     ends: list[str] = []

@@ -18,9 +18,9 @@ import pytest
 from holdfast.clock import monotonic
 from holdfast.config.load import load
 from holdfast.console.certificates import issue_missing
-from holdfast.storage_replication.data_path.listener import HANDSHAKE, MAX_LINKS
+from holdfast.storage_replication.data_path.link_listener import HANDSHAKE, MAX_LINKS
 from holdfast.storage_replication.engine.frames import Kind, encode
-from holdfast.storage_replication.engine.messages import Hello
+from holdfast.storage_replication.engine.handshake import Hello
 from tests.support.cluster_file import write_cluster_file
 from tests.support.data_path import resident
 from tests.support.replicated import MIB, Volume, running

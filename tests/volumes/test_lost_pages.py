@@ -15,10 +15,9 @@ from pathlib import Path
 import pytest
 
 from holdfast.nbd_protocol import Command
-from holdfast.storage_replication.blocks.lost_pages import LostPages
-from holdfast.storage_replication.replicated.place import Place
-from holdfast.storage_replication.replicated.process import gone, kill
-from holdfast.storage_replication.replicated.supervisor import Supervisor
+from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
+from holdfast.storage_replication.shell.replicated.lost_pages import LostPages
+from holdfast.storage_replication.shell.replicated.supervisor import Supervisor, gone, kill
 from tests.support.lone_copy import Known, lead, lone_place, lone_record
 from tests.support.nbd_client import Client, request
 from tests.volumes.tools import need, need_devices, run
@@ -94,7 +93,7 @@ async def test_who_has_it_open_from_before_is_told_of_what_another_one_lost(disk
     late.close()
 
 
-def _flushing(place: Place) -> socket.socket:
+def _flushing(place: LocalCopy) -> socket.socket:
     """A client that has written, and waits for its flush."""
     client = Client(place.socket)
     assert client.write(4 * MIB, b"y" * 4096) == 0

@@ -18,7 +18,7 @@ from holdfast.nbd_protocol import (
     Option,
     OptionReply,
 )
-from holdfast.storage_replication.nbd.room import MAX_CONNECTIONS
+from holdfast.storage_replication.nbd.server import MAX_CONNECTIONS
 from tests.support.cluster_file import write_cluster_file
 from tests.support.data_path import DataPath, running
 from tests.support.nbd_client import (

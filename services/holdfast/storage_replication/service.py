@@ -2,7 +2,7 @@
 
 import asyncio
 import contextlib
-from collections.abc import Coroutine
+from collections.abc import Callable, Coroutine
 from typing import Any
 
 from holdfast import clock
@@ -16,19 +16,38 @@ from holdfast.events.fields import volume_entity
 from holdfast.kinds.filesystem.section import mounting
 from holdfast.local.stopping import end
 from holdfast.service import Runtime
-from holdfast.storage_replication import filesystems
-from holdfast.storage_replication.drbd.agent import DrbdAgent
-from holdfast.storage_replication.drbd.member import Member
-from holdfast.storage_replication.drbd.resource import Resource
-from holdfast.storage_replication.drivers.choosing import driver
-from holdfast.storage_replication.folders import Folders
-from holdfast.storage_replication.keeper import Keeper
-from holdfast.storage_replication.memory import Memory
-from holdfast.storage_replication.replicated.fleet import Fleet
-from holdfast.storage_replication.under_way import UnderWay
+from holdfast.storage_replication.shell import filesystems
+from holdfast.storage_replication.shell.drbd.agent import DrbdAgent
+from holdfast.storage_replication.shell.drbd.member import Member
+from holdfast.storage_replication.shell.drbd.resource import Resource
+from holdfast.storage_replication.shell.drivers import driver_for
+from holdfast.storage_replication.shell.epoch_store import EpochStore
+from holdfast.storage_replication.shell.replicated.manager import ReplicatedVolumes
+from holdfast.storage_replication.shell.shared_records import SharedRecords
+from holdfast.storage_replication.shell.shared_volume import SharedVolumeAgent
 from holdfast.structs import replace
 from holdfast.wire import Acknowledged, MonitorPulse, VolumeOrder
 from holdfast.wire.volumes import NodeLease, ResizeVolume, VolumeAnswer, VolumePulse, VolumeRequest
+
+AWAITED_FOR = 10.0
+"""Seconds after which recovery has long asked again, and waits for that answer instead."""
+
+
+class OrdersInProgress:
+    """The orders that have no answer yet."""
+
+    def __init__(self, obey: Callable[[VolumeOrder], Coroutine[Any, Any, Acknowledged]]) -> None:
+        self._obey = obey
+        self._last: dict[str, tuple[VolumeOrder, asyncio.Task[Acknowledged]]] = {}
+
+    async def answer(self, order: VolumeOrder) -> Acknowledged | None:
+        """A repetition gets the answer to the first, unless another order came between them."""
+        last, work = self._last.get(order.volume, (None, None))
+        if work is None or work.done() or last != order:
+            work = asyncio.create_task(self._obey(order))
+            self._last[order.volume] = (order, work)
+        await asyncio.wait([work], timeout=AWAITED_FOR)
+        return work.result() if work.done() else None
 
 
 class NotANode(HoldfastError):
@@ -53,13 +72,13 @@ class Storage:
         """Load the memory. Raises MemoryFailed."""
         self._rt = rt
         self._subject = subjects.command(rt.place, "storage_replication")
-        self._memory = Memory(rt.state)
+        self._memory = EpochStore(rt.state)
         self._changed = asyncio.Event()
-        self._fleet = Fleet(rt, self._memory, self._changed.set)
-        self._folders = Folders(self._fleet.register)
-        self._keepers: dict[str, Keeper] = {}
+        self._fleet = ReplicatedVolumes(rt, self._memory, self._changed.set)
+        self._folders = SharedRecords(self._fleet.register)
+        self._keepers: dict[str, SharedVolumeAgent] = {}
         self._drbd: dict[str, DrbdAgent] = {}
-        self._orders = UnderWay(self._obey)
+        self._orders = OrdersInProgress(self._obey)
         self._reports = self._fleet.reports
         self._tasks: set[asyncio.Task[None]] = set()
         self._follows = self._tells = False
@@ -96,8 +115,10 @@ class Storage:
         cluster = self._rt.cluster
         for name, config in cluster.volumes.items():
             if isinstance(config, SharedVolume) and name not in self._keepers:
-                made = driver(name, config, cluster, self._rt.place)
-                keeper = Keeper(name, config, made, self._memory, self._folders, self._emit)
+                made = driver_for(name, config, cluster, self._rt.place)
+                keeper = SharedVolumeAgent(
+                    name, config, made, self._memory, self._folders, self._emit
+                )
                 self._keepers[name] = keeper
                 self._run(self._watch(keeper), f"volume {name}")
             elif isinstance(config, DrbdVolume) and self._rt.place in config.members:
@@ -196,7 +217,7 @@ class Storage:
         )
         return Acknowledged(ok=False, error=problem)
 
-    async def _watch(self, keeper: Keeper) -> None:
+    async def _watch(self, keeper: SharedVolumeAgent) -> None:
         """Probe the volume for as long as it is active in this boot."""
         while True:
             remembered = keeper.remembered

@@ -4,9 +4,9 @@ from typing import TYPE_CHECKING
 
 from msgspec.structs import replace
 
+from holdfast.storage_replication.core import transitions
 from holdfast.storage_replication.engine.primary import Primary
 from holdfast.storage_replication.engine.replica import Replica
-from holdfast.storage_replication.replicated import transitions
 from holdfast.volumes import VolumeRecord
 from tests.simulation.volumes.machine import Machine
 

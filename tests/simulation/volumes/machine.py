@@ -3,16 +3,15 @@
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
-from holdfast.storage_replication.disk.geometry import Geometry
 from holdfast.storage_replication.disk.member import MemberDisk, create, open_member
+from holdfast.storage_replication.disk.superblock import Geometry
 from holdfast.storage_replication.engine.changes import Growth
 from holdfast.storage_replication.engine.fallback import FallbackRefused, GoingBack
 from holdfast.storage_replication.engine.frames import Frame
-from holdfast.storage_replication.engine.ports import Event, Ports, Settings
+from holdfast.storage_replication.engine.ports import Event, Ports, Settings, TimeSlices
 from holdfast.storage_replication.engine.primary import Primary
 from holdfast.storage_replication.engine.promotion import Promotion, promote
 from holdfast.storage_replication.engine.replica import Replica
-from holdfast.storage_replication.engine.turns import Turns
 from tests.simulation.volumes.disks import SECTOR, Loop, Power, SimFile, SimStore
 from tests.simulation.volumes.wires import End
 
@@ -130,9 +129,9 @@ class Machine:
         self.growth = None
         self.process = Replica(self.disk, self._event, self.enlarge, self._turns())
 
-    def _turns(self) -> Turns:
+    def _turns(self) -> TimeSlices:
         """So small that many a zeroing takes several."""
-        return Turns(lambda then: self.later(0.0, then), 2 * SECTOR)
+        return TimeSlices(lambda then: self.later(0.0, then), 2 * SECTOR)
 
     def enlarge(self, size: int) -> None:
         """Of a device nobody knows what is there."""

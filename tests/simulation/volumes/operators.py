@@ -5,11 +5,11 @@ from collections.abc import Callable
 from random import Random
 from typing import TYPE_CHECKING
 
+from holdfast.storage_replication.core import membership
 from holdfast.storage_replication.engine.changes import ChangeRefused, Growth, add_member, repair
 from holdfast.storage_replication.engine.peer import Phase
 from holdfast.storage_replication.engine.ports import Differences
 from holdfast.storage_replication.engine.primary import Primary
-from holdfast.storage_replication.replicated import membership
 from tests.simulation.volumes.disks import SECTOR
 from tests.simulation.volumes.machine import TICK, Machine
 

@@ -7,22 +7,22 @@ from unittest.mock import PropertyMock, patch
 import msgspec
 from msgspec.structs import replace
 
+from holdfast.storage_replication.core import transitions
 from holdfast.storage_replication.disk import superblock as superblocks
 from holdfast.storage_replication.disk.activity import ActivityLog
 from holdfast.storage_replication.disk.bitmap import Bitmap
 from holdfast.storage_replication.disk.member import MemberDisk
 from holdfast.storage_replication.disk.undo import UndoLog
-from holdfast.storage_replication.engine import accepting, promotion, replica
-from holdfast.storage_replication.engine.coming import Coming
-from holdfast.storage_replication.engine.counting import Counting
+from holdfast.storage_replication.engine import handshake, promotion, replica
+from holdfast.storage_replication.engine.admission import UnappliedWrites
+from holdfast.storage_replication.engine.counted_members import CountedMembers
 from holdfast.storage_replication.engine.handshake import pack_active
 from holdfast.storage_replication.engine.membership import Membership
-from holdfast.storage_replication.engine.pending import Pending
 from holdfast.storage_replication.engine.primary import Primary
 from holdfast.storage_replication.engine.promotion import Promotion
+from holdfast.storage_replication.engine.replies import UnacknowledgedWrites
 from holdfast.storage_replication.engine.resync import Resync
 from holdfast.storage_replication.engine.stream import Stream
-from holdfast.storage_replication.replicated import transitions
 from holdfast.volumes import VolumeRecord
 from tests.simulation.volumes import machine
 from tests.simulation.volumes.disks import SimStore
@@ -32,12 +32,12 @@ Bug = Callable[[], Any]
 
 def acknowledged_before_the_replica_has_it() -> Any:
     """A write counts as soon as it was sent."""
-    return patch.object(Counting, "committed", lambda self: self._stream.seq)
+    return patch.object(CountedMembers, "committed", lambda self: self._stream.seq)
 
 
 def flush_of_the_primary_alone() -> Any:
     """A flush waits for the own disk only."""
-    return patch.object(Counting, "flushed", lambda self: self._stream.synced)
+    return patch.object(CountedMembers, "flushed", lambda self: self._stream.synced)
 
 
 def dirty_map_not_durable() -> Any:
@@ -89,7 +89,7 @@ def epoch_not_stored() -> Any:
     def accept(disk: Any, epoch: int, told: Any) -> None:
         disk.superblock = replace(disk.superblock, epoch=epoch, primary=told.primary)
 
-    return patch.object(accepting, "accept", accept)
+    return patch.object(handshake, "accept", accept)
 
 
 def superblock_not_synced() -> Any:
@@ -145,7 +145,7 @@ def freeze_forgotten() -> Any:
 
 def read_of_what_may_be_taken_back() -> Any:
     """A read does not wait for the write that it sees."""
-    return patch.object(Pending, "over", lambda *_: 0)
+    return patch.object(UnacknowledgedWrites, "over", lambda *_: 0)
 
 
 def suspects_forgotten() -> Any:
@@ -174,13 +174,13 @@ def writes_to_a_chunk_under_comparison_not_sent() -> Any:
 
 def member_of_another_epoch_obeyed() -> Any:
     """A replica takes whoever connects last for its primary."""
-    real = accepting.refusal
+    real = handshake.refusal
 
     def refusal(disk: Any, epoch: int, told: Any) -> str:
         reason = real(disk, epoch, told)
         return "" if "epoch" in reason else reason
 
-    return patch.object(accepting, "refusal", refusal)
+    return patch.object(handshake, "refusal", refusal)
 
 
 def _promotion_that_remembers(before: Callable[[VolumeRecord, str], set[str]]) -> Any:
@@ -250,7 +250,7 @@ def failed_disk_taken_for_intact() -> Any:
 
 def overtakes_an_older_write() -> Any:
     """A write whose extents are active does not wait for one that waits for others."""
-    return patch.object(Coming, "behind", lambda self, number, then: False)
+    return patch.object(UnappliedWrites, "behind", lambda self, number, then: False)
 
 
 BUGS: tuple[Bug, ...] = (

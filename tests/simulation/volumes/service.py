@@ -7,8 +7,8 @@ import contextlib
 from collections.abc import Callable
 from typing import TYPE_CHECKING
 
+from holdfast.storage_replication.core import membership, transitions
 from holdfast.storage_replication.engine.primary import Primary
-from holdfast.storage_replication.replicated import membership, transitions
 from holdfast.volumes import VolumeRecord
 
 if TYPE_CHECKING:

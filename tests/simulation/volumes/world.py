@@ -3,11 +3,11 @@
 from collections import Counter
 from random import Random
 
+from holdfast.storage_replication.core import membership, transitions
 from holdfast.storage_replication.engine.ports import Differences, DiskFailed, Event, Settings
 from holdfast.storage_replication.engine.primary import Primary
 from holdfast.storage_replication.engine.promotion import Other, Promotion, PromotionRefused
 from holdfast.storage_replication.engine.replica import Replica
-from holdfast.storage_replication.replicated import membership, transitions
 from tests.simulation.volumes.clients import Client
 from tests.simulation.volumes.disks import SECTOR, Loop
 from tests.simulation.volumes.failovers import LEASE, Decider

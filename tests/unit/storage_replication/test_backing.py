@@ -10,7 +10,7 @@ from holdfast.storage_replication.blocks import identity
 from holdfast.storage_replication.data_path.arguments import MemberSettings
 from holdfast.storage_replication.data_path.opening import open_disk
 from holdfast.storage_replication.disk.backing import NAME
-from holdfast.storage_replication.disk.errors import DiskRefused
+from holdfast.storage_replication.disk.superblock import DiskRefused
 from tests.support.loop_device import loop_device
 
 SIZE = 4 << 20

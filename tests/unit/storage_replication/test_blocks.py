@@ -10,9 +10,8 @@ from pathlib import Path
 import pytest
 
 from holdfast.storage_replication.blocks import rawfile
-from holdfast.storage_replication.blocks.errors import BackingError, BackingInUse
 from holdfast.storage_replication.blocks.plain import Plain
-from holdfast.storage_replication.blocks.rawfile import RawFile
+from holdfast.storage_replication.blocks.rawfile import BackingError, BackingInUse, RawFile
 from tests.support.loop_device import loop_device
 
 MIB = 1024 * 1024
@@ -165,8 +164,8 @@ async def test_without_help_of_the_file_system_zeroes_are_written(
     def unsupported(*_: int) -> None:
         raise OSError(errno.EOPNOTSUPP, "not here")
 
-    monkeypatch.setattr("holdfast.storage_replication.blocks.fallocate.punch_hole", unsupported)
-    monkeypatch.setattr("holdfast.storage_replication.blocks.fallocate.zero_range", unsupported)
+    monkeypatch.setattr("holdfast.storage_replication.blocks.rawfile.punch_hole", unsupported)
+    monkeypatch.setattr("holdfast.storage_replication.blocks.rawfile.zero_range", unsupported)
     file = RawFile(backing)
     file.pwrite(0, b"x" * 4 * MIB)
     file.zero(1, 3 * MIB, punch=True)

@@ -6,8 +6,11 @@ from functools import partial
 
 import pytest
 
-from holdfast.storage_replication.engine.coming import LEAST, Coming
-from holdfast.storage_replication.engine.held import MOST_FLUSHES
+from holdfast.storage_replication.engine.admission import (
+    MIN_WRITE_COST,
+    MOST_FLUSHES,
+    UnappliedWrites,
+)
 from holdfast.storage_replication.engine.primary import Primary
 from tests.simulation.volumes.disks import SECTOR
 from tests.simulation.volumes.machine import GEOMETRY
@@ -139,17 +142,17 @@ def test_flushes_that_wait_are_bounded_too() -> None:
 
 
 def test_what_waits_is_bounded() -> None:
-    coming = Coming(3 * LEAST)
-    first, second = coming.enter(0, 10, 0), coming.enter(MIB - 1, 2, 2 * LEAST)
+    coming = UnappliedWrites(3 * MIN_WRITE_COST)
+    first, second = coming.enter(0, 10, 0), coming.enter(MIB - 1, 2, 2 * MIN_WRITE_COST)
     assert first
     assert second
     assert coming.enter(0, 1, 0) == 0
     coming.leave(first)
-    assert coming.enter(5 * MIB, 4 * MIB, LEAST)
+    assert coming.enter(5 * MIB, 4 * MIB, MIN_WRITE_COST)
 
 
 def test_a_range_is_exact() -> None:
-    coming = Coming(MIB)
+    coming = UnappliedWrites(MIB)
     number = coming.enter(MIB - 1, 2 * MIB, 0)
     for offset, length, over in (
         (0, MIB - 1, False),

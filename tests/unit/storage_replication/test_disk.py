@@ -10,12 +10,11 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
+from holdfast.storage_replication.blocks.smallfile import FolderStore
 from holdfast.storage_replication.disk.activity import ActivityLog
 from holdfast.storage_replication.disk.bitmap import BITS_PER_PAGE, PAGE, Bitmap, pages_for
-from holdfast.storage_replication.disk.errors import DiskRefused
-from holdfast.storage_replication.disk.files import FolderStore
-from holdfast.storage_replication.disk.geometry import Geometry
 from holdfast.storage_replication.disk.member import create, open_member
+from holdfast.storage_replication.disk.superblock import DiskRefused, Geometry
 from holdfast.storage_replication.disk.undo import UndoLog
 from holdfast.storage_replication.engine.fallback import GoingBack
 from tests.simulation.volumes.disks import Loop, Power, SimFile

@@ -5,15 +5,15 @@ from pathlib import Path
 
 import pytest
 
-from holdfast.storage_replication.data_path.door import Door
+from holdfast.storage_replication.data_path.nbd_listener import NbdListener
 from holdfast.storage_replication.nbd.server import CannotListen
 from tests.support.memory_volume import MemoryVolume
 
 SIZE = 1 << 20
 
 
-def door(path: Path) -> Door:
-    return Door("v", path, None, None)
+def door(path: Path) -> NbdListener:
+    return NbdListener("v", path, None, None)
 
 
 async def test_a_file_where_the_socket_should_be_stays_there(tmp_path: Path) -> None:

@@ -13,11 +13,10 @@ from hypothesis import strategies as st
 from holdfast.config.load import understood
 from holdfast.config.problem import ConfigError
 from holdfast.config.volumes import DrbdMember, DrbdVolume
-from holdfast.storage_replication.drbd import resource_file, rules
-from holdfast.storage_replication.drbd.resource_file import Host
-from holdfast.storage_replication.drbd.status import Status, parse, tells_split_brain
-from holdfast.storage_replication.replicated import membership, transitions
-from holdfast.storage_replication.replicated.transitions import ChangeRefused
+from holdfast.storage_replication.core import drbd_config, drbd_rules, membership, transitions
+from holdfast.storage_replication.core.drbd_config import Host
+from holdfast.storage_replication.core.drbd_status import Status, parse, reports_split_brain
+from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.structs import replace
 
 NODES = ["alpha", "beta"]
@@ -62,8 +61,8 @@ def test_output_that_is_cut_off_never_shows_a_peer_in_sync(length, garbage):
 
 
 def test_only_a_split_brain_that_stays_is_one():
-    assert tells_split_brain("call helper name:r0 minor:0 helper:split-brain\n")
-    assert not tells_split_brain("call helper name:r0 minor:0 helper:initial-split-brain\n")
+    assert reports_split_brain("call helper name:r0 minor:0 helper:split-brain\n")
+    assert not reports_split_brain("call helper name:r0 minor:0 helper:initial-split-brain\n")
 
 
 @pytest.mark.skipif(not shutil.which("drbdadm"), reason="drbd-utils is not installed")
@@ -82,7 +81,7 @@ def test_only_a_split_brain_that_stays_is_one():
     ],
 )
 def test_drbd_takes_our_file_and_what_is_unsafe_is_named(tmp_path, nine, old, new, demand):
-    text = resource_file.render("orders", CONFIG, HOSTS, nine=nine).replace(old, new)
+    text = drbd_config.render("orders", CONFIG, HOSTS, nine=nine).replace(old, new)
     found = demanded(tmp_path, text, nine)
     assert [demand in one for one in found] == ([True] if demand else []), found
 
@@ -90,7 +89,7 @@ def test_drbd_takes_our_file_and_what_is_unsafe_is_named(tmp_path, nine, old, ne
 @pytest.mark.skipif(not shutil.which("drbdadm"), reason="drbd-utils is not installed")
 def test_a_template_is_resolved_and_that_of_another_resource_does_not_matter(tmp_path):
     (tmp_path / "template").write_text("common { net { allow-two-primaries yes; } }")
-    ours = resource_file.render("orders", CONFIG, HOSTS, nine=True)
+    ours = drbd_config.render("orders", CONFIG, HOSTS, nine=True)
     templated = ours.replace("meta-disk", 'template-file "template"; meta-disk')
     other = templated.replace("orders", "other").replace("drbd7", "drbd8").replace("7788", "7789")
     assert demanded(tmp_path, other + ours, nine=True) == []
@@ -110,7 +109,7 @@ def test_a_template_is_resolved_and_that_of_another_resource_does_not_matter(tmp
 )
 def test_what_keeps_a_survivor_from_being_promoted_is_named(quorum, helper, problem):
     shown = f"options {{\n    quorum-minimum-redundancy\t2;\n    quorum   \t{quorum}\n}}"
-    found = resource_file.failover_obstacle(shown, helper)
+    found = drbd_config.failover_obstacle(shown, helper)
     assert problem in found[0] if problem else found is None
 
 
@@ -138,16 +137,16 @@ def test_the_name_all_is_refused_in_a_new_file_only(name, resource):
 def demanded(tmp_path, text, nine):
     (tmp_path / "conf").write_text(f"global {{ usage-count no; }}\n{text}")
     dump = subprocess.check_output(
-        ["drbdadm", "-c", tmp_path / "conf", *resource_file.dump_arguments("orders")],
+        ["drbdadm", "-c", tmp_path / "conf", *drbd_config.dump_arguments("orders")],
         env=os.environ | {"DRBD_DRIVER_VERSION_OVERRIDE": "9.1.0" if nine else "8.4.11"},
         text=True,
         timeout=30,
     )
-    return resource_file.demands(dump, "orders", CONFIG, nine=nine)
+    return drbd_config.demands(dump, "orders", CONFIG, nine=nine)
 
 
 def promoted(config=CONFIG):
-    return rules.promote(NEW, config, "alpha", 1, MIRRORED, at=NOW)
+    return drbd_rules.promote(NEW, config, "alpha", 1, MIRRORED, at=NOW)
 
 
 @settings(max_examples=300)
@@ -158,7 +157,7 @@ def test_whoever_is_promoted_has_every_acknowledged_write(steps):
     data, epochs = dict.fromkeys(NODES, 0), dict.fromkeys(NODES, 0)
     primaries, thawed = set(), set()
     for step, node in steps:
-        peer = rules.peer_of(CONFIG, node)
+        peer = drbd_rules.peer_of(CONFIG, node)
         status = seen(MIRRORED if connected else ALONE)
         if node in primaries:
             status = seen(status, role="Primary")
@@ -166,12 +165,12 @@ def test_whoever_is_promoted_has_every_acknowledged_write(steps):
             status = seen(status, peer_role="Primary")
         with contextlib.suppress(ChangeRefused):
             if step == "p":
-                record = rules.promote(record, CONFIG, node, record.epoch + 1, status, at=NOW)
+                record = drbd_rules.promote(record, CONFIG, node, record.epoch + 1, status, at=NOW)
                 assert data[node] == acknowledged
                 epochs[node] = record.epoch
                 primaries.add(node)
             elif step == "h" and node in primaries and not connected:
-                record = rules.go_alone(record, CONFIG, node, epochs[node], at=NOW)
+                record = drbd_rules.go_alone(record, CONFIG, node, epochs[node], at=NOW)
                 thawed.add(node)
             elif step == "w" and node in primaries and (connected or node in thawed):
                 assert record.primary == node, "two writers"
@@ -182,7 +181,7 @@ def test_whoever_is_promoted_has_every_acknowledged_write(steps):
             elif step == "r" and primaries <= {record.primary}:
                 connected, thawed, data = True, set(), dict.fromkeys(NODES, acknowledged)
             elif step == "l":
-                record = rules.reconciled(record, CONFIG, node, status, at=NOW)
+                record = drbd_rules.reconciled(record, CONFIG, node, status, at=NOW)
             elif step == "d":
                 primaries.discard(node)
         assert record.in_sync
@@ -191,20 +190,23 @@ def test_whoever_is_promoted_has_every_acknowledged_write(steps):
 
 def test_a_primary_without_a_disk_leaves_the_set_to_its_peer():
     diskless = seen(MIRRORED, role="Primary", disk="Diskless")
-    record = rules.reconciled(promoted(), CONFIG, "alpha", diskless, at=NOW)
+    record = drbd_rules.reconciled(promoted(), CONFIG, "alpha", diskless, at=NOW)
     assert record.in_sync == ["beta"]
     with pytest.raises(ChangeRefused, match="is behind"):
-        rules.go_alone(record, CONFIG, "alpha", 1, at=NOW)
+        drbd_rules.go_alone(record, CONFIG, "alpha", 1, at=NOW)
 
 
 def test_a_copy_that_drbd_has_outdated_needs_an_operator_whatever_the_record_says():
     outdated = seen(ALONE, disk="Outdated")
     with pytest.raises(ChangeRefused, match="--accept-loss"):
-        rules.promote(promoted(), CONFIG, "beta", 2, outdated, at=NOW)
+        drbd_rules.promote(promoted(), CONFIG, "beta", 2, outdated, at=NOW)
     accepted = transitions.accept_loss(promoted(), "beta", "ada", "some", at=NOW)
-    assert rules.promote(accepted, CONFIG, "beta", 2, outdated, at=NOW).loss == "ada accepts: some"
+    assert (
+        drbd_rules.promote(accepted, CONFIG, "beta", 2, outdated, at=NOW).loss
+        == "ada accepts: some"
+    )
     with pytest.raises(ChangeRefused, match="resync"):
-        rules.promote(accepted, CONFIG, "beta", 2, seen(ALONE, disk="Inconsistent"), at=NOW)
+        drbd_rules.promote(accepted, CONFIG, "beta", 2, seen(ALONE, disk="Inconsistent"), at=NOW)
 
 
 @pytest.mark.parametrize(
@@ -221,12 +223,14 @@ def test_a_peer_that_lags(protocol, accept_loss, disk, fails_over):
     record = promoted(config)
     assert (record.in_sync, record.following) == (["alpha"], ["beta"])
     with contextlib.nullcontext() if fails_over else pytest.raises(ChangeRefused):
-        assert rules.promote(record, config, "beta", 2, seen(ALONE, disk=disk), at=NOW).loss
-    assert rules.reconciled(record, config, "alpha", seen(MIRRORED, pending=1), at=NOW) == record
-    assert rules.reconciled(record, config, "alpha", MIRRORED, at=NOW).in_sync == NODES
+        assert drbd_rules.promote(record, config, "beta", 2, seen(ALONE, disk=disk), at=NOW).loss
+    assert (
+        drbd_rules.reconciled(record, config, "alpha", seen(MIRRORED, pending=1), at=NOW) == record
+    )
+    assert drbd_rules.reconciled(record, config, "alpha", MIRRORED, at=NOW).in_sync == NODES
 
 
 def test_the_only_copy_in_sync_is_not_discarded():
-    record = rules.go_alone(promoted(), CONFIG, "alpha", 1, at=NOW)
+    record = drbd_rules.go_alone(promoted(), CONFIG, "alpha", 1, at=NOW)
     with pytest.raises(ChangeRefused, match="alone has all"):
-        rules.discard(record, CONFIG, "alpha")
+        drbd_rules.discard(record, CONFIG, "alpha")

@@ -10,11 +10,12 @@ import pytest
 from msgspec.structs import replace
 
 from holdfast.storage_replication.control import Resize, Verify
+from holdfast.storage_replication.core import transitions
 from holdfast.storage_replication.data_path import orders
 from holdfast.storage_replication.data_path.node import NotNow
-from holdfast.storage_replication.engine import asynchronous, verify
-from holdfast.storage_replication.engine.asynchronous import Lag
+from holdfast.storage_replication.engine import peer, verify
 from holdfast.storage_replication.engine.changes import ChangeRefused, Growth, add_member, repair
+from holdfast.storage_replication.engine.peer import Lag
 from holdfast.storage_replication.engine.ports import (
     Differences,
     MemberLost,
@@ -25,7 +26,6 @@ from holdfast.storage_replication.engine.ports import (
 )
 from holdfast.storage_replication.engine.primary import Primary
 from holdfast.storage_replication.engine.promotion import Promotion, PromotionRefused, promote
-from holdfast.storage_replication.replicated import transitions
 from tests.simulation.volumes.disks import SECTOR
 from tests.simulation.volumes.history import content
 from tests.simulation.volumes.reckoning import settle
@@ -469,12 +469,12 @@ def test_lag_is_what_the_member_has_not_applied() -> None:
 
 def test_the_lag_of_however_many_writes_takes_little_memory_and_is_never_told_too_low() -> None:
     """A follower that is away may lack millions of them within its bound."""
-    lag, most = Lag(1 << 50, 1e9), 3 * asynchronous.MOST
+    lag, most = Lag(1 << 50, 1e9), 3 * peer.MAX_LAG_ENTRIES
     tracemalloc.start()
     try:
         for seq in range(1, most + 1):
             lag.wrote(seq, 512, float(seq))
-        assert tracemalloc.get_traced_memory()[0] < 200 * asynchronous.MOST
+        assert tracemalloc.get_traced_memory()[0] < 200 * peer.MAX_LAG_ENTRIES
     finally:
         tracemalloc.stop()
     for applied in range(0, most, 1000):

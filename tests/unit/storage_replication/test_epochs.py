@@ -9,12 +9,12 @@ from hypothesis import strategies as st
 
 from holdfast.events import Draft, Health
 from holdfast.events.health import HealthSignal
-from holdfast.storage_replication.drivers.base import VolumeProblem
-from holdfast.storage_replication.drivers.directory import MARK, DirectoryDriver
-from holdfast.storage_replication.epochs import Mark, refusal
-from holdfast.storage_replication.memory import Memory, MemoryFailed, Remembered
-from holdfast.storage_replication.mounts import missing
-from holdfast.storage_replication.signals import Seen, Signals
+from holdfast.storage_replication.core.epochs import Mark, refusal
+from holdfast.storage_replication.core.signals import Observation, Signals
+from holdfast.storage_replication.shell.drivers.base import VolumeProblem
+from holdfast.storage_replication.shell.drivers.directory import MARK, DirectoryDriver
+from holdfast.storage_replication.shell.drivers.mounts import missing
+from holdfast.storage_replication.shell.epoch_store import EpochStore, EpochStoreFailed, StoredEpoch
 
 MARKS = st.builds(
     Mark,
@@ -124,13 +124,13 @@ nas:/mounted /srv/mounted nfs defaults 0 0
 
 
 def test_memory_survives_and_is_never_guessed(tmp_path: Path) -> None:
-    kept = Remembered(mark=Mark(epoch=7, node="alpha", boot="one"), active=True)
-    Memory(tmp_path).store("data", kept)
-    assert Memory(tmp_path).of("data") == kept
-    assert Memory(tmp_path).of("other") == Remembered()
+    kept = StoredEpoch(mark=Mark(epoch=7, node="alpha", boot="one"), active=True)
+    EpochStore(tmp_path).store("data", kept)
+    assert EpochStore(tmp_path).of("data") == kept
+    assert EpochStore(tmp_path).of("other") == StoredEpoch()
     (tmp_path / "volumes.json").write_bytes(b"[")
-    with pytest.raises(MemoryFailed, match="cure"):
-        Memory(tmp_path)
+    with pytest.raises(EpochStoreFailed, match="cure"):
+        EpochStore(tmp_path)
 
 
 def test_health_is_told_once_per_change() -> None:
@@ -140,7 +140,7 @@ def test_health_is_told_once_per_change() -> None:
     def observe(problem: str) -> None:
         nonlocal signals
         signals, draft = signals.observe(
-            Seen("data", 3), problem, 5.0, lambda: f"id-{next(numbers)}"
+            Observation("data", 3), problem, 5.0, lambda: f"id-{next(numbers)}"
         )
         if draft is not None:
             drafts.append(draft)

@@ -5,7 +5,7 @@ import errno
 import pytest
 
 from holdfast.storage_replication.control import State
-from holdfast.storage_replication.replicated.failures import PAUSES, STABLE, Failures, restartable
+from holdfast.storage_replication.core.restarts import PAUSES, STABLE, RestartSchedule, restartable
 from holdfast.volumes import MemberRecord, VolumeRecord
 
 
@@ -38,11 +38,11 @@ def state(*, failed: int = errno.ENOSPC, intact: bool = False, primary: bool = F
 )
 def test_who_may_be_started_again(told: State, known: VolumeRecord | None, may: bool) -> None:
     assert restartable(told, known, "a") is may
-    assert bool(Failures().due(told, known, "a", 0.0)) is False
+    assert bool(RestartSchedule().due(told, known, "a", 0.0)) is False
 
 
 def test_the_pauses_grow_and_end_with_a_good_time() -> None:
-    failures, now, waited = Failures(), 1000.0, []
+    failures, now, waited = RestartSchedule(), 1000.0, []
     for _ in range(len(PAUSES) + 2):
         began = now
         while not (why := failures.due(state(), record("a"), "a", now)):
@@ -58,7 +58,7 @@ def test_the_pauses_grow_and_end_with_a_good_time() -> None:
 
 
 def test_while_another_has_everything_it_is_waited_for() -> None:
-    failures = Failures()
+    failures = RestartSchedule()
     assert not failures.due(state(primary=True), record("a", "b"), "a", 0.0)
     assert not failures.due(state(primary=True), record("a", "b"), "a", 1000.0)
     assert failures.due(state(), record("b"), "a", 1001.0), "it is the primary no more"

@@ -14,17 +14,17 @@ from holdfast.events.storage import VolumeFellBack
 from holdfast.storage_replication.control import FallBack, Promote
 from holdfast.storage_replication.data_path import orders
 from holdfast.storage_replication.data_path.arguments import MemberSettings
-from holdfast.storage_replication.data_path.door import Door
+from holdfast.storage_replication.data_path.completion import ended
+from holdfast.storage_replication.data_path.nbd_listener import NbdListener
 from holdfast.storage_replication.data_path.node import Node, NotNow
 from holdfast.storage_replication.data_path.opening import confirmed, open_disk
 from holdfast.storage_replication.data_path.orders import Orders
 from holdfast.storage_replication.data_path.state import state
-from holdfast.storage_replication.data_path.waiting import ended
 from holdfast.storage_replication.disk.member import MemberDisk
 from holdfast.storage_replication.engine.fallback import BATCH, FallbackRefused, GoingBack
 from holdfast.storage_replication.engine.ports import FallbackLost, FellBack
-from holdfast.storage_replication.replicated.happened import tell
-from holdfast.storage_replication.replicated.reports import Reports
+from holdfast.storage_replication.shell.replicated.events import publish_event
+from holdfast.storage_replication.shell.reports import Reports
 from tests.support.waiting import until
 
 CHUNK = 64 << 10
@@ -153,7 +153,9 @@ async def test_others_have_their_turns_meanwhile(tmp_path: Path) -> None:
 
 def node_of(folder: Path, disk: MemberDisk, said: list[Any]) -> Node:
     """With nobody to serve."""
-    return Node(disk, lambda _size: None, Door("v", folder / "nbd", None, None), None, said.append)
+    return Node(
+        disk, lambda _size: None, NbdListener("v", folder / "nbd", None, None), None, said.append
+    )
 
 
 async def test_what_was_saved_is_for_no_other_user(tmp_path: Path) -> None:
@@ -219,7 +221,7 @@ async def test_what_was_undone_has_the_request_as_its_cause_however_long_it_took
     await Orders(node).carry_out(order)
     node.leave()
     # The service that asked for it is another one by now.
-    tell(Reports("b", said.append, lambda: None), "v", "b", events[-1])
+    publish_event(Reports("b", said.append, lambda: None), "v", "b", events[-1])
     fell_back = said[-1]
     assert isinstance(fell_back.data, VolumeFellBack)
     assert (fell_back.cause, fell_back.incident) == (asked.cause, asked.incident)

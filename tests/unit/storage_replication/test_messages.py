@@ -9,7 +9,7 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from holdfast.storage_replication.engine import accepting, handshake
+from holdfast.storage_replication.engine import handshake
 from holdfast.storage_replication.engine.frames import (
     MAX_PAYLOAD,
     Frame,
@@ -18,10 +18,10 @@ from holdfast.storage_replication.engine.frames import (
     encode,
     parse,
 )
-from holdfast.storage_replication.engine.messages import Hello, Refusal, Welcome
+from holdfast.storage_replication.engine.handshake import Hello, Refusal, Welcome
+from holdfast.storage_replication.engine.ports import TimeSlices
 from holdfast.storage_replication.engine.primary import Primary
 from holdfast.storage_replication.engine.replica import Replica
-from holdfast.storage_replication.engine.turns import Turns
 from tests.simulation.volumes.world import SIZE, World
 from tests.support.volume_world import quiet
 
@@ -84,7 +84,7 @@ def follower() -> tuple[World, Replica]:
             raise OSError(errno.ENOSPC, "no room")
         machine.data.resize(size)
 
-    turns = Turns(lambda then: world.loop.at(0.0, then))
+    turns = TimeSlices(lambda then: world.loop.at(0.0, then))
     return world, Replica(disk, lambda _event: None, enlarge, turns)
 
 
@@ -93,15 +93,15 @@ def follower() -> tuple[World, Replica]:
 @example(HUGE)
 @settings(deadline=None)
 def test_a_body_is_understood_or_not(body: bytes) -> None:
-    told = accepting.parse(memoryview(body))
+    told = handshake.parse_hello(memoryview(body))
     assert told is None or isinstance(told, Hello)
-    assert handshake.refusal(body)
+    assert handshake.read_refusal(body)
 
 
 def test_a_reason_that_is_too_long_is_cut() -> None:
     """It is told on: to the service each second, to people, in the record of events."""
     body = msgspec.msgpack.encode(Refusal(reason="x" * MAX_PAYLOAD))
-    assert len(handshake.refusal(body)) <= 1000
+    assert len(handshake.read_refusal(body)) <= 1000
 
 
 # The activity log of a WELCOME.

@@ -10,11 +10,10 @@ from holdfast.config.problem import ConfigError
 from holdfast.config.volumes import NFS_RECOVERY
 from holdfast.ids import uuid7
 from holdfast.kinds.filesystem.task import TASK
-from holdfast.storage_replication.drivers.base import VolumeProblem
-from holdfast.storage_replication.drivers.choosing import driver
-from holdfast.storage_replication.drivers.nas import marks
-from holdfast.storage_replication.epochs import Mark
-from holdfast.storage_replication.under_way import UnderWay
+from holdfast.storage_replication.core.epochs import Mark
+from holdfast.storage_replication.service import OrdersInProgress
+from holdfast.storage_replication.shell.drivers import driver_for, nas
+from holdfast.storage_replication.shell.drivers.base import VolumeProblem
 from holdfast.structs import replace
 from holdfast.wire import Acknowledged, VolumeOrder
 
@@ -40,12 +39,12 @@ resources.store = {{ kind = "volume", volume = "v" }}
 def test_epochs_only_rise_and_each_has_one_owner(tmp_path):
     old, new = Mark(epoch=9, node="alpha"), Mark(epoch=10, node="beta")
     for mark in (old, new, new):
-        marks.claim(tmp_path, mark, marked=False)
+        nas.claim_mark(tmp_path, mark, marked=False)
     with pytest.raises(VolumeProblem, match="beta activated it at epoch 10"):
-        marks.confirm(tmp_path, old)
+        nas.confirm_mark(tmp_path, old)
     for mark in (old, Mark(epoch=10, node="alpha")):
         with pytest.raises(VolumeProblem, match="beta"):
-            marks.claim(tmp_path, mark, marked=True)
+            nas.claim_mark(tmp_path, mark, marked=True)
     assert [one.name for one in (tmp_path / ".holdfast").iterdir()] == ["10"]
 
 
@@ -64,7 +63,7 @@ def test_epochs_only_rise_and_each_has_one_owner(tmp_path):
 )
 def test_a_mount_is_hard_where_a_fence_can_end_it_unless_the_file_asks_for_errors(node, keys, mode):
     cluster = understood(FILE.format(node=node, keys=keys).encode(), "file").cluster
-    made = driver("v", cluster.volumes["v"], cluster, "a")
+    made = driver_for("v", cluster.volumes["v"], cluster, "a")
     options = json.loads(made._mount.environment[TASK])["options"].split(",")
     assert [one for one in options if one in NFS_RECOVERY] == [mode]
 
@@ -76,7 +75,7 @@ def test_hard_and_soft_together_are_refused():
 
 def test_an_empty_folder_is_not_taken_for_a_volume_that_was_used(tmp_path):
     with pytest.raises(VolumeProblem, match="mounted on the server"):
-        marks.claim(tmp_path, Mark(epoch=2, node="alpha"), marked=True)
+        nas.claim_mark(tmp_path, Mark(epoch=2, node="alpha"), marked=True)
     assert not any(tmp_path.iterdir())
 
 
@@ -89,7 +88,7 @@ async def test_a_repeated_order_is_carried_out_once_unless_another_came_between(
 
     ids = dict.fromkeys(("intent", "incident", "cause", "boot"), uuid7())
     activate = VolumeOrder(action="activate", volume="v", node="alpha", epoch=1, **ids)
-    release, orders = replace(activate, action="release"), UnderWay(obey)
+    release, orders = replace(activate, action="release"), OrdersInProgress(obey)
     await asyncio.gather(*map(orders.answer, [release, release, activate, release]))
     await orders.answer(release)
     assert done == ["release", "activate", "release", "release"]

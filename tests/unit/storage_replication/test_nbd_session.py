@@ -19,7 +19,8 @@ from holdfast.nbd_protocol import (
     SIMPLE_REPLY_MAGIC,
     Command,
 )
-from holdfast.storage_replication.nbd import long_read, payload, session
+from holdfast.storage_replication.nbd import output, session
+from holdfast.storage_replication.nbd import requests
 from holdfast.storage_replication.nbd.options import Export
 from holdfast.storage_replication.nbd.output import Piece
 from holdfast.storage_replication.nbd.requests import MAX_UNFRAGMENTED, Rules
@@ -148,7 +149,7 @@ def test_a_wrong_request_is_refused_and_the_next_one_counts(
     assert world.volume.calls == ["flush"]
 
 
-@pytest.mark.parametrize("length", [1, 100, payload.WHOLE + 5, protocol.MAX_PAYLOAD + 1])
+@pytest.mark.parametrize("length", [1, 100, requests.WHOLE + 5, protocol.MAX_PAYLOAD + 1])
 @pytest.mark.parametrize("read_only", [False, True])
 def test_the_data_of_a_refused_write_is_skipped(length: int, read_only: bool) -> None:
     world = World(read_only=read_only)
@@ -170,7 +171,7 @@ def test_a_long_write_is_applied_in_pieces_and_answered_once() -> None:
         world.say(data[at : at + 50_000])
     assert world.volume.data[512 : 512 + len(data)] == data
     writes = world.volume.calls.count("write")
-    assert 2 < writes <= len(data) // payload.PIECE + 1
+    assert 2 < writes <= len(data) // requests.PIECE + 1
     assert world.volume.calls[writes:] == ["flush"], "FUA of a long write covers all its pieces"
     assert world.replies() == [(1, 0, b"")]
 
@@ -178,11 +179,11 @@ def test_a_long_write_is_applied_in_pieces_and_answered_once() -> None:
 def test_an_error_of_any_piece_is_the_error_of_the_write() -> None:
     world = World()
     data = bytes(1024 * 1024)
-    world.say(request(Command.WRITE, 0, len(data)) + data[: payload.WHOLE])
+    world.say(request(Command.WRITE, 0, len(data)) + data[: requests.WHOLE])
     world.volume.failing = errno.EDQUOT
-    world.say(data[payload.WHOLE : 2 * payload.WHOLE])
+    world.say(data[requests.WHOLE : 2 * requests.WHOLE])
     world.volume.failing = 0
-    world.say(data[2 * payload.WHOLE :])
+    world.say(data[2 * requests.WHOLE :])
     assert [(cookie, number) for cookie, number, _ in world.replies()] == [(1, errno.ENOSPC)]
 
 
@@ -196,7 +197,7 @@ def test_a_long_read_comes_in_pieces_and_stops_while_nobody_takes_them(structure
     assert not world.sent
     world.session.paused = False
     world.go_on()
-    assert world.volume.calls == ["read"] * (SIZE // long_read.PIECE) + ["flush"]
+    assert world.volume.calls == ["read"] * (SIZE // output.PIECE) + ["flush"]
     if structured:
         chunks = [body[9:] for cookie, _, body in world.replies() if cookie == 1]
         assert b"".join(chunks) == world.volume.data
@@ -288,7 +289,7 @@ def test_a_disconnect_waits_for_what_is_in_flight() -> None:
 
 def test_a_lost_connection_gets_no_answer() -> None:
     world = World(at_once=False)
-    data = bytes(payload.WHOLE * 2)
+    data = bytes(requests.WHOLE * 2)
     world.say(request(Command.FLUSH, 0, 0) + request(Command.READ, 0, 1))
     world.say(request(Command.WRITE, 0, len(data)) + data[:-1])
     world.session.lost()
@@ -362,7 +363,7 @@ def test_what_is_read_is_what_was_written(steps: list[tuple[int, int, bool]]) ->
 
 def test_the_limits_leave_room_for_what_clients_use() -> None:
     assert session.MAX_REQUESTS >= 128
-    assert payload.WHOLE + protocol.REQUEST.size < BUFFER - payload.PIECE
+    assert requests.WHOLE + protocol.REQUEST.size < BUFFER - requests.PIECE
 
 
 @pytest.mark.parametrize("structured", [True, False])
@@ -370,7 +371,7 @@ def test_nothing_is_written_for_a_client_that_is_gone(structured: bool) -> None:
     """A connection that is gone takes nothing: writing to it is an error."""
     world = World(structured=structured, at_once=False)
     world.volume.data[:] = b"x" * SIZE
-    world.say(request(Command.READ, 0, 2 * long_read.PIECE))
+    world.say(request(Command.READ, 0, 2 * output.PIECE))
     world.session.lost()
     world.volume.answer()
     assert world.sent == b""

@@ -9,22 +9,23 @@ import pytest
 from holdfast.storage_replication.data_path.link import LinkConnection
 from holdfast.storage_replication.disk.bitmap import PAGE, Bitmap, pages_for
 from holdfast.storage_replication.engine import upkeep
-from holdfast.storage_replication.engine.backlog import Backlog
 from holdfast.storage_replication.engine.digests import digests
 from holdfast.storage_replication.engine.frames import Frame, Kind, encode
-from holdfast.storage_replication.engine.progress import Progress
-from holdfast.storage_replication.engine.rate import (
+from holdfast.storage_replication.engine.pace import (
     CEILING,
     FLOOR,
+    MAX_SAMPLES,
+    Measured,
+    Progress,
     Rate,
-    Seen,
+    Sample,
     Usual,
     adjust,
     learn,
     p99,
 )
+from holdfast.storage_replication.engine.peer import Backlog
 from holdfast.storage_replication.engine.resync import Resync
-from holdfast.storage_replication.engine.samples import MOST, Sample
 from tests.simulation.volumes.disks import Loop, Power, SimFile
 from tests.simulation.volumes.history import content
 from tests.simulation.volumes.machine import GEOMETRY
@@ -172,57 +173,57 @@ def test_a_resync_keeps_p99_within_twice_its_usual() -> None:
     random = Random(1)
     rate = Rate()
     for _ in range(20):
-        rate = learn(rate, Seen([random.uniform(0.0005, 0.001) for _ in range(500)], []), True)
+        rate = learn(rate, Measured([random.uniform(0.0005, 0.001) for _ in range(500)], []), True)
     seen = []
     for _ in range(200):
         latency = 0.001 * (1 + rate.speed / (100 << 20))
         taken = [random.uniform(0.5, 1.0) * latency for _ in range(500)]
-        rate = adjust(rate, Seen(taken, []), rate.speed)
+        rate = adjust(rate, Measured(taken, []), rate.speed)
         seen.append(latency)
     usual = rate.plain.seconds
     assert usual is not None
     assert sum(latency > 2 * usual for latency in seen[20:]) < 10
     assert rate.speed > 20 << 20
     for _ in range(100):
-        rate = adjust(rate, Seen([], []), rate.speed)
+        rate = adjust(rate, Measured([], []), rate.speed)
     assert rate.speed == CEILING
     for _ in range(100):
-        rate = adjust(rate, Seen([1.0], []), rate.speed)
+        rate = adjust(rate, Measured([1.0], []), rate.speed)
     assert rate.speed == FLOOR
 
 
 def test_what_is_usual_is_learned_with_all_members() -> None:
     """While one is away, writes are faster than those a resync is measured by."""
-    rate = learn(Rate(), Seen([0.001], []), False)
+    rate = learn(Rate(), Measured([0.001], []), False)
     assert rate.plain.seconds == 0.001, "better than nothing"
-    rate = learn(rate, Seen([0.004], []), True)
+    rate = learn(rate, Measured([0.004], []), True)
     assert rate.plain.seconds == 0.004
-    assert learn(rate, Seen([0.001], []), False) == rate
-    assert learn(rate, Seen([], []), True) == rate
-    closer = learn(rate, Seen([0.002], []), True).plain.seconds
+    assert learn(rate, Measured([0.001], []), False) == rate
+    assert learn(rate, Measured([], []), True) == rate
+    closer = learn(rate, Measured([0.002], []), True).plain.seconds
     assert closer is not None
     assert 0.002 < closer < 0.004
 
 
 def test_what_is_durable_has_a_pace_of_its_own() -> None:
     """It takes ten times as long: among plain writes it would look like trouble, or hide it."""
-    rate = learn(Rate(), Seen([0.001] * 100, [0.010] * 5), True)
+    rate = learn(Rate(), Measured([0.001] * 100, [0.010] * 5), True)
     assert (rate.plain.seconds, rate.durable.seconds) == (0.001, 0.010)
     done = rate.speed
-    assert adjust(rate, Seen([0.001] * 100, [0.010] * 5), done).speed > rate.speed
-    assert adjust(rate, Seen([0.003] * 100, [0.010] * 5), done).speed < rate.speed
-    assert adjust(rate, Seen([], [0.030]), done).speed < rate.speed
-    assert adjust(rate, Seen([], [0.018]), done).speed == rate.speed
+    assert adjust(rate, Measured([0.001] * 100, [0.010] * 5), done).speed > rate.speed
+    assert adjust(rate, Measured([0.003] * 100, [0.010] * 5), done).speed < rate.speed
+    assert adjust(rate, Measured([], [0.030]), done).speed < rate.speed
+    assert adjust(rate, Measured([], [0.018]), done).speed == rate.speed
 
 
 def test_a_speed_is_near_what_is_done() -> None:
     """Else it would rise while something else is what limits a resync, and come down too late."""
     rate, done = Rate(plain=Usual(0.001, of_all=True)), 20 << 20
     for _ in range(60):
-        rate = adjust(rate, Seen([0.001], []), done)
+        rate = adjust(rate, Measured([0.001], []), done)
     assert done < rate.speed < 3 * done
     for _ in range(2):
-        rate = adjust(rate, Seen([0.003], []), done)
+        rate = adjust(rate, Measured([0.003], []), done)
     assert rate.speed < done, "soon below it, when it hurts"
 
 
@@ -232,7 +233,7 @@ def test_a_sample_is_of_all_of_its_time() -> None:
     for number in range(100_000):
         sample.add(float(number))
     assert sample.count == 100_000
-    assert MOST // 2 <= len(sample.kept) < MOST
+    assert MAX_SAMPLES // 2 <= len(sample.kept) < MAX_SAMPLES
     assert p99(sample.kept) == pytest.approx(99_000, rel=0.01)
     few = Sample()
     few.add(0.5)

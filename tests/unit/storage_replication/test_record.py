@@ -7,8 +7,8 @@ import pytest
 from hypothesis import example, given, settings
 from hypothesis import strategies as st
 
-from holdfast.storage_replication.replicated import membership, transitions
-from holdfast.storage_replication.replicated.transitions import ChangeRefused
+from holdfast.storage_replication.core import membership, transitions
+from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.volumes import VolumeRecord
 
 NODES = ["alpha", "beta", "gamma"]

@@ -4,7 +4,7 @@ import msgspec
 import pytest
 
 from holdfast.storage_replication.engine.frames import Frame, Kind, parse
-from holdfast.storage_replication.engine.messages import Hello
+from holdfast.storage_replication.engine.handshake import Hello
 from holdfast.storage_replication.engine.ports import MemberRefused
 from holdfast.storage_replication.engine.replica import Replica
 from tests.simulation.volumes.world import World

@@ -2,15 +2,15 @@
 
 import pytest
 
-from holdfast.storage_replication.replicated import membership, transitions
-from holdfast.storage_replication.replicated.register import ChangeUnknown, Register
-from holdfast.storage_replication.replicated.transitions import ChangeRefused
+from holdfast.storage_replication.core import membership, transitions
+from holdfast.storage_replication.core.transitions import ChangeRefused
+from holdfast.storage_replication.shell.record_store import ChangeUnknown, RecordStore
 from holdfast.volumes import VolumeRecord
 from tests.support.volume_bucket import FIRST, Bucket
 
 
-async def opened(bucket: Bucket) -> Register:
-    register = Register(bucket, lambda _record: None)  # type: ignore[arg-type]
+async def opened(bucket: Bucket) -> RecordStore:
+    register = RecordStore(bucket, lambda _record: None)  # type: ignore[arg-type]
     await register.run()
     return register
 

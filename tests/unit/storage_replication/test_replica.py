@@ -8,11 +8,10 @@ import pytest
 
 from holdfast.storage_replication.engine import replica as replicas
 from holdfast.storage_replication.engine.frames import Frame, Kind, parse
-from holdfast.storage_replication.engine.messages import Hello
+from holdfast.storage_replication.engine.handshake import Hello
 from holdfast.storage_replication.engine.peer import Phase
-from holdfast.storage_replication.engine.ports import Event, FallbackLost, MemberLost
+from holdfast.storage_replication.engine.ports import Event, FallbackLost, MemberLost, TimeSlices
 from holdfast.storage_replication.engine.replica import Replica
-from holdfast.storage_replication.engine.turns import Turns
 from holdfast.storage_replication.interfaces import Done
 from tests.simulation.volumes.disks import SECTOR
 from tests.simulation.volumes.history import content
@@ -52,7 +51,7 @@ class Follower:
         self.disk = disk
         self.room = SIZE
         self.reports: list[Event] = []
-        turns = Turns(lambda then: self.world.loop.at(0.0, then))
+        turns = TimeSlices(lambda then: self.world.loop.at(0.0, then))
         self.replica = Replica(disk, self.reports.append, self._enlarge, turns)
 
     def _enlarge(self, size: int) -> None:

@@ -10,13 +10,13 @@ import pytest
 from holdfast.config.volumes import ReplicatedVolume, VolumeMember
 from holdfast.events import Draft
 from holdfast.storage_replication.control import Done, Order, Promote, State
-from holdfast.storage_replication.replicated import membership
-from holdfast.storage_replication.replicated.place import Place
-from holdfast.storage_replication.replicated.register import Register
-from holdfast.storage_replication.replicated.reports import Reports
-from holdfast.storage_replication.replicated.role import Role
-from holdfast.storage_replication.replicated.supervisor import Supervisor
-from holdfast.storage_replication.replicated.transitions import ChangeRefused
+from holdfast.storage_replication.core import membership
+from holdfast.storage_replication.core.transitions import ChangeRefused
+from holdfast.storage_replication.shell.record_store import RecordStore
+from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
+from holdfast.storage_replication.shell.replicated.role import Role
+from holdfast.storage_replication.shell.replicated.supervisor import Supervisor
+from holdfast.storage_replication.shell.reports import Reports
 from holdfast.structs import replace
 from holdfast.volumes import VolumeRecord, VolumeStore
 from tests.support.volume_bucket import Bucket
@@ -50,11 +50,11 @@ async def role(bucket: Bucket, paths: Paths, *others: str) -> Role:
     config = ReplicatedVolume(
         size="1MiB", members={name: VolumeMember(path="/v", port=1) for name in names}
     )
-    place = Place(
+    place = LocalCopy(
         volume="v", node="alpha", config=config, folder=Path("/none"), secrets=Path("/none"),
         hosts=dict.fromkeys(names, ("127.0.0.1", 1)), member_timeout=1.0, frozen_after=1.0,
     )  # fmt: skip
-    register = Register(cast("VolumeStore", bucket), lambda _record: None)
+    register = RecordStore(cast("VolumeStore", bucket), lambda _record: None)
     await register.run()
     said: list[Draft] = []
     reports = Reports("alpha", said.append, lambda: None)
@@ -114,7 +114,7 @@ async def test_who_is_not_in_the_cluster_file_is_taken_out_by_a_promotion() -> N
 
 def test_only_a_new_copy_without_an_operators_word_must_be_on_what_is_blank() -> None:
     places = {
-        name: Place(
+        name: LocalCopy(
             volume="v", node=name, folder=Path("/none"), secrets=Path("/none"),
             config=ReplicatedVolume(
                 size="1MiB",

@@ -7,15 +7,19 @@ import pytest
 from hypothesis import example, given
 from hypothesis import strategies as st
 
-from holdfast.storage_replication.drivers.base import VolumeProblem
-from holdfast.storage_replication.drivers.san import command, format
-from holdfast.storage_replication.drivers.san.keys import LAST_EPOCH, Names
-from holdfast.storage_replication.drivers.san.taking import still, take
-from holdfast.storage_replication.drivers.san.unit import LogicalUnit
-from holdfast.storage_replication.epochs import Mark
+from holdfast.storage_replication.core.epochs import Mark
+from holdfast.storage_replication.shell.drivers.base import VolumeProblem
+from holdfast.storage_replication.shell.drivers.san import scsi, unit
+from holdfast.storage_replication.shell.drivers.san.reservations import (
+    LAST_EPOCH,
+    Keys,
+    still,
+    take,
+)
+from holdfast.storage_replication.shell.drivers.san.unit import LogicalUnit
 from tests.support.scsi_target import Reached, Target
 
-NAMES = Names("shop", ("alpha", "beta", "gamma"))
+NAMES = Keys("shop", ("alpha", "beta", "gamma"))
 KEYS = st.integers(0, (1 << 64) - 1)
 READ_KEYS = bytes.fromhex("00000002 00000010 00000000000000a2 00000000000000a3")
 RESERVATION = bytes.fromhex("00000002 00000010 00000000000000a2 00000000 00 05 0000")
@@ -27,37 +31,37 @@ def key(node: str, epoch: int) -> int:
 
 
 def test_answers_of_a_target_are_read() -> None:
-    assert format.keys(READ_KEYS) == [0xA2, 0xA3]
-    assert format.holder(RESERVATION) == (0xA2, 5)
-    assert format.holder(bytes(8)) is None
-    assert format.sense(bytes.fromhex("700006000000000a000000002a03000000")) == (6, 0x2A03)
-    assert format.sense(bytes.fromhex("7206 2a03 00000000")) == (6, 0x2A03)
-    assert format.order(format.PREEMPT_AND_ABORT) == bytes.fromhex("5f050500000000001800")
-    assert format.block(bytes.fromhex("0007ffff 00000200")) == 512
-    assert bytes.fromhex("2a000000000000000100") == format.WRITE_FIRST
-    assert format.ask(format.READ_KEYS, 1024) == bytes.fromhex("5e000000000000040000")
+    assert scsi.keys(READ_KEYS) == [0xA2, 0xA3]
+    assert scsi.holder(RESERVATION) == (0xA2, 5)
+    assert scsi.holder(bytes(8)) is None
+    assert scsi.sense(bytes.fromhex("700006000000000a000000002a03000000")) == (6, 0x2A03)
+    assert scsi.sense(bytes.fromhex("7206 2a03 00000000")) == (6, 0x2A03)
+    assert scsi.order(scsi.PREEMPT_AND_ABORT) == bytes.fromhex("5f050500000000001800")
+    assert scsi.block(bytes.fromhex("0007ffff 00000200")) == 512
+    assert bytes.fromhex("2a000000000000000100") == scsi.WRITE_FIRST
+    assert scsi.ask(scsi.READ_KEYS, 1024) == bytes.fromhex("5e000000000000040000")
 
 
 @given(data=st.binary(max_size=80))
 def test_nonsense_is_never_taken_for_an_answer(data: bytes) -> None:
     """Whatever a target sends, it is whole, or it is refused."""
-    format.sense(data)
-    for read in (format.keys, format.holder):
+    scsi.sense(data)
+    for read in (scsi.keys, scsi.holder):
         try:
             read(data)
         except ValueError:
             continue
-        assert len(data) >= format.length(data)
+        assert len(data) >= scsi.length(data)
 
 
 @given(keys=st.lists(KEYS, max_size=20, unique=True), more=st.binary(max_size=8))
 def test_keys_are_read_whole_or_not_at_all(keys: list[int], more: bytes) -> None:
     body = b"".join(one.to_bytes(8) for one in keys)
     data = bytes(4) + len(body).to_bytes(4) + body
-    assert format.keys(data + more) == keys
+    assert scsi.keys(data + more) == keys
     for end in range(len(data)):
         with pytest.raises(ValueError, match="bytes"):
-            format.keys(data[:end])
+            scsi.keys(data[:end])
 
 
 @given(epoch=st.integers(1, LAST_EPOCH), node=st.sampled_from(NAMES.nodes))
@@ -65,7 +69,7 @@ def test_a_key_says_whose_it_is(epoch: int, node: str) -> None:
     made = key(node, epoch)
     assert NAMES.ours(made)
     assert (NAMES.node(made), NAMES.epoch(made)) == (node, epoch)
-    assert not Names("other", NAMES.nodes).ours(made)
+    assert not Keys("other", NAMES.nodes).ours(made)
     assert 0 < made < 1 << 64
 
 
@@ -162,9 +166,9 @@ def test_an_illegal_request_is_told_by_its_cause(monkeypatch, code, told):
         name = "sdb"
 
         def run(self, given, *, out=b"", room=0):
-            return command.run(-1, given, 1, out=out, room=room)
+            return unit.run_command(-1, given, 1, out=out, room=room)
 
-    monkeypatch.setattr(command, "_once", lambda *_: (b"", format.Sense(5, code)))
+    monkeypatch.setattr(unit, "_run_once", lambda *_: (b"", scsi.Sense(5, code)))
     with pytest.raises((VolumeProblem, OSError), match=told):
         LogicalUnit(Refusing()).register(0, 1)
 

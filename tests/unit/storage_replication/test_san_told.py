@@ -6,15 +6,15 @@ import pytest
 
 from holdfast.config.volumes import SanVolume
 from holdfast.events import EventData
-from holdfast.storage_replication.drivers.san.driver import SanDriver
-from holdfast.storage_replication.drivers.san.keys import Names
-from holdfast.storage_replication.keeper import Keeper
-from holdfast.storage_replication.memory import Memory
+from holdfast.storage_replication.shell.drivers.san.driver import SanDriver
+from holdfast.storage_replication.shell.drivers.san.reservations import Keys
+from holdfast.storage_replication.shell.epoch_store import EpochStore
+from holdfast.storage_replication.shell.shared_volume import SharedVolumeAgent
 from holdfast.wire import VolumeOrder
 from holdfast.wire.volumes import VolumePulse
 from tests.support.scsi_target import Reached, Target
 
-NAMES = Names("shop", ("alpha", "beta"))
+NAMES = Keys("shop", ("alpha", "beta"))
 
 
 class Known:
@@ -41,7 +41,9 @@ class Node:
         driver = SanDriver("/dev/disk/by-id/x", self.disk, NAMES, name)
         config = SanVolume(device="/dev/disk/by-id/x")
         (state / name).mkdir()
-        self.keeper = Keeper("data", config, driver, Memory(state / name), known, self._emit)  # type: ignore[arg-type]
+        self.keeper = SharedVolumeAgent(
+            "data", config, driver, EpochStore(state / name), known, self._emit
+        )  # type: ignore[arg-type]
 
     def _emit(self, data: EventData, _order: VolumeOrder) -> str:
         self.events.append(data)

@@ -10,11 +10,11 @@ from holdfast.config.volumes import ReplicatedVolume, VolumeMember
 from holdfast.events import Draft, Health
 from holdfast.events.health import HealthSignal
 from holdfast.storage_replication.control import Happened, MemberState
+from holdfast.storage_replication.core.pulse import lacking
 from holdfast.storage_replication.engine.ports import MemberLost, MemberSilent
-from holdfast.storage_replication.replicated.happened import tell
-from holdfast.storage_replication.replicated.place import place_of
-from holdfast.storage_replication.replicated.pulse import lacking
-from holdfast.storage_replication.replicated.reports import Reports
+from holdfast.storage_replication.shell.replicated.events import publish_event
+from holdfast.storage_replication.shell.replicated.local_copy import local_copy_of
+from holdfast.storage_replication.shell.reports import Reports
 from holdfast.timing import PROFILES
 from holdfast.volumes import MemberRecord, VolumeRecord
 from tests.support.cluster_file import write_cluster_file
@@ -38,7 +38,7 @@ def _member(silent: float) -> MemberState:
 def test_a_silence_is_an_alert_and_its_end_is_told() -> None:
     drafts: list[Draft] = []
     reports = Reports("alpha", drafts.append, lambda: None)
-    tell(reports, "v", "alpha", _happened(1, MemberSilent("beta", 1.52)))
+    publish_event(reports, "v", "alpha", _happened(1, MemberSilent("beta", 1.52)))
     reports.member("v", 3, "beta", lacking(RECORD, "beta", _member(2.5)))
     (only,) = drafts
     assert isinstance(only.data, HealthSignal)
@@ -52,8 +52,8 @@ def test_a_silence_is_an_alert_and_its_end_is_told() -> None:
 def test_a_loss_after_a_silence_is_of_the_same_incident() -> None:
     drafts: list[Draft] = []
     reports = Reports("alpha", drafts.append, lambda: None)
-    tell(reports, "v", "alpha", _happened(1, MemberSilent("beta", 1.52)))
-    tell(reports, "v", "alpha", _happened(2, MemberLost("beta", "silent for 5.8 s")))
+    publish_event(reports, "v", "alpha", _happened(1, MemberSilent("beta", 1.52)))
+    publish_event(reports, "v", "alpha", _happened(2, MemberLost("beta", "silent for 5.8 s")))
     signal, lost = drafts
     assert (lost.incident, lost.cause) == (signal.id, signal.id)
 
@@ -86,8 +86,8 @@ def test_a_stall_that_moves_nothing_costs_no_copy(profile: str, tmp_path: Path) 
     member = VolumeMember(path="/v.raw", port=7801)
     config = ReplicatedVolume(size="1GiB", members={next(iter(cluster.nodes)): member})
     node = next(iter(cluster.nodes))
-    place = place_of(cluster, "v", config, node, tmp_path, tmp_path)
+    place = local_copy_of(cluster, "v", config, node, tmp_path, tmp_path)
     assert place.bounds().member_timeout == PROFILES[profile].stall
     given = msgspec.structs.replace(config, member_timeout=15.0)
-    place = place_of(cluster, "v", given, node, tmp_path, tmp_path)
+    place = local_copy_of(cluster, "v", given, node, tmp_path, tmp_path)
     assert place.bounds().member_timeout == 15.0

@@ -6,9 +6,9 @@ import pytest
 
 from holdfast import clock
 from holdfast.storage_replication.control import State
-from holdfast.storage_replication.memory import Memory
-from holdfast.storage_replication.replicated.agent import FROZEN_FOR, Agent
-from holdfast.storage_replication.replicated.reports import Reports
+from holdfast.storage_replication.shell.epoch_store import EpochStore
+from holdfast.storage_replication.shell.replicated.agent import FROZEN_FOR, Agent
+from holdfast.storage_replication.shell.reports import Reports
 from tests.support.lone_copy import VOLUME, Known, lone_place, lone_record
 
 
@@ -25,7 +25,7 @@ async def test_a_start_is_no_alarm(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     reports = Reports("a", lambda _: None, lambda: None)
     place = lone_place(tmp_path, tmp_path / "a.raw", "4KiB")
     known = Known(lone_record(4096, "i"))
-    agent = Agent(place, "boot", known, Memory(tmp_path), reports)  # type: ignore[arg-type]
+    agent = Agent(place, "boot", known, EpochStore(tmp_path), reports)  # type: ignore[arg-type]
 
     def look(frozen: str) -> list[str]:
         agent._look(said(frozen))

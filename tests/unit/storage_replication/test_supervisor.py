@@ -9,28 +9,27 @@ from pathlib import Path
 import pytest
 
 from holdfast.config.volumes import VolumeMember
-from holdfast.storage_replication.memory import Memory
-from holdfast.storage_replication.replicated import leaving, supervisor
-from holdfast.storage_replication.replicated.agent import Agent
-from holdfast.storage_replication.replicated.asks import Asks
-from holdfast.storage_replication.replicated.place import SUPERBLOCK, Place
-from holdfast.storage_replication.replicated.process import kill
-from holdfast.storage_replication.replicated.reports import Reports
-from holdfast.storage_replication.replicated.roster import Roster
-from holdfast.storage_replication.replicated.supervisor import Supervisor
-from holdfast.storage_replication.replicated.tenancy import Tenancy
+from holdfast.storage_replication.shell.epoch_store import EpochStore
+from holdfast.storage_replication.shell.replicated import removal, supervisor
+from holdfast.storage_replication.shell.replicated.agent import Agent
+from holdfast.storage_replication.shell.replicated.lease import VolumeLease
+from holdfast.storage_replication.shell.replicated.local_copy import SUPERBLOCK, LocalCopy
+from holdfast.storage_replication.shell.replicated.member_sync import MemberSync
+from holdfast.storage_replication.shell.replicated.set_changes import SetChanges
+from holdfast.storage_replication.shell.replicated.supervisor import Supervisor, kill
+from holdfast.storage_replication.shell.reports import Reports
 from tests.support.lone_copy import Known, lone_place, lone_record
 from tests.support.nats import free_ports
 from tests.support.waiting import until
 
 
-def place(folder: Path, port: int = 0) -> Place:
+def place(folder: Path, port: int = 0) -> LocalCopy:
     return lone_place(folder, folder / "a.raw", "4KiB", port=port)
 
 
 @asynccontextmanager
 async def supervised(
-    where: Place, instance: str
+    where: LocalCopy, instance: str
 ) -> AsyncIterator[tuple[Supervisor, asyncio.Task[None], list[str]]]:
     """Beside it, why it was unable to, or why a data path ended."""
     unable: list[str] = []
@@ -65,7 +64,7 @@ async def test_a_damaged_file_of_one_copy_ends_no_service(
 
 
 @contextmanager
-def says_nothing(where: Place) -> Iterator[None]:
+def says_nothing(where: LocalCopy) -> Iterator[None]:
     """A data path that takes connections, as one does that hangs on its disk."""
     where.folder.mkdir(exist_ok=True)
     with socket.socket(socket.AF_UNIX) as listening:
@@ -96,7 +95,7 @@ async def test_one_that_does_not_come_to_its_sockets_is_told_of(
 ) -> None:
     monkeypatch.setattr(supervisor, "START_TIMEOUT", 0.1)
     monkeypatch.setattr(supervisor, "BACKOFF", (0.01,))
-    monkeypatch.setattr(Place, "command", lambda *_: ["sleep", "60"])
+    monkeypatch.setattr(LocalCopy, "command", lambda *_: ["sleep", "60"])
     where = place(tmp_path)
     async with supervised(where, where.make_instance()) as (paths, _, unable):
         await until(lambda: bool(unable), what="that there is none is told")
@@ -129,7 +128,7 @@ async def test_one_that_listens_where_it_is_looked_for_no_more_is_started_anew(
     await kill(pid)
 
 
-@pytest.mark.parametrize("part", [Asks, Roster, Tenancy, Supervisor])
+@pytest.mark.parametrize("part", [SetChanges, MemberSync, VolumeLease, Supervisor])
 async def test_a_part_of_a_service_that_ends_is_not_missed(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, part: type
 ) -> None:
@@ -141,7 +140,7 @@ async def test_a_part_of_a_service_that_ends_is_not_missed(
     monkeypatch.setattr(part, "run", broken)
     reports = Reports("a", lambda _: None, lambda: None)
     known = Known(lone_record(4096, "lost"))
-    agent = Agent(place(tmp_path), "boot", known, Memory(tmp_path), reports)  # type: ignore[arg-type]
+    agent = Agent(place(tmp_path), "boot", known, EpochStore(tmp_path), reports)  # type: ignore[arg-type]
     with pytest.raises(RuntimeError, match="unexpected"):
         async with asyncio.timeout(5.0):
             await agent.run()
@@ -150,6 +149,6 @@ async def test_a_part_of_a_service_that_ends_is_not_missed(
 def test_how_a_volume_is_served_outlasts_its_entry_in_the_configuration(tmp_path: Path) -> None:
     served = place(tmp_path, 7801)
     served.config.members["a"] = VolumeMember(path="/srv/v1.raw", port=7801)
-    assert leaving.kept(served.folder) is None
-    leaving.keep(served)
-    assert leaving.kept(served.folder) == served
+    assert removal.load_copy(served.folder) is None
+    removal.save_copy(served)
+    assert removal.load_copy(served.folder) == served

@@ -7,9 +7,9 @@ from random import Random
 import pytest
 
 from holdfast.storage_replication.engine.frames import Frame, Kind
+from holdfast.storage_replication.engine.ports import TimeSlices
 from holdfast.storage_replication.engine.primary import Primary
 from holdfast.storage_replication.engine.replica import Replica
-from holdfast.storage_replication.engine.turns import Turns
 from tests.simulation.volumes.disks import SECTOR
 from tests.simulation.volumes.world import SIZE, World
 from tests.support.volume_world import quiet
@@ -20,7 +20,7 @@ PIECE = 2 * SECTOR
 
 def test_a_turn_has_so_much_and_who_waits_is_served_in_order() -> None:
     soon: list[Callable[[], None]] = []
-    turns = Turns(soon.append, 10)
+    turns = TimeSlices(soon.append, 10)
     done: list[tuple[str, int]] = []
 
     def work(name: str, pieces: int) -> None:

@@ -5,17 +5,17 @@ from pathlib import Path
 import pytest
 
 from holdfast.config.volumes import ReplicatedVolume, VolumeMember
-from holdfast.storage_replication.replicated.founding import waits_for
-from holdfast.storage_replication.replicated.place import Place
+from holdfast.storage_replication.shell.replicated.creation import waits_for
+from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
 from holdfast.wire.volumes import BlankCopy, VolumePulse
 
 NAMES = ("alpha", "beta", "gamma")
 OWN = BlankCopy(size=1 << 20, members=sorted(NAMES))
 
 
-def place() -> Place:
+def place() -> LocalCopy:
     members = {name: VolumeMember(path="/srv/v.raw", port=7100) for name in NAMES}
-    return Place(
+    return LocalCopy(
         volume="v", node="alpha", config=ReplicatedVolume(size="1MiB", members=members),
         folder=Path("/s"), secrets=Path("/s"), hosts={}, member_timeout=1.5, frozen_after=10.0,
     )  # fmt: skip

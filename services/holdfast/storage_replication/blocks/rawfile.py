@@ -1,18 +1,26 @@
-"""A raw file or block device, held by nobody else while it is open."""
+"""A raw file or block device, opened exclusively: reads, writes, zeroing and direct reads."""
 
+import ctypes
 import errno
 import fcntl
+import mmap
 import os
 import stat
 from pathlib import Path
 
-from holdfast.storage_replication.blocks import fallocate
-from holdfast.storage_replication.blocks.direct import ALIGNMENT, Direct
-from holdfast.storage_replication.blocks.errors import BackingError, BackingInUse
-from holdfast.storage_replication.blocks.flusher import Flusher
-from holdfast.storage_replication.blocks.workers import Workers
+from holdfast.errors import HoldfastError
+from holdfast.storage_replication.blocks.threads import Flusher, Workers
 from holdfast.storage_replication.interfaces import Done, Extent
 
+_KEEP_SIZE = 0x01
+_PUNCH_HOLE = 0x02
+_ZERO_RANGE = 0x10
+_libc = ctypes.CDLL(None, use_errno=True)
+_fallocate = _libc.fallocate
+_fallocate.argtypes = [ctypes.c_int, ctypes.c_int, ctypes.c_int64, ctypes.c_int64]
+ALIGNMENT = 4096
+"""Of offsets and lengths; no Linux device has larger logical blocks by default."""
+_PART = 1 << 20
 MAX_EXTENTS = 1024
 """How many `extents` tells at once: it runs in the event loop."""
 AHEAD = 1024 * 1024
@@ -21,6 +29,81 @@ _CLEARED = 64 << 20
 """Bytes zeroed in one call: others that change the file wait for it."""
 _ZEROES = bytes(1024 * 1024)
 _NOT_POSSIBLE = (errno.EOPNOTSUPP, errno.EINVAL, errno.ENODEV, errno.ENOSYS)
+
+
+class BackingError(HoldfastError):
+    """The file or device cannot be used. Says which, why, and what to do."""
+
+
+class BackingInUse(BackingError):
+    """Somebody else holds it: two writers would destroy the volume."""
+
+
+def punch_hole(fd: int, offset: int, length: int) -> None:
+    """Zeroes that take no space. Raises OSError; EOPNOTSUPP: not on this file system or device."""
+    _call_fallocate(fd, _PUNCH_HOLE | _KEEP_SIZE, offset, length)
+
+
+def zero_range(fd: int, offset: int, length: int) -> None:
+    """Zeroes that keep their space. Raises OSError, as `punch_hole`."""
+    _call_fallocate(fd, _ZERO_RANGE | _KEEP_SIZE, offset, length)
+
+
+def _call_fallocate(fd: int, mode: int, offset: int, length: int) -> None:
+    if _fallocate(fd, mode, offset, length) != 0:
+        number = ctypes.get_errno()
+        raise OSError(number, os.strerror(number))
+
+
+class Direct:
+    """Of an open file or device. Before it is read, what is dirty of the range is written (the
+    kernel does so for O_DIRECT); what is cached stays cached, so clients notice nothing."""
+
+    def __init__(self, fd: int) -> None:
+        """Opens it once more when it is needed."""
+        self._cached = fd
+        self._fd: int | None = None
+        self._able = True
+        self._buffer = mmap.mmap(-1, _PART)
+
+    def read(self, offset: int, length: int) -> bytes:
+        """Up to `length` bytes, fewer only where it ends. Raises OSError.
+
+        Where O_DIRECT is not possible (on some network file systems), the clean pages are dropped;
+        what is dirty just then is told as the cache has it.
+        """
+        found, end = bytearray(), offset + length
+        while offset < end and (part := self._part(offset, min(end - offset, _PART - ALIGNMENT))):
+            found += part
+            offset += len(part)
+        return bytes(found)
+
+    def close(self) -> None:
+        """After the last read."""
+        if self._fd is not None:
+            os.close(self._fd)
+
+    def _part(self, offset: int, length: int) -> bytes:
+        if self._able:
+            try:
+                return self._direct(offset, length)
+            except OSError as error:
+                if error.errno not in (errno.EINVAL, errno.EOPNOTSUPP):
+                    raise
+                self._able = False
+        os.posix_fadvise(self._cached, offset, length, os.POSIX_FADV_DONTNEED)
+        return os.pread(self._cached, length, offset)
+
+    def _direct(self, offset: int, length: int) -> bytes:
+        if self._fd is None:
+            # Not by its path: that may lead to another file meanwhile.
+            flags = os.O_RDONLY | os.O_DIRECT | os.O_CLOEXEC
+            self._fd = os.open(f"/proc/self/fd/{self._cached}", flags)
+        first = offset // ALIGNMENT * ALIGNMENT
+        last = -(-(offset + length) // ALIGNMENT) * ALIGNMENT
+        with memoryview(self._buffer) as whole, whole[: last - first] as area:
+            got = os.preadv(self._fd, [area], first)
+            return bytes(area[offset - first : min(got, offset + length - first)])
 
 
 class RawFile:
@@ -176,9 +259,7 @@ class RawFile:
             raise OSError(errno.EIO, f"{self.path} failed to become durable before")
 
     def _zero_whole(self, offset: int, length: int, punch: bool) -> None:
-        for way in (
-            (fallocate.punch_hole, fallocate.zero_range) if punch else (fallocate.zero_range,)
-        ):
+        for way in (punch_hole, zero_range) if punch else (zero_range,):
             try:
                 way(self._fd, offset, length)
                 return

@@ -24,27 +24,26 @@ from typing import TypeVar
 import msgspec
 
 from holdfast.errors import HoldfastError
-from holdfast.storage_replication.control.message import Message, Order
-from holdfast.storage_replication.control.orders import (
+from holdfast.storage_replication.control.messages import (
     Answer,
+    Ask,
     Bounds,
+    Comparison,
     Demote,
+    Done,
+    Failed,
     FallBack,
+    Happened,
     Lease,
     Member,
+    MemberState,
+    Message,
+    Order,
     Promote,
     Resize,
     SetMembers,
-    Verify,
-)
-from holdfast.storage_replication.control.told import (
-    Ask,
-    Comparison,
-    Done,
-    Failed,
-    Happened,
-    MemberState,
     State,
+    Verify,
     What,
 )
 

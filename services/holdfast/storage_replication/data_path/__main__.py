@@ -10,7 +10,7 @@ from holdfast.errors import HoldfastError
 from holdfast.local import block_device
 from holdfast.local.arguments import OneLine, log_level
 from holdfast.local.child_log import Bounded
-from holdfast.storage_replication.data_path import member, process
+from holdfast.storage_replication.data_path import member, standalone
 from holdfast.storage_replication.data_path.arguments import parse
 
 
@@ -30,7 +30,7 @@ def main() -> int:
         with asyncio.Runner(loop_factory=uvloop.new_event_loop) as runner:
             if settings.member is not None:
                 return runner.run(member.serve(settings))
-            return runner.run(process.serve(settings))
+            return runner.run(standalone.serve(settings))
     except HoldfastError as error:
         sys.stderr.write(f"data_path: {error}\n")
         return 2

@@ -1,4 +1,4 @@
-"""What a data path is told at its start."""
+"""The command line of a data path."""
 
 import argparse
 import ipaddress

@@ -5,8 +5,7 @@ import logging
 import ssl
 from functools import partial
 
-from holdfast.storage_replication.data_path.link import LIMIT, LinkConnection
-from holdfast.storage_replication.data_path.link_tls import LinkTls
+from holdfast.storage_replication.data_path.link import LIMIT, LinkConnection, LinkTls
 from holdfast.storage_replication.engine.frames import Frame
 from holdfast.storage_replication.engine.primary import Primary
 

@@ -1,8 +1,12 @@
-"""A connection to another member's data path: bytes between a socket and the engine's frames."""
+"""A connection to another member's data path: bytes between a socket and the engine's frames.
+
+With TLS, both sides present their place's `server.pem`, which carries the place's name.
+"""
 
 import asyncio
 import logging
 import ssl
+from pathlib import Path
 from typing import Any, Protocol, cast
 
 from holdfast.storage_replication.engine.frames import (
@@ -13,14 +17,13 @@ from holdfast.storage_replication.engine.frames import (
     Kind,
     parse,
 )
-from holdfast.storage_replication.receive_buffer import ReceiveBuffer
-from holdfast.storage_replication.sockets import JOIN_UP_TO, Liveness, tune
+from holdfast.storage_replication.nbd.server import load_certificates, server_context
+from holdfast.storage_replication.sockets import JOIN_UP_TO, Liveness, ReceiveBuffer, tune
 
 BUFFER = MAX_PAYLOAD + (256 << 10)
 LIMIT = 96 << 20
 """Bytes that the other side has not taken; more ends the connection. Above `Settings.window`."""
 LIVENESS = Liveness(idle=2, every=1, tries=5, unsent=10)
-
 _log = logging.getLogger("holdfast.links")
 
 
@@ -163,3 +166,22 @@ def common_name(tls: ssl.SSLObject) -> str:
     subject: Any = (tls.getpeercert() or {}).get("subject", ())
     names = (value for part in subject for key, value in part if key == "commonName")
     return str(next(names, ""))
+
+
+class LinkTls:
+    """The contexts of both directions. Raises CertificatesUnusable."""
+
+    def __init__(self, secrets: Path) -> None:
+        self.accepting = server_context(secrets)
+        self.accepting.minimum_version = ssl.TLSVersion.TLSv1_3
+        # Only the cluster's authority counts, not those that this machine trusts.
+        self.dialling = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+        self.dialling.minimum_version = ssl.TLSVersion.TLSv1_3
+        load_certificates(self.dialling, secrets)
+
+
+def link_tls(secrets: Path | None) -> LinkTls | None:
+    """As for the bus: if and only if the place has `ca.pem`. Raises CertificatesUnusable."""
+    if secrets is None or not (secrets / "ca.pem").exists():
+        return None
+    return LinkTls(secrets)

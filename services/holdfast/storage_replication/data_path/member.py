@@ -1,4 +1,4 @@
-"""A member's data path from its start to its end."""
+"""The data path of a member of a replicated volume, from start to exit."""
 
 import asyncio
 import contextlib
@@ -12,15 +12,15 @@ from holdfast import clock
 from holdfast.storage_replication import control
 from holdfast.storage_replication.blocks.rawfile import RawFile
 from holdfast.storage_replication.data_path.arguments import Settings
+from holdfast.storage_replication.data_path.completion import ended
 from holdfast.storage_replication.data_path.control_socket import ControlSocket, Service
-from holdfast.storage_replication.data_path.door import Door
-from holdfast.storage_replication.data_path.link_tls import link_tls
-from holdfast.storage_replication.data_path.listener import Listener
+from holdfast.storage_replication.data_path.link import link_tls
+from holdfast.storage_replication.data_path.link_listener import LinkListener
+from holdfast.storage_replication.data_path.nbd_listener import NbdListener
 from holdfast.storage_replication.data_path.node import TICK, Node
 from holdfast.storage_replication.data_path.opening import confirmed, open_disk
 from holdfast.storage_replication.data_path.orders import Orders
 from holdfast.storage_replication.data_path.state import state
-from holdfast.storage_replication.data_path.waiting import ended
 from holdfast.storage_replication.engine.ports import FallbackLost
 
 STATE_EVERY = 1.0
@@ -73,7 +73,7 @@ class Member:
         self._superblock = node.disk.superblock
         self._timer: asyncio.TimerHandle | None = None
         self.control: ControlSocket
-        self.listener = Listener(node)
+        self.listener = LinkListener(node)
 
     @classmethod
     async def open(cls, settings: Settings) -> "Member":
@@ -83,7 +83,9 @@ class Member:
         tls = link_tls(settings.secrets)
         file, disk = open_disk(settings.file, given, clock.boot_id())
         await confirmed(disk)
-        door = Door(settings.volume, settings.unix, settings.tcp, tls.accepting if tls else None)
+        door = NbdListener(
+            settings.volume, settings.unix, settings.tcp, tls.accepting if tls else None
+        )
         said: list[ControlSocket] = []
         node = Node(disk, file.grow, door, tls, lambda message: said[0].say(message))
         member = cls(settings, file, node)

@@ -1,41 +1,98 @@
-"""This member in whichever role it has, and how it changes roles."""
+"""A member's current role, its changes of role, and the engine's requests to the service."""
 
 import asyncio
 import errno
 import logging
 import os
 from collections.abc import Callable
+from typing import NamedTuple
 
 from holdfast import clock
 from holdfast.errors import HoldfastError
 from holdfast.storage_replication.control import (
+    Answer,
+    Ask,
     Bounds,
     Happened,
     Member,
     Message,
     Promote,
 )
+from holdfast.storage_replication.data_path.completion import ended
 from holdfast.storage_replication.data_path.dialer import Dialer
-from holdfast.storage_replication.data_path.door import Door
-from holdfast.storage_replication.data_path.link import LinkConnection
-from holdfast.storage_replication.data_path.link_tls import LinkTls
-from holdfast.storage_replication.data_path.questions import Questions
-from holdfast.storage_replication.data_path.waiting import ended
+from holdfast.storage_replication.data_path.link import LinkConnection, LinkTls
+from holdfast.storage_replication.data_path.nbd_listener import NbdListener
 from holdfast.storage_replication.disk.member import MemberDisk
-from holdfast.storage_replication.engine import accepting
+from holdfast.storage_replication.engine import handshake
 from holdfast.storage_replication.engine.changes import Growth
 from holdfast.storage_replication.engine.fallback import GoingBack, refused
 from holdfast.storage_replication.engine.frames import Frame, Kind
-from holdfast.storage_replication.engine.ports import Deposed, Event, FellBack, Ports, Settings
+from holdfast.storage_replication.engine.ports import (
+    Deposed,
+    Event,
+    FellBack,
+    Ports,
+    Settings,
+    TimeSlices,
+)
 from holdfast.storage_replication.engine.primary import Primary
 from holdfast.storage_replication.engine.promotion import Other, Promotion, promote
 from holdfast.storage_replication.engine.replica import Replica
-from holdfast.storage_replication.engine.turns import Turns
 
 TICK = 0.1
 """Seconds."""
-
 _log = logging.getLogger("holdfast.volume")
+
+
+class SetChangeRequest(NamedTuple):
+    """Of the engine; asked anew, it has another ticket."""
+
+    number: int
+    primary: Primary
+    counts: bool
+    ticket: int
+
+
+class SetChangeRequests:
+    """The last one about each member.
+
+    Tickets begin anew with each primary, numbers rise over all of this boot: so the answer to a
+    question of an earlier role, or process, is never taken for one of this.
+    """
+
+    def __init__(self, say: Callable[[Message], None]) -> None:
+        self._say = say
+        self._asked = int(clock.monotonic() * 1000)
+        self._open: dict[str, SetChangeRequest] = {}
+
+    def ask(self, primary: Primary, member: str, counts: bool, ticket: int) -> None:
+        """Perhaps nobody hears it: it is asked again."""
+        self._asked += 1
+        self._open[member] = SetChangeRequest(self._asked, primary, counts, ticket)
+        self._say(
+            Ask(
+                ask=self._asked,
+                epoch=primary.disk.superblock.epoch,
+                member=member,
+                change="take_in" if counts else "take_out",
+                asynchronous=primary.members.peers[member].lag is not None,
+                instance=primary.members.peers[member].instance,
+            )
+        )
+
+    def answered(self, answer: Answer) -> None:
+        """By the service; heeded if it is about what was asked last of that member."""
+        for member, (number, primary, counts, ticket) in self._open.items():
+            if number == answer.ask:
+                if answer.agreed:
+                    primary.members.agreed(member, counts, ticket)
+                else:
+                    primary.members.refused(member, ticket, answer.reason)
+                return
+
+    def forget(self) -> None:
+        """The role has ended: whatever is answered now is for nobody."""
+        self._open.clear()
 
 
 class NotNow(HoldfastError):
@@ -49,7 +106,7 @@ class Node:
         self,
         disk: MemberDisk,
         enlarge: Callable[[int], None],
-        door: Door,
+        door: NbdListener,
         tls: LinkTls | None,
         say: Callable[[Message], None],
     ) -> None:
@@ -68,8 +125,8 @@ class Node:
         """Since the service was told."""
         self.on_event: Callable[[Event], None] = lambda _event: None
         self._happened = 0
-        self.questions = Questions(say)
-        self._turns = Turns(asyncio.get_running_loop().call_soon)
+        self.questions = SetChangeRequests(say)
+        self._turns = TimeSlices(asyncio.get_running_loop().call_soon)
         self.follow()
 
     @property
@@ -234,9 +291,9 @@ class Node:
         return isinstance(self.role, Replica) and self.role.follows(link)
 
     def _rival(self, link: LinkConnection, frame: Frame, payload: memoryview) -> None:
-        told = accepting.parse(payload)
-        if reason := accepting.refusal(self.disk, frame.epoch, told):
-            accepting.refuse(link, self.disk, told, reason)
+        told = handshake.parse_hello(payload)
+        if reason := handshake.refusal(self.disk, frame.epoch, told):
+            handshake.refuse(link, self.disk, told, reason)
             return
         _log.warning("there is a primary at epoch %d: this one ends", frame.epoch)
         self.report(Deposed(frame.epoch))

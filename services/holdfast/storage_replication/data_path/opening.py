@@ -7,17 +7,13 @@ from pathlib import Path
 from holdfast.errors import HoldfastError
 from holdfast.storage_replication.blocks import identity
 from holdfast.storage_replication.blocks.blank import is_blank
-from holdfast.storage_replication.blocks.errors import BackingError
-from holdfast.storage_replication.blocks.rawfile import RawFile
-from holdfast.storage_replication.blocks.smallfile import SmallFile
+from holdfast.storage_replication.blocks.rawfile import BackingError, RawFile
+from holdfast.storage_replication.blocks.smallfile import FolderStore, SmallFile
 from holdfast.storage_replication.data_path.arguments import MemberSettings
-from holdfast.storage_replication.data_path.waiting import ended
-from holdfast.storage_replication.disk import backing
-from holdfast.storage_replication.disk import superblock as superblocks
-from holdfast.storage_replication.disk.errors import DiskRefused
-from holdfast.storage_replication.disk.files import FolderStore
-from holdfast.storage_replication.disk.geometry import Geometry
+from holdfast.storage_replication.data_path.completion import ended
+from holdfast.storage_replication.disk import backing, superblock
 from holdfast.storage_replication.disk.member import MemberDisk, create, open_member
+from holdfast.storage_replication.disk.superblock import DiskRefused, Geometry
 from holdfast.storage_replication.files import sync_folder
 
 _log = logging.getLogger("holdfast.volume")
@@ -29,7 +25,7 @@ def open_disk(path: Path, given: MemberSettings, boot: str) -> tuple[RawFile, Me
     try:
         given.folder.mkdir(parents=True, exist_ok=True, mode=0o750)
         store = FolderStore(given.folder, SmallFile)
-        new = superblocks.load(store, place) is None
+        new = superblock.load(store, place) is None
         if new:
             # Only then: later, a file that is missing means that its file system is.
             _make_file(path, given.size)

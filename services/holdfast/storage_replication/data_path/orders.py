@@ -23,9 +23,9 @@ from holdfast.storage_replication.control import (
     SetMembers,
     Verify,
 )
+from holdfast.storage_replication.data_path.completion import ended, resolver
 from holdfast.storage_replication.data_path.control_socket import Service
 from holdfast.storage_replication.data_path.node import Node, NotNow
-from holdfast.storage_replication.data_path.waiting import ended, resolver
 from holdfast.storage_replication.engine.changes import Growth, add_member, repair
 from holdfast.storage_replication.engine.ports import (
     Differences,

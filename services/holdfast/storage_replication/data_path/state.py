@@ -1,12 +1,12 @@
-"""What the service is told of a node."""
+"""Builds the `State` message that a data path sends to its service."""
 
 import os
 
 from holdfast.storage_replication.control import Comparison, MemberState, State
 from holdfast.storage_replication.data_path.node import Node
+from holdfast.storage_replication.engine.pace import Progress
 from holdfast.storage_replication.engine.peer import Peer, Phase
 from holdfast.storage_replication.engine.primary import Primary
-from holdfast.storage_replication.engine.progress import Progress
 from holdfast.storage_replication.engine.replica import Replica
 
 

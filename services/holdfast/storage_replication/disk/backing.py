@@ -4,7 +4,7 @@ What is beside the data says what the data lacks: of another disk, of the same s
 same name, it would say "nothing".
 """
 
-from holdfast.storage_replication.disk.errors import DiskRefused
+from holdfast.storage_replication.disk.superblock import DiskRefused
 from holdfast.storage_replication.interfaces import Store
 
 NAME = "backing"

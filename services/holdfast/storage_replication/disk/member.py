@@ -6,13 +6,11 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from holdfast.storage_replication.disk import superblock as superblocks
+from holdfast.storage_replication.disk import superblock
 from holdfast.storage_replication.disk import undo as undo_log
 from holdfast.storage_replication.disk.activity import ActivityLog
 from holdfast.storage_replication.disk.bitmap import PAGE, Bitmap, pages_for
-from holdfast.storage_replication.disk.errors import DiskRefused
-from holdfast.storage_replication.disk.geometry import Geometry
-from holdfast.storage_replication.disk.superblock import Superblock
+from holdfast.storage_replication.disk.superblock import DiskRefused, Geometry, Superblock
 from holdfast.storage_replication.disk.undo import UndoLog
 from holdfast.storage_replication.interfaces import DataFile, Done, Store
 
@@ -53,7 +51,7 @@ class MemberDisk:
         """Change the superblock; durable on return."""
         changed = replace(self.superblock, **fields)
         if changed != self.superblock:
-            superblocks.save(self.store, changed)
+            superblock.save(self.store, changed)
             self.superblock = changed
 
     def fail(self, error: int) -> None:
@@ -156,7 +154,7 @@ def create(
     store: Store, file: DataFile, *, uuid: str, member: str, size: int, geometry: Geometry
 ) -> None:
     """Make a member on an empty folder; it has never been in sync. Raises DiskRefused, OSError."""
-    if superblocks.load(store, member) is not None:
+    if superblock.load(store, member) is not None:
         raise DiskRefused(
             "there is a member already",
             place=member,
@@ -169,7 +167,7 @@ def create(
     # Not waited for: a page that does not arrive counts as all active.
     bits.save(lambda _error: None)
     new = Superblock(uuid=uuid, member=member, size=size, geometry=geometry)
-    superblocks.save(store, new)
+    superblock.save(store, new)
 
 
 def open_member(
@@ -180,7 +178,7 @@ def open_member(
     `boot` tells whether the page cache has survived; `undo_limit` is in bytes.
     Raises DiskRefused, OSError.
     """
-    found = superblocks.load(store, place)
+    found = superblock.load(store, place)
     if found is None:
         raise DiskRefused(
             "no member of a volume", place=place, cure="create the volume, or add this node to it"
@@ -190,7 +188,7 @@ def open_member(
     found = replace(found, boot=boot, clean=False, intact=found.intact and kept)
     # Also if nothing changed: what we read may have been written, but not synced, by a process
     # that died.
-    superblocks.save(store, found)
+    superblock.save(store, found)
     disk = MemberDisk(store, file, found, undo_limit)
     if not found.resyncing:
         disk.drop_undo()

@@ -1,11 +1,10 @@
-"""What a member must know of itself before it looks at anything else."""
+"""A member's superblock: identity, epoch and geometry, read before any other file."""
 
 import zlib
 
 import msgspec
 
-from holdfast.storage_replication.disk.errors import DiskRefused
-from holdfast.storage_replication.disk.geometry import Geometry
+from holdfast.errors import HoldfastError
 from holdfast.storage_replication.interfaces import Store
 
 NAME = "superblock"
@@ -15,6 +14,29 @@ _CURE = (
     "if it comes from a newer Holdfast, start that one; else take this member out of the volume, "
     "move its folder away, and add it again with --overwrite, which gives it a fresh copy"
 )
+
+
+class DiskRefused(HoldfastError):
+    """A member's files cannot be used as they are. Says which, why, and what to do."""
+
+
+class Geometry(msgspec.Struct, frozen=True, kw_only=True):
+    """Sizes in bytes, powers of two, each a multiple of the next."""
+
+    extent: int = 4 << 20
+    """One bit of the activity log."""
+    chunk: int = 64 << 10
+    """One bit of a dirty map; one record of an undo log."""
+    block: int = 4 << 10
+    """What is hashed, and sent if the hashes differ."""
+
+    def extents(self, size: int) -> int:
+        """How many a volume of that size has."""
+        return -(-size // self.extent)
+
+    def chunks(self, size: int) -> int:
+        """How many a volume of that size has."""
+        return -(-size // self.chunk)
 
 
 class Superblock(msgspec.Struct, frozen=True, kw_only=True):

@@ -5,7 +5,7 @@ import struct
 import zlib
 from collections.abc import Iterator
 
-from holdfast.storage_replication.disk.geometry import Geometry
+from holdfast.storage_replication.disk.superblock import Geometry
 from holdfast.storage_replication.interfaces import BlockFile, Done
 
 NAME = "undo"

@@ -1,1 +1,1 @@
-"""Volumes that the kernel's DRBD replicates, under the same record as Holdfast's own."""
+"""The handler that DRBD runs. The service's side of DRBD is in `shell/drbd`."""

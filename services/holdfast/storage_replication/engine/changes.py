@@ -4,7 +4,7 @@ from collections.abc import Callable
 
 from holdfast.errors import HoldfastError
 from holdfast.storage_replication.engine.frames import MAX_PAYLOAD, Kind
-from holdfast.storage_replication.engine.growing import blank
+from holdfast.storage_replication.engine.growth import blank
 from holdfast.storage_replication.engine.peer import FED, Peer, Phase
 from holdfast.storage_replication.engine.ports import Settings
 from holdfast.storage_replication.engine.primary import Primary

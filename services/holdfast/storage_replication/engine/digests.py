@@ -15,7 +15,7 @@ def digests(data: bytes | bytearray | memoryview, block: int) -> bytes:
     )
 
 
-def told(
+def read_digests(
     read: Callable[[int, int], bytes | bytearray], offset: int, length: int, block: int
 ) -> bytes:
     """`digests` of what is read there; if it cannot be, zeroes, which no block has: then it

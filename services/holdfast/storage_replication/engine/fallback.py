@@ -5,8 +5,8 @@ from collections.abc import Callable, Iterator
 
 from holdfast.errors import HoldfastError
 from holdfast.storage_replication.disk.member import MemberDisk
+from holdfast.storage_replication.engine.pace import Progress
 from holdfast.storage_replication.engine.ports import Event, FallbackLost
-from holdfast.storage_replication.engine.progress import Progress
 from holdfast.storage_replication.interfaces import Done
 
 BATCH = 256

@@ -1,4 +1,4 @@
-"""What primary and replica say to each other. Strict: whatever is wrong ends the connection."""
+"""The frames between primary and replica. Any invalid frame ends the connection."""
 
 import struct
 from enum import IntEnum

@@ -1,16 +1,65 @@
-"""The primary's side of a handshake."""
+"""The handshake between a primary and a replica: the payloads, and the rules of both sides."""
 
 import zlib
+from typing import Annotated, TypeVar
 
 import msgspec
 
-from holdfast.storage_replication.engine.frames import Kind
-from holdfast.storage_replication.engine.messages import Hello, Refusal, Welcome, decode
+from holdfast.storage_replication.disk.member import MemberDisk
+from holdfast.storage_replication.engine.frames import Kind, encode
 from holdfast.storage_replication.engine.peer import Peer
 from holdfast.storage_replication.engine.stream import Stream
+from holdfast.storage_replication.interfaces import Link
 
+PROTOCOL = 1
+Name = Annotated[str, msgspec.Meta(max_length=255)]
+Size = Annotated[int, msgspec.Meta(le=(1 << 63) - 1)]
+"""Bytes, as many as a file may have."""
+T = TypeVar("T")
 _MAX_REASON = 500
 """Characters: it is told on, to the service each second, and in events."""
+HANDLED = frozenset(
+    {
+        Kind.BEGIN, Kind.WRITE, Kind.ZERO, Kind.FLUSH, Kind.HASH, Kind.SETTLED, Kind.CLEAN,
+        Kind.PING, Kind.RESIZE,
+    }
+)  # fmt: skip
+
+
+class Hello(msgspec.Struct, frozen=True, kw_only=True):
+    """A primary introduces itself; the epoch is the frame's."""
+
+    protocol: int = PROTOCOL
+    uuid: Name
+    primary: Name
+    member: Name
+    """Whom it takes the other for."""
+    size: Size
+    instance: Name = ""
+    """Which copy that is; empty: not known."""
+
+
+class Welcome(msgspec.Struct, frozen=True, kw_only=True):
+    """A replica accepts the epoch."""
+
+    intact: bool
+    resyncing: bool
+    active: bytes
+    """Its activity log: a bit per extent, little-endian, compressed (zlib)."""
+
+
+class Refusal(msgspec.Struct, frozen=True, kw_only=True):
+    """A replica does not; the epoch is the frame's."""
+
+    reason: str
+
+
+def decode(payload: bytes | memoryview, kind: type[T]) -> T | None:
+    """None: that is no such message."""
+    try:
+        return msgspec.msgpack.decode(payload, type=kind)
+    except (msgspec.DecodeError, RecursionError):  # the latter: fields nested without end
+        return None
 
 
 def hello(stream: Stream, peer: Peer) -> None:
@@ -51,7 +100,7 @@ def welcome(stream: Stream, peer: Peer, payload: bytes) -> Welcome | None:
     return told
 
 
-def refusal(payload: bytes) -> str:
+def read_refusal(payload: bytes) -> str:
     """Why a member does not take part."""
     told = decode(payload, Refusal)
     return (told and told.reason[:_MAX_REASON]) or "it gave no reason"
@@ -79,3 +128,47 @@ def pack_active(extents: list[int], count: int) -> bytes:
     for extent in extents:
         bits[extent >> 3] |= 1 << (extent & 7)
     return zlib.compress(bytes(bits))
+
+
+def parse_hello(payload: memoryview) -> Hello | None:
+    """None: that is no HELLO."""
+    return decode(payload, Hello)
+
+
+def refusal(disk: MemberDisk, epoch: int, told: Hello | None) -> str:
+    """Why this primary is not accepted; empty if it is."""
+    own = disk.superblock
+    if told is None:
+        return "its HELLO is invalid"
+    if told.protocol != PROTOCOL:
+        return f"it speaks protocol {told.protocol}, this node {PROTOCOL}: upgrade the older one"
+    if told.uuid != own.uuid:
+        return f"it serves volume {told.uuid}, this is a member of {own.uuid}: check the addresses"
+    if told.member != own.member or told.primary == own.member:
+        return f"{told.primary} takes this node for {told.member}, it is {own.member}"
+    if told.instance and told.instance != disk.instance:
+        return f"it means copy {told.instance} of {own.member}, this is {disk.instance or 'none'}"
+    if told.size <= 0:
+        return "its volume has no size"
+    if epoch < own.epoch:
+        return f"epoch {epoch} is past: {own.primary} is primary at epoch {own.epoch}"
+    if epoch == own.epoch and told.primary != own.primary:
+        return f"epoch {epoch} belongs to {own.primary}"
+    return ""
+
+
+def refuse(link: Link, disk: MemberDisk, told: Hello | None, reason: str) -> None:
+    """Say why. A higher epoch ends the role of whoever hears it; one of another volume must not."""
+    own = disk.superblock
+    epoch = own.epoch if told is not None and told.uuid == own.uuid else 0
+    payload = msgspec.msgpack.encode(Refusal(reason=reason))
+    link.send(encode(Kind.REFUSED, epoch, payload=payload), payload)
+
+
+def accept(disk: MemberDisk, epoch: int, told: Hello) -> None:
+    """Durably, before anything of it is applied (V2). Raises OSError.
+
+    Its size counts: if ours is larger, a primary died while it grew, or a loss was accepted, and
+    nobody was told of anything there. Then we grow with it when it does.
+    """
+    disk.shrink(told.size, epoch=epoch, primary=told.primary)

@@ -5,7 +5,7 @@ Only what the current link of a member brings counts, and only at the epoch of t
 
 from collections.abc import Callable
 
-from holdfast.storage_replication.engine import comparing, handshake
+from holdfast.storage_replication.engine import comparison, handshake
 from holdfast.storage_replication.engine.frames import Frame, Kind
 from holdfast.storage_replication.engine.membership import Membership
 from holdfast.storage_replication.engine.peer import Peer, Phase
@@ -68,7 +68,7 @@ class Links:
                 self._members.flushed(peer, min(frame.sequence, self._stream.seq))
             case Kind.WELCOME if peer.phase is Phase.GREETING:
                 self._members.welcomed(peer, payload)
-            case Kind.HASHES if comparing.told(self._stream, peer, frame, payload):
+            case Kind.HASHES if comparison.checksums_received(self._stream, peer, frame, payload):
                 self._members.pump(peer)
                 self._members.compared = peer.heard_at, self._ports.now()
             case Kind.RESIZED:
@@ -80,7 +80,7 @@ class Links:
                 self._members.lose(peer, f"sent {frame.kind.name} while {peer.phase.value}")
 
     def _refused(self, peer: Peer, frame: Frame, payload: bytes) -> None:
-        reason = peer.refusal = handshake.refusal(payload)
+        reason = peer.refusal = handshake.read_refusal(payload)
         if frame.epoch > self._stream.epoch:
             self._members.counting.deposed = frame.epoch
             self._ports.report(Deposed(frame.epoch))

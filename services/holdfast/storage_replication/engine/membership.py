@@ -1,4 +1,4 @@
-"""Who takes part: from the handshake to the in-sync set and back.
+"""The members' phases at a primary: from the handshake to the in-sync set and back.
 
 A peer is fed only between BEGIN and the loss of its link; at any other time its dirty map grows.
 The record is asked before anything is acknowledged without a member that it counts on (V3), and
@@ -7,11 +7,10 @@ before a member is counted on, what was acknowledged before is durable there.
 
 from collections.abc import Callable
 
-from holdfast.storage_replication.engine import comparing, handshake
-from holdfast.storage_replication.engine.backlog import Backlog
-from holdfast.storage_replication.engine.counting import Counting
+from holdfast.storage_replication.engine import comparison, handshake
+from holdfast.storage_replication.engine.counted_members import CountedMembers
 from holdfast.storage_replication.engine.frames import IN_PLACE, Kind
-from holdfast.storage_replication.engine.peer import Peer, Phase
+from holdfast.storage_replication.engine.peer import Backlog, Peer, Phase
 from holdfast.storage_replication.engine.ports import (
     MemberJoined,
     MemberLost,
@@ -35,7 +34,7 @@ class Membership:
         self._changed = changed
         self._ticket = 0
         self.peers = stream.peers
-        self.counting = Counting(stream, ports)
+        self.counting = CountedMembers(stream, ports)
         self.window = settings.resync_window
         """Chunks that a member is asked about at a time."""
         self.compared = 0.0, 0.0
@@ -115,12 +114,14 @@ class Membership:
 
     def pump(self, peer: Peer) -> None:
         """Go on comparing; when nothing is left, settle."""
-        comparing.verify(self._stream, peer)
+        comparison.verify(self._stream, peer)
         if peer.settling:
             self._take_in(peer)
-        elif comparing.ask(self._stream, peer, self.window, self._settings.checkpoint):
+        elif comparison.request_checksums(
+            self._stream, peer, self.window, self._settings.checkpoint
+        ):
             self._settle(peer)
-        hindered = comparing.hindered(peer, self._ports)
+        hindered = comparison.hindered(peer, self._ports)
         if hindered and peer.phase is Phase.RECONCILING and peer.asked is not False:
             # Everybody waits for it, perhaps for good: it must not count meanwhile. What it holds
             # there is kept, for nothing is sent to that place but what is written anew.

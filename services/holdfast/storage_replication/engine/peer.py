@@ -1,14 +1,111 @@
-"""What a primary knows of another member."""
+"""What a primary knows of another member: phase, lag if async, backlog if resyncing.
 
+No write waits for a resyncing member's answer, but a full backlog makes clients wait. Otherwise a
+link that is slower than the clients would fall ever further behind and be closed, and the resync
+would begin anew. Comparisons queue behind the backlog, so it holds about what the member gets done
+in BACKLOG_SECONDS.
+"""
+
+from collections import deque
 from dataclasses import dataclass, field
 from enum import Enum
 
 from holdfast.storage_replication.disk.bitmap import Bitmap
-from holdfast.storage_replication.engine.asynchronous import Lag
-from holdfast.storage_replication.engine.backlog import Backlog
 from holdfast.storage_replication.engine.resync import Resync
 from holdfast.storage_replication.engine.verify import Verify
 from holdfast.storage_replication.interfaces import Link
+
+MAX_LAG_ENTRIES = 65536
+"""Writes told apart; of more, two neighbours count as one, lacking until both are there."""
+BACKLOG_SECONDS = 0.25
+"""Seconds."""
+_MIN_WRITE_COST = 4096
+"""Bytes that a write counts for, also without data: that bounds their number."""
+_MIN_BACKLOG = 1 << 20
+_FIRST_BACKLOG = 4 << 20
+_HEADROOM = 1.5
+
+
+class Lag:
+    """Writes that the primary has and the member has not said to have applied."""
+
+    def __init__(self, max_bytes: int, max_seconds: float) -> None:
+        self.max_bytes, self.max_seconds = max_bytes, max_seconds
+        self.bytes = 0
+        self._open: deque[tuple[int, int, float]] = deque()
+
+    def wrote(self, seq: int, size: int, now: float) -> None:
+        """A write that the member does not have yet."""
+        self._open.append((seq, size, now))
+        self.bytes += size
+        if len(self._open) > MAX_LAG_ENTRIES:
+            self._join()
+
+    def applied(self, seq: int) -> None:
+        """The member has everything up to `seq`."""
+        while self._open and self._open[0][0] <= seq:
+            self.bytes -= self._open.popleft()[1]
+
+    def _join(self) -> None:
+        """Two of them have the number of the later and the age of the older: never less lag."""
+        old, self._open = self._open, deque()
+        while len(old) > 1:
+            (_, first, since), (seq, second, _) = old.popleft(), old.popleft()
+            self._open.append((seq, first + second, since))
+        self._open += old
+
+    def clear(self) -> None:
+        """The member is not counted on any more."""
+        self._open.clear()
+        self.bytes = 0
+
+    def seconds(self, now: float) -> float:
+        """Age of the oldest write that the member does not have; 0.0: it has all."""
+        return now - self._open[0][2] if self._open else 0.0
+
+    def exceeded(self, now: float) -> bool:
+        """Whether one more write would be more than may be lost."""
+        return self.bytes >= self.max_bytes or self.seconds(now) >= self.max_seconds
+
+
+class Backlog:
+    """At most `window` bytes and one write, as of members that are waited for."""
+
+    def __init__(self, window: int) -> None:
+        self._window = window
+        self._limit = min(window, _FIRST_BACKLOG)
+        self._open: deque[tuple[int, int]] = deque()
+        self.bytes = 0
+        self._since: float | None = None
+        self._done = 0
+        self._was_full = False
+
+    def sent(self, seq: int, size: int) -> None:
+        """One more."""
+        size = max(size, _MIN_WRITE_COST)
+        self._open.append((seq, size))
+        self.bytes += size
+
+    def applied(self, seq: int, now: float) -> None:
+        """The member has everything up to `seq`."""
+        while self._open and self._open[0][0] <= seq:
+            size = self._open.popleft()[1]
+            self.bytes -= size
+            self._done += size
+        if self._since is None or not self._was_full:
+            self._since, self._done = now, 0
+        elif now > self._since and (now - self._since >= BACKLOG_SECONDS or not self._open):
+            most = int(_HEADROOM * self._done * BACKLOG_SECONDS / (now - self._since))
+            self._limit = min(self._window, max(_MIN_BACKLOG, most))
+            self._since, self._done, self._was_full = now, 0, False
+
+    @property
+    def full(self) -> bool:
+        """Whether nothing is to be added now."""
+        if self.bytes <= self._limit:
+            return False
+        self._was_full = True
+        return True
 
 
 class Phase(Enum):

@@ -1,17 +1,23 @@
-"""A volume's primary: what the NBD server serves. What is let in, and in which order."""
+"""A volume's primary, which the NBD server serves: admits requests and orders them."""
 
 import errno
 from functools import partial
 
 from holdfast.storage_replication.disk.member import MemberDisk
-from holdfast.storage_replication.engine.answers import Answers
-from holdfast.storage_replication.engine.coming import Coming
-from holdfast.storage_replication.engine.entering import Applied, Door, Entering, Late
+from holdfast.storage_replication.engine.admission import (
+    Admission,
+    Applied,
+    DeferredWrite,
+    HeldRequests,
+    QueuedWrite,
+    UnappliedWrites,
+    all_done,
+)
 from holdfast.storage_replication.engine.frames import MAX_LENGTH, Frame
-from holdfast.storage_replication.engine.held import Held, all_done
 from holdfast.storage_replication.engine.links import Links
 from holdfast.storage_replication.engine.membership import Membership
 from holdfast.storage_replication.engine.ports import DiskFailed, Ports, Settings, VerifyCut
+from holdfast.storage_replication.engine.replies import Replies
 from holdfast.storage_replication.engine.stream import Stream
 from holdfast.storage_replication.engine.upkeep import Upkeep
 from holdfast.storage_replication.interfaces import Done, Extent, Link, ReadDone
@@ -28,10 +34,10 @@ class Primary:
         self.counting = self.members.counting
         self._links = Links(self.stream, self.members, ports, self._advance)
         self.upkeep = Upkeep(self.stream, self.members, ports, settings)
-        self._coming = Coming(settings.held)
-        self.answers = Answers(disk, self.counting, self._coming, self.now, self.upkeep.latency)
-        self._held = Held()
-        self._door = Door(
+        self._coming = UnappliedWrites(settings.held)
+        self.answers = Replies(disk, self.counting, self._coming, self.now, self.upkeep.latency)
+        self._held = HeldRequests()
+        self._door = Admission(
             self._coming,
             self._held,
             self.stream,
@@ -102,7 +108,7 @@ class Primary:
         def apply(_offset: int, _length: int, began: float) -> int:
             return self.stream.write(offset, copy, began)
 
-        self._later(Late(offset, length, fua, done, apply), kept=length)
+        self._later(DeferredWrite(offset, length, fua, done, apply), kept=length)
 
     def zero(self, offset: int, length: int, punch: bool, fua: bool, done: Done) -> None:
         """As `Volume.zero`."""
@@ -116,7 +122,7 @@ class Primary:
         part_done = all_done(len(starts), done)
         for start in starts:
             size = min(MAX_LENGTH, offset + length - start)
-            late = Late(start, size, fua, part_done, apply, self._ports.turns.most)
+            late = DeferredWrite(start, size, fua, part_done, apply, self._ports.turns.most)
             self._later(late, kept=0)
 
     def flush(self, done: Done) -> None:
@@ -171,11 +177,11 @@ class Primary:
             or (bool(self.counting.backlogs) and self.counting.flooded)
         )
 
-    def _later(self, late: Late, kept: int) -> None:
+    def _later(self, late: DeferredWrite, kept: int) -> None:
         """Apply it when it may be let in; perhaps now."""
         number = self._coming.enter(late.offset, late.length, kept)
         if number:
-            Entering(self._door, late, number).come()
+            QueuedWrite(self._door, late, number).come()
         else:
             late.done(errno.ENOBUFS)
 

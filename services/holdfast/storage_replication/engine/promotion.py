@@ -5,9 +5,8 @@ from typing import NamedTuple
 from holdfast.errors import HoldfastError
 from holdfast.storage_replication.disk.bitmap import Bitmap
 from holdfast.storage_replication.disk.member import MemberDisk
-from holdfast.storage_replication.engine.asynchronous import Lag
 from holdfast.storage_replication.engine.handshake import mark_active
-from holdfast.storage_replication.engine.peer import Peer
+from holdfast.storage_replication.engine.peer import Lag, Peer
 from holdfast.storage_replication.engine.ports import Ports, Settings
 from holdfast.storage_replication.engine.primary import Primary
 

@@ -10,14 +10,12 @@ from collections.abc import Callable
 import msgspec
 
 from holdfast.storage_replication.disk.member import MemberDisk
-from holdfast.storage_replication.engine import accepting, growing
-from holdfast.storage_replication.engine.digests import told
+from holdfast.storage_replication.engine import growth, handshake
+from holdfast.storage_replication.engine.digests import read_digests
 from holdfast.storage_replication.engine.frames import IN_PLACE, PUNCH, VERIFY, Frame, Kind, encode
-from holdfast.storage_replication.engine.handshake import pack_active
-from holdfast.storage_replication.engine.messages import Hello, Welcome
-from holdfast.storage_replication.engine.ports import DiskFailed, Event
-from holdfast.storage_replication.engine.preparing import Gate, prepared
-from holdfast.storage_replication.engine.turns import Turns
+from holdfast.storage_replication.engine.handshake import Hello, Welcome, pack_active
+from holdfast.storage_replication.engine.ports import DiskFailed, Event, TimeSlices
+from holdfast.storage_replication.engine.write_gate import WriteGate, prepared
 from holdfast.storage_replication.interfaces import Link
 
 MAX_QUEUE = 256 << 20
@@ -34,7 +32,7 @@ class Replica:
         disk: MemberDisk,
         report: Callable[[Event], None],
         enlarge: Callable[[int], None],
-        turns: Turns,
+        turns: TimeSlices,
     ) -> None:
         self.disk = disk
         self._report, self._enlarge, self._turns = report, enlarge, turns
@@ -44,7 +42,7 @@ class Replica:
         self._queued = 0
         self._resting = False
         """The next frame zeroes, and this turn of the loop has done enough of that."""
-        self._gate = Gate(disk, report, self._opened)
+        self._gate = WriteGate(disk, report, self._opened)
         self._applied = self._told = 0
         self._greeting: Hello | None = None
         """Of the primary that is accepted, while it waits for a WELCOME."""
@@ -105,15 +103,15 @@ class Replica:
     # The handshake.
 
     def _hello(self, link: Link, frame: Frame, payload: memoryview) -> None:
-        hello = accepting.parse(payload)
-        reason = accepting.refusal(self.disk, frame.epoch, hello)
+        hello = handshake.parse_hello(payload)
+        reason = handshake.refusal(self.disk, frame.epoch, hello)
         if reason or hello is None:
-            accepting.refuse(link, self.disk, hello, reason)
+            handshake.refuse(link, self.disk, hello, reason)
             return
         # Before its epoch is stored: from then on nothing of an earlier one is applied.
         self._drop()
         try:
-            accepting.accept(self.disk, frame.epoch, hello)
+            handshake.accept(self.disk, frame.epoch, hello)
         except OSError as error:
             self.disk.fail(error.errno or 5)
             link.close()
@@ -127,7 +125,7 @@ class Replica:
         if hello is None or link is None or self.disk.failed:
             return
         try:
-            reason = growing.grow(self.disk, hello.size, self._enlarge)
+            reason = growth.grow(self.disk, hello.size, self._enlarge)
         except OSError as error:
             self.disk.fail(error.errno or 5)
             return
@@ -136,7 +134,7 @@ class Replica:
         self._greeting = None
         if reason:
             self._link = None
-            accepting.refuse(link, self.disk, hello, reason)
+            handshake.refuse(link, self.disk, hello, reason)
         else:
             self._welcome(hello)
 
@@ -163,7 +161,7 @@ class Replica:
     def _acceptable(self, frame: Frame) -> bool:
         return (
             frame.epoch == self.disk.superblock.epoch
-            and frame.kind in accepting.HANDLED
+            and frame.kind in handshake.HANDLED
             and (frame.kind is Kind.RESIZE or self._within(frame))
             and (self._begun or frame.kind in (Kind.BEGIN, Kind.PING))
             and self._queued <= MAX_QUEUE
@@ -217,7 +215,7 @@ class Replica:
                 file.sync(lambda error: self._flushed(life, frame.sequence, error))
             case Kind.HASH:
                 read = file.read_disk if frame.flags & VERIFY else file.pread
-                found = told(read, frame.offset, frame.length, self.disk.geometry.block)
+                found = read_digests(read, frame.offset, frame.length, self.disk.geometry.block)
                 self._send(
                     Kind.HASHES, frame.sequence, offset=frame.offset, payload=found,
                     flags=frame.flags,
@@ -231,7 +229,7 @@ class Replica:
                 self.disk.activity.clean(frame.sequence)
             case Kind.RESIZE:
                 # Nothing is said while it is zeroed, or if there is no room: it is asked again.
-                if growing.grow(self.disk, frame.offset, self._enlarge) == "":
+                if growth.grow(self.disk, frame.offset, self._enlarge) == "":
                     self._send(Kind.RESIZED, frame.sequence, offset=frame.offset)
 
     def _touch(self, frame: Frame) -> None:

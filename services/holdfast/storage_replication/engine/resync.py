@@ -14,9 +14,9 @@ import os
 from collections.abc import Callable
 
 from holdfast.storage_replication.disk.bitmap import Bitmap
-from holdfast.storage_replication.disk.geometry import Geometry
+from holdfast.storage_replication.disk.superblock import Geometry
 from holdfast.storage_replication.engine.digests import SIZE, differing, digests
-from holdfast.storage_replication.engine.progress import Progress
+from holdfast.storage_replication.engine.pace import Progress
 
 MAX_ASIDE = 256
 """Chunks: a disk of which more cannot be read is not worth the reading."""

@@ -2,10 +2,16 @@
 
 from holdfast.storage_replication.engine.frames import Kind
 from holdfast.storage_replication.engine.membership import Membership
+from holdfast.storage_replication.engine.pace import (
+    TOLERATED,
+    Measured,
+    Rate,
+    Sample,
+    adjust,
+    learn,
+)
 from holdfast.storage_replication.engine.peer import FED, Peer, Phase
 from holdfast.storage_replication.engine.ports import Differences, MemberSilent, Ports, Settings
-from holdfast.storage_replication.engine.rate import TOLERATED, Rate, Seen, adjust, learn
-from holdfast.storage_replication.engine.samples import Sample
 from holdfast.storage_replication.engine.stream import Stream
 from holdfast.storage_replication.engine.verify import Verify
 
@@ -144,7 +150,7 @@ class Upkeep:
 
     def _adjust(self, now: float) -> None:
         passed, self._adjusted = now - self._adjusted, now
-        seen = Seen(self._plain.kept, self._durable.kept)
+        seen = Measured(self._plain.kept, self._durable.kept)
         peers = self._members.peers.values()
         busy = [p.resync for p in peers if p.resync is not None]
         if busy:

@@ -6,9 +6,9 @@ own when it has applied exactly what the primary had applied then: any differenc
 
 from collections.abc import Callable
 
-from holdfast.storage_replication.disk.geometry import Geometry
+from holdfast.storage_replication.disk.superblock import Geometry
 from holdfast.storage_replication.engine.digests import differing, digests
-from holdfast.storage_replication.engine.progress import Progress
+from holdfast.storage_replication.engine.pace import Progress
 
 MAX_RANGES = 1024
 _WINDOW = 4

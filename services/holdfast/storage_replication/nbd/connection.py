@@ -12,8 +12,7 @@ from holdfast.storage_replication.nbd.negotiation import Negotiation, Next, Step
 from holdfast.storage_replication.nbd.options import Export
 from holdfast.storage_replication.nbd.output import Piece
 from holdfast.storage_replication.nbd.session import Session
-from holdfast.storage_replication.receive_buffer import ReceiveBuffer
-from holdfast.storage_replication.sockets import Liveness, tune
+from holdfast.storage_replication.sockets import Liveness, ReceiveBuffer, tune
 
 NEGOTIATION_DEADLINE = 10.0
 """Seconds until a connection must have reached transmission, TLS included."""

@@ -1,4 +1,4 @@
-"""Listens for NBD clients of one volume, on a unix socket and on TCP."""
+"""Listens for NBD clients of one volume, on a unix socket and on TCP with mutual TLS."""
 
 import asyncio
 import errno
@@ -6,6 +6,7 @@ import logging
 import os
 import socket
 import ssl
+from collections.abc import Callable
 from pathlib import Path
 
 from msgspec.structs import replace
@@ -15,11 +16,57 @@ from holdfast.local import unix_path
 from holdfast.storage_replication.interfaces import Volume
 from holdfast.storage_replication.nbd.connection import Connection
 from holdfast.storage_replication.nbd.options import Export
-from holdfast.storage_replication.nbd.room import Room
 
+MAX_CONNECTIONS = 64
+_log = logging.getLogger("holdfast.nbd")
 BACKLOG = 64
 
-_log = logging.getLogger("holdfast.nbd")
+
+class ConnectionSlots:
+    """Up to MAX_CONNECTIONS; one more takes the place of whoever has negotiated longest.
+
+    So strangers, who never get beyond that, keep nobody away: neither from here, nor, since each
+    listener has its own, from the socket of the node's own workload. Only clients that are served
+    can fill it: then one more is closed at once.
+    """
+
+    def __init__(self, emptied: Callable[[], None]) -> None:
+        self._emptied = emptied
+        self._connections: dict[Connection, None] = {}
+        self._shut = False
+
+    def __len__(self) -> int:
+        return len(self._connections)
+
+    @property
+    def connections(self) -> list[Connection]:
+        """In the order of arrival."""
+        return list(self._connections)
+
+    def shut(self) -> None:
+        """Nobody new."""
+        self._shut = True
+
+    def opened(self, connection: Connection) -> bool:
+        """Called by a new connection: whether it may stay."""
+        if self._shut:
+            return False
+        if len(self) >= MAX_CONNECTIONS:
+            oldest = next((one for one in self._connections if not one.served), None)
+            if oldest is None:
+                _log.warning("a client was refused: there are %d", len(self))
+                return False
+            _log.warning("of %d clients the one that negotiated longest is cut off", len(self))
+            del self._connections[oldest]
+            oldest.abort()
+        self._connections[connection] = None
+        return True
+
+    def closed(self, connection: Connection) -> None:
+        """Called by a connection that is gone, perhaps for want of room."""
+        self._connections.pop(connection, None)
+        if not self._connections:
+            self._emptied()
 
 
 class CannotListen(HoldfastError):
@@ -32,7 +79,7 @@ class Server:
     def __init__(self, export: Export, volume: Volume) -> None:
         self._export, self._volume = replace(export), volume
         self._listening: list[asyncio.Server] = []
-        self._rooms: list[Room] = []
+        self._rooms: list[ConnectionSlots] = []
         self._bound: list[Path] = []
         self._none_left = asyncio.Event()
 
@@ -105,8 +152,8 @@ class Server:
         while self._bound:
             self._bound.pop().unlink(missing_ok=True)
 
-    def _room(self) -> Room:
-        room = Room(self._emptied)
+    def _room(self) -> ConnectionSlots:
+        room = ConnectionSlots(self._emptied)
         self._rooms.append(room)
         return room
 
@@ -114,7 +161,7 @@ class Server:
         if not self.connections:
             self._none_left.set()
 
-    def _client(self, room: Room, tls: ssl.SSLContext | None) -> Connection:
+    def _client(self, room: ConnectionSlots, tls: ssl.SSLContext | None) -> Connection:
         return Connection(self._export, self._volume, room, tls)
 
 
@@ -160,3 +207,29 @@ def _clear(path: Path) -> None:
         except BlockingIOError:
             pass
     raise OSError(errno.EADDRINUSE, "another process listens there")
+
+
+class CertificatesUnusable(HoldfastError):
+    """The place's certificates cannot be read or do not fit together."""
+
+
+def server_context(secrets: Path) -> ssl.SSLContext:
+    """Mutual TLS with `server.pem`, `server.key` and `ca.pem`. Raises CertificatesUnusable."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_SERVER)
+    context.minimum_version = ssl.TLSVersion.TLSv1_2
+    context.verify_mode = ssl.CERT_REQUIRED
+    load_certificates(context, secrets)
+    return context
+
+
+def load_certificates(context: ssl.SSLContext, secrets: Path) -> None:
+    """Whom it trusts, the cluster's authority, and who it is. Raises CertificatesUnusable."""
+    try:
+        context.load_verify_locations(cafile=str(secrets / "ca.pem"))
+        context.load_cert_chain(secrets / "server.pem", secrets / "server.key")
+    except OSError as error:
+        raise CertificatesUnusable(
+            f"the certificates cannot be used: {error}",
+            place=str(secrets),
+            cure="`holdfast init` makes ca.pem, server.pem and server.key of a place",
+        ) from error

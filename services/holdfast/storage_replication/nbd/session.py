@@ -13,11 +13,9 @@ from holdfast.nbd_protocol import (
     Command,
 )
 from holdfast.storage_replication.interfaces import Extent, Volume
-from holdfast.storage_replication.nbd.long_read import PIECE, LongRead
 from holdfast.storage_replication.nbd.options import Export
-from holdfast.storage_replication.nbd.output import Output, Piece, Wire
-from holdfast.storage_replication.nbd.payload import WHOLE, Payload
-from holdfast.storage_replication.nbd.requests import Refusal, Rules
+from holdfast.storage_replication.nbd.output import PIECE, LongRead, Output, Piece, Wire
+from holdfast.storage_replication.nbd.requests import WHOLE, Payload, Refusal, Rules
 
 MAX_REQUESTS = 256
 """Requests in flight on one connection; more wait in its socket."""

@@ -5,9 +5,8 @@ from collections.abc import Callable
 from random import Random
 from typing import TYPE_CHECKING
 
-from holdfast.storage_replication.disk.geometry import Geometry
 from holdfast.storage_replication.disk.member import create
-from holdfast.storage_replication.disk.superblock import load
+from holdfast.storage_replication.disk.superblock import Geometry, load
 from tests.simulation.volumes.disks import Power, SimFile, SimStore
 
 if TYPE_CHECKING:

@@ -4,13 +4,13 @@ from random import Random
 from typing import TYPE_CHECKING, Any
 
 from holdfast.storage_replication.control import FromService, State
+from holdfast.storage_replication.data_path.completion import ended
 from holdfast.storage_replication.data_path.control_socket import ControlSocket
 from holdfast.storage_replication.data_path.control_socket import Service as Connection
-from holdfast.storage_replication.data_path.listener import Listener
+from holdfast.storage_replication.data_path.link_listener import LinkListener
 from holdfast.storage_replication.data_path.node import Node
 from holdfast.storage_replication.data_path.orders import Orders
 from holdfast.storage_replication.data_path.state import state
-from holdfast.storage_replication.data_path.waiting import ended
 from holdfast.storage_replication.disk.member import open_member
 from holdfast.storage_replication.engine.frames import Frame, Kind
 from holdfast.storage_replication.engine.primary import Primary
@@ -86,7 +86,7 @@ class DataPath(Service):
         self.said: State | None = None
         """What its service was told last."""
         self._superblock: object = None
-        self._listener: Listener
+        self._listener: LinkListener
         self._control: ControlSocket
         self._orders: Orders
 
@@ -107,7 +107,7 @@ class DataPath(Service):
         node.path = self
         self._orders = Orders(node)
         self._control = ControlSocket(self._receive, self._greet)
-        self._listener = Listener(node)
+        self._listener = LinkListener(node)
         volumes = self.world.volumes
         await self._listener.listen("", volumes.port(self.place.name, self.volume), None)
         control = volumes.control_socket(self.place.name, self.volume)

@@ -7,13 +7,13 @@ import msgspec
 
 from holdfast import clock
 from holdfast.bus.errors import BusTimeout, BusUnavailable
-from holdfast.storage_replication.memory import Memory, Remembered
-from holdfast.storage_replication.replicated.agent import Agent
-from holdfast.storage_replication.replicated.place import Place as Member
-from holdfast.storage_replication.replicated.pulse import pulse
-from holdfast.storage_replication.replicated.register import Register
-from holdfast.storage_replication.replicated.reports import Reports
-from holdfast.storage_replication.replicated.requests import carry_out
+from holdfast.storage_replication.core.pulse import pulse
+from holdfast.storage_replication.shell.epoch_store import EpochStore, StoredEpoch
+from holdfast.storage_replication.shell.record_store import RecordStore
+from holdfast.storage_replication.shell.replicated.agent import Agent
+from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy as Member
+from holdfast.storage_replication.shell.replicated.requests import carry_out
+from holdfast.storage_replication.shell.reports import Reports
 from holdfast.volumes import VolumeRecord
 from holdfast.wire import Acknowledged, MonitorPulse, VolumeOrder
 from holdfast.wire.volumes import NodeLease, VolumeAnswer, VolumeRequest
@@ -30,15 +30,15 @@ EVERY = 2.0
 """Fewer pulses than it sends, so that more histories fit in a minute: others tell that it lives."""
 
 
-class Kept(Memory):
+class Kept(EpochStore):
     """`volumes.json` on the host's disk."""
 
     def __init__(self, service: "StorageService") -> None:
         self._service = service
         raw = service.world.volumes.memories.get(service.place.name)
-        self.volumes = msgspec.json.decode(raw, type=dict[str, Remembered]) if raw else {}
+        self.volumes = msgspec.json.decode(raw, type=dict[str, StoredEpoch]) if raw else {}
 
-    def store(self, volume: str, remembered: Remembered) -> None:
+    def store(self, volume: str, remembered: StoredEpoch) -> None:
         """Durable when it returns."""
         self.volumes = {**self.volumes, volume: remembered}
         if not self._service.blown():
@@ -82,7 +82,7 @@ class StorageService(Service):
             lambda draft: world.emitted(place, self.slot, draft),
             self._changed.set,
         )
-        self._register = Register(
+        self._register = RecordStore(
             BucketAt(world.volumes.bucket, self, self.loop),  # type: ignore[arg-type]
             self._recorded,
         )

@@ -8,7 +8,8 @@ from pathlib import Path
 from typing import TYPE_CHECKING, Any
 
 from holdfast import clock
-from holdfast.storage_replication.replicated import register, reports, role, supervisor
+from holdfast.storage_replication.shell import record_store, reports
+from holdfast.storage_replication.shell.replicated import role, supervisor
 
 if TYPE_CHECKING:
     from tests.simulation.simulator.places import Service
@@ -108,7 +109,7 @@ STANDINS: list[tuple[Any, str, Any]] = [
     (clock, "monotonic", _monotonic),
     (clock, "wall_time", _wall_time),
     (clock, "wall_time_ago", _wall_time_ago),
-    (register, "monotonic", _monotonic),
+    (record_store, "monotonic", _monotonic),
     (supervisor, "monotonic", _monotonic),
     (supervisor, "Process", Child),
     (supervisor, "LostPages", Sound),

@@ -9,7 +9,7 @@ from holdfast.config.model import VolumeResource
 from holdfast.config.volume_check import replicated
 from holdfast.config.volumes import ReplicatedVolume
 from holdfast.storage_replication import control
-from holdfast.storage_replication.replicated.place import place_of
+from holdfast.storage_replication.shell.replicated.local_copy import local_copy_of
 from holdfast.wire.volumes import CreateVolume, NodeLease, VolumeAnswer, VolumeRequest
 from tests.simulation.simulator.places import Place
 from tests.simulation.simulator.storage.bucket import Bucket
@@ -76,7 +76,7 @@ class Volumes:
         for name, config in self.configs.items():
             if host in config.members:
                 file = self._world.file
-                place = place_of(file, name, config, host, STATE / host, STATE)
+                place = local_copy_of(file, name, config, host, STATE / host, STATE)
                 fields = {one: getattr(place, one) for one in place.__struct_fields__}
                 fields |= {
                     "frozen_after": self._world.timing.frozen_after,

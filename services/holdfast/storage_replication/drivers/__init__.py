@@ -1,1 +1,0 @@
-"""Drivers: one module for each way in which a volume reaches its nodes."""

@@ -1,1 +1,0 @@
-"""Volumes on an NFS server."""

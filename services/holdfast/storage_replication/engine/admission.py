@@ -1,0 +1,250 @@
+"""Writes that a primary has accepted and cannot apply yet, and the order in which they go on.
+
+`HeldRequests` queues what arrives while admission is shut. `UnappliedWrites` indexes the ranges of
+all waiting writes. `QueuedWrite` takes one write through both, and through the activation of its
+extents.
+
+The client of a waiting write may be gone, and its successor must not read what that write changes
+afterwards. So reads of the range wait for it, as for a write that is applied and not acknowledged
+(V4). Nor may it overwrite what the successor writes: a later write of the range is applied after
+it.
+"""
+
+from collections import deque
+from collections.abc import Callable
+from functools import partial
+from typing import NamedTuple
+
+from holdfast.storage_replication.engine.ports import TimeSlices
+from holdfast.storage_replication.engine.stream import Stream
+from holdfast.storage_replication.interfaces import Done
+
+_SHIFT = 20
+MIN_WRITE_COST = 4096
+"""Bytes that one counts for, also without data: that bounds their number."""
+MOST_FLUSHES = 4096
+"""Some 2 MiB of them."""
+
+
+class Entry(NamedTuple):
+    """One of them: its range, and the bytes that it counts for."""
+
+    offset: int
+    end: int
+    kept: int
+
+    def parts(self) -> range:
+        """Of the volume, each of a MiB."""
+        return range(self.offset >> _SHIFT, ((self.end - 1) >> _SHIFT) + 1)
+
+
+class UnappliedWrites:
+    """At most `limit` bytes in all."""
+
+    def __init__(self, limit: int) -> None:
+        self._limit, self._kept, self._last = limit, 0, 0
+        self._entries: dict[int, Entry] = {}
+        self._behind: dict[int, list[Callable[[], None]]] = {}
+        self._parts: dict[int, dict[int, Entry]] = {}
+
+    def enter(self, offset: int, length: int, kept: int) -> int:
+        """One more, with `kept` bytes of data; its number, for `leave`. 0: there is no room."""
+        kept = max(kept, MIN_WRITE_COST)
+        if self._kept + kept > self._limit:
+            return 0
+        self._last = number = self._last + 1
+        self._kept += kept
+        self._entries[number] = entry = Entry(offset, offset + length, kept)
+        for part in entry.parts():
+            self._parts.setdefault(part, {})[number] = entry
+        return number
+
+    def behind(self, number: int, then: Callable[[], None]) -> bool:
+        """Whether an earlier one overlaps it; once that has left, `then` is to be called."""
+        entry = self._entries[number]
+        # The earliest of all: many may wait for it, and then none of them for another.
+        first = min((self._first(part, entry) for part in entry.parts()), default=number)
+        if first == number:
+            return False
+        self._behind.setdefault(first, []).append(then)
+        return True
+
+    def _first(self, part: int, entry: Entry) -> int:
+        """The oldest in a part that overlaps an entry there, which does so itself."""
+        return next(
+            number
+            for number, one in self._parts[part].items()
+            if one.offset < entry.end and entry.offset < one.end
+        )
+
+    def leave(self, number: int) -> list[Callable[[], None]]:
+        """It is applied, or never will be. Who waited for that, in order."""
+        entry = self._entries.pop(number)
+        self._kept -= entry.kept
+        for part in entry.parts():
+            there = self._parts[part]
+            del there[number]
+            if not there:
+                del self._parts[part]
+        return self._behind.pop(number, [])
+
+    def over(self, offset: int, length: int) -> bool:
+        """Whether one of them overlaps a range."""
+        if not self._parts:
+            return False
+        end = offset + length
+        return any(
+            entry.offset < end and offset < entry.end
+            for part in range(offset >> _SHIFT, ((end - 1) >> _SHIFT) + 1)
+            for entry in self._parts.get(part, {}).values()
+        )
+
+
+class HeldRequests:
+    """Writes are bounded by `Coming`, flushes here: clients that go leave theirs behind."""
+
+    def __init__(self) -> None:
+        self._queue: deque[tuple[Callable[[], None], Done]] = deque()
+        self._flushes = 0
+
+    def __len__(self) -> int:
+        return len(self._queue)
+
+    def add(self, run: Callable[[], None], refused: Done) -> None:
+        """`run` it later, or tell `refused` why not."""
+        self._queue.append((run, refused))
+
+    def add_flush(self, run: Callable[[], None], refused: Done) -> bool:
+        """The same, of a flush; False: so many wait already that this one does not."""
+        if self._flushes == MOST_FLUSHES:
+            return False
+        self._flushes += 1
+
+        def flush() -> None:
+            self._flushes -= 1
+            run()
+
+        self.add(flush, refused)
+        return True
+
+    def release(self) -> None:
+        """The first."""
+        self._queue.popleft()[0]()
+
+    def end(self, error: int) -> None:
+        """None is let in any more."""
+        queue, self._queue, self._flushes = self._queue, deque(), 0
+        for _, refused in queue:
+            refused(error)
+
+
+def all_done(parts: int, done: Done) -> Done:
+    """Tells `done` once when all parts have ended, with the first error."""
+    left, first = parts, 0
+
+    def part(error: int) -> None:
+        nonlocal left, first
+        left -= 1
+        first = first or error
+        if left == 0:
+            done(first)
+
+    return part
+
+
+class DeferredWrite(NamedTuple):
+    """A write or a zeroing that may have to wait. `apply` does a piece of it, from an offset on, of
+    a length, begun then: it gives its sequence number. `piece`: no more at once; 0: all."""
+
+    offset: int
+    length: int
+    fua: bool
+    done: Done
+    apply: Callable[[int, int, float], int]
+    piece: int = 0
+
+
+class Applied(NamedTuple):
+    """A piece of one that was applied: to be answered. `seq` 0: the disk has failed."""
+
+    offset: int
+    length: int
+    fua: bool
+    done: Done
+    began: float
+    seq: int
+
+
+class Admission(NamedTuple):
+    """What they wait for, and whom to tell. `ended`: the error of a role that is over, or 0."""
+
+    coming: UnappliedWrites
+    held: HeldRequests
+    stream: Stream
+    turns: TimeSlices
+    now: Callable[[], float]
+    shut: Callable[[], bool]
+    ended: Callable[[], int]
+    applied: Callable[[Applied], None]
+
+
+class QueuedWrite:
+    """One of them on its way, numbered by `Coming`, in pieces, each in its turn."""
+
+    def __init__(self, door: Admission, late: DeferredWrite, number: int) -> None:
+        self._door, self._late, self._number = door, late, number
+        self._piece = late.piece or late.length
+        self._at, self._end = late.offset, late.offset + late.length
+        self._left = -(-late.length // self._piece)
+        self._piece_done = all_done(self._left, late.done)
+
+    def come(self) -> None:
+        """Go in, perhaps now."""
+        if self._door.held or self._door.shut():
+            self._door.held.add(self._enter, self._refused)
+        else:
+            self._enter()
+
+    def _enter(self) -> None:
+        """Behind whatever overlaps it and came earlier, and when its extents are active."""
+        door, began = self._door, self._door.now()
+        if error := door.ended():
+            self._refused(error)
+        elif door.coming.behind(self._number, self._enter):
+            return
+        elif door.stream.ready(self._at, self._length()):
+            self._ready(began)
+        else:
+            door.stream.activate(self._at, self._length(), partial(self._ready, began))
+
+    def _ready(self, began: float) -> None:
+        door, length = self._door, self._length()
+        if error := door.ended():
+            self._refused(error)
+        elif door.shut():
+            # So many may have waited for their extents that the bounds are reached meanwhile.
+            door.held.add(self._enter, self._refused)
+        elif not self._late.piece or door.turns.spend(length, self._enter):
+            self._apply(length, began)
+
+    def _apply(self, length: int, began: float) -> None:
+        late, offset = self._late, self._at
+        self._at, self._left = offset + length, self._left - 1
+        behind = [] if self._left else self._door.coming.leave(self._number)
+        seq = late.apply(offset, length, began)
+        self._door.applied(Applied(offset, length, late.fua, self._piece_done, began, seq))
+        if self._left:
+            self._enter()
+        for then in behind:
+            then()
+
+    def _refused(self, error: int) -> None:
+        behind = self._door.coming.leave(self._number)
+        for _ in range(self._left):
+            self._piece_done(error)
+        for then in behind:
+            then()
+
+    def _length(self) -> int:
+        """Of the next piece."""
+        return min(self._piece, self._end - self._at)

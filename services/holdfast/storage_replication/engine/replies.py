@@ -1,0 +1,213 @@
+"""When a primary replies to clients: never with anything that a failover could take back.
+
+A write is answered when all counted members have applied it, a flush when they have made it durable
+(V1), and a read when no write that it overlaps is still open (V4). Nothing is answered while a
+counted member may lack something (V3), or after the end of the node's lease (V7).
+"""
+
+import errno
+from collections import deque
+from collections.abc import Callable
+
+from holdfast.storage_replication.disk.member import MemberDisk
+from holdfast.storage_replication.engine.admission import UnappliedWrites
+from holdfast.storage_replication.engine.counted_members import CountedMembers
+from holdfast.storage_replication.interfaces import Done, ReadDone
+
+_SHIFT = 16
+Write = tuple[int, int, int, Done | None, float]
+"""Sequence number, offset, end, whom to tell, when it began."""
+MAX_WAITING = 65536
+"""More are answered with ENOBUFS."""
+
+
+class UnacknowledgedWrites:
+    """In the order of their sequence numbers."""
+
+    def __init__(self) -> None:
+        self._writes: deque[Write] = deque()
+        self._latest: dict[int, int] = {}
+        self.bytes = 0
+
+    def __bool__(self) -> bool:
+        return self.bytes > 0
+
+    def add(self, seq: int, offset: int, length: int, done: Done | None, began: float) -> None:
+        """One more."""
+        end = offset + length
+        self._writes.append((seq, offset, end, done, began))
+        self.bytes += length
+        for part in range(offset >> _SHIFT, ((end - 1) >> _SHIFT) + 1):
+            self._latest[part] = seq
+
+    def first(self) -> int:
+        """The lowest sequence number. Not to be called if there is none."""
+        return self._writes[0][0]
+
+    def pop(self) -> Write:
+        """The one with the lowest number."""
+        write = self._writes.popleft()
+        seq, offset, end, _, _ = write
+        self.bytes -= end - offset
+        for part in range(offset >> _SHIFT, ((end - 1) >> _SHIFT) + 1):
+            if self._latest[part] == seq:
+                del self._latest[part]
+        return write
+
+    def over(self, offset: int, length: int) -> int:
+        """The latest of those that overlap a range; 0: none does."""
+        end = offset + length
+        parts = range(offset >> _SHIFT, ((end - 1) >> _SHIFT) + 1)
+        if not self._latest or not any(part in self._latest for part in parts):
+            return 0
+        for seq, start, stop, _, _ in reversed(self._writes):
+            if start < end and offset < stop:
+                return seq
+        return 0
+
+
+class Reads:
+    """`valid` tells whether the node's lease holds."""
+
+    def __init__(
+        self,
+        disk: MemberDisk,
+        coming: UnappliedWrites,
+        pending: UnacknowledgedWrites,
+        valid: Callable[[], bool],
+    ) -> None:
+        self._disk, self._coming, self._pending, self._valid = disk, coming, pending, valid
+        self._waiting: list[tuple[int, int, ReadDone]] = []
+        self._suspects: set[int] = set()
+
+    def suspect(self, extents: set[int]) -> None:
+        """Somebody who counts may lack what is here, until `trust`."""
+        self._suspects |= extents
+
+    def trust(self) -> None:
+        """Everybody who counts has been compared."""
+        self._suspects.clear()
+
+    def must_wait(self, offset: int, length: int) -> bool:
+        """Whether a range may not be answered now."""
+        if not self._valid() or self._pending.over(offset, length):
+            return True
+        if self._coming.over(offset, length):
+            return True
+        if not self._suspects:
+            return False
+        extent = self._disk.geometry.extent
+        wanted = range(offset // extent, (offset + length - 1) // extent + 1)
+        return any(index in self._suspects for index in wanted)
+
+    def read(self, offset: int, length: int, done: ReadDone) -> None:
+        """Now, or when it may be."""
+        if not self.must_wait(offset, length):
+            self._answer(offset, length, done)
+        elif len(self._waiting) >= MAX_WAITING:
+            done(errno.ENOBUFS, b"")
+        else:
+            self._waiting.append((offset, length, done))
+
+    def answer(self) -> bool:
+        """Answer those that need not wait any more; whether there were any."""
+        if not self._waiting:
+            return False
+        waiting, self._waiting = self._waiting, []
+        moved = False
+        for offset, length, done in waiting:
+            if self.must_wait(offset, length):
+                self._waiting.append((offset, length, done))
+            else:
+                self._answer(offset, length, done)
+                moved = True
+        return moved
+
+    def end(self, error: int) -> None:
+        """None is answered any more."""
+        waiting, self._waiting = self._waiting, []
+        for _, _, done in waiting:
+            done(error, b"")
+
+    def _answer(self, offset: int, length: int, done: ReadDone) -> None:
+        try:
+            data = self._disk.file.pread(offset, length)
+        except OSError as error:
+            done(error.errno or errno.EIO, b"")
+            return
+        done(0, data)
+
+
+class Replies:
+    """Of one primary. Each step tells whether somebody was answered: then more may be possible."""
+
+    def __init__(
+        self,
+        disk: MemberDisk,
+        counting: CountedMembers,
+        coming: UnappliedWrites,
+        now: Callable[[], float],
+        latency: Callable[[float, float, bool], None],
+    ) -> None:
+        """`latency` is told when a write or a flush began and ended, in seconds of `now`, and
+        whether it made something durable."""
+        self._counting, self._now, self._latency = counting, now, latency
+        self.valid_until = 0.0
+        """End of the node's lease, in seconds of `now`: later, nothing is answered."""
+        self.pending = UnacknowledgedWrites()
+        self.flushes: deque[tuple[int, Done, float]] = deque()
+        """The number of each, whom to tell, and when it began."""
+        self.reads = Reads(disk, coming, self.pending, lambda: now() < self.valid_until)
+
+    def acknowledge(self) -> bool:
+        """The writes that everybody who counts has applied."""
+        pending = self.pending
+        if not pending or self._counting.blocked:
+            return False
+        committed = self._counting.committed()
+        if pending.first() > committed:
+            return False
+        now = self._now()
+        moved = False
+        while pending and pending.first() <= committed:
+            # Asked each time: whoever is told may do anything, and the lease may end meanwhile.
+            if self._counting.blocked or now >= self.valid_until:
+                break
+            _, _, _, done, began = pending.pop()
+            moved = True
+            if done is not None:
+                self._latency(began, now, False)
+                done(0)
+                now = self._now()
+        return moved
+
+    def answer_flushes(self) -> bool:
+        """Those before which all is durable, here and at everybody who counts."""
+        moved = False
+        while (
+            self.flushes
+            and self.flushes[0][0] <= self._counting.flushed()
+            and self._now() < self.valid_until
+        ):
+            _, done, began = self.flushes.popleft()
+            self._latency(began, self._now(), True)
+            done(0)
+            moved = True
+        return moved
+
+    def answer_reads(self) -> bool:
+        """Those that need not wait any more."""
+        if not self._counting.blocked:
+            self.reads.trust()
+        return self.reads.answer()
+
+    def end(self, error: int) -> None:
+        """Everybody who waits is told of it."""
+        flushes, self.flushes = self.flushes, deque()
+        while self.pending:
+            done = self.pending.pop()[3]
+            if done is not None:
+                done(error)
+        for _, flushed, _ in flushes:
+            flushed(error)
+        self.reads.end(error)

@@ -1,0 +1,1 @@
+"""The service's I/O: the bus, the record's bucket, files, drivers and processes."""

@@ -1,0 +1,1 @@
+"""Volumes that the kernel's DRBD replicates, under the same record as Holdfast's own."""

@@ -1,0 +1,244 @@
+"""All replicated volumes of which this node has a copy, and their gauges."""
+
+import asyncio
+import os
+from collections.abc import Callable, Collection, Coroutine, Iterable
+from functools import partial
+from typing import TYPE_CHECKING, Any, NamedTuple
+
+from holdfast import clock
+from holdfast.bus import subjects
+from holdfast.config.volume_check import replicated
+from holdfast.config.volumes import ReplicatedVolume
+from holdfast.service import Runtime
+from holdfast.storage_replication import control
+from holdfast.storage_replication.control import MemberState, State
+from holdfast.storage_replication.core.pulse import pulse
+from holdfast.storage_replication.shell.epoch_store import EpochStore
+from holdfast.storage_replication.shell.filesystems import FilesystemGrowth
+from holdfast.storage_replication.shell.record_store import RecordStore
+from holdfast.storage_replication.shell.replicated import removal
+from holdfast.storage_replication.shell.replicated.agent import Agent
+from holdfast.storage_replication.shell.replicated.creation import AutoCreation
+from holdfast.storage_replication.shell.replicated.local_copy import (
+    INSTANCE,
+    LocalCopy,
+    local_copy_of,
+)
+from holdfast.storage_replication.shell.replicated.requests import carry_out
+from holdfast.storage_replication.shell.reports import Reports
+from holdfast.structs import replace
+from holdfast.telemetry.metrics import MEMBER, VOLUME
+from holdfast.volumes import VolumeRecord, VolumeStore
+from holdfast.wire import Acknowledged, MonitorPulse, Pulse, RecoveryPulse, VolumeOrder
+from holdfast.wire.volumes import NodeLease, VolumeAnswer, VolumePulse, VolumeRequest
+
+Spawn = Callable[[Coroutine[Any, Any, None], str], asyncio.Task[None]]
+
+
+if TYPE_CHECKING:
+    from holdfast.telemetry.otlp import Telemetry
+
+Values = Iterable[tuple[float, dict[str, str]]]
+
+
+class Gauge(NamedTuple):
+    """`read` gets what the primary's data path said last, and the record as it is seen there."""
+
+    name: str
+    unit: str
+    read: Callable[[State, VolumeRecord], Values]
+
+
+def _per_member(value: Callable[[MemberState], float]) -> Callable[[State, VolumeRecord], Values]:
+    def read(state: State, _: VolumeRecord) -> Values:
+        return [(value(one), {MEMBER: name}) for name, one in state.members.items()]
+
+    return read
+
+
+GAUGES = (
+    Gauge("holdfast.volume.lag", "By", _per_member(lambda member: member.lag_bytes)),
+    Gauge("holdfast.volume.lag.age", "s", _per_member(lambda member: member.lag_seconds)),
+    Gauge("holdfast.volume.resync", "By", _per_member(lambda member: member.behind)),
+    Gauge("holdfast.volume.in_sync", "{copy}", lambda _, record: [(len(record.in_sync), {})]),
+    Gauge("holdfast.volume.frozen", "1", lambda state, _: [(int(bool(state.frozen)), {})]),
+)
+"""docs/metrics.md says what they mean."""
+
+
+def register_gauges(telemetry: "Telemetry", agents: Collection[Agent]) -> None:
+    """Report them from now on."""
+    for gauge in GAUGES:
+        telemetry.gauges(gauge.name, gauge.unit, partial(_read_gauge, gauge, agents))
+
+
+def _read_gauge(gauge: Gauge, agents: Collection[Agent]) -> Values:
+    """From another thread: each attribute is looked at once, and a volume may be added."""
+    for agent in list(agents):
+        state, record = agent.paths.state, agent.record
+        if state is None or record is None or state.role != "primary":
+            continue
+        for value, attributes in gauge.read(state, record):
+            yield value, {VOLUME: agent.volume, **attributes}
+
+
+class ReplicatedVolumes:
+    """`changed` is called when the pulse has news."""
+
+    def __init__(self, rt: Runtime, memory: EpochStore, changed: Callable[[], None]) -> None:
+        self._rt, self._memory, self._changed = rt, memory, changed
+        self.reports = Reports(rt.place, rt.outbox.emit, changed)
+        self.register = RecordStore(VolumeStore(rt.bus), self._recorded)
+        self.agents: dict[str, Agent] = {}
+        self._founding: dict[str, AutoCreation] = {}
+        self._followers: dict[str, FilesystemGrowth] = {}
+        self._tasks: dict[str, list[asyncio.Task[None]]] = {}
+        self._heard: set[str] = set()
+        """Nodes whose pulses are heard."""
+        self.look()
+        for name, known in memory.volumes.items():
+            active = known.active and known.mark.boot == rt.boot
+            if active and name not in self.agents and (place := removal.load_copy(rt.state / name)):
+                self._add(place)
+        if rt.telemetry is not None:
+            register_gauges(rt.telemetry, self.agents.values())
+
+    def look(self) -> list[str]:
+        """Take over the configuration: sizes, and the volumes of this node that are new, whose
+        names are returned."""
+        rt, new = self._rt, []
+        for name, config in self._configured().items():
+            if (agent := self.agents.get(name)) is None:
+                self._add(local_copy_of(rt.cluster, name, config, rt.place, rt.state, rt.secrets))
+                new.append(name)
+            else:
+                agent.place.config = replace(agent.place.config, size=config.size)
+                agent.growth.look()
+        return new
+
+    def _configured(self) -> dict[str, ReplicatedVolume]:
+        rt = self._rt
+        return {n: one for n, one in replicated(rt.cluster).items() if rt.place in one.members}
+
+    def _add(self, place: LocalCopy) -> None:
+        rt, name = self._rt, place.volume
+        agent = self.agents[name] = Agent(place, rt.boot, self.register, self._memory, self.reports)
+        agent.changed = self._changed
+        self._founding[name] = AutoCreation(
+            place,
+            self.register,
+            self._memory,
+            self.reports,
+            heard_for=rt.timing.suspect_after,
+            changed=self._changed,
+        )
+
+        def served_size() -> int:
+            state = agent.paths.state
+            return state.size if state is not None and state.role == "primary" else 0
+
+        self._followers[name] = FilesystemGrowth(
+            name, rt.place, str(place.socket), lambda: rt.cluster, served_size
+        )
+        if agent.in_use:
+            removal.save_copy(place)
+
+    def start(self, names: list[str], spawn: Spawn) -> None:
+        """Keep the data paths of those volumes running, and end those of removed volumes."""
+        for name in names:
+            agent = self.agents[name]
+            for earlier in self._tasks.get(name, ()):
+                earlier.cancel()
+            self._tasks[name] = [
+                spawn(agent.run(), f"volume {name}"),
+                spawn(self._followers[name].run(), f"file system of {name}"),
+            ]
+            if (record := self.register.record(name)) is not None:
+                agent.recorded(record)
+        if names:
+            spawn(self._found(names, spawn), f"new volumes {' '.join(names)}")
+        self.drop_removed(spawn)
+
+    def drop_removed(self, spawn: Spawn) -> None:
+        """Let go of the volumes that the configuration no longer has, unless they are in use."""
+        configured = self._configured()
+        for name, agent in list(self.agents.items()):
+            if name in self._tasks and name not in configured and not agent.in_use:
+                for task in self._tasks.pop(name):
+                    task.cancel()
+                del self.agents[name], self._founding[name], self._followers[name]
+                self.reports.forget_members(name)
+                self.reports.forget(name)
+                self._changed()
+        for socket in self._rt.state.glob(f"*/{control.SOCKET}"):
+            name = socket.parent.name
+            if name not in self.agents and name not in self._tasks:
+                self._tasks[name] = [spawn(removal.end_data_path(socket.parent), f"end of {name}")]
+
+    async def order(self, order: VolumeOrder, spawn: Spawn) -> Acknowledged:
+        """Activate or release one of `agents`."""
+        agent = self.agents[order.volume]
+        if order.action == "activate" and not agent.in_use:
+            removal.save_copy(agent.place)
+        try:
+            return await agent.order(order)
+        finally:
+            self.drop_removed(spawn)
+
+    def lease(self, lease: NodeLease) -> None:
+        """Recovery renewed the node's lease."""
+        if (lease.node, lease.boot) != (self._rt.place, self._rt.boot):
+            subject = subjects.command(self._rt.place, "storage_replication")
+            self._rt.rejects.reject(subject, "stale", f"a lease of {lease.node}, {lease.boot}")
+            return
+        for agent in self.agents.values():
+            agent.lease(lease)
+
+    async def _found(self, names: list[str], spawn: Spawn) -> None:
+        """Once the records are seen: make what is new. Others are heard for that only."""
+        await self.register.loaded.wait()
+        new = [name for name in names if name in self.agents and not self.register.record(name)]
+        others = {node for name in new for node in self.agents[name].place.config.members}
+        for node in sorted(others - {self._rt.place} - self._heard):
+            self._heard.add(node)
+            await self._rt.bus.subscribe(subjects.pulse(node), Pulse, self._hear)
+        for name in new:
+            if name in self._founding:
+                self._tasks[name].append(spawn(self._founding[name].run(), f"new volume {name}"))
+
+    def _hear(self, pulse: MonitorPulse | RecoveryPulse) -> None:
+        if isinstance(pulse, MonitorPulse):
+            for one in pulse.volumes:
+                if one.volume in self._founding:
+                    self._founding[one.volume].hear(pulse.node, one)
+
+    def pulses(self) -> list[VolumePulse]:
+        """How the volumes stand."""
+        now = clock.wall_time()
+        return [self._pulse(agent, now) for agent in self.agents.values()]
+
+    def _pulse(self, agent: Agent, now: str) -> VolumePulse:
+        place, record = agent.place, agent.record
+        founding, follower = self._founding[place.volume], self._followers[place.volume]
+        problem = agent.paths.problem if record else founding.problem
+        outside = record is not None and place.node not in record.members
+        return replace(
+            pulse(place, record, agent.paths.state, problem, now, founding.blank),
+            filled=follower.filled,
+            not_grown=(agent.growth.problem or follower.problem)[:500],
+            never_member=outside and not os.path.exists(place.folder / INSTANCE),
+        )
+
+    def _recorded(self, record: VolumeRecord) -> None:
+        if record.volume in self.agents:
+            self.agents[record.volume].recorded(record)
+
+    async def asked(self, request: VolumeRequest) -> VolumeAnswer:
+        """Carry out an operator's request."""
+        agent = self.agents.get(request.volume)
+        if agent is None:
+            return VolumeAnswer(
+                ok=False, text=f"{self._rt.place} has no copy of a volume {request.volume}"
+            )
+        return await carry_out(agent, request)

@@ -1,0 +1,62 @@
+"""Ends the data path of a volume that left the configuration. The data and files stay.
+
+The volume's group may still be stopping when this service starts without the volume. So the copy's
+settings are saved in its folder, and the volume is served until it is released.
+"""
+
+import asyncio
+import contextlib
+import logging
+from pathlib import Path
+
+import msgspec
+
+from holdfast.local.files import replace_atomically
+from holdfast.storage_replication import control
+from holdfast.storage_replication.control import Ask, Happened, State
+from holdfast.storage_replication.shell.replicated.client import Client
+from holdfast.storage_replication.shell.replicated.local_copy import REMOVED, LocalCopy
+from holdfast.storage_replication.shell.replicated.supervisor import kill
+
+COPY_FILE = "place.json"
+_log = logging.getLogger("holdfast.storage")
+
+
+def save_copy(place: LocalCopy) -> None:
+    """Write down how the volume is served here."""
+    try:
+        place.folder.mkdir(parents=True, exist_ok=True)
+        text = msgspec.json.encode(place, enc_hook=str)
+        replace_atomically(place.folder / COPY_FILE, text, mode=0o600)
+    except OSError as error:
+        _log.warning("%s cannot be written: %s", place.folder / COPY_FILE, error)
+
+
+def load_copy(folder: Path) -> LocalCopy | None:
+    """What `keep` wrote; None: nothing that can be read."""
+    try:
+        text = (folder / COPY_FILE).read_bytes()
+        return msgspec.json.decode(text, type=LocalCopy, dec_hook=lambda _, path: Path(path))
+    except (OSError, msgspec.DecodeError):
+        return None
+
+
+async def end_data_path(folder: Path) -> None:
+    """End the data path of a released volume, once no primary sends writes to it any more."""
+    with contextlib.suppress(OSError):
+        (folder / REMOVED).touch()
+    idle = asyncio.Event()
+
+    def hear(message: State | Ask | Happened) -> None:
+        if isinstance(message, State) and message.role != "primary" and not message.connected:
+            idle.set()
+            client.close()
+
+    try:
+        client = await Client.connect(folder / control.SOCKET, hear)
+    except OSError:
+        return
+    await client.run()
+    if idle.is_set():
+        ended = "has ended" if await kill(client.pid) else "does not end"
+        _log.info("volume %s is not in the configuration: its data path %s", folder.name, ended)
