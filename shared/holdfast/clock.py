@@ -29,15 +29,6 @@ def wall_time_ago(seconds: float) -> str:
     return then.isoformat(timespec="microseconds").replace("+00:00", "Z")
 
 
-def wall_seconds(since: str, until: str) -> float:
-    """From one wall time to another, at least 0; also 0 if one is none. For display only."""
-    try:
-        between = datetime.fromisoformat(until) - datetime.fromisoformat(since)
-    except (ValueError, TypeError):
-        return 0.0
-    return max(0.0, between.total_seconds())
-
-
 def boot_id() -> str:
     """Identity of this boot of this place; it changes whenever the old processes are surely gone.
 

@@ -1,5 +1,7 @@
 """Timing profiles: how long a lease lasts and when silence becomes suspicion. All in seconds."""
 
+from datetime import datetime
+
 import msgspec
 
 
@@ -84,3 +86,12 @@ LONGEST_TTL = max(timing.ttl for timing in PROFILES.values())
 
 for _timing in PROFILES.values():
     _timing.check()
+
+
+def wall_seconds(since: str, until: str) -> float:
+    """From one wall time to another, at least 0; also 0 if one is none. For display only."""
+    try:
+        between = datetime.fromisoformat(until) - datetime.fromisoformat(since)
+    except (ValueError, TypeError):
+        return 0.0
+    return max(0.0, between.total_seconds())

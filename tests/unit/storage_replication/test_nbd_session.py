@@ -19,8 +19,7 @@ from holdfast.nbd_protocol import (
     SIMPLE_REPLY_MAGIC,
     Command,
 )
-from holdfast.storage_replication.nbd import output, session
-from holdfast.storage_replication.nbd import requests
+from holdfast.storage_replication.nbd import output, requests, session
 from holdfast.storage_replication.nbd.options import Export
 from holdfast.storage_replication.nbd.output import Piece
 from holdfast.storage_replication.nbd.requests import MAX_UNFRAGMENTED, Rules

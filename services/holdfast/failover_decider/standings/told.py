@@ -10,13 +10,13 @@ from datetime import timedelta
 
 import msgspec
 
-from holdfast.clock import wall_seconds
 from holdfast.events import EventData
 from holdfast.events.incidents import IncidentOpened, IncidentResolved, IncidentUpdated
 from holdfast.events.standings import GroupFailed, GroupState, NodeState, VolumeState
 from holdfast.failover_decider.standings.seen import Seen, SeenGroup, SeenNode, SeenVolume
 from holdfast.failover_decider.state import Trail
 from holdfast.ids import moment
+from holdfast.timing import wall_seconds
 
 OpenIncident = IncidentOpened | IncidentUpdated
 

@@ -12,6 +12,7 @@ from holdfast.notifier.core.notifications import backoff, queue_of
 from holdfast.notifier.core.ordering import ChannelQueues, Entry
 from holdfast.notifier.shell.channels import Channel, SendFailed
 from holdfast.notifier.shell.delivered import Delivered
+from holdfast.timing import wall_seconds
 
 MAX_WAITING = 1000
 RETRY_FOR = 24 * 3600.0
@@ -27,7 +28,7 @@ Report = Callable[[Outcome, Envelope], None]
 
 def age(envelope: Envelope) -> float:
     """Seconds since the event, by the wall clocks of two machines: at least 0."""
-    return clock.wall_seconds(envelope.time, clock.wall_time())
+    return wall_seconds(envelope.time, clock.wall_time())
 
 
 @dataclass(eq=False, slots=True)

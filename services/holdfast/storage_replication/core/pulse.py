@@ -3,9 +3,9 @@
 from pathlib import Path
 from typing import Literal, Protocol
 
-from holdfast.clock import wall_seconds
 from holdfast.storage_replication.control import Comparison, MemberState, State
 from holdfast.storage_replication.core.transitions import holding
+from holdfast.timing import wall_seconds
 from holdfast.volumes import VolumeRecord
 from holdfast.wire.volumes import BlankCopy, Comparing, MemberPulse, VolumePulse
 

@@ -10,9 +10,9 @@ lacks acknowledged writes.
 
 from typing import NamedTuple
 
-from holdfast.clock import wall_seconds
 from holdfast.errors import HoldfastError
 from holdfast.structs import replace
+from holdfast.timing import wall_seconds
 from holdfast.volumes import WORD_HOLDS, AcceptedLoss, MemberRecord, VolumeRecord
 
 

@@ -14,6 +14,7 @@ from holdfast.events import CONTENT_TYPE, Envelope
 from holdfast.events.sentences import describe
 from holdfast.notifier.shell.channels.alertmanager import alerts, is_alertmanager
 from holdfast.notifier.shell.channels.base import SendFailed
+from holdfast.timing import wall_seconds
 
 PLAIN_JSON = "application/json"
 _REFUSED = {400, 410, 411, 413, 414, 415, 422, 431}
@@ -104,6 +105,6 @@ def _retry_after(headers: Mapping[str, str]) -> float:
     if value.isascii() and value.isdigit():
         return float(value[:9])
     try:
-        return clock.wall_seconds(clock.wall_time(), parsedate_to_datetime(value).isoformat())
+        return wall_seconds(clock.wall_time(), parsedate_to_datetime(value).isoformat())
     except (ValueError, TypeError):
         return 0.0
