@@ -10,7 +10,7 @@ from cyclopts import App, Argument
 
 from docs.generate.field_table import row
 from holdfast.console.cli import build
-from holdfast.console.whereabouts import Which
+from holdfast.console.client.connection import Which
 
 PAGE = Path("docs/commands.md")
 _HEAD = """# Commands

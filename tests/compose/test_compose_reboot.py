@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from holdfast.console.demo.engine import Engine
+from holdfast.console.sandbox.demo.compose_stage import Engine
 from tests.support.containers import ENVIRONMENT, LABEL, PROJECT, ROOT, docker, existing, remove
 
 pytestmark = [

@@ -8,7 +8,7 @@ import shutil
 
 import pytest
 
-from holdfast.console.protecting import containers
+from holdfast.console.protect import containers
 from holdfast.events.fields import Health
 from holdfast.kinds.base import ResourceState, Unable
 from holdfast.kinds.container import members, watch

@@ -12,7 +12,7 @@ import msgspec
 
 from holdfast.bus import subjects
 from holdfast.clock import monotonic, wall_time
-from holdfast.console.demo.processes import run
+from holdfast.console.sandbox.demo.processes import run
 from holdfast.fence_host.processes import living_members
 from holdfast.wire import Begun, GroupRequest, Refused, StatusReply
 from tests.support.cluster import HOSTS, RunningCluster, eventually

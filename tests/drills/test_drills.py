@@ -8,7 +8,7 @@ import msgspec
 import pytest
 import pytest_asyncio
 
-from holdfast.console.demo.processes import run
+from holdfast.console.sandbox.demo.processes import run
 from tests.drills.drill import Drilled, cluster_of_drills, drill
 from tests.support.cluster import RunningCluster
 from tests.support.cluster_fixture import running

@@ -6,7 +6,7 @@ import pytest
 
 from holdfast import ids
 from holdfast.bus import subjects
-from holdfast.console.ask import ask_patiently
+from holdfast.console.client.leader import ask_with_retries
 from holdfast.wire import Begun, Refused, ScheduleRequest
 
 BUSY = Refused(reason="another change is being stored", transient=True)
@@ -27,4 +27,4 @@ async def test_a_refusal_that(nats_server, make_bus, replies, timeout, outcome):
 
     await bus.serve(subjects.admin("decider"), ScheduleRequest, answer)
     request = ScheduleRequest(group="web", at=None, target=None, operator="ann")
-    assert await ask_patiently(bus, request, timeout) == outcome
+    assert await ask_with_retries(bus, request, timeout) == outcome

@@ -11,9 +11,9 @@ from rich.console import Console
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
 from holdfast.bus.streams import ensure_streams
-from holdfast.console import audit, why
-from holdfast.console.record import RecordUnreadable, extent, read_events
-from holdfast.console.stored import BATCH
+from holdfast.console.history import audit, why
+from holdfast.console.history.event_log import EventLogUnreadable, extent, read_events
+from holdfast.console.history.feed import BATCH
 from holdfast.events import Envelope, encode_envelope
 from tests.support.nats import MakeServers, NatsServer
 from tests.support.users import authorization
@@ -70,7 +70,7 @@ async def test_a_missing_stream_is_said_and_is_not_a_bad_record(
     server: NatsServer, tmp_path: Path
 ) -> None:
     operator = await _connect(server, "operator", tmp_path)
-    with pytest.raises(RecordUnreadable, match="stream not found"):
+    with pytest.raises(EventLogUnreadable, match="stream not found"):
         await extent(operator)
     console = Console(record=True, width=100, file=io.StringIO())
     assert await audit.verify(operator, console) == audit.UNREADABLE

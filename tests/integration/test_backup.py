@@ -6,11 +6,10 @@ from pathlib import Path
 
 import pytest
 
-from holdfast.console.backup.restoring import restore
-from holdfast.console.backup.saving import backup
-from holdfast.console.demo.processes import run
-from holdfast.console.group import switchover
-from holdfast.console.whereabouts import Which
+from holdfast.console.client.connection import Which
+from holdfast.console.commands.backup import backup, restore
+from holdfast.console.commands.group import switchover
+from holdfast.console.sandbox.demo.processes import run
 from tests.support.cluster import RunningCluster
 from tests.support.waiting import until
 

@@ -9,7 +9,7 @@ from pathlib import Path
 
 import pytest
 
-from holdfast.console.demo import cluster_file
+from holdfast.console.sandbox.demo import cluster_file
 from tests.support.cluster import RunningCluster
 from tests.support.cluster_fixture import running
 

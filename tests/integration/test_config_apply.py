@@ -14,15 +14,15 @@ from rich.console import Console
 from holdfast.applied.signed import sign
 from holdfast.applied.stored import FILE, Home
 from holdfast.clock import wall_time
-from holdfast.console.configuring import asking
-from holdfast.console.configuring.apply import apply, plan_, rollback
-from holdfast.console.configuring.edit import edit
-from holdfast.console.configuring.history import show
-from holdfast.console.configuring.reading import read_new
-from holdfast.console.configuring.sending import send
-from holdfast.console.demo.processes import run
-from holdfast.console.group import start, stop
-from holdfast.console.status import status as show_status
+from holdfast.console.client import configurations
+from holdfast.console.commands.config_apply import apply, edit, rollback
+from holdfast.console.commands.config_history import show
+from holdfast.console.commands.config_plan import plan_
+from holdfast.console.commands.group import start, stop
+from holdfast.console.commands.status import status as show_status
+from holdfast.console.config.sending import send
+from holdfast.console.config.validation import read_new
+from holdfast.console.sandbox.demo.processes import run
 from holdfast.wire import Refused, StatusReply
 from holdfast.wire.configurations import AppliedReply, ApplyRequest
 from tests.support.cluster import RunningCluster
@@ -89,7 +89,9 @@ async def test_a_group_is_added_changed_and_removed_while_another_one_runs(
         assert [(one.owner, one.reported) for one in status.groups if one.group == "api"] == [
             ("beta", "active")
         ], "it returns when the group runs"
-        assert (await asking.known(cluster.operator, 1)).text == ann.own.encode(), "for a rollback"
+        assert (await configurations.fetch(cluster.operator, 1)).text == ann.own.encode(), (
+            "for a rollback"
+        )
         applied = await cluster.seen("configuration_applied", since=began, added=["api"])
         assert applied.data["reason"] == "the new api"
         first = await ann.pid()
@@ -133,7 +135,7 @@ async def test_it_goes_back_and_the_comments_are_as_they_were(
 async def test_of_two_who_apply_at_once_one_is_told_of_the_other(
     cluster: RunningCluster, ann: Operator
 ) -> None:
-    now = await asking.known(cluster.operator)
+    now = await configurations.fetch(cluster.operator)
     requests = [
         ApplyRequest(
             configuration=sign(
@@ -149,11 +151,13 @@ async def test_of_two_who_apply_at_once_one_is_told_of_the_other(
         )
         for name in ("ann", "bob")
     ]
-    replies = await asyncio.gather(*(asking.apply(cluster.operator, one) for one in requests))
+    replies = await asyncio.gather(
+        *(configurations.apply(cluster.operator, one) for one in requests)
+    )
     (taken,) = [one for one in replies if isinstance(one, AppliedReply)]
     (refused,) = [one for one in replies if isinstance(one, Refused)]
     assert "is first" in refused.reason
-    after = await asking.known(cluster.operator)
+    after = await configurations.fetch(cluster.operator)
     assert after.number == taken.number == now.latest + 1
     assert after.history[0].operator in refused.reason
 
@@ -167,7 +171,7 @@ async def test_a_place_that_was_away_gets_it_and_a_killed_service_still_has_it(
     typo = ann.own.replace("/healthz", "/healthy")
     assert typo != ann.own
     assert await ann.applies(typo + API.format(seconds=1004)) == 0
-    number = (await asking.known(cluster.operator)).number
+    number = (await configurations.fetch(cluster.operator)).number
     home = Home(state=cluster.local.place("witness").state, secrets=Path())
     kept = home.read()
     assert kept is None or kept.configuration.number < number
@@ -200,7 +204,7 @@ async def test_a_place_without_room_says_so_and_gets_it_when_there_is_some(
     assert "not everywhere" in capsys.readouterr().out
     await until_said(ann, "cannot be kept here", capsys)
     (state / f"{FILE}.new").rmdir()
-    number = (await asking.known(cluster.operator)).number
+    number = (await configurations.fetch(cluster.operator)).number
     await cluster.status_where(
         lambda status: all(one.configuration == number for one in status.nodes), "alpha has it"
     )
@@ -209,7 +213,7 @@ async def test_a_place_without_room_says_so_and_gets_it_when_there_is_some(
 async def test_what_cannot_be_applied_changes_nothing(
     cluster: RunningCluster, ann: Operator, capsys: pytest.CaptureFixture[str]
 ) -> None:
-    before = (await asking.known(cluster.operator)).number
+    before = (await configurations.fetch(cluster.operator)).number
     assert await ann.applies(ann.own + '[witnesses.other]\naddress = "127.0.0.9"\n') == 1
     assert "holdfast witness add" in capsys.readouterr().out
     missing = '[[nodes.beta.fence]]\nagent = "fence_not_installed"\n'
@@ -218,7 +222,7 @@ async def test_what_cannot_be_applied_changes_nothing(
     half = ann.writes(ann.own[: ann.own.index("command = [") + 15])
     code, said = await run([*cluster.holdfast("config", "apply"), str(half), "--yes"], timeout=30)
     assert code == 2, said
-    assert (await asking.known(cluster.operator)).number == before
+    assert (await configurations.fetch(cluster.operator)).number == before
 
 
 async def test_a_stale_copy_is_refused_until_the_present_one_was_seen(
@@ -231,10 +235,10 @@ async def test_a_stale_copy_is_refused_until_the_present_one_was_seen(
         echo kind=\\"log\\" >>$0'""",
     )
     assert await edit(yes=True, which=ann.which) == 0
-    number = (await asking.known(cluster.operator)).number
+    number = (await configurations.fetch(cluster.operator)).number
     assert await ann.applies(ann.own) == 1
     assert "undoes later changes of notifications.channels.x" in capfd.readouterr().out
-    assert (await asking.known(cluster.operator)).number == number
+    assert (await configurations.fetch(cluster.operator)).number == number
     assert await show(which=ann.which) == 0
     assert await ann.applies(ann.own) == 0
 
@@ -246,7 +250,7 @@ async def test_settings_that_need_restarts_are_carried_out_and_resumed(
     before, pid = services(cluster), await pid_of_ledger(cluster)
     (port,) = free_ports(1)
     text = ann.own.replace("[cluster]", f"[cluster]\ngroup_port = {port}")
-    where, now = ann.which.find(), await asking.known(cluster.operator)
+    where, now = ann.which.find(), await configurations.fetch(cluster.operator)
     # As a command leaves it that is interrupted before its first restart.
     assert await send(cluster.operator, where, read_new(ann.writes(text)), now, "", Console())
     await until_said(ann, "must restart to use the applied cluster.group_port", capsys)
@@ -277,7 +281,7 @@ async def test_a_new_volume_is_made_and_its_group_starts(
     assert services(cluster) == before, "no service was restarted"
     await cluster.local.place("alpha").stop()
     await cluster.local.place("alpha").start()
-    number = (await asking.known(cluster.operator)).number
+    number = (await configurations.fetch(cluster.operator)).number
     await cluster.healthy()
     status = await cluster.status_where(lambda _: True, "a leader")
     assert [one.configuration for one in status.nodes] == [number, number], "it outlives a reboot"

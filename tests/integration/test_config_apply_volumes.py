@@ -4,8 +4,8 @@ from pathlib import Path
 
 import pytest
 
-from holdfast.console.configuring.apply import apply
-from holdfast.console.group import stop
+from holdfast.console.commands.config_apply import apply
+from holdfast.console.commands.group import stop
 from tests.support.cluster import RunningCluster
 from tests.support.config_author import Operator
 from tests.support.nats import free_ports

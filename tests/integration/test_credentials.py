@@ -10,7 +10,7 @@ from holdfast.bus.bus import Bus, BusTimeout
 from holdfast.bus.credentials import CredentialsMissing, bus_of
 from holdfast.bus.store import OwnershipStore, ensure_streams, move_stream_leaders
 from holdfast.config.load import load
-from holdfast.console.certificates import issue_missing
+from holdfast.console.provision.certificates import issue_missing
 from holdfast.local.stopping import end
 from holdfast.outbox.outbox import Outbox
 from holdfast.ownership import OwnershipRecord

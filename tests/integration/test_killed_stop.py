@@ -2,7 +2,7 @@
 
 import pytest
 
-from holdfast.console.demo.processes import run
+from holdfast.console.sandbox.demo.processes import run
 from tests.support.cluster import RunningCluster
 from tests.support.cluster_fixture import running
 from tests.support.waiting import until

@@ -9,8 +9,8 @@ from contextlib import ExitStack, contextmanager
 import pytest
 
 from holdfast.clock import monotonic, wall_time
-from holdfast.console import maintenance
-from holdfast.console.whereabouts import Which
+from holdfast.console.client.connection import Which
+from holdfast.console.commands import maintenance
 from holdfast.ledger.exchange import ExchangeError, exchange
 from holdfast.timing import PROFILES
 from holdfast.wire import StatusReply

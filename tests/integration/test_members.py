@@ -19,10 +19,10 @@ from holdfast.bus.store import OwnershipStore, ensure_streams
 from holdfast.bus.streams import OWNERSHIP_STREAM, VOLUMES_STREAM, _info
 from holdfast.config.load import load
 from holdfast.config.model import ClusterFile
-from holdfast.console.bus_config import ROUTES_FILE, render, render_routes
-from holdfast.console.credentials import initialise, read_register, read_route_token
-from holdfast.console.launcher.health import healthy
-from holdfast.console.launcher.preflight import find_nats_server
+from holdfast.console.provision.bus_config import ROUTES_FILE, render, render_routes
+from holdfast.console.provision.credentials import initialise, read_register, read_route_token
+from holdfast.console.sandbox.bus_health import healthy
+from holdfast.console.sandbox.preflight import find_nats_server
 from holdfast.ownership import OwnershipRecord
 from tests.support.cluster import eventually
 

@@ -6,9 +6,9 @@ import pytest
 import pytest_asyncio
 
 from holdfast.clock import wall_time
-from holdfast.console.draining import drain, ready
-from holdfast.console.group import stop, switchover
-from holdfast.console.whereabouts import Which
+from holdfast.console.client.connection import Which
+from holdfast.console.commands.drain import drain, ready
+from holdfast.console.commands.group import stop, switchover
 from holdfast.wire import StatusReply
 from tests.support.cluster import RunningCluster
 from tests.support.cluster_fixture import running

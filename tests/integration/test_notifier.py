@@ -20,8 +20,8 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
 from holdfast.bus.streams import ensure_streams
 from holdfast.config.model import LogChannel, WebhookChannel
-from holdfast.console.channels import NO_NOTIFIER, look
-from holdfast.console.permissions import inbox
+from holdfast.console.history.channels import NO_NOTIFIER, check
+from holdfast.console.provision.permissions import inbox
 from holdfast.events import Envelope, Health, Layer, decode_data, encode_envelope, event_types
 from holdfast.events.health import HealthSignal
 from holdfast.events.sentences import describe
@@ -170,7 +170,7 @@ async def test_status_fails_while_no_notifier_takes_events(
     await ensure_streams(await bus_as("failover_decider@alpha"), 1)
 
     async def wrong(*names: str) -> list[str]:
-        _, found = await look(operator, names)
+        _, found = await check(operator, names)
         return [one.text for one in found if one.wrong]
 
     assert await wrong() == [], "no channel is a hint"

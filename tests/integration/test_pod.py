@@ -11,7 +11,7 @@ from pathlib import Path
 import pytest
 
 from holdfast.config.load import load
-from holdfast.console.credentials import initialise
+from holdfast.console.provision.credentials import initialise
 from holdfast.local import shutdown
 from holdfast.pod.protocol import SOCKET
 from tests.support.nats import free_ports

@@ -7,12 +7,12 @@ import msgspec
 import pytest
 
 from holdfast.clock import wall_time
-from holdfast.console import maintenance
-from holdfast.console.demo.processes import run
-from holdfast.console.group import switchover
-from holdfast.console.lead import lead
-from holdfast.console.status import status as show_status
-from holdfast.console.whereabouts import Which
+from holdfast.console.client.connection import Which
+from holdfast.console.commands import maintenance
+from holdfast.console.commands.group import switchover
+from holdfast.console.commands.lead import lead
+from holdfast.console.commands.status import status as show_status
+from holdfast.console.sandbox.demo.processes import run
 from tests.support.cluster import RunningCluster
 from tests.support.follower import event
 

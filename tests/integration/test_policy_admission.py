@@ -10,7 +10,7 @@ import pytest
 import pytest_asyncio
 
 from holdfast.clock import wall_time
-from holdfast.console.demo.processes import run
+from holdfast.console.sandbox.demo.processes import run
 from tests.support.cluster_fixture import running
 from tests.support.policy_cluster import Policy, PolicyCluster
 

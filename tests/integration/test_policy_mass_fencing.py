@@ -16,7 +16,7 @@ import pytest_asyncio
 from holdfast.bus.bus import BusError
 from holdfast.bus.streams import move_stream_leaders
 from holdfast.clock import wall_time
-from holdfast.console.demo.processes import run
+from holdfast.console.sandbox.demo.processes import run
 from holdfast.fence_host.processes import living_members
 from holdfast.wire import StatusReply
 from tests.support.cluster import eventually

@@ -8,7 +8,7 @@ import pytest
 import pytest_asyncio
 
 from holdfast.clock import wall_time
-from holdfast.console.demo.processes import run
+from holdfast.console.sandbox.demo.processes import run
 from tests.support.cluster import HOSTS
 from tests.support.cluster_fixture import running
 from tests.support.follower import Seen, event

@@ -12,7 +12,7 @@ import pytest_asyncio
 
 from holdfast.bus import subjects
 from holdfast.clock import wall_time
-from holdfast.console.demo.processes import run
+from holdfast.console.sandbox.demo.processes import run
 from holdfast.events.sentences import seconds
 from tests.support.cluster import GROUP, HOSTS, RunningCluster, eventually
 from tests.support.cluster_fixture import running

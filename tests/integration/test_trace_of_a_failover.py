@@ -10,7 +10,7 @@ import pytest
 import pytest_asyncio
 
 from holdfast.clock import wall_time
-from holdfast.console.demo.processes import run
+from holdfast.console.sandbox.demo.processes import run
 from holdfast.telemetry.metrics import METRICS, VOLUME
 from holdfast.telemetry.spans import RECOVERY, trace_id
 from tests.support.cluster import GROUP, HOSTS, RunningCluster

@@ -3,7 +3,7 @@
 import json
 import socket
 
-from holdfast.console.demo.processes import run
+from holdfast.console.sandbox.demo.processes import run
 from holdfast.wire import StatusReply
 from tests.support.cluster import RunningCluster
 from tests.support.cluster_fixture import running

@@ -17,11 +17,11 @@ import pytest_asyncio
 from nats.aio.client import Client
 
 from holdfast.clock import monotonic
-from holdfast.console.credentials import seed_file
-from holdfast.console.launcher import preflight
-from holdfast.console.launcher.local_cluster import LocalCluster
-from holdfast.console.permissions import grant, inbox, users
-from holdfast.console.up import NICE
+from holdfast.console.commands.up import NICE
+from holdfast.console.provision.credentials import seed_file
+from holdfast.console.provision.permissions import grant, inbox, users
+from holdfast.console.sandbox import preflight
+from holdfast.console.sandbox.local_cluster import LocalCluster
 from holdfast.errors import HoldfastError
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")

@@ -12,7 +12,7 @@ import pytest_asyncio
 
 from holdfast.bus import subjects
 from holdfast.clock import monotonic, wall_time
-from holdfast.console.demo.processes import run
+from holdfast.console.sandbox.demo.processes import run
 from holdfast.fence_host.host import members, read_host
 from holdfast.timing import PROFILES
 from holdfast.wire import Pulse, RecoveryPulse

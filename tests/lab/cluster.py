@@ -14,8 +14,8 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 
 from holdfast.config.load import load
-from holdfast.console.connection import Unreachable, connect
-from holdfast.console.status import ask
+from holdfast.console.client.connection import Unreachable, connect
+from holdfast.console.client.leader import read_status
 from holdfast.wire import StatusReply
 from tests.lab.machines import Machine
 from tests.support import lab
@@ -101,7 +101,7 @@ class Cluster:
         try:
             while time.monotonic() < deadline:
                 with contextlib.suppress(Unreachable):
-                    if wanted(status := await ask(bus)):
+                    if wanted(status := await read_status(bus)):
                         return status
                 await asyncio.sleep(ASK_AGAIN)
         finally:

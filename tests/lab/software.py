@@ -9,8 +9,8 @@ import subprocess
 import zipfile
 from pathlib import Path
 
-from holdfast.console.deploying import installer
-from holdfast.console.deploying.package import read_package
+from holdfast.console.deploy import machine
+from holdfast.console.deploy.bundle import read_package
 from tests.support.documents import ROOT
 
 RELEASED = "892590f"
@@ -21,7 +21,7 @@ PYTHON = "/usr/bin/python3"
 class Software:
     def __init__(self, temporary: Path) -> None:
         self.folder = Path(os.environ.get("HOLDFAST_LAB_SOFTWARE", temporary / "software"))
-        self.releases = self.folder / "opt" / installer.RELEASES.name
+        self.releases = self.folder / "opt" / machine.RELEASES.name
         self.releases.mkdir(parents=True, exist_ok=True)
 
     def present(self) -> Path:
@@ -48,7 +48,7 @@ class Software:
         if not witness.exists():
             script = """mount --bind "$1" /opt; "$2" -m venv "$3"
                 "$3/bin/pip" install -q --no-index --no-deps "$4"/*.whl; touch "$3/complete" """
-            given = (self.releases.parent, PYTHON, installer.RELEASES / host.name, wheels)
+            given = (self.releases.parent, PYTHON, machine.RELEASES / host.name, wheels)
             _run("unshare", "--mount", "sh", "-ec", script, "sh", *given)
             _run("cp", "-al", host, witness)
         return wheels

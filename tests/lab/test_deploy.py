@@ -6,8 +6,8 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from holdfast.console.deploying.installer import NEEDRESTART, RELEASES, UNITS
-from holdfast.console.deploying.package import read_package
+from holdfast.console.deploy.bundle import read_package
+from holdfast.console.deploy.machine import NEEDRESTART, RELEASES, UNITS
 from holdfast.ledger.client import LedgerClient
 from tests.lab.machines import machines, need
 from tests.lab.software import Software

@@ -14,13 +14,11 @@ import msgspec
 
 from holdfast.bus.bus import Bus
 from holdfast.config.model import Bus as BusPorts
-from holdfast.console import credentials
-from holdfast.console.connection import connect
-from holdfast.console.files import write
-from holdfast.console.here import CLUSTER_FILE, Here
-from holdfast.console.launcher.local_cluster import LocalCluster
-from holdfast.console.launcher.local_place import LocalPlace
-from holdfast.console.launcher.session import Session
+from holdfast.console.client.connection import CLUSTER_FILE, LocalState, connect
+from holdfast.console.provision import credentials
+from holdfast.console.provision.files import write
+from holdfast.console.sandbox.local_cluster import LocalCluster
+from holdfast.console.sandbox.local_place import LocalPlace, Session
 from holdfast.fence_host.processes import living_members
 from holdfast.ledger.client import LedgerClient
 from tests.network.journals import lost
@@ -86,7 +84,7 @@ class LabCluster(LocalCluster):
     async def start(self) -> None:
         """Start every place."""
         credentials.initialise(self.cluster, self.secrets, tls=self._tls)
-        here = Here(config=str(self.config), secrets=str(self.secrets))
+        here = LocalState(config=str(self.config), secrets=str(self.secrets))
         write(self.state / CLUSTER_FILE, msgspec.json.encode(here))
         await self._start_places()
 

@@ -4,8 +4,8 @@ import asyncio
 import re
 from pathlib import Path
 
-from holdfast.console.demo.cluster_file import SERVICE
-from holdfast.console.demo.processes import run
+from holdfast.console.sandbox.demo.cluster_file import SERVICE
+from holdfast.console.sandbox.demo.processes import run
 from holdfast.wire import StatusReply
 from tests.postgres import remains
 from tests.postgres.database import SIZE, Server, make

@@ -8,7 +8,7 @@ from pathlib import Path
 
 import pytest
 
-from holdfast.console.demo.cluster_file import SERVICE
+from holdfast.console.sandbox.demo.cluster_file import SERVICE
 from tests.postgres.cluster import PROGRAM
 from tests.postgres.database import Server, make, mounted
 from tests.postgres.load import Load, Promises

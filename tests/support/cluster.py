@@ -15,12 +15,12 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import BusError
 from holdfast.bus.streams import move_stream_leaders
 from holdfast.clock import monotonic, wall_time
-from holdfast.console.demo import cluster_file
-from holdfast.console.demo.processes import run
-from holdfast.console.launcher.health import healthy
-from holdfast.console.launcher.host import ServiceState
-from holdfast.console.launcher.local_cluster import LocalCluster
-from holdfast.console.launcher.programs import BUS
+from holdfast.console.sandbox.bus_health import healthy
+from holdfast.console.sandbox.demo import cluster_file
+from holdfast.console.sandbox.demo.processes import run
+from holdfast.console.sandbox.host import ServiceState
+from holdfast.console.sandbox.local_cluster import LocalCluster
+from holdfast.console.sandbox.supervision import BUS
 from holdfast.ledger.client import LedgerClient
 from holdfast.ledger.report import Report
 from holdfast.wire import GroupStatus, LeadRequest, Pulse, RecoveryPulse, StatusReply, StatusRequest

@@ -2,8 +2,8 @@
 
 from pathlib import Path
 
-from holdfast.console.configuring.apply import apply
-from holdfast.console.whereabouts import Which
+from holdfast.console.client.connection import Which
+from holdfast.console.commands.config_apply import apply
 from holdfast.wire import GroupStatus, StatusReply
 from tests.support.cluster import RunningCluster
 from tests.support.follower import event

@@ -9,8 +9,7 @@ from contextlib import contextmanager
 from pathlib import Path
 
 from holdfast.clock import monotonic, wall_time
-from holdfast.console.demo.failure import DemoFailed
-from holdfast.console.demo.processes import run
+from holdfast.console.sandbox.demo.processes import DemoFailed, run
 from holdfast.timing import PROFILES
 from tests.support.cluster import GROUP, HOSTS
 from tests.support.flow_cluster import FlowCluster

@@ -9,8 +9,8 @@ from typing import Any
 import msgspec
 
 from holdfast.bus.bus import Bus
-from holdfast.console.connection import Unreachable
-from holdfast.console.feed import Live, replay
+from holdfast.console.client.connection import Unreachable
+from holdfast.console.history.feed import Live, replay
 from holdfast.events import Envelope, MalformedEvent, decode_envelope
 from holdfast.local.stopping import end
 

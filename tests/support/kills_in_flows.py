@@ -11,7 +11,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass
 
 from holdfast.clock import wall_time
-from holdfast.console.demo.processes import run
+from holdfast.console.sandbox.demo.processes import run
 from tests.support.cluster import GROUP, HOSTS, SETTLE
 from tests.support.flow_cluster import FlowCluster, Made
 from tests.support.follower import Seen

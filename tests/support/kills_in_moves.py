@@ -7,7 +7,7 @@ from collections.abc import Awaitable, Callable, Iterator
 from dataclasses import dataclass
 
 from holdfast.clock import wall_time
-from holdfast.console.demo.processes import run
+from holdfast.console.sandbox.demo.processes import run
 from holdfast.wire import GroupStatus, StatusReply
 from tests.support.cluster import GROUP, HOSTS, RunningCluster
 from tests.support.follower import event

@@ -11,7 +11,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 from typing import Any
 
-from holdfast.console.demo.processes import run
+from holdfast.console.sandbox.demo.processes import run
 from holdfast.wire import GroupStatus, StatusReply
 from tests.support.cluster import GROUP as LEDGER
 from tests.support.cluster import SETTLE, RunningCluster

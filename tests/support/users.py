@@ -10,8 +10,8 @@ from nacl.signing import SigningKey
 
 from holdfast.bus import relay
 from holdfast.bus.bus import Bus
-from holdfast.console.credentials import public_key
-from holdfast.console.permissions import grant, inbox
+from holdfast.console.provision.credentials import public_key
+from holdfast.console.provision.permissions import grant, inbox
 
 
 def authorization(users: list[str], folder: Path) -> str:

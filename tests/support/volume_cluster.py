@@ -9,7 +9,7 @@ from pathlib import Path
 from typing import Any
 
 from holdfast.clock import wall_time
-from holdfast.console.demo.processes import run
+from holdfast.console.sandbox.demo.processes import run
 from tests.support.cluster import HOSTS, RunningCluster
 from tests.support.nats import free_ports
 

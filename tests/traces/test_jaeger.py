@@ -7,7 +7,7 @@ from pathlib import Path
 
 import pytest
 
-from holdfast.console.demo.processes import run
+from holdfast.console.sandbox.demo.processes import run
 from tests.support.cluster import GROUP, RunningCluster
 from tests.support.cluster_fixture import running
 from tests.support.collector import Collector

@@ -5,7 +5,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from holdfast.config.model import Node
-from holdfast.console.certificates import issue_missing
+from holdfast.console.provision.certificates import issue_missing
 from holdfast.storage_replication.control import Bounds
 from tests.support.lab import Lab
 from tests.support.replicated import Volume, running

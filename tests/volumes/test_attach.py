@@ -13,7 +13,7 @@ from pathlib import Path
 import pytest
 import pytest_asyncio
 
-from holdfast.console.demo.processes import run as run_async
+from holdfast.console.sandbox.demo.processes import run as run_async
 from tests.support.cluster_fixture import running
 from tests.support.documents import DOCS, blocks, run_session
 from tests.support.nbd_client import Client

@@ -17,7 +17,7 @@ import pytest
 
 from holdfast.clock import monotonic
 from holdfast.config.load import load
-from holdfast.console.certificates import issue_missing
+from holdfast.console.provision.certificates import issue_missing
 from holdfast.storage_replication.data_path.link_listener import HANDSHAKE, MAX_LINKS
 from holdfast.storage_replication.engine.frames import Kind, encode
 from holdfast.storage_replication.engine.handshake import Hello

@@ -9,7 +9,7 @@ from random import Random
 import pytest
 
 from holdfast.config.load import load
-from holdfast.console.certificates import issue_missing
+from holdfast.console.provision.certificates import issue_missing
 from holdfast.storage_replication.control import Bounds, Failed, FallBack, Resize, SetMembers
 from holdfast.storage_replication.engine.ports import Deposed, MemberLost, ResyncDone, ResyncStarted
 from tests.support.cluster_file import write_cluster_file

@@ -10,7 +10,7 @@ from pathlib import Path
 import pytest
 
 from holdfast.config.load import load
-from holdfast.console.certificates import issue_missing
+from holdfast.console.provision.certificates import issue_missing
 from holdfast.nbd_protocol import (
     CLIENT_FLAGS,
     GREETING,

@@ -10,7 +10,7 @@ from collections.abc import Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from holdfast.console.deploying.package import read_package
+from holdfast.console.deploy.bundle import read_package
 from tests.lab.software import PYTHON
 from tests.support.documents import ROOT
 

@@ -14,7 +14,7 @@ from typing import Any
 
 import tomlkit
 
-from holdfast.console.deploying.installer import RELEASES
+from holdfast.console.deploy.machine import RELEASES
 from tests.lab.container_host import ContainerHost
 from tests.lab.machines import machines
 from tests.support import lab

@@ -1,1 +1,1 @@
-"""The operator's window: the `holdfast` command line, credentials, and clusters on one machine."""
+"""The `holdfast` command line: operating, installing and trying out a cluster."""

@@ -12,83 +12,92 @@ from holdfast.errors import HoldfastError
 
 _COMMANDS = {
     "demo": (
-        "holdfast.console.demo.command:demo",
+        "holdfast.console.commands.demo:demo",
         "Demonstrate a local restart and a failover on this machine.",
     ),
-    "up": ("holdfast.console.up:up", "Run a whole cluster on this machine."),
-    "down": ("holdfast.console.up:down", "Stop the cluster that `up` left running."),
-    "status": ("holdfast.console.status:status", "Show nodes and groups."),
-    "events": ("holdfast.console.events:events", "Show past events, or follow new ones."),
+    "up": ("holdfast.console.commands.up:up", "Run a whole cluster on this machine."),
+    "down": ("holdfast.console.commands.up:down", "Stop the cluster that `up` left running."),
+    "status": ("holdfast.console.commands.status:status", "Show nodes and groups."),
+    "events": ("holdfast.console.commands.events:events", "Show past events, or follow new ones."),
     "incidents": (
-        "holdfast.console.incidents:incidents",
+        "holdfast.console.commands.incidents:incidents",
         "List incidents, newest first.",
     ),
-    "why": ("holdfast.console.record_commands:explain", "Explain an incident, cause by cause."),
+    "why": (
+        "holdfast.console.commands.incidents:explain_incident",
+        "Explain an incident, cause by cause.",
+    ),
     "switchover": (
-        "holdfast.console.group:switchover",
+        "holdfast.console.commands.group:switchover",
         "Stop a group cleanly and start it on another node.",
     ),
-    "stop": ("holdfast.console.group:stop", "Stop a group and keep it stopped."),
-    "start": ("holdfast.console.group:start", "Start a group that is held or stopped."),
+    "stop": ("holdfast.console.commands.group:stop", "Stop a group and keep it stopped."),
+    "start": ("holdfast.console.commands.group:start", "Start a group that is held or stopped."),
     "try": (
-        "holdfast.console.trying:try_",
+        "holdfast.console.commands.try_group:try_",
         "Check which nodes could run a group, without starting it.",
     ),
     "protect": (
-        "holdfast.console.protecting.command:protect",
+        "holdfast.console.commands.protect:protect",
         "Take over a service that runs on this host.",
     ),
-    "lead": ("holdfast.console.lead:lead", "Hand the deciders' leadership to a place."),
-    "whatif": ("holdfast.console.whatif:whatif", "Predict the outcome of a failure or a request."),
-    "init": ("holdfast.console.init:init", "Make a cluster's file, keys and bundles."),
-    "deploy": ("holdfast.console.deploying.deploy:deploy", "Install all places over ssh."),
-    "join": ("holdfast.console.deploying.join:join", "Install a place's bundle on this machine."),
+    "lead": ("holdfast.console.commands.lead:lead", "Hand the deciders' leadership to a place."),
+    "whatif": (
+        "holdfast.console.commands.whatif:whatif",
+        "Predict the outcome of a failure or a request.",
+    ),
+    "init": ("holdfast.console.commands.init:init", "Make a cluster's file, keys and bundles."),
+    "deploy": ("holdfast.console.commands.deploy:deploy", "Install all places over ssh."),
+    "join": ("holdfast.console.commands.deploy:join", "Install a place's bundle on this machine."),
     "upgrade": (
-        "holdfast.console.deploying.deploy:upgrade",
+        "holdfast.console.commands.deploy:upgrade",
         "Install another version, one place at a time.",
     ),
     "backup": (
-        "holdfast.console.backup.saving:backup",
+        "holdfast.console.commands.backup:backup",
         "Back up the configuration, the keys and the record.",
     ),
-    "restore": ("holdfast.console.backup.restoring:restore", "Unpack a backup."),
-    "agents": ("holdfast.console.agents:agents", "List and explain installed OCF agents."),
-    "bus-config": ("holdfast.console.init:bus_config", "Write a nats-server configuration."),
+    "restore": ("holdfast.console.commands.backup:restore", "Unpack a backup."),
+    "agents": ("holdfast.console.commands.agents:agents", "List and explain installed OCF agents."),
+    "bus-config": (
+        "holdfast.console.commands.init:bus_config",
+        "Write a nats-server configuration.",
+    ),
 }
 _GROUPS = {
     "config": (
         "The cluster file.",
         {
             "check": (
-                "holdfast.console.config_check:check",
+                "holdfast.console.commands.config_check:check",
                 "Check a cluster file and list its problems.",
             ),
             "plan": (
-                "holdfast.console.configuring.apply:plan_",
+                "holdfast.console.commands.config_plan:plan_",
                 "Show what applying a cluster file would do.",
             ),
             "apply": (
-                "holdfast.console.configuring.apply:apply",
+                "holdfast.console.commands.config_apply:apply",
                 "Apply a cluster file on every place.",
             ),
             "edit": (
-                "holdfast.console.configuring.edit:edit",
+                "holdfast.console.commands.config_apply:edit",
                 "Edit the configuration, then apply it.",
             ),
             "show": (
-                "holdfast.console.configuring.history:show",
+                "holdfast.console.commands.config_history:show",
                 "Print the configuration in use.",
             ),
             "diff": (
-                "holdfast.console.configuring.history:diff",
+                "holdfast.console.commands.config_history:diff",
                 "Compare the configuration with a file, or with the previous one.",
             ),
             "history": (
-                "holdfast.console.configuring.history:history",
+                "holdfast.console.commands.config_history:history",
                 "List what was applied: when, by whom, why.",
             ),
             "rollback": (
-                "holdfast.console.configuring.apply:rollback",
+                "holdfast.console.commands.config_apply:rollback",
                 "Apply an earlier configuration again.",
             ),
         },
@@ -96,36 +105,45 @@ _GROUPS = {
     "volume": (
         "Volumes and their copies.",
         {
-            "list": ("holdfast.console.volume:show", "Show every copy of every volume."),
-            "status": ("holdfast.console.volume:show", "Show the copies of one volume, or of all."),
+            "list": ("holdfast.console.commands.volume:show", "Show every copy of every volume."),
+            "status": (
+                "holdfast.console.commands.volume:show",
+                "Show the copies of one volume, or of all.",
+            ),
             "create": (
-                "holdfast.console.volume:create",
+                "holdfast.console.commands.volume:create",
                 "Create a volume that the cluster file defines.",
             ),
             "attach": (
-                "holdfast.console.volume_attach:attach",
+                "holdfast.console.commands.volume_attach:attach",
                 "Attach a volume as a disk on this host.",
             ),
             "detach": (
-                "holdfast.console.volume_attach:detach",
+                "holdfast.console.commands.volume_attach:detach",
                 "Remove a volume's disk from this host.",
             ),
-            "members": ("holdfast.console.volume:members", "Add or remove a copy."),
-            "verify": ("holdfast.console.volume:verify", "Compare a copy with the primary's."),
+            "members": ("holdfast.console.commands.volume:members", "Add or remove a copy."),
+            "verify": (
+                "holdfast.console.commands.volume:verify",
+                "Compare a copy with the primary's.",
+            ),
             "resize": (
-                "holdfast.console.volume:resize",
+                "holdfast.console.commands.volume:resize",
                 "Grow a volume to the size in the cluster file.",
             ),
-            "resolve": ("holdfast.console.volume:resolve", "End a split brain of DRBD."),
-            "fallback": ("holdfast.console.volume:fallback", "Undo an unfinished resync."),
+            "resolve": ("holdfast.console.commands.volume:resolve", "End a split brain of DRBD."),
+            "fallback": ("holdfast.console.commands.volume:fallback", "Undo an unfinished resync."),
         },
     ),
     "fence": (
         "Confirm or allow the fencing of a node.",
         {
-            "confirm": ("holdfast.console.fence:confirm", "Confirm that a silent node is off."),
+            "confirm": (
+                "holdfast.console.commands.fence:confirm",
+                "Confirm that a silent node is off.",
+            ),
             "allow": (
-                "holdfast.console.fence:allow",
+                "holdfast.console.commands.fence:allow",
                 "Allow fencing that `fence_limit` holds back.",
             ),
         },
@@ -134,11 +152,11 @@ _GROUPS = {
         "Verify the record and past decisions.",
         {
             "verify": (
-                "holdfast.console.record_commands:audit_verify",
+                "holdfast.console.commands.audit:audit_verify",
                 "Verify that the record is complete and every action has a cause.",
             ),
             "replay": (
-                "holdfast.console.replay:audit_replay",
+                "holdfast.console.commands.audit:audit_replay",
                 "Replay the deciders' inputs and compare the decisions.",
             ),
         },
@@ -147,56 +165,70 @@ _GROUPS = {
         "Work on the cluster, a node or a group without the decider's interference.",
         {
             "on": (
-                "holdfast.console.maintenance:on",
+                "holdfast.console.commands.maintenance:on",
                 "Begin maintenance for a limited time.",
             ),
-            "off": ("holdfast.console.maintenance:off", "End a maintenance."),
-            "list": ("holdfast.console.maintenance:list_", "Show maintenance and quarantine."),
+            "off": ("holdfast.console.commands.maintenance:off", "End a maintenance."),
+            "list": (
+                "holdfast.console.commands.maintenance:list_",
+                "Show maintenance and quarantine.",
+            ),
         },
     ),
     "group": (
         "One group.",
-        {"clear": ("holdfast.console.maintenance:clear_group", "Forget a group's failures.")},
+        {
+            "clear": (
+                "holdfast.console.commands.maintenance:clear_group",
+                "Forget a group's failures.",
+            )
+        },
     ),
     "node": (
         "One node.",
         {
-            "add": ("holdfast.console.deploying.membership:add_node", "Add a host without a vote."),
+            "add": ("holdfast.console.commands.membership:add_node", "Add a host without a vote."),
             "remove": (
-                "holdfast.console.deploying.membership:remove_node",
+                "holdfast.console.commands.membership:remove_node",
                 "Remove a host without a vote.",
             ),
-            "drain": ("holdfast.console.draining:drain", "Empty a node, and keep it empty."),
-            "ready": ("holdfast.console.draining:ready", "Let groups run on a node again."),
-            "clear": ("holdfast.console.maintenance:clear_node", "Forget a node's failures."),
+            "drain": ("holdfast.console.commands.drain:drain", "Empty a node, and keep it empty."),
+            "ready": ("holdfast.console.commands.drain:ready", "Let groups run on a node again."),
+            "clear": (
+                "holdfast.console.commands.maintenance:clear_node",
+                "Forget a node's failures.",
+            ),
         },
     ),
     "witness": (
         "The witness.",
         {
             "replace": (
-                "holdfast.console.deploying.membership:replace_witness",
+                "holdfast.console.commands.membership:replace_witness",
                 "Move a witness to a new machine.",
             ),
             "add": (
-                "holdfast.console.deploying.membership:add_witness",
+                "holdfast.console.commands.membership:add_witness",
                 "Add a witness without a vote.",
             ),
             "remove": (
-                "holdfast.console.deploying.membership:remove_node",
+                "holdfast.console.commands.membership:remove_node",
                 "Remove a witness without a vote.",
             ),
         },
     ),
     "voters": (
         "The places that vote.",
-        {"set": ("holdfast.console.deploying.voters:set_voters", "Change the list of voters.")},
+        {"set": ("holdfast.console.commands.membership:set_voters", "Change the list of voters.")},
     ),
     "host": (
         "One host of a cluster on this machine.",
         {
-            "kill": ("holdfast.console.up:kill_host", "Kill a host as a loss of power would."),
-            "start": ("holdfast.console.up:start_host", "Start a host that is off."),
+            "kill": (
+                "holdfast.console.commands.up:kill_host",
+                "Kill a host as a loss of power would.",
+            ),
+            "start": ("holdfast.console.commands.up:start_host", "Start a host that is off."),
         },
     ),
 }

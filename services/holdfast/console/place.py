@@ -14,8 +14,8 @@ from pathlib import Path
 
 from holdfast.applied.cluster_file import in_use
 from holdfast.applied.stored import Home
-from holdfast.console.launcher.host import Host
-from holdfast.console.launcher.preflight import lock
+from holdfast.console.sandbox.host import Host
+from holdfast.console.sandbox.preflight import lock
 from holdfast.errors import HoldfastError
 
 

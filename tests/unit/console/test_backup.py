@@ -8,8 +8,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from holdfast.console.backup.archive import MANIFEST, BadBackup, Manifest, read, save
-from holdfast.console.backup.restoring import restore
+from holdfast.console.commands.backup import restore
+from holdfast.console.provision.backup import MANIFEST, BadBackup, Manifest, read, save
 from holdfast.errors import HoldfastError
 
 MADE = Manifest(

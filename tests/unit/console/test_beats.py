@@ -10,7 +10,7 @@ from functools import partial
 
 import pytest
 
-from holdfast.console.launcher.beats import START_LIMIT, Beats
+from holdfast.console.sandbox.heartbeats import START_LIMIT, Heartbeats
 from holdfast.local.heartbeat import ADDRESS
 from tests.support.waiting import until
 
@@ -29,13 +29,13 @@ asyncio.run(main())
 
 
 @pytest.fixture
-async def beats() -> AsyncIterator[Beats]:
-    made = Beats(LIMIT)
+async def beats() -> AsyncIterator[Heartbeats]:
+    made = Heartbeats(LIMIT)
     yield made
     made.close()
 
 
-async def beating(beats: Beats) -> asyncio.subprocess.Process:
+async def beating(beats: Heartbeats) -> asyncio.subprocess.Process:
     return await asyncio.create_subprocess_exec(
         *(sys.executable, "-c", BEATS),
         stdout=asyncio.subprocess.PIPE,
@@ -46,7 +46,7 @@ async def beating(beats: Beats) -> asyncio.subprocess.Process:
 class Looks:
     """Looks at it once a second, of a time of its own."""
 
-    def __init__(self, beats: Beats) -> None:
+    def __init__(self, beats: Heartbeats) -> None:
         self._beats = beats
         self._now = 0.0
 
@@ -60,7 +60,7 @@ class Looks:
         return still
 
 
-async def test_a_service_that_beats_and_then_stops_is_found(beats: Beats) -> None:
+async def test_a_service_that_beats_and_then_stops_is_found(beats: Heartbeats) -> None:
     process = await beating(beats)
     try:
         beats.expect(process.pid)
@@ -78,13 +78,13 @@ async def test_a_service_that_beats_and_then_stops_is_found(beats: Beats) -> Non
         await process.wait()
 
 
-async def test_a_start_may_take_longer_than_a_beat(beats: Beats) -> None:
+async def test_a_start_may_take_longer_than_a_beat(beats: Heartbeats) -> None:
     beats.expect(4711)
     assert Looks(beats).after(START_LIMIT - 1) == []
     assert Looks(beats).after(START_LIMIT) == [4711]
 
 
-async def test_only_the_process_itself_can_beat(beats: Beats) -> None:
+async def test_only_the_process_itself_can_beat(beats: Heartbeats) -> None:
     mine, other = os.getpid(), os.getppid()
     beats.expect(mine)
     beats.expect(other)

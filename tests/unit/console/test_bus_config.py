@@ -8,10 +8,16 @@ import pytest
 
 from holdfast.config.model import ClusterFile
 from holdfast.config.voters import weaknesses
-from holdfast.console import credentials
-from holdfast.console.bus_config import ROUTES_FILE, TlsFiles, quote, render, render_routes
-from holdfast.console.launcher.preflight import find_nats_server
-from holdfast.console.permissions import grant, inbox, users
+from holdfast.console.provision import credentials
+from holdfast.console.provision.bus_config import (
+    ROUTES_FILE,
+    TlsFiles,
+    quote,
+    render,
+    render_routes,
+)
+from holdfast.console.provision.permissions import grant, inbox, users
+from holdfast.console.sandbox.preflight import find_nats_server
 from holdfast.errors import HoldfastError
 from holdfast.structs import replace
 

@@ -3,8 +3,8 @@
 import msgspec
 from docs.generate.example.record import examples
 
-from holdfast.console.channels import findings, report
-from holdfast.console.times import told
+from holdfast.console.client.arguments import local_time
+from holdfast.console.history.channels import findings, report
 from holdfast.events import Envelope
 from holdfast.events.system import ChannelState, NotificationFailed
 
@@ -28,7 +28,10 @@ def test_a_channel_that_takes_nothing_is_bad_news_since_it_began() -> None:
     ]
     (one,) = findings([report("team", events)])
     assert one.wrong
-    assert f"team has been failing since {told('2026-01-31T12:10:00Z')}: status 401; 3" in one.text
+    assert (
+        f"team has been failing since {local_time('2026-01-31T12:10:00Z')}: status 401; 3"
+        in one.text
+    )
     assert list(findings([report("other", events)])) == []
 
 

@@ -13,10 +13,10 @@ import pytest
 from rich.console import Console
 
 from holdfast.console import cli
-from holdfast.console.files import write
-from holdfast.console.launcher.preflight import find_nats_server
-from holdfast.console.verdict import degradations, findings
-from holdfast.console.volume_view import degraded, volumes
+from holdfast.console.client.findings import degradations, findings
+from holdfast.console.client.volume_view import degraded, volumes
+from holdfast.console.provision.files import write
+from holdfast.console.sandbox.preflight import find_nats_server
 from holdfast.events.fields import Health, Layer
 from holdfast.events.policies import Scope
 from holdfast.structs import replace

@@ -7,10 +7,9 @@ import pytest
 
 from holdfast.config.live import fixed, with_live
 from holdfast.config.model import ClusterFile, CommandResource, ProcessResource, Thresholds, Witness
-from holdfast.console.configuring.copies import undone
-from holdfast.console.configuring.differences import differences
-from holdfast.console.configuring.plan import plan
-from holdfast.console.deploying.restarts import needed
+from holdfast.console.config.copies import undone
+from holdfast.console.config.plan import differences, plan
+from holdfast.console.deploy.restarts import needed
 from holdfast.failover_decider.inputs.codec import Snapshot
 from holdfast.failover_decider.whatif.prediction import predict
 from holdfast.structs import replace

@@ -6,9 +6,8 @@ from pathlib import Path
 import pytest
 
 from holdfast.config.load import load
-from holdfast.console.config_check import check
-from holdfast.console.explain.facts import facts
-from holdfast.console.explain.text import lines
+from holdfast.console.commands.config_check import check
+from holdfast.console.config.explain import facts, lines
 
 FILE = """
 [cluster]

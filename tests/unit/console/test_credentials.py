@@ -11,8 +11,8 @@ from cryptography.x509.verification import PolicyBuilder, Store
 
 from holdfast.bus.credentials import SeedError, read_seed
 from holdfast.config.model import ClusterFile
-from holdfast.console import credentials
-from holdfast.console.permissions import users
+from holdfast.console.provision import credentials
+from holdfast.console.provision.permissions import users
 from holdfast.errors import HoldfastError
 
 CLUSTER = msgspec.convert(

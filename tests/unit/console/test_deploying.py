@@ -1,5 +1,6 @@
 """Bundles, cluster files from flags, and what stops a rolling restart."""
 
+import os
 import random
 import shlex
 import shutil
@@ -10,14 +11,14 @@ import pytest
 
 from holdfast.config.live import fixed
 from holdfast.console import cli
-from holdfast.console.configuring import copies
-from holdfast.console.deploying import bundle, drafting, installer, remote
-from holdfast.console.deploying.doubts import disturbed, doubts, lost_copies
-from holdfast.console.deploying.flags import Fencing
-from holdfast.console.deploying.home import Home, locked
-from holdfast.console.deploying.installer import as_text
-from holdfast.console.deploying.package import read_package
-from holdfast.console.whereabouts import Which
+from holdfast.console.client.connection import Which
+from holdfast.console.config import copies
+from holdfast.console.deploy import bundle, cluster_file, installer, remote
+from holdfast.console.deploy.bundle import read_package
+from holdfast.console.deploy.flags import Fencing
+from holdfast.console.deploy.home import Home, locked
+from holdfast.console.deploy.machine import as_text
+from holdfast.console.deploy.preflight import disturbed, health_problems, lost_copies
 from holdfast.errors import HoldfastError
 from holdfast.events.policies import Scope
 from holdfast.lease.voter import NO_MEMORY
@@ -85,16 +86,16 @@ def test_options_of_a_fence_device_stay_text():
     for _ in range(30):
         value = "".join(draw.choices("a\"'\\=#[]{}$é", k=8))
         fencing = Fencing(fence=(f"gamma=fence_ipmilan,ip={value}",))
-        cluster = bundle.parsed(drafting.with_node(WEB, "gamma", "10.0.0.4", fencing))
+        cluster = bundle.parsed(cluster_file.with_node(WEB, "gamma", "10.0.0.4", fencing))
         assert cluster.nodes["gamma"].fence[0].options == {"ip": value}
 
 
 @pytest.mark.parametrize("encoding", ["utf-8", "utf-8-sig", "utf-16", "latin-1"])
 def test_a_host_comes_and_goes_and_comments_stay(encoding):
     gamma = ("gamma", "10.0.0.4", Fencing(watchdog=True))
-    added = drafting.with_node(as_text(f"# café\n{WEB}".encode(encoding)), *gamma)
-    assert drafting.with_node(added, *gamma) == added
-    removed = drafting.without_node(added, "gamma")
+    added = cluster_file.with_node(as_text(f"# café\n{WEB}".encode(encoding)), *gamma)
+    assert cluster_file.with_node(added, *gamma) == added
+    removed = cluster_file.without_node(added, "gamma")
     assert bundle.parsed(removed) == bundle.parsed(WEB) != bundle.parsed(added)
     assert removed.count("#") == WEB.count("#") + 1
 
@@ -172,8 +173,8 @@ def test_voters_and_addresses_are_the_layout(old, new, refused):
 def test_a_maintenance_hides_no_doubt(trouble):
     about = {"scope": Scope.CLUSTER, "name": "demo", "reason": "", "operator": "", "incident": ""}
     status = replace(REPLY, marks=[MarkStatus(kind="maintenance", left=60, **about)])
-    assert not doubts(status)
-    assert doubts(replace(status, **trouble))
+    assert not health_problems(status)
+    assert health_problems(replace(status, **trouble))
 
 
 def test_a_deployment_does_not_wait_for_the_copy_of_a_blank_host():
@@ -217,6 +218,24 @@ async def test_a_step_runs_with_a_python_that_is_new_enough(
     else:
         with pytest.raises(HoldfastError, match=r"no Python 3\.11"):
             await step
+
+
+async def test_a_step_runs_where_holdfast_is_not_installed(tmp_path, monkeypatch):
+    (tmp_path / "bin").mkdir()
+    programs = {
+        "ssh": 'for last; do :; done; exec /bin/sh -c "$last"',
+        "python3": f'exec {shlex.quote(sys.executable)} -S "$@"',  # -S: no installed packages
+        "holdfast": "echo --network",
+    }
+    for name, line in programs.items():
+        (tmp_path / "bin" / name).write_text(f"#!/bin/sh\n{line}\n")
+        (tmp_path / "bin" / name).chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path / "bin"))
+    run = remote.Remote("alpha", "127.0.0.1", "root").run
+    if os.geteuid() == 0:
+        assert await run(installer.extends_leases, str(tmp_path)) is True
+    with pytest.raises(HoldfastError, match="needs root" if os.geteuid() else "No such file"):
+        await run(installer.extends_leases, str(tmp_path / "missing"))
 
 
 @pytest.mark.skipif(not shutil.which("perl"), reason="needrestart's files are Perl")

@@ -4,7 +4,7 @@ import msgspec
 import pytest
 from docs.generate.example.record import record
 
-from holdfast.console.events import _Printer
+from holdfast.console.commands.events import _Printer
 from holdfast.events import encode_envelope
 
 

@@ -1,7 +1,6 @@
 """`holdfast stop`: it is done when the group is stopped, and nothing less."""
 
-from holdfast.console.course import Course
-from holdfast.console.group import Outcome, ended
+from holdfast.console.client.groups import Outcome, Progress, ended
 from holdfast.failover_decider.operators.status import status
 from holdfast.wire import Begun, GroupRequest, GroupStatus, StatusReply
 from tests.support.decider_world import World, cluster
@@ -46,7 +45,7 @@ def test_a_stop_that_failed_is_a_failure_and_says_what_to_do() -> None:
     assert "holdfast fence confirm alpha" in outcome.reason
 
 
-def followed(world: World, course: Course) -> tuple[StatusReply, list[str]]:
+def followed(world: World, course: Progress) -> tuple[StatusReply, list[str]]:
     """The status in which the group is at rest, and what was said until then."""
     said = []
     while True:
@@ -67,7 +66,7 @@ def test_a_switchover_that_cost_a_host_says_so() -> None:
     world.run(30.0)
     world.hosts["alpha"].stop_fails = True
     world.ask("switchover")
-    course = Course("g0")
+    course = Progress("g0")
     end, _ = followed(world, course)
     assert (end.groups[0].phase, end.groups[0].owner) == ("active", "beta")
     assert "alpha was switched off for it" in course.switched_off(end)
@@ -78,6 +77,6 @@ def test_who_waits_is_told_for_what() -> None:
     world.run(30.0)
     world.deaf.add("alpha")
     world.ask("switchover")
-    course = Course("g0")
+    course = Progress("g0")
     _, said = followed(world, course)
     assert said[0] == "it is being stopped on alpha"

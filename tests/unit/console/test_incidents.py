@@ -4,8 +4,8 @@ import msgspec
 from docs.generate.example.record import record
 from rich.console import Console
 
-from holdfast.console import why
-from holdfast.console.incidents import _show, summaries
+from holdfast.console.commands.incidents import _show, summaries
+from holdfast.console.history import why
 from holdfast.events import Envelope
 from holdfast.events.audit import group_of, read
 from holdfast.events.incidents import IncidentResolved
@@ -57,7 +57,7 @@ def test_incidents_and_why_give_the_outage_of_the_event() -> None:
     (end,) = [data for one in RECORD if isinstance(data := read(one), IncidentResolved)]
     (listed,) = [one for one in summaries(RECORD) if one.incident == end.key]
     assert (listed.outage, listed.outcome) == (end.lasted, "cured later")
-    assert why.standing(RECORD, why.explain(RECORD, end.key)).outages == {"ledger": end.lasted}
+    assert why.current_state(RECORD, why.explain(RECORD, end.key)).outages == {"ledger": end.lasted}
 
 
 def test_a_first_start_is_no_outage() -> None:

@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
-from holdfast.console.draining import Drained, following, judged
-from holdfast.console.verdict import findings
+from holdfast.console.client.findings import findings
+from holdfast.console.commands.drain import Drained, next_group, outcome_of
 from holdfast.events.ownership import FenceStarted
 from holdfast.failover_decider.operators.status import status
 from holdfast.ownership import Phase
@@ -33,13 +33,13 @@ def drained(world: World) -> Drained:
     world.run(1.0)
     tried: dict[str, frozenset[str]] = {}
     why: dict[str, str] = {}
-    while (group := following(seen(world), "alpha", tried)) is not None:
+    while (group := next_group(seen(world), "alpha", tried)) is not None:
         here = [one.group for one in seen(world).groups if one.owner == "alpha"]
         tried[group.group] = frozenset(here)
         reply = world.ask("switchover", group=group.group)
         why[group.group] = reply.reason if isinstance(reply, Refused) else ""
         world.run(6.0)
-    return judged(seen(world), "alpha", "", why)
+    return outcome_of(seen(world), "alpha", "", why)
 
 
 def test_everything_leaves_also_what_stays_with_another_group() -> None:

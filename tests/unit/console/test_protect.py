@@ -11,9 +11,16 @@ import pytest
 
 from holdfast.config.capacity import refused
 from holdfast.config.problem import ConfigError
-from holdfast.console.protecting import judging, processes
-from holdfast.console.protecting.drafting import Draft, appended, as_new, local_checks, without
-from holdfast.console.protecting.found import Found, Listener
+from holdfast.console.protect import preflight, processes
+from holdfast.console.protect.draft import (
+    Draft,
+    Found,
+    Listener,
+    appended,
+    as_new,
+    local_checks,
+    without,
+)
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.section import TcpCheck
@@ -83,8 +90,8 @@ def test_what_is_unmanaged_has_one_node_and_the_steps_are_admitted():
 )
 def test_an_unfit_node_is_named(other, why):
     answers = {"alpha": other, "beta": Surveyed(running=["one"], ports_in_use=[5432])}
-    assert judging.home(FOUND, answers) == "beta"
-    (problem,) = judging.of_nodes(DRAFT, answers, resumed=False)
+    assert preflight.home(FOUND, answers) == "beta"
+    (problem,) = preflight.of_nodes(DRAFT, answers, resumed=False)
     assert problem.startswith("alpha: ")
     assert why in problem
 
@@ -96,24 +103,24 @@ def test_an_unfit_node_is_named(other, why):
 def test_data_must_be_the_same_on_every_node(here, there, accepted):
     storage = {"beta": here, "alpha": there}
     answers = {node: Surveyed(storage={"/srv/db": one}) for node, one in storage.items()}
-    assert any(judging.of_data(DRAFT, CLUSTER, answers, local_data=False)) != accepted
-    assert not any(judging.of_data(DRAFT, CLUSTER, answers, local_data=True))
+    assert any(preflight.of_data(DRAFT, CLUSTER, answers, local_data=False)) != accepted
+    assert not any(preflight.of_data(DRAFT, CLUSTER, answers, local_data=True))
 
 
 def test_a_container_whose_mounts_are_unknown_needs_the_operators_word():
     draft = replace(DRAFT, found=replace(FOUND, written=[], data_unknown=True))
-    assert "--local-data" in next(judging.of_data(draft, CLUSTER, {}, local_data=False))
-    assert not any(judging.of_data(draft, CLUSTER, {}, local_data=True))
+    assert "--local-data" in next(preflight.of_data(draft, CLUSTER, {}, local_data=False))
+    assert not any(preflight.of_data(draft, CLUSTER, {}, local_data=True))
 
 
 def test_what_another_group_has_is_recognised():
-    assert judging.group_with(CLUSTER, SystemdResource(unit="nginx")) == "web"
-    assert judging.group_with(CLUSTER, FOUND.service) is None
+    assert preflight.group_with(CLUSTER, SystemdResource(unit="nginx")) == "web"
+    assert preflight.group_with(CLUSTER, FOUND.service) is None
     taken = replace(DRAFT, address=AddressResource(address="10.0.0.10"))
-    assert "group web" in next(judging.of_address(taken, CLUSTER))
+    assert "group web" in next(preflight.of_address(taken, CLUSTER))
     mount = '[groups.web.resources.files]\nkind="filesystem"\ndevice="/dev/sdb"\nmountpoint="/srv"'
     cluster, answers = appended(FILE, mount).cluster, dict.fromkeys(DRAFT.nodes, Surveyed())
-    assert "group web" in next(judging.of_data(DRAFT, cluster, answers, local_data=True))
+    assert "group web" in next(preflight.of_data(DRAFT, cluster, answers, local_data=True))
 
 
 def test_an_address_of_one_node_is_neither_checked_nor_taken_for_all():
@@ -121,7 +128,7 @@ def test_an_address_of_one_node_is_neither_checked_nor_taken_for_all():
     checks = local_checks([*own, Listener(53, "udp", "::"), Listener(443, "tcp", "::")])
     assert [(one.host, one.port) for one in checks] == [("::1", 443), ("127.0.0.1", 81)]
     draft = replace(DRAFT, found=replace(FOUND, listeners=own))
-    assert "would not answer" in next(judging.of_address(draft, CLUSTER))
+    assert "would not answer" in next(preflight.of_address(draft, CLUSTER))
 
 
 def test_a_port_that_the_kernel_chose_is_left_out():

@@ -4,9 +4,9 @@ from pathlib import Path
 
 import pytest
 
-from holdfast.console.launcher import children
-from holdfast.console.launcher.bus_care import needs_restart
-from holdfast.console.launcher.supervision import (
+from holdfast.console.sandbox import children
+from holdfast.console.sandbox.bus_health import needs_restart
+from holdfast.console.sandbox.supervision import (
     LONGEST_DELAY,
     STEADY_AFTER,
     GiveUp,

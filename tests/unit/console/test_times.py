@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from holdfast.console.times import duration, since
+from holdfast.console.client.arguments import duration, parse_since
 from holdfast.errors import HoldfastError
 from holdfast.parsing.times import coming, moment, shown
 
@@ -49,14 +49,14 @@ MEANT = {
 
 @pytest.mark.parametrize(("text", "parts"), MEANT.items())
 def test_a_time_is_local(text: str, parts: tuple[int, ...]) -> None:
-    assert since(text, local(2026, 1, 31, 12)) == local(*parts)
+    assert parse_since(text, local(2026, 1, 31, 12)) == local(*parts)
 
 
 @pytest.mark.parametrize("text", ["2026-01-31T11:00:00Z", "2026-01-31 11:00 UTC", "11:00Z"])
 def test_a_time_may_name_its_zone(text: str) -> None:
     now = datetime(2026, 1, 31, 12, tzinfo=UTC)
-    assert since(text, now) == now - timedelta(hours=1)
-    assert since("all", now) is None
+    assert parse_since(text, now) == now - timedelta(hours=1)
+    assert parse_since("all", now) is None
 
 
 @pytest.mark.parametrize(
@@ -64,7 +64,7 @@ def test_a_time_may_name_its_zone(text: str) -> None:
 )
 def test_what_is_no_certain_time(text: str) -> None:
     with pytest.raises(HoldfastError, match="not a time"):
-        since(text, local(2026, 1, 31, 12))
+        parse_since(text, local(2026, 1, 31, 12))
 
 
 @given(st.integers(0, 400 * 86_400_000))

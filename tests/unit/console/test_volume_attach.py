@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from holdfast.console import volume_attach
+from holdfast.console.commands import volume_attach
 from holdfast.kinds.volume.attaching import file
 from holdfast.kinds.volume.attaching.attachments import AttachError, Attachment, Shelf
 from holdfast.kinds.volume.attaching.in_use import users
@@ -67,7 +67,7 @@ def test_it_is_refused_where_the_primary_is_not(socket: str, problem: str) -> No
         volume="v", standing="in_sync", role="primary", epoch=1, size=4096, socket=socket
     )
     with pytest.raises(AttachError, match=problem):
-        volume_attach.door_of(VolumeStatus(node="alpha", heard=True, pulse=pulse))
+        volume_attach.socket_of(VolumeStatus(node="alpha", heard=True, pulse=pulse))
 
 
 def test_a_path_with_odd_characters_is_one_uri() -> None:

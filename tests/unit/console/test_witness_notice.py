@@ -2,7 +2,7 @@
 
 import msgspec
 
-from holdfast.console.verdict import degradations
+from holdfast.console.client.findings import degradations
 from holdfast.failover_decider.messages import VoteReceived
 from holdfast.failover_decider.operators.status import status
 from holdfast.lease import LEADER_LEASE

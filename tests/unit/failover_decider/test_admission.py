@@ -7,7 +7,7 @@ import msgspec
 import pytest
 
 from holdfast.config.model import ClusterFile
-from holdfast.console.config_check import check
+from holdfast.console.commands.config_check import check
 from holdfast.events.ownership import DecisionRefused
 from holdfast.ownership import Phase
 from holdfast.wire import Begun

@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from holdfast.console.verdict import Finding, findings
+from holdfast.console.client.findings import Finding, findings
 from holdfast.events import EventData
 from holdfast.events.ownership import DecisionRefused
 from holdfast.events.sentences import sentence

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from holdfast.console.scheduling import when
+from holdfast.console.client.groups import due_time
 from holdfast.errors import HoldfastError
 from holdfast.events.ownership import DecisionMade, DecisionRefused, MoveCompleted
 from holdfast.events.policies import SwitchoverUnscheduled
@@ -142,7 +142,7 @@ def test_what_can_never_happen_is_refused(world):
     ],
 )
 def test_times_as_typed(text, hours):
-    assert when(text, THURSDAY) == THURSDAY.timestamp() + hours * 3600
+    assert due_time(text, THURSDAY) == THURSDAY.timestamp() + hours * 3600
 
 
 @pytest.mark.parametrize(
@@ -150,7 +150,7 @@ def test_times_as_typed(text, hours):
 )
 def test_a_time_that_is_unclear_past_or_far_is_refused(text):
     with pytest.raises(HoldfastError):
-        when(text, THURSDAY)
+        due_time(text, THURSDAY)
 
 
 def test_a_weekday_is_its_next_one_in_any_zone():

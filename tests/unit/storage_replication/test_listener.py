@@ -8,7 +8,7 @@ from pathlib import Path
 import uvloop
 
 from holdfast.config.load import load
-from holdfast.console.certificates import issue_missing
+from holdfast.console.provision.certificates import issue_missing
 from holdfast.storage_replication.data_path.link import LinkConnection, link_tls
 from holdfast.storage_replication.data_path.link_listener import MAX_LINKS, LinkListener
 from holdfast.storage_replication.engine.frames import Frame

@@ -17,7 +17,7 @@ from docs.generate.meanings import MEANINGS
 from holdfast.config.check import problems
 from holdfast.config.decode import fit
 from holdfast.config.model import ClusterFile
-from holdfast.console.deploying.installer import SERVICES
+from holdfast.console.deploy.machine import SERVICES
 from holdfast.events.severity import CRITICAL
 from holdfast.notifier.core.notifications import NOTABLE
 from holdfast.timing import PROFILES

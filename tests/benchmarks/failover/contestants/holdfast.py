@@ -14,9 +14,9 @@ from holdfast.bus.bus import Bus, BusError
 from holdfast.bus.streams import OWNERSHIP_STREAM
 from holdfast.bus.subjects import EVENT_STREAM
 from holdfast.config.load import load
-from holdfast.console import credentials
-from holdfast.console.connection import Unreachable, connect
-from holdfast.console.launcher.preflight import find_nats_server
+from holdfast.console.client.connection import Unreachable, connect
+from holdfast.console.provision import credentials
+from holdfast.console.sandbox.preflight import find_nats_server
 from holdfast.wire import StatusReply, StatusRequest
 from tests.benchmarks.failover.contestant import HOSTS, NODES, PORT, WITNESS, OnNodes, eventually
 from tests.benchmarks.failover.contestants.holdfast_marks import marks

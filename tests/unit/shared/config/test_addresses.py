@@ -7,7 +7,7 @@ import pytest
 from holdfast.config import addresses
 from holdfast.config.load import load
 from holdfast.config.problem import ConfigError
-from holdfast.console import names
+from holdfast.console.config import validation
 
 FILE = """
 [cluster]
@@ -81,19 +81,19 @@ def test_what_is_weak_is_told(tmp_path: Path, alpha: str, words: str) -> None:
 
 def test_a_host_whose_name_is_a_loopback_address(tmp_path: Path) -> None:
     cluster = load(written(tmp_path, "alpha"), new=True)
-    (found,) = names.own_names(cluster, {"alpha": ["127.0.1.1"]})
+    (found,) = validation.own_names(cluster, {"alpha": ["127.0.1.1"]})
     assert found.key == "nodes.alpha.address"
     assert "127.0.1.1" in found.problem
     for known in ({"alpha": ["10.0.0.1", "127.0.1.1"]}, {"alpha": []}, {}):
-        assert not list(names.own_names(cluster, known))
-    assert list(names.unknown({"alpha": []}))
+        assert not list(validation.own_names(cluster, known))
+    assert list(validation.unknown_names({"alpha": []}))
 
 
 def test_a_cluster_on_one_machine_may_use_its_names(tmp_path: Path) -> None:
     path = tmp_path / "cluster.toml"
     text = FILE.replace("ALPHA", "localhost").replace("10.0.0", "127.0.0")
     path.write_text(text)
-    assert not list(names.own_names(load(path, new=True), names.look_up({"localhost"})))
+    assert not list(validation.own_names(load(path, new=True), validation.resolve({"localhost"})))
 
 
 def test_a_receiver_without_a_host(tmp_path: Path) -> None:

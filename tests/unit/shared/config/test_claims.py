@@ -9,7 +9,8 @@ from holdfast.applied.cluster_file import KEPT, Watched, in_use
 from holdfast.config import claims
 from holdfast.config.load import understood
 from holdfast.config.problem import ConfigError
-from holdfast.console import config_check, init, names
+from holdfast.console.commands import config_check, init
+from holdfast.console.config import validation
 
 HEAD = """
 cluster = { name = "shop", voters = ["alpha", "beta", "witness"], fencing = "lease-only" }
@@ -184,7 +185,7 @@ def test_the_address_of_a_host_name_is_the_hosts_own():
     head = HEAD.partition("[volumes]")[0].replace('"10.0.0.2"', '"localhost"')
     head = head.replace("networks.san = {}", "").replace(", addresses.san = ", " } #")
     text = head + group("a", ocf("IPaddr2", ip="127.0.0.1"))
-    (problem,) = names.claim_problems(understood(text.encode(), "file").cluster)
+    (problem,) = validation.claim_problems(understood(text.encode(), "file").cluster)
     assert "`nodes.beta.address`" in problem.problem
 
 

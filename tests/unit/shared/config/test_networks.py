@@ -10,12 +10,11 @@ from cryptography import x509
 from holdfast.bus.paths import Newest
 from holdfast.config.check import problems
 from holdfast.config.model import ClusterFile
-from holdfast.console import credentials
-from holdfast.console.bus_config import ROUTES_FILE, render, render_routes
-from holdfast.console.launcher.errors import LaunchError
-from holdfast.console.launcher.preflight import check_ports, find_nats_server
-from holdfast.console.permissions import grant
-from holdfast.console.verdict import degradations
+from holdfast.console.client.findings import degradations
+from holdfast.console.provision import credentials
+from holdfast.console.provision.bus_config import ROUTES_FILE, render, render_routes
+from holdfast.console.provision.permissions import grant
+from holdfast.console.sandbox.preflight import LaunchError, check_ports, find_nats_server
 from holdfast.events.fields import Health, Layer
 from holdfast.events.health import HealthSignal
 from holdfast.failover_decider.core import decide

@@ -5,7 +5,7 @@ from types import SimpleNamespace
 import pytest
 
 from holdfast.config.load import understood
-from holdfast.console.configuring.volumes import left, problems, steps
+from holdfast.console.config.volumes import left, problems, steps
 from holdfast.wire.volumes import MemberPulse, VolumePulse, VolumeStatus
 
 GIB = 1 << 30

@@ -1,1 +1,0 @@
-"""`holdfast backup`, `holdfast restore`: one file with what a lost place, or cluster, needs."""

@@ -1,0 +1,139 @@
+"""Requests about configurations: the leader's current and earlier ones, and what places loaded."""
+
+import asyncio
+from collections.abc import Iterable
+
+import msgspec
+
+from holdfast.applied.signed import unpack
+from holdfast.bus import subjects
+from holdfast.bus.bus import Bus, BusError
+from holdfast.clock import monotonic
+from holdfast.config import ClusterFile
+from holdfast.config.load import understood
+from holdfast.console.client.connection import Unreachable
+from holdfast.errors import HoldfastError
+from holdfast.wire import Refused
+from holdfast.wire.configurations import (
+    Applied,
+    AppliedReply,
+    ApplyRequest,
+    Configuration,
+    ConfigurationReply,
+    ConfigurationRequest,
+    PlaceReply,
+    PlaceRequest,
+)
+
+APPLY_TIMEOUT = 10.0
+"""Seconds; storing one may have to wait for an election of the store."""
+FETCH_TIMEOUT = 4.0
+ANSWERED_WITHIN = 20.0
+"""Seconds; longer than an election of the deciders takes, in which nobody answers."""
+PAUSE = 0.5
+ASKED_FOR = "the cluster's configuration"
+PLACE_TIMEOUT = 3.0
+CHECK_TIMEOUT = 15.0
+"""Seconds; a check runs each fence agent once."""
+
+
+class Revision(msgspec.Struct, frozen=True, kw_only=True):
+    """One configuration. `number` 0: nobody applied it, it is the file of the leader's place."""
+
+    number: int
+    digest: str
+    text: bytes
+    latest: int
+    history: list[Applied]
+    stopped: list[str] = []
+
+    @property
+    def name(self) -> str:
+        """For people."""
+        return f"configuration {self.number}" if self.number else "the places' own cluster file"
+
+    def cluster(self) -> ClusterFile:
+        """What it says. Raises ConfigError."""
+        return understood(self.text, self.name).cluster
+
+
+async def fetch(bus: Bus, number: int = 0) -> Revision:
+    """The one in use, or the one of that number. Raises HoldfastError."""
+    reply = await _request(bus, ConfigurationRequest(number=number))
+    if isinstance(reply, Refused):
+        cure = "see `holdfast config history`"
+        raise HoldfastError(reply.reason, place=ASKED_FOR, cure=cure)
+    return Revision(
+        number=reply.number,
+        digest=reply.digest,
+        text=unpack(reply.packed),
+        latest=reply.latest,
+        history=reply.history,
+        stopped=reply.stopped,
+    )
+
+
+async def _request(bus: Bus, request: ConfigurationRequest) -> ConfigurationReply | Refused:
+    """Asked again while nobody answers: it changes nothing. Raises Unreachable."""
+    deadline, subject = monotonic() + ANSWERED_WITHIN, subjects.admin("decider")
+    while True:
+        try:
+            reply: ConfigurationReply | Refused = await bus.request(
+                subject, request, ConfigurationReply | Refused, timeout=FETCH_TIMEOUT
+            )
+        except BusError as error:
+            if monotonic() >= deadline:
+                raise _unanswered(error) from error
+            await asyncio.sleep(PAUSE)
+        else:
+            return reply
+
+
+async def newest(bus: Bus, own: ClusterFile, applied: int) -> ClusterFile:
+    """The cluster file in use. `own` is the one of this machine, which may be older; `applied` the
+    number of the configuration that the leader uses. Raises HoldfastError."""
+    return (await fetch(bus)).cluster() if applied else own
+
+
+async def apply(bus: Bus, request: ApplyRequest) -> AppliedReply | Refused:
+    """What the leader says to a new one. Raises Unreachable."""
+    deadline = monotonic() + ANSWERED_WITHIN
+    while True:
+        try:
+            reply: AppliedReply | Refused = await bus.request(
+                subjects.admin("decider"), request, AppliedReply | Refused, timeout=APPLY_TIMEOUT
+            )
+        except BusError as error:
+            raise _unanswered(error) from error
+        if not (isinstance(reply, Refused) and reply.transient and monotonic() < deadline):
+            return reply
+        await asyncio.sleep(PAUSE)
+
+
+def _unanswered(error: BusError) -> Unreachable:
+    return Unreachable(
+        f"no decider answered: {error.problem}",
+        place=error.place,
+        cure="check `holdfast status` for a leader of this version, and `holdfast config history` "
+        "before you retry",
+    )
+
+
+async def ask_place(bus: Bus, request: PlaceRequest) -> PlaceReply | None:
+    """None: the place is down, or its version does not know the request."""
+    timeout = PLACE_TIMEOUT if request.check is None else CHECK_TIMEOUT
+    try:
+        return await bus.request(subjects.admin("decider"), request, PlaceReply, timeout=timeout)
+    except BusError:
+        return None
+
+
+async def ask_places(
+    bus: Bus, places: Iterable[str], check: Configuration | None = None
+) -> dict[str, PlaceReply]:
+    """The replies of the places that answer."""
+    names = list(places)
+    replies = await asyncio.gather(
+        *(ask_place(bus, PlaceRequest(place=n, check=check)) for n in names)
+    )
+    return {name: reply for name, reply in zip(names, replies, strict=True) if reply is not None}

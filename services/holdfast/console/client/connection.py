@@ -1,0 +1,196 @@
+"""Finds the cluster that a command is about, and connects to its bus with the operator's keys."""
+
+import asyncio
+import os
+import sys
+from collections.abc import Iterable
+from dataclasses import dataclass
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Annotated
+
+import msgspec
+from cyclopts import Parameter
+
+from holdfast.applied.cluster_file import recall
+from holdfast.bus.bus import Bus
+from holdfast.bus.certificates import CURE, ending, expired
+from holdfast.bus.credentials import bus_of
+from holdfast.config.load import load
+from holdfast.config.model import ClusterFile
+from holdfast.config.problem import ConfigError
+from holdfast.errors import HoldfastError
+
+CLUSTER_FILE = "cluster.json"
+CONNECT_TIMEOUT = 5.0
+PLACE = Path("/etc/holdfast")
+
+
+class NoCluster(HoldfastError):
+    """No cluster was started from a state folder."""
+
+
+class LocalState(msgspec.Struct, frozen=True, kw_only=True):
+    """What `<state>/cluster.json` says: the cluster that was started from this folder."""
+
+    config: str
+    secrets: str
+    launcher: int = 0
+    """The process that `holdfast up` is."""
+    launcher_ticks: int = 0
+    """When it was started, in clock ticks: a pid is given out again."""
+
+
+def read_local_state(state: Path) -> LocalState:
+    """What runs from a state folder. Raises NoCluster."""
+    path = state / CLUSTER_FILE
+    try:
+        return msgspec.json.decode(path.read_bytes(), type=LocalState)
+    except (OSError, msgspec.DecodeError) as error:
+        raise NoCluster(
+            "no cluster was started from this folder",
+            place=str(state.absolute()),
+            cure="give --state or set HOLDFAST_HOME: for an installed cluster, to the folder of "
+            "`holdfast init`. To try one on this machine, start it with `holdfast up -c FILE`",
+        ) from error
+
+
+class Unreachable(HoldfastError):
+    """No nats-server of the cluster let us in."""
+
+
+async def connect(cluster: ClusterFile, secrets: Path, user: str, *, timeout: float) -> Bus:
+    """Connected as `operator`, `reader` or `<service>@<place>`; `secrets` is init's folder.
+
+    `timeout` in seconds. Raises Unreachable.
+    """
+    service, _, place = user.partition("@")
+    folder = place or service
+    bus = bus_of(cluster, folder, service, secrets / folder)
+    try:
+        async with asyncio.timeout(timeout):
+            await bus.connect()
+    except TimeoutError as error:
+        await bus.close()
+        _raise_if_expired(bus, secrets / folder, error)
+        raise Unreachable(
+            f"no nats-server accepted `{user}` within {timeout:.0f} s",
+            place=", ".join(bus.servers),
+            cure=_cure(secrets),
+        ) from error
+    return bus
+
+
+def _cure(secrets: Path) -> str:
+    """`holdfast up` runs a cluster on one machine, and leaves a note beside the keys it made."""
+    if os.access(secrets.parent / CLUSTER_FILE, os.F_OK):
+        return "is the cluster running (`holdfast up`), and do these keys belong to it?"
+    return (
+        "are these hosts up and reachable from here, and do these keys belong to the cluster? "
+        "On a host, see `systemctl status holdfast-bus`, or `docker compose ps`"
+    )
+
+
+def _raise_if_expired(bus: Bus, keys: Path, error: TimeoutError) -> None:
+    """Certificates that have run out keep everybody off the bus. Raises Unreachable."""
+    now = datetime.now(UTC)
+    ended = ending(keys, now, within=0)
+    if ended:
+        raise Unreachable(ended[0].words(now), place=str(keys), cure=CURE) from error
+    if expired(bus.last_error):
+        raise Unreachable(
+            "the certificate of its nats-server has expired",
+            place=", ".join(bus.servers),
+            cure=CURE,
+        ) from error
+
+
+class Target(msgspec.Struct, frozen=True, kw_only=True):
+    """A cluster file and the folder of `holdfast init` that holds `operator/operator.nk`."""
+
+    cluster: ClusterFile
+    secrets: Path
+
+    async def connect(self) -> Bus:
+        """The bus as the operator. Raises HoldfastError."""
+        return await connect(self.cluster, self.secrets, "operator", timeout=CONNECT_TIMEOUT)
+
+
+def state_folder(state: Path | None) -> Path:
+    """The state folder meant: the option, else $HOLDFAST_HOME, else `.holdfast` here."""
+    return (state or Path(os.environ.get("HOLDFAST_HOME", ".holdfast"))).absolute()
+
+
+@Parameter(name="*")
+@dataclass(frozen=True, kw_only=True)
+class Which:
+    """The options of every command that talks to a cluster."""
+
+    state: Annotated[Path | None, Parameter(name=["--state", "-s"])] = None
+    """The folder of `holdfast init` or `holdfast up`: default $HOLDFAST_HOME, else .holdfast."""
+    config: Annotated[Path | None, Parameter(name=["--config", "-c"])] = None
+    """The cluster file, for a cluster that was not started by `holdfast up`."""
+    secrets: Path | None = None
+    """The folder of `holdfast init`; it needs `operator/operator.nk` only."""
+
+    def find(self) -> Target:
+        """The cluster of `--config` and `--secrets`, else the state folder's, else this place's.
+
+        `HOLDFAST_CONFIG` and `HOLDFAST_SECRETS` stand for options that are not given, unless
+        `--state` is. Raises HoldfastError.
+        """
+        config, secrets = self.config, self.secrets
+        if self.state is None:
+            config, secrets = config or _named("CONFIG"), secrets or _named("SECRETS")
+        if config is not None and secrets is not None:
+            return Target(cluster=_usable(config, _folders_here()), secrets=secrets)
+        folder = state_folder(self.state)
+        if not (folder / CLUSTER_FILE).exists():
+            homes = [(folder, folder)]
+            if self.state is None and _named("HOME") is None:
+                homes.append((PLACE, PLACE / "secrets"))
+            for home, keys in homes:
+                if os.access(keys / "operator", os.R_OK):
+                    cluster = _usable(config or home / "cluster.toml", _folders_here())
+                    return Target(cluster=cluster, secrets=secrets or keys)
+        here = read_local_state(folder)
+        kept = (folder / "places").glob("*/*")
+        return Target(
+            cluster=_usable(config or Path(here.config), kept),
+            secrets=secrets or Path(here.secrets),
+        )
+
+    async def connect(self) -> Bus:
+        """The cluster's bus as the operator. Raises HoldfastError."""
+        return await self.find().connect()
+
+
+DEFAULT_CLUSTER = Which()
+"""The cluster that was started from the usual folder."""
+
+
+def _named(what: str) -> Path | None:
+    value = os.environ.get(f"HOLDFAST_{what}")
+    return Path(value) if value else None
+
+
+def _usable(config: Path, folders: Iterable[Path]) -> ClusterFile:
+    """The cluster file; if it cannot be used, what a service here keeps of it: on the very day on
+    which a mistake is in it, people ask how their cluster is. Raises ConfigError."""
+    try:
+        return load(config)
+    except ConfigError as error:
+        kept = next(filter(None, map(recall, sorted(folders))), None)
+        if kept is None:
+            raise
+        sys.stderr.write(f"{error}\nusing the last valid cluster file of this place instead\n")
+        return kept
+
+
+def _folders_here() -> Iterable[Path]:
+    """The services' folders of this place, if the environment names it as it does for services."""
+    state = os.environ.get("HOLDFAST_STATE")
+    try:
+        return list(Path(state).iterdir()) if state else []
+    except OSError:
+        return []

@@ -1,0 +1,98 @@
+"""Runs the decider's `whatif` and `replay` as subprocesses: no service imports another."""
+
+import asyncio
+import contextlib
+import sys
+import tempfile
+from asyncio.subprocess import DEVNULL, PIPE
+from collections.abc import Mapping
+from typing import Any
+
+import msgspec
+from rich.console import Console
+from rich.text import Text
+
+from holdfast.bus import subjects
+from holdfast.bus.bus import Bus, BusError
+from holdfast.config import ClusterFile
+from holdfast.errors import HoldfastError
+from holdfast.wire import Refused, SnapshotReply, SnapshotRequest
+
+ASK_TIMEOUT = 3.0
+
+
+class ProgramFailed(HoldfastError):
+    """It did not end with a report."""
+
+
+async def run(
+    name: str, *arguments: str, given: bytes | None = None, timeout: float
+) -> tuple[int, dict[str, Any]]:
+    """Exit code and report of `python -m holdfast.failover_decider.<name>`, `given` on its stdin.
+
+    `timeout` in seconds. Raises ProgramFailed, also for an error that it reports.
+    """
+    process = await asyncio.create_subprocess_exec(
+        *(sys.executable, "-m", f"holdfast.failover_decider.{name}", *arguments),
+        stdin=DEVNULL if given is None else PIPE,
+        stdout=PIPE,
+    )
+    try:
+        async with asyncio.timeout(timeout):
+            output, _ = await process.communicate(given)
+    except TimeoutError as error:
+        cure = "name a part of the journal, or allow more time with --timeout"
+        raise ProgramFailed(
+            f"not finished within {timeout:.0f} s", place=name, cure=cure
+        ) from error
+    finally:
+        with contextlib.suppress(ProcessLookupError):
+            process.kill()
+        await process.wait()
+    report = _report(name, output)
+    if "error" in report:
+        raise ProgramFailed(report["error"], place=report["place"], cure=report["cure"])
+    assert process.returncode is not None
+    return process.returncode, report
+
+
+def _report(name: str, output: bytes) -> dict[str, Any]:
+    try:
+        report = msgspec.json.decode(output)
+    except msgspec.DecodeError as error:
+        cure = "its messages are above; this is a defect, please report it"
+        raise ProgramFailed("it ended without a report", place=name, cure=cure) from error
+    assert isinstance(report, Mapping)
+    return dict(report)
+
+
+async def predict(bus: Bus, cluster: ClusterFile, text: bytes, timeout: float) -> dict[str, Any]:
+    """What would happen if this cluster file were applied. Raises HoldfastError."""
+    snapshots = await read_snapshots(bus, cluster, Console(highlight=False, stderr=True))
+    with tempfile.NamedTemporaryFile(suffix=".toml") as file:  # nobody else may read it
+        file.write(text)
+        file.flush()
+        given = msgspec.json.encode(snapshots)
+        _, answer = await run("whatif", "config", file.name, given=given, timeout=timeout)
+    return answer
+
+
+async def read_snapshots(bus: Bus, cluster: ClusterFile, console: Console) -> list[SnapshotReply]:
+    """What every voter's decider knows, if it answers."""
+    told = await asyncio.gather(*(_ask(bus, voter) for voter in cluster.cluster.all_voters()))
+    for reply in told:
+        if isinstance(reply, Refused):
+            console.print(Text(reply.reason, "yellow"))
+    return [reply for reply in told if isinstance(reply, SnapshotReply)]
+
+
+async def _ask(bus: Bus, voter: str) -> SnapshotReply | Refused | None:
+    """What one decider knows; None if it does not answer."""
+    request = SnapshotRequest(place=voter)
+    try:
+        reply: SnapshotReply | Refused = await bus.request(
+            subjects.admin("decider"), request, SnapshotReply | Refused, timeout=ASK_TIMEOUT
+        )
+    except BusError:
+        return None
+    return reply

@@ -1,0 +1,238 @@
+"""The findings of `holdfast status`: problems and notes about a cluster. Pure.
+
+A problem needs a person. What an operator ordered, and a busy machine, are only notes: they are
+no reason for an exit code that wakes somebody.
+"""
+
+from collections.abc import Iterator
+
+import msgspec
+
+from holdfast.console.client import arguments, volume_view
+from holdfast.events.fields import CERTIFICATES_PROBE, Health, Layer
+from holdfast.structs import replace
+from holdfast.wire import (
+    GroupStatus,
+    MarkStatus,
+    NodeStatus,
+    ScheduledStatus,
+    SignalSummary,
+    StatusReply,
+)
+
+PULSE_PROBE = "pulse"
+BACK_WITHIN = 600.0
+"""Seconds for which a machine that was shut down in order is taken to reboot."""
+LASTS = 0.97
+"""The part of an announced time that leases last at least; the rest is for clocks that drift."""
+ANNOUNCED_WITHIN = 2.0
+"""Seconds by which a node may know later than the leader of how long the work lasts."""
+
+
+def describe_switchover(one: ScheduledStatus) -> str:
+    """For people, in local time."""
+    who = ": ".join(filter(None, [one.operator, one.reason]))
+    but = f"; it could not move now: {one.obstacle}" if one.obstacle else ""
+    where = one.target or "another node"
+    return f"group {one.group} moves to {where} at {arguments.local_time(one.at)} ({who}){but}"
+
+
+class Finding(msgspec.Struct, frozen=True):
+    """One sentence about the cluster, and whether it is bad news."""
+
+    text: str
+    wrong: bool = True
+    command: str = ""
+    """What a person has to type. Such a finding is critical, whatever work is announced."""
+
+
+def findings(reply: StatusReply) -> Iterator[Finding]:
+    """Everything that is not as on a quiet day, one sentence each."""
+    work = [mark for mark in reply.marks if mark.kind == "maintenance"]
+    everywhere = any(mark.scope == "cluster" for mark in work)
+    emptied = {mark.name for mark in work if mark.scope == "node"}
+    emptied |= {n.node for n in reply.nodes if n.leaving and n.silent_for < BACK_WITHIN}
+    groups = {mark.name for mark in work if mark.scope == "group"}
+    left_alone = emptied - {mark.name for mark in work if mark.drained}
+
+    for voter in reply.silent_voters:
+        text = f"the voter of {voter} is silent: the cluster can survive fewer further losses"
+        yield Finding(text, not everywhere and voter not in emptied)
+    nodes = {node.node for node in reply.nodes}
+    for place, notice in reply.notices.items():
+        what = "node" if place in nodes else "witness"
+        yield Finding(f"{what} {place}: {notice}", not everywhere)
+    for mark in reply.marks:
+        yield Finding(_mark(mark), mark.kind != "maintenance", mark.command)
+    for one in reply.scheduled:
+        yield Finding(describe_switchover(one), wrong=False)
+    for name in unpromised(reply):
+        yield Finding(f"the lease of {name} ends before the work on the network does")
+    for loss in reply.unbearable:
+        text = f"the cluster could not survive the loss of {loss.node}: {loss.reason}"
+        yield Finding(text, bool(loss.command) or not (everywhere or emptied), loss.command)
+    if reply.overridden:
+        text = (
+            f"the cluster file of {reply.leader} overrides the applied configuration in "
+            f"{', '.join(reply.overridden)}: `holdfast config apply` makes that the cluster's"
+        )
+        yield Finding(text, wrong=False)
+    dead = {node.node for node in reply.nodes if node.state != "alive"}
+    for node in reply.nodes:
+        announced = everywhere or node.node in emptied
+        if node.state == "alive" and node.configuration != reply.configuration:
+            # Its own file is what a procedure of docs/operate.md gives it, one place at a time.
+            applied = bool(node.configuration and reply.configuration)
+            wrong = (applied or bool(node.configuration_problem)) and not announced
+            yield Finding(_configured(node, reply.configuration), wrong)
+        for found in _node(node, dead):
+            if node.command and f"`{node.command}`" in found.text:
+                yield replace(found, command=node.command)
+            else:
+                yield replace(found, wrong=found.wrong and not announced)
+    for group in reply.groups:
+        announced = everywhere or group.group in groups or group.owner in left_alone
+        for found in _group(group):
+            yield replace(found, wrong=bool(found.command) or (found.wrong and not announced))
+    for where, text in volume_view.complaints(reply.volumes):
+        yield Finding(text, not everywhere and where not in emptied)
+
+
+def degradations(reply: StatusReply) -> Iterator[str]:
+    """Everything that is wrong, one sentence each."""
+    return (found.text for found in findings(reply) if found.wrong)
+
+
+def unpromised(reply: StatusReply) -> list[str]:
+    """Nodes that would stop their groups before announced work on the network is over."""
+    work = max((mark.left or 0.0 for mark in reply.marks if mark.network), default=0.0)
+    needed = LASTS * work - ANNOUNCED_WITHIN
+    holders = (node for node in reply.nodes if node.state == "alive" and node.lease_valid)
+    return [node.node for node in holders if node.lease_lasts < needed]
+
+
+def why_not_in_force(reply: StatusReply, incident: str) -> str:
+    """What keeps announced work on the network from being borne; empty if it may begin."""
+    mark = next((mark for mark in reply.marks if mark.incident == incident), None)
+    if mark is None:
+        return "the announcement is not stored yet; check `holdfast maintenance list`"
+    if not mark.network:
+        return (
+            "the leading decider runs an older version, and began cluster maintenance instead: "
+            "end that with `holdfast maintenance off`, and upgrade every place first"
+        )
+    short = ", ".join(unpromised(reply))
+    return (
+        f"the lease of {short} ends earlier, because no majority of the voters extended it: they, "
+        "or recovery there, are unreachable or run an older version; see `holdfast status`"
+        if short
+        else ""
+    )
+
+
+def _mark(mark: MarkStatus) -> str:
+    ends = "" if mark.left is None else f" for {mark.left / 60:.0f} min more"
+    if mark.network:
+        return f"the network is in maintenance{ends}: {mark.reason}"
+    state = "kept empty" if mark.drained else f"in {mark.kind}"
+    return f"{mark.scope} {mark.name} is {state}{ends}: {mark.reason}"
+
+
+def _node(node: NodeStatus, dead: set[str]) -> Iterator[Finding]:
+    if node.leaving:
+        silent = "" if node.state == "alive" else _silence(node)
+        yield Finding(f"node {node.node}: {node.leaving}{silent}")
+    elif node.state == "unseen":
+        yield Finding(f"node {node.node} has not been heard yet")
+    elif node.state != "alive":
+        yield Finding(f"node {node.node} is {node.state}{_silence(node)}{_kept(node)}")
+    elif not node.lease_valid:
+        yield Finding(f"node {node.node} holds no lease: it may run nothing{_kept(node)}")
+    if node.watchdog is not None and node.watchdog.problem:
+        yield Finding(f"the watchdog of {node.node} cannot be armed: {node.watchdog.problem}")
+    for signal in node.signals:
+        # That another node is silent is said once, with the time until now.
+        if signal.probe != PULSE_PROBE or signal.node not in dead:
+            probe = f"{signal.layer}, {signal.probe}"
+            text = f"{signal.entity} is {signal.state} ({probe}): {signal.reason}"
+            yield Finding(text, not _busy(signal) and not _early(signal))
+
+
+def _configured(node: NodeStatus, leaders: int) -> str:
+    """That it uses another configuration than the leader."""
+    uses = f"configuration {node.configuration}" if node.configuration else "its own cluster file"
+    other = f"configuration {leaders}" if leaders else "the file of its place"
+    why = node.configuration_problem or (
+        "it has not arrived there yet, or an edit of a local cluster file overrides it"
+    )
+    return f"node {node.node} uses {uses}, the leader {other}: {why}"
+
+
+def _kept(node: NodeStatus) -> str:
+    """Why a boot that beats gets no lease, and the cure; empty if that is not so."""
+    if not node.lease_kept_for:
+        return ""
+    return (
+        f". It runs another boot than {node.lease_kept_for}, which was promised its lease until "
+        "work on the network is over: if that one is surely off, "
+        f"`holdfast fence confirm {node.node}`"
+    )
+
+
+def _silence(node: NodeStatus) -> str:
+    """Since when it is silent; or its recovery alone, while its monitor is heard."""
+    if node.recovery_silent_for > node.silent_for + 1.0 and node.state == "suspected":
+        return f": its recovery is silent for {node.recovery_silent_for:.0f} s, its monitor is not"
+    return f", silent for {node.silent_for:.0f} s"
+
+
+def life(node: NodeStatus) -> str:
+    """The state of a node as a word: who said goodbye and is silent is not missed."""
+    return "shut down" if node.leaving and node.state == "unseen" else node.state
+
+
+def _early(signal: SignalSummary) -> bool:
+    """Whether it tells of the end of certificates weeks before."""
+    return signal.probe == CERTIFICATES_PROBE and signal.state == Health.DEGRADED
+
+
+def _busy(signal: SignalSummary) -> bool:
+    """Whether it says no more than that the machine has much to do."""
+    return signal.layer == Layer.HOST_OS and (
+        signal.probe == "load" or signal.probe.startswith("pressure-")
+    )
+
+
+def kills(group: GroupStatus, *, incident: str = "", node: str = "") -> list[str]:
+    """A sentence for each last stop of the group that had to kill; or of one incident or node."""
+    return [
+        f"processes had to be killed to stop {', '.join(kill.resources)} of group {group.group} on "
+        f"{where}: check the data, and raise `stop_timeout` if they need longer"
+        for where, kill in group.kills.items()
+        if incident in ("", kill.incident) and node in ("", where)
+    ]
+
+
+def _group(group: GroupStatus) -> Iterator[Finding]:
+    why = f": {group.reason}" if group.reason else ""
+    for node, obstacle in group.unready.items():
+        yield Finding(f"{node} is not ready for group {group.group}: {obstacle}", wrong=False)
+    for text in group.failed_starts.values():
+        yield Finding(f"group {group.group}: {text}", wrong=False)
+    for text in kills(group):
+        yield Finding(text, wrong=False)
+    for name in group.unmanaged:
+        yield Finding(f"{name} of group {group.group} is not protected: `managed = false`")
+    if group.command:
+        text = f"group {group.group} is {group.phase}, and waits for an operator{why}"
+        if group.phase == "active":
+            text = f"group {group.group} waits for an operator{why}"
+        yield Finding(text, command=group.command)
+    elif group.stopped_by_operator and group.phase == "held" and group.owner is None:
+        yield Finding(f"group {group.group} is stopped{why}", wrong=False)
+    elif group.phase != "active":
+        yield Finding(f"group {group.group} is {group.phase}{why}")
+    elif group.reported != "active":
+        said = f"reports it {group.reported}" if group.reported else "does not report it"
+        text = f"group {group.group} is active by its record, but {group.owner} {said}{why}"
+        yield Finding(text)

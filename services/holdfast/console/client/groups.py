@@ -1,0 +1,209 @@
+"""Requests to start, stop or move a group, now or later, followed until they have an outcome."""
+
+from dataclasses import dataclass, field
+from datetime import datetime, timedelta
+
+import msgspec
+from rich.console import Console
+from rich.markup import escape
+
+from holdfast.bus.bus import Bus
+from holdfast.clock import monotonic
+from holdfast.console.client.findings import describe_switchover, kills
+from holdfast.console.client.leader import ask, ask_with_retries, status_where
+from holdfast.errors import HoldfastError
+from holdfast.parsing.times import coming
+from holdfast.wire import (
+    Begun,
+    GroupRequest,
+    GroupStatus,
+    Refused,
+    ScheduledStatus,
+    ScheduleRequest,
+    StatusReply,
+)
+
+REPORT_AFTER = 3.0
+"""Seconds in one phase after which it is worth a word what it waits for."""
+_WAITS = {
+    "stopping": "it is being stopped on {owner}",
+    "starting": "it is being started on {owner}",
+    "fencing": "{owner} is to be switched off",
+}
+UNDER_WAY_WITHIN = 5.0
+FURTHEST = timedelta(days=31)
+
+
+@dataclass
+class Progress:
+    """Fed with every status that is seen."""
+
+    group: str
+    _phase: tuple[str, str | None] = ("", None)
+    _since: float = 0.0
+    _said: str = ""
+    _left: dict[str, tuple[str, str]] = field(default_factory=dict)
+    """Nodes that it was to leave: their boot, and why they were to be switched off for it."""
+
+    def see(self, status: StatusReply, now: float) -> str:
+        """What it waits for, if it is time to say so, and was not said."""
+        found = next((one for one in status.groups if one.group == self.group), None)
+        if found is None:
+            return ""
+        if (found.phase, found.owner) != self._phase:
+            self._phase, self._since = (found.phase, found.owner), now
+        if found.phase in ("stopping", "fencing") and found.owner:
+            boot = next((n.boot for n in status.nodes if n.node == found.owner), "")
+            known = self._left.setdefault(found.owner, (boot, ""))
+            if found.phase == "fencing" and found.reason:
+                self._left[found.owner] = (known[0], found.reason)
+        waits = _WAITS.get(found.phase, "").format(owner=found.owner)
+        if not waits or now - self._since < REPORT_AFTER:
+            return ""
+        said = f"{waits}: {found.reason}" if found.reason else waits
+        if said == self._said:
+            return ""
+        self._said = said
+        return said
+
+    def switched_off(self, status: StatusReply) -> str:
+        """Which host was lost on the way, and why; empty: none."""
+        for node in status.nodes:
+            boot, why = self._left.get(node.node, (node.boot, ""))
+            if node.node in self._left and (node.state != "alive" or node.boot != boot):
+                if why:
+                    return f"{node.node} was switched off for it: {why}"
+                return f"{node.node} was lost on the way, or switched off for it"
+        return ""
+
+
+def waiting(group: GroupStatus) -> bool:
+    """Whether it has yet to come to rest."""
+    return group.phase not in ("active", "held")
+
+
+class Outcome(msgspec.Struct, frozen=True, kw_only=True):
+    """How a request ended. Without a phase: it was refused, or its end was not seen."""
+
+    done: bool
+    incident: str | None = None
+    phase: str = ""
+    owner: str | None = None
+    reason: str = ""
+
+
+async def request_and_wait(
+    bus: Bus, request: GroupRequest, timeout: float, *, quiet: bool, itself: bool
+) -> Outcome:
+    """Ask, and follow the group to its end.
+
+    `itself`: a refusal is none if the group is on its way already, as a held one may be.
+    """
+    reply = await ask(bus, request)
+    if isinstance(reply, Refused):
+        if not (itself and await _under_way(bus, request)):
+            return Outcome(done=False, reason=f"refused: {reply.reason}")
+        reply = Begun(incident="", target=request.target)
+    elif not quiet:
+        Console(highlight=False).print(f"[dim]incident {reply.incident}[/]")
+
+    def of(status: StatusReply) -> GroupStatus | None:
+        return next((found for found in status.groups if found.group == request.group), None)
+
+    course = Progress(request.group)
+    waits = ""
+
+    def settled(status: StatusReply) -> bool:
+        nonlocal waits
+        said = course.see(status, monotonic())
+        if said and not quiet:
+            Console(highlight=False).print(f"[dim]{escape(said)}[/]")
+        waits = said or waits
+        found = of(status)
+        return found is not None and not waiting(found)
+
+    status = await status_where(bus, settled, timeout)
+    end = of(status) if status else None
+    if status is None or end is None:
+        late = f"not finished within {timeout:.0f} s and still under way; see `holdfast status`"
+        reason = "; ".join(filter(None, [late, waits]))
+        return Outcome(done=False, incident=reply.incident, reason=reason)
+    outcome = ended(request, reply, end)
+    if lost := course.switched_off(status):
+        told = "; ".join(filter(None, [lost, outcome.reason]))
+        return msgspec.structs.replace(outcome, done=False, reason=told)
+    return outcome
+
+
+def ended(request: GroupRequest, reply: Begun, end: GroupStatus) -> Outcome:
+    """What became of a request, when its group has come to rest."""
+    # Held with an owner: it could not be stopped there, and may run still.
+    wanted = ("held", None) if request.action == "stop" else ("active", reply.target)
+    kept = (end.phase, end.owner) == wanted
+    reasons = [end.reason if kept else _undone(reply, end), *kills(end, incident=reply.incident)]
+    return Outcome(
+        done=kept,
+        incident=reply.incident,
+        phase=end.phase,
+        owner=end.owner,
+        reason="; ".join(filter(None, reasons)),
+    )
+
+
+def _undone(reply: Begun, end: GroupStatus) -> str:
+    """Of a group that is not as it was asked for: why, or where that is told; and what to do."""
+    if end.phase == "held" and end.owner is not None and "fence confirm" not in end.reason:
+        cure = f"it may run: switch {end.owner} off, then `holdfast fence confirm {end.owner}`"
+        return "; ".join(filter(None, [end.reason, cure]))
+    if end.reason or end.phase != "active":
+        return end.reason
+    undone = f"it did not start on {reply.target}" if reply.target else "it was cancelled"
+    return f"{undone}; see `holdfast why {reply.incident}`"
+
+
+async def _under_way(bus: Bus, request: GroupRequest) -> bool:
+    """Whether the group starts, or runs, where it is wanted."""
+
+    def there(status: StatusReply) -> bool:
+        return any(
+            (one.group, one.owner) == (request.group, request.target)
+            and one.phase in ("starting", "active")
+            for one in status.groups
+        )
+
+    return await status_where(bus, there, UNDER_WAY_WITHIN) is not None
+
+
+def due_time(text: str, now: datetime) -> float:
+    """The Unix time that `--at` means. Raises HoldfastError."""
+    found = coming(text, now)
+    if found is not None and now < found <= now + FURTHEST:
+        return found.timestamp()
+    raise HoldfastError(
+        "not a time" if found is None else f"not within the next {FURTHEST.days} days",
+        place=f"--at {text}",
+        cure='write 02:00, "sunday 02:00", "2026-01-31 02:00 UTC" or "in 2h"',
+    )
+
+
+async def store_schedule(
+    bus: Bus, request: ScheduleRequest, timeout: float
+) -> tuple[str | None, str]:
+    """Ask, and wait until it is stored: its incident (None if it is not), and a sentence."""
+    reply = await ask_with_retries(bus, request, timeout)
+    if isinstance(reply, Refused):
+        return None, f"refused: {reply.reason}"
+    wanted = [] if request.at is None else [reply.incident]
+
+    def of_group(status: StatusReply) -> list[ScheduledStatus]:
+        return [one for one in status.scheduled if one.group == request.group]
+
+    def stored(status: StatusReply) -> bool:
+        return [one.incident for one in of_group(status)] == wanted
+
+    status = await status_where(bus, stored, timeout)
+    if status is None:
+        return None, f"not seen to be stored within {timeout:.0f} s: see `holdfast status`"
+    if request.at is None:
+        return reply.incident, f"the switchover of {request.group} is cancelled"
+    return reply.incident, describe_switchover(of_group(status)[0])

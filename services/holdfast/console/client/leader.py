@@ -1,0 +1,160 @@
+"""Requests to the leading decider, and waiting until its status shows their effect."""
+
+import asyncio
+import getpass
+from collections.abc import Callable
+from typing import Any
+
+from holdfast.bus import subjects
+from holdfast.bus.bus import Bus, BusError
+from holdfast.clock import monotonic
+from holdfast.console.client.connection import Unreachable
+from holdfast.console.client.findings import why_not_in_force
+from holdfast.errors import HoldfastError
+from holdfast.wire import (
+    Begun,
+    ClearRequest,
+    GroupRequest,
+    LeadRequest,
+    MaintenanceRequest,
+    OverrideRequest,
+    Refused,
+    ScheduleRequest,
+    StatusReply,
+    StatusRequest,
+)
+
+ASK_TIMEOUT = 3.0
+POLL = 0.3
+TAKE_OVER_TIMEOUT = 15.0
+STORED_WITHIN = 30.0
+
+
+async def ask(
+    bus: Bus, request: GroupRequest | ScheduleRequest | OverrideRequest
+) -> Begun | Refused:
+    """What the leader says to it. Raises Unreachable."""
+    try:
+        reply: Begun | Refused = await bus.request(
+            subjects.admin("decider"), request, Begun | Refused, timeout=ASK_TIMEOUT
+        )
+    except BusError as error:
+        raise Unreachable(
+            f"no decider answered: {error.problem}",
+            place=error.place,
+            cure="check `holdfast status` for a leader, and whether the request took effect, "
+            "before you retry",
+        ) from error
+    return reply
+
+
+async def ask_with_retries(
+    bus: Bus, request: ScheduleRequest | OverrideRequest, timeout: float
+) -> Begun | Refused:
+    """As `ask`, but a transient refusal is waited out for up to `timeout` s."""
+    deadline = monotonic() + timeout
+    while True:
+        reply = await ask(bus, request)
+        if not (isinstance(reply, Refused) and reply.transient and monotonic() < deadline):
+            return reply
+        await asyncio.sleep(POLL)
+
+
+async def status_where(
+    bus: Bus, wanted: Callable[[StatusReply], bool], timeout: float
+) -> StatusReply | None:
+    """The leader's status as soon as it is as wanted; None if that takes more than `timeout` s."""
+    deadline = monotonic() + timeout
+    while monotonic() < deadline:
+        try:
+            reply = await bus.request(
+                subjects.admin("decider"), StatusRequest(), StatusReply, timeout=ASK_TIMEOUT
+            )
+        except BusError:
+            pass  # an election is under way
+        else:
+            if wanted(reply):
+                return reply
+        await asyncio.sleep(POLL)
+    return None
+
+
+async def read_status(bus: Bus) -> StatusReply:
+    """What the leading decider sees. Raises Unreachable."""
+    try:
+        return await bus.request(
+            subjects.admin("decider"), StatusRequest(), StatusReply, timeout=ASK_TIMEOUT
+        )
+    except BusError as error:
+        raise Unreachable(
+            f"no decider answered: {error.problem}",
+            place=error.place,
+            cure="without a leader nothing is decided: are most voters running and connected? "
+            "A change of leader takes a few seconds: ask again",
+        ) from error
+
+
+async def hand_over(bus: Bus, place: str) -> None:
+    """Returns when that place leads. Raises HoldfastError."""
+    deadline = monotonic() + TAKE_OVER_TIMEOUT
+    request = LeadRequest(place=place, operator=getpass.getuser())
+    while monotonic() < deadline:
+        leader = await _leader(bus)
+        if leader == place:
+            return
+        if leader is not None:
+            await _request_lead(bus, request)
+    raise HoldfastError(
+        f"it did not take the leadership within {TAKE_OVER_TIMEOUT:.0f} s",
+        place=place,
+        cure="does its failover_decider run, and does it hear a majority of the voters?",
+    )
+
+
+async def _leader(bus: Bus) -> str | None:
+    try:
+        reply = await bus.request(
+            subjects.admin("decider"), StatusRequest(), StatusReply, timeout=1.0
+        )
+    except BusError:
+        return None  # an election is under way
+    return reply.leader
+
+
+async def _request_lead(bus: Bus, request: LeadRequest) -> None:
+    try:
+        reply = await bus.request(
+            subjects.admin("decider"), request, StatusReply | Refused, timeout=ASK_TIMEOUT
+        )
+    except BusError as error:
+        raise Unreachable(error.problem, place=error.place, cure=error.cure) from error
+    if isinstance(reply, Refused):
+        raise HoldfastError(reply.reason, place=request.place, cure="name a voter of the cluster")
+
+
+async def store_override(bus: Bus, request: MaintenanceRequest | ClearRequest) -> dict[str, Any]:
+    """Ask, and wait until it is stored, for only then it counts."""
+    reply = await ask_with_retries(bus, request, STORED_WITHIN)
+    if isinstance(reply, Refused):
+        return {"done": False, "incident": None, "reason": reply.reason}
+    begins = isinstance(request, MaintenanceRequest) and request.action == "on"
+    network = isinstance(request, MaintenanceRequest) and request.network
+    late = f"not stored within {STORED_WITHIN:.0f} s; check `holdfast maintenance list`"
+
+    def shown(status: StatusReply) -> bool:
+        nonlocal late
+        if network:
+            why = why_not_in_force(status, reply.incident)
+            late = f"do not touch the network: {why}"
+            return not why
+        kind = "maintenance" if isinstance(request, MaintenanceRequest) else "quarantine"
+        about = (kind, request.scope, request.name)
+        found = [m.incident for m in status.marks if (m.kind, m.scope, m.name) == about]
+        return reply.incident in found if begins else not found
+
+    status = await status_where(bus, shown, STORED_WITHIN)
+    return {
+        "done": status is not None,
+        "incident": reply.incident,
+        "reason": "" if status else late,
+    }

@@ -1,0 +1,139 @@
+"""Volumes as operators see them. Pure."""
+
+from collections.abc import Iterator
+
+from rich.markup import escape
+from rich.table import Table
+
+from holdfast.wire.volumes import Comparing, MemberPulse, VolumePulse, VolumeStatus, split_brain
+
+_OWNED = {"san": "only this node may write", "nas": "mounted here"}
+"""The drivers that have one copy for all nodes, and what its owner has of it."""
+
+
+def volumes(statuses: list[VolumeStatus]) -> Table:
+    """A row for every copy."""
+    table = Table("volume", "node", "role", "copy", "epoch", "state")
+    for status in statuses:
+        copy, seen = status.pulse, as_seen(statuses, status)
+        word = state(status, seen)
+        role = "standby" if copy.driver in _OWNED and copy.role == "off" else copy.role
+        table.add_row(
+            copy.volume,
+            status.node,
+            role if status.heard else f"{role}, not heard now",
+            f"[{'green' if word in ('in sync', 'lagging') else 'red'}]{word}[/]",
+            str(copy.epoch),
+            escape("; ".join(_details(copy, seen))),
+        )
+    return table
+
+
+def state(status: VolumeStatus, seen: MemberPulse | None) -> str:
+    """A copy in one word, the same for every driver. `seen`: by its primary."""
+    copy = status.pulse
+    words = {
+        "not heard": not status.heard,
+        "split": copy.split,
+        "frozen": copy.frozen,
+        "resyncing": seen is not None and seen.resync is not None,
+        "behind": copy.standing in ("behind", "accepted"),
+        "lost": copy.problem or copy.standing == "none",
+        "lagging": copy.standing == "following",
+    }
+    return next((word for word, applies in words.items() if applies), "in sync")
+
+
+def as_seen(statuses: list[VolumeStatus], status: VolumeStatus) -> MemberPulse | None:
+    """What the volume's primary, if one is heard, says of a copy."""
+    primaries = [
+        other.pulse
+        for other in statuses
+        if other.heard and other.pulse.role == "primary"
+        if (other.pulse.volume, other.node != status.node) == (status.pulse.volume, True)
+    ]
+    latest = max(primaries, key=lambda one: one.epoch, default=None)
+    members = latest.members if latest else []
+    return next((member for member in members if member.node == status.node), None)
+
+
+def _details(copy: VolumePulse, seen: MemberPulse | None) -> Iterator[str]:
+    if copy.problem:
+        yield copy.problem
+    if copy.frozen:
+        yield f"writes wait: {copy.frozen}"
+    if copy.split:
+        yield split_brain(copy.volume)
+    if copy.standing == "accepted":
+        yield "an operator accepted the loss"
+    if copy.driver in _OWNED and not copy.problem:
+        who = _OWNED[copy.driver] if copy.role == "primary" else "within reach"
+        yield f"{size(copy.size)}, {who}" if copy.size else who
+    elif copy.role == "primary" and copy.driver not in _OWNED:
+        use = copy.socket if copy.driver == "drbd" else f"{copy.clients} clients"
+        yield f"{size(copy.size)}, {use}"
+    if seen is None:
+        return
+    if not seen.connected:
+        yield "not connected" + (f": {seen.problem}" if seen.problem else "")
+    elif seen.silent:
+        yield f"silent for {seen.silent:.1f} s"
+    if (copy.standing == "following" and copy.driver != "drbd") or seen.lag_bytes:
+        yield f"lag {size(seen.lag_bytes)}, {seen.lag_seconds:.1f} s"
+    if seen.resync is not None:
+        yield f"resync {_progress(seen.resync)}"
+    elif seen.behind and copy.standing == "behind":
+        since = f", {seen.behind_seconds:.0f} s" if seen.behind_seconds else ""
+        yield f"at most {size(seen.behind)} behind{since}"
+    if seen.verify is not None:
+        yield f"verify {_progress(seen.verify)}"
+
+
+def _progress(work: Comparing) -> str:
+    share = 100 * work.done / work.total if work.total else 100.0
+    left = f", {work.eta:.0f} s left" if work.eta is not None else ""
+    return f"{share:.0f} % of {size(work.total)}{left}"
+
+
+def size(count: int) -> str:
+    """Bytes for people."""
+    value = float(count)
+    for unit in ("B", "KiB", "MiB", "GiB"):
+        if value < 1024:
+            return f"{value:.0f} {unit}" if value >= 10 or unit == "B" else f"{value:.1f} {unit}"
+        value /= 1024
+    return f"{value:.1f} TiB"
+
+
+def complaints(statuses: list[VolumeStatus]) -> Iterator[tuple[str, str]]:
+    """Everything about volumes that is not as it should be: of which node, and a sentence."""
+    for status in statuses:
+        copy, node = status.pulse, status.node
+        where = f"volume {copy.volume} on {node}"
+        if not status.heard:
+            yield node, f"{where} is not heard: the state of that copy is unknown"
+            continue
+        if copy.role == "primary":
+            yield from _unknown(statuses, copy)
+        if copy.problem:
+            yield node, f"{where}: {copy.problem}"
+        elif copy.standing not in ("in_sync", "following"):
+            yield node, f"{where} is {copy.standing}: it does not have all writes"
+        if copy.split:
+            yield node, f"{where}: {split_brain(copy.volume)}"
+        if copy.frozen:
+            yield node, f"{where}: writes wait: {copy.frozen}"
+
+
+def degraded(statuses: list[VolumeStatus]) -> Iterator[str]:
+    """The sentences alone."""
+    return (text for _, text in complaints(statuses))
+
+
+def _unknown(statuses: list[VolumeStatus], primary: VolumePulse) -> Iterator[tuple[str, str]]:
+    """Of members whose node never said anything to the leading decider."""
+    told = {status.node for status in statuses if status.pulse.volume == primary.volume}
+    for member in primary.members:
+        if member.node not in told:
+            where = f"volume {primary.volume} on {member.node}"
+            yield member.node, f"{where} is not heard: it has not reported yet"

@@ -1,0 +1,163 @@
+"""The status of volumes, requests to a node's storage service, and accepting a loss of writes."""
+
+import asyncio
+import getpass
+
+from rich.console import Console
+from rich.markup import escape
+
+from holdfast.bus import subjects
+from holdfast.bus.bus import Bus, BusError, BusUnavailable
+from holdfast.clock import monotonic
+from holdfast.config.model import ClusterFile, VolumeResource
+from holdfast.config.volume_check import copied
+from holdfast.console.client.connection import Unreachable
+from holdfast.console.client.leader import read_status, status_where
+from holdfast.console.client.volume_view import size
+from holdfast.errors import HoldfastError
+from holdfast.wire import StatusReply
+from holdfast.wire.volumes import AcceptLoss, MemberPulse, VolumeAnswer, VolumeRequest, VolumeStatus
+
+ASK_TIMEOUT = 60.0
+DELIVER_WITHIN = 15.0
+"""Seconds: a cluster that has just been started may need them."""
+POLL = 0.3
+KNOWN_WITHIN = 10.0
+
+
+class NotThere(HoldfastError):
+    """The cluster has no such volume, or nobody serves it."""
+
+
+async def ask_storage(bus: Bus, node: str, request: VolumeRequest) -> VolumeAnswer:
+    """Ask a node's storage service. Raises Unreachable."""
+    deadline = monotonic() + DELIVER_WITHIN
+    try:
+        while True:
+            try:
+                return await bus.request(
+                    subjects.storage_admin(node), request, VolumeAnswer, timeout=ASK_TIMEOUT
+                )
+            except BusUnavailable:  # nobody has it, so it may be sent again
+                if monotonic() > deadline:
+                    raise
+                await asyncio.sleep(POLL)
+    except BusError as error:
+        raise Unreachable(
+            f"the storage service of {node} did not answer: {error.problem}",
+            place=error.place,
+            cure=f"does it run on {node}, with a cluster file that names the volume?",
+        ) from error
+
+
+async def statuses(bus: Bus, volume: str | None) -> list[VolumeStatus]:
+    """Every copy of every volume, or of one. Raises Unreachable."""
+    reply = await read_status(bus)
+    return [status for status in reply.volumes if volume in (None, status.pulse.volume)]
+
+
+async def serving(bus: Bus, volume: str) -> VolumeStatus:
+    """What the volume's primary says. Raises NotThere, Unreachable."""
+    found = await statuses(bus, volume)
+    primaries = _primaries(found)
+    if not primaries:
+        if not found:
+            raise unknown(volume)
+        raise NotThere(
+            "no node serves it now",
+            place=f"volume {volume}",
+            cure="start its group: `holdfast start GROUP`",
+        )
+    return max(primaries, key=lambda one: one.pulse.epoch)
+
+
+def served(found: list[VolumeStatus]) -> str:
+    """Of one volume: who serves it, as a reason why no copy may be set back; empty: nobody."""
+    for one in _primaries(found):
+        if not one.pulse.problem:  # else its disk failed, and it answers nothing
+            return f"{one.node} serves it, and has every acknowledged write"
+    return ""
+
+
+def _primaries(found: list[VolumeStatus]) -> list[VolumeStatus]:
+    return [one for one in found if one.heard and one.pulse.role == "primary"]
+
+
+def unknown(volume: str) -> NotThere:
+    """What there is to say of a name that is none."""
+    return NotThere(
+        f"there is no replicated volume {volume}",
+        place="cluster file",
+        cure='`[volumes.<name>]` with `driver = "replicated"` describes one',
+    )
+
+
+async def accept_loss_on(bus: Bus, cluster: ClusterFile, group: str, node: str | None) -> bool:
+    """Put it on record for every volume whose copy on `node` lacks something, and say what.
+
+    False if one was refused, as it is while the volume is served: what its primary acknowledges
+    from now on would be lost unstated. Returns when the leading decider knows.
+    Raises HoldfastError.
+    """
+    if node is None:
+        raise NotThere("no node is named", place="--accept-loss", cure="add `--on NODE`")
+    console = Console(highlight=False, soft_wrap=True, stderr=True)
+    for name in _volumes(cluster, group):
+        statuses = [one for one in (await read_status(bus)).volumes if one.pulse.volume == name]
+        mine = next((one for one in statuses if one.node == node), None)
+        if mine is not None and mine.pulse.standing == "in_sync":
+            continue
+        if reason := served(statuses):
+            console.print(f"[bold red]refused:[/] volume {name}: {escape(reason)}")
+            return False
+        stated = _stated(statuses, node)
+        console.print(f"[yellow]volume {name} on {node}:[/] {escape(stated)}")
+        request = AcceptLoss(volume=name, operator=getpass.getuser(), stated=stated)
+        answer = await ask_storage(bus, node, request)
+        if not answer.ok:
+            console.print(f"[bold red]refused:[/] {escape(answer.text)}")
+            return False
+        if not await _known(bus, name, node):
+            console.print("[bold red]the leader did not learn of it in time[/]; try again")
+            return False
+    return True
+
+
+def _volumes(cluster: ClusterFile, group: str) -> list[str]:
+    resources = cluster.groups[group].resources if group in cluster.groups else {}
+    return [
+        resource.volume
+        for resource in resources.values()
+        if isinstance(resource, VolumeResource) and resource.volume in copied(cluster)
+    ]
+
+
+def _stated(statuses: list[VolumeStatus], node: str) -> str:
+    """What the last primary said that the copy lacks."""
+    said = [
+        member
+        for status in sorted(statuses, key=lambda one: -one.pulse.epoch)
+        for member in status.pulse.members
+        if status.pulse.role == "primary" and member.node == node
+    ]
+    # DRBD counts what it could not send, but not what is on its way.
+    if not said or (said[0].connected and statuses[0].pulse.driver == "drbd"):
+        return "it is unknown how much it lacks"
+    seconds = max(said[0].lag_seconds if said[0].lag_bytes else 0.0, said[0].behind_seconds)
+    lag = f", the last {seconds:.1f} s" if seconds else ""
+    return f"when its primary was last heard, it lacked {size(_lacked(said[0]))}{lag}"
+
+
+def _lacked(member: MemberPulse) -> int:
+    return max(member.behind, member.lag_bytes)
+
+
+async def _known(bus: Bus, volume: str, node: str) -> bool:
+    def known(reply: StatusReply) -> bool:
+        return any(
+            (one.node, one.pulse.volume) == (node, volume)
+            and one.pulse.standing in ("accepted", "in_sync")  # promoted already
+            for one in reply.volumes
+        )
+
+    return await status_where(bus, known, KNOWN_WITHIN) is not None

@@ -1,0 +1,1 @@
+"""The commands of `cli.py`. Their parameters are the flags, and their docstrings the help."""

@@ -1,0 +1,199 @@
+"""`holdfast config plan`: the problems and effects of a new configuration. `apply` begins here."""
+
+import asyncio
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+import msgspec
+from rich.console import Console
+from rich.text import Text
+
+from holdfast.applied.signed import digest
+from holdfast.bus.bus import Bus
+from holdfast.config.capacity import refused
+from holdfast.config.live import fixed
+from holdfast.config.problem import Problem
+from holdfast.console.client import configurations
+from holdfast.console.client.arguments import Timeout
+from holdfast.console.client.connection import DEFAULT_CLUSTER, Target, Which
+from holdfast.console.client.decider_programs import predict
+from holdfast.console.client.leader import status_where
+from holdfast.console.config import copies, volumes
+from holdfast.console.config.plan import Difference, Plan, differences, plan
+from holdfast.console.config.validation import New, claim_problems, read_new
+from holdfast.console.deploy import networks, restarts
+from holdfast.console.deploy.running import AGAIN
+from holdfast.errors import HoldfastError
+from holdfast.structs import replace
+
+
+class Prepared(msgspec.Struct, frozen=True, kw_only=True):
+    """A new configuration, and what it would change."""
+
+    new: New
+    now: configurations.Revision
+    problems: list[Problem]
+    """Why it cannot be applied."""
+    plan: Plan
+    stale: copies.Stale | None = None
+    networks: bool = False
+    """The change is one of the networks, and is made over ssh."""
+    restarts: bool = False
+    """Services must be restarted."""
+
+    @property
+    def in_use(self) -> bool:
+        """Whether the new configuration is the applied one already."""
+        return self.new.text == self.now.text and self.now.number > 0
+
+
+async def prepare(
+    bus: Bus, where: Target, new: New, timeout: float, *, move: bool = False
+) -> Prepared:
+    """Ask the leader, the places and the deciders' cores. Raises HoldfastError."""
+    now = await configurations.fetch(bus)
+    old = now.cluster()
+    changed = differences(old, new.cluster)
+    stale = None
+    if changed and new.in_file:
+        stale = await copies.stale(bus, where.secrets, now, new.cluster)
+    if networks.due(where.secrets, old, new.cluster):
+        return replace(_of_networks(new, now, changed, move=move), stale=stale)
+    problems = [*fixed(old, new.cluster), *refused(new.cluster)]
+    problems += await asyncio.to_thread(claim_problems, new.cluster)
+    status = await status_where(bus, lambda _: True, timeout)
+    if status is None:
+        raise HoldfastError("no decider answers", place=old.cluster.name, cure=AGAIN)
+    problems += volumes.problems(old, new.cluster, status.volumes)
+    steps = restarts.Planned()
+    if not problems:
+        steps = await restarts.planned(bus, status, old, new.cluster, move=move)
+        problems = steps.problems
+    answer: dict[str, Any] | None = None
+    if not problems and changed:
+        answer = await predict(bus, where.cluster, new.text, timeout)
+        problems = [_running(group, owner) for group, owner in answer["removed"].items() if owner]
+    sentences = [*steps.sentences, *volumes.steps(old, new.cluster)]
+    wanted = plan(old, new.cluster, answer, sentences, moves=steps.moves, stopped=now.stopped)
+    return Prepared(
+        new=new,
+        now=now,
+        problems=problems,
+        plan=wanted,
+        stale=stale,
+        restarts=bool(steps.sentences),
+    )
+
+
+def _of_networks(
+    new: New, now: configurations.Revision, changed: list[Difference], *, move: bool
+) -> Prepared:
+    problems = [
+        Problem(
+            key=one.key,
+            problem="cannot be changed together with the networks",
+            cure="apply the networks and the addresses in them by themselves",
+        )
+        for one in changed
+        if not one.key.startswith("networks.") and one.key.split(".")[2:3] != ["addresses"]
+    ]
+    groups = "moves each host's groups away first" if move else "groups keep running"
+    steps = [
+        "renews the certificates of all places, for their new addresses",
+        f"restarts the bus and all services of {', '.join(new.cluster.places())} over ssh, one "
+        f"place at a time; {groups}",
+    ]
+    wanted = plan(now.cluster(), new.cluster, None, steps)
+    return Prepared(new=new, now=now, problems=problems, plan=wanted, networks=True)
+
+
+def _running(group: str, owner: str) -> Problem:
+    return Problem(
+        key=f"groups.{group}",
+        problem=f"{owner} may still run it, and it would be left unmanaged",
+        cure=f"`holdfast stop {group}` first",
+    )
+
+
+def as_json(prepared: Prepared) -> str:
+    """For programs."""
+    told = {
+        "in_use": {"number": prepared.now.number, "digest": prepared.now.digest},
+        "digest": digest(prepared.new.text),
+        "problems": prepared.problems,
+        "differences": prepared.plan.differences,
+        "effects": prepared.plan.effects,
+        "later": prepared.plan.later,
+        "stale": prepared.stale,
+    }
+    return msgspec.json.encode(told).decode()
+
+
+def show(prepared: Prepared, console: Console, restart: Sequence[str] = ()) -> None:
+    """For people. `restart`: the groups that the operator wants restarted."""
+    now, wanted = prepared.now, prepared.plan
+    console.print(f"in use: {now.name} ({now.digest[:12]})")
+    for one in wanted.differences:
+        console.print(_difference(one))
+    for problem in prepared.problems:
+        console.print(Text(f"! {problem.key}: {problem.problem}; {problem.cure}", "red"))
+    if not wanted.differences:
+        same = prepared.new.text == now.text
+        console.print("nothing differs" if same else "only comments and formatting differ")
+    for effect in [*wanted.effects, *(f"stops {name}, and starts it again" for name in restart)]:
+        console.print(Text(f"- {effect}", "bold"))
+    for note in prepared.new.notes:
+        console.print(Text(f"! {note}", "yellow"))
+    if stale := prepared.stale:
+        said = (
+            f"! this file looks stale: it is based on configuration {stale.base}, and undoes later "
+            f"changes of {', '.join(stale.keys)}. `holdfast config show` prints the present one"
+        )
+        console.print(Text(said, "yellow"))
+    if options := " ".join(f"--restart {name}" for name in wanted.later if name not in restart):
+        console.print(Text(f"to change them now: {options}", "dim"))
+
+
+def _difference(one: Difference) -> Text:
+    return Text.assemble("  ", one.key, (f": {one.old} → {one.new}", "dim"))
+
+
+async def plan_(
+    file: Path,
+    /,
+    *,
+    json: bool = False,
+    move: bool = False,
+    timeout: Timeout = 120.0,
+    which: Which = DEFAULT_CLUSTER,
+) -> int:
+    """Say what a cluster file would change in the running cluster, and what would happen then.
+
+    It simulates the deciders from their current state, and changes nothing.
+    Exit code 0: it can be applied, or is in use; 1: it cannot.
+
+    Parameters
+    ----------
+    file
+        The new cluster file.
+    json
+        Print the plan as JSON.
+    move
+        The plan of `config apply --move`.
+    timeout
+        How long the prediction may take: seconds, or a duration such as 2m.
+    """
+    where = which.find()
+    new = read_new(file)
+    bus = await where.connect()
+    try:
+        prepared = await prepare(bus, where, new, timeout, move=move)
+    finally:
+        await bus.close()
+    console = Console(highlight=False, soft_wrap=True)
+    if json:
+        console.out(as_json(prepared))
+    else:
+        show(prepared, console)
+    return 1 if prepared.problems else 0

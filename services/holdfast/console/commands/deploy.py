@@ -1,0 +1,166 @@
+"""`holdfast deploy` and `upgrade` install all places over ssh; `holdfast join` this machine."""
+
+import sys
+from pathlib import Path
+
+from rich.console import Console
+
+from holdfast.applied.local_settings import overridden
+from holdfast.config import ClusterFile
+from holdfast.config.live import LIVE, fixed
+from holdfast.config.problem import ConfigError
+from holdfast.console.client import configurations
+from holdfast.console.config import copies
+from holdfast.console.deploy import installer, machine
+from holdfast.console.deploy.bundle import parsed, read, read_package
+from holdfast.console.deploy.machine import CLUSTER, as_bytes
+from holdfast.console.deploy.restarts import planned, restart_all
+from holdfast.console.deploy.rollout import USUAL, Options, Rollout, begin
+from holdfast.console.deploy.running import report
+from holdfast.errors import HoldfastError
+
+
+async def deploy(package: Path | None = None, /, *, options: Options = USUAL) -> int:
+    """Install and start every place over ssh, and wait until the cluster is healthy.
+
+    In a running cluster it sets up places that are blank or have a new Python, and brings renewed
+    certificates to the others. Changed settings in the folder's cluster file are applied.
+    It can be run again at any time.
+
+    Parameters
+    ----------
+    package
+        For places without a working Holdfast: its wheel, or a folder with all wheels.
+    """
+    software = read_package(package) if package else None
+    async with begin(options, "deploy") as rollout:
+        await rollout.survey()
+        voters = parsed(rollout.text).cluster.voters
+        if sum(one.runs for one in rollout.places if one.name in voters) * 2 > len(voters):
+            rollout.text, changed = await _wanted(rollout, options)
+            await rollout.prepare(software)
+            await rollout.permit()
+            await rollout.change()
+            if changed:
+                await _apply(rollout, options)
+        else:
+            _require_one_file(rollout)
+            await rollout.prepare(software)
+            await rollout.start(rollout.places)
+        await rollout.finish()
+    return 0
+
+
+async def upgrade(package: Path, /, *, options: Options = USUAL) -> int:
+    """Bring every place to another version, newer or older, one place at a time.
+
+    Groups keep running. It stops at the first problem, with exit code 2. Run it again to resume, or
+    with the earlier package to go back.
+
+    Parameters
+    ----------
+    package
+        Holdfast's wheel, or a folder with all wheels.
+    """
+    software = read_package(package)
+    async with begin(options, "upgrade") as rollout:
+        rollout.need_systemd()
+        rollout.text = await rollout.in_use()
+        await rollout.survey()
+        _require_one_file(rollout)
+        rollout.need_all()
+        await rollout.prepare(software, upgrade=True)
+        await rollout.permit()
+        await rollout.change()
+        await rollout.finish(record=False)
+    return 0
+
+
+async def _wanted(rollout: Rollout, options: Options) -> tuple[str, bool]:
+    """The file for the places, and whether it changes settings.
+
+    The folder's file may be older than the cluster's, so it never changes groups.
+    """
+    in_use, file = await rollout.in_use(), str(rollout.home.path / CLUSTER)
+    old, new = parsed(in_use), parsed(rollout.text)
+    if problems := fixed(old, new):
+        raise ConfigError(file, problems)
+    cluster = await rollout.cluster()
+    base = await _older_base(rollout, in_use)
+    if not overridden(old, new, base):
+        if old != new:
+            report(
+                f"the configuration in use stays; the file that differs is kept as {file}.before"
+            )
+        return in_use, False
+    if base or any(getattr(old, key) != getattr(new, key) for key in (*LIVE, "volumes")):
+        raise HoldfastError(
+            "is stale, or its groups, volumes, notifications or monitor are not those in use",
+            place=file,
+            cure="begin with the file of `holdfast config show`, and use `holdfast config apply`",
+        )
+    steps = await planned(cluster.bus, await cluster.status(), old, new, move=options.move)
+    if steps.problems:
+        raise ConfigError(file, steps.problems)
+    return rollout.text, True
+
+
+async def _older_base(rollout: Rollout, in_use: str) -> ClusterFile | None:
+    """The configuration from which the folder's file was made, if that is not the one in use."""
+    folder, new = rollout.home.path, parsed(rollout.text)
+    if copies.is_base(folder, as_bytes(rollout.text)):
+        return new
+    if copies.is_base(folder, as_bytes(in_use)) or not rollout.tells:
+        return None
+    bus = (await rollout.cluster()).bus
+    earlier = await copies.earlier(bus, await configurations.fetch(bus))
+    found = copies.undone(parsed(in_use), earlier, new)
+    return earlier[found[0]] if found else None
+
+
+async def _apply(rollout: Rollout, options: Options) -> None:
+    cluster = await rollout.cluster()
+    await cluster.record(rollout.text, edited=True)
+    number = (await cluster.status()).configuration
+    await restart_all(cluster, parsed(rollout.text), number, move=options.move)
+
+
+def _require_one_file(rollout: Rollout) -> None:
+    for place in rollout.places:
+        if place.found["text"]:
+            for problem in fixed(parsed(place.found["text"]), parsed(rollout.text)):
+                raise HoldfastError(
+                    f"its cluster file differs in {problem.key}",
+                    place=place.name,
+                    cure=f"finish the command that was changing it, or {problem.cure}",
+                )
+
+
+def join(bundle: Path, /) -> int:
+    """Install a place's bundle on this machine and start its services, also at every boot.
+
+    It needs root, and restarts no running service. Under systemd the services run from the Python
+    environment of this command.
+
+    Parameters
+    ----------
+    bundle
+        PLACE.tar.gz from the folder of `holdfast init`.
+    """
+    files = read(bundle)
+    try:
+        with machine.session():
+            found = installer.inspect_machine(files)
+            services = installer.check(files, sys.prefix)
+            other_file = found["text"] not in ("", files[machine.CLUSTER])
+            if other_file or set(services) & set(found["running"]):
+                raise machine.Failed(
+                    "this place is installed already, with another cluster file or version",
+                    "`holdfast deploy` and `holdfast upgrade` change a cluster safely",
+                )
+            installer.start(files, sys.prefix, services)
+    except machine.Failed as error:
+        problem, cure = error.args
+        raise HoldfastError(problem, place=str(bundle), cure=cure) from error
+    Console().print("This place runs. Delete the bundle here: it holds keys.")
+    return 0

@@ -1,0 +1,112 @@
+"""`holdfast events`: past and live events."""
+
+import sys
+from datetime import UTC, datetime, timedelta
+from typing import Annotated
+
+from cyclopts import Parameter
+from rich.console import Console
+from rich.text import Text
+
+from holdfast.console.client import arguments
+from holdfast.console.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.console.history.feed import Live, replay
+from holdfast.events import Envelope, MalformedEvent, decode_envelope
+from holdfast.events.audit import group_of
+from holdfast.events.sentences import describe
+from holdfast.parsing.times import shown
+
+DEFAULT_SINCE = timedelta(minutes=15)
+
+
+async def events(
+    *,
+    follow: Annotated[bool, Parameter(name=["--follow", "-f"])] = False,
+    json: bool = False,
+    since: str | None = None,
+    group: str = "",
+    which: Which = DEFAULT_CLUSTER,
+) -> int:
+    """Show events: those of the last 15 minutes, or of `--since`; with `--follow`, new ones.
+
+    Parameters
+    ----------
+    follow
+        Follow new events until Ctrl-C. Past ones are shown only with `--since`.
+    json
+        One CloudEvent per line, as published.
+    since
+        When to begin: 10m or "2 hours ago", yesterday, "monday 14:30", a time as printed here or
+        like 2026-01-31T12:00:00Z, or `all`. Without a zone it is local time.
+    group
+        Only events about this group.
+    """
+    now = datetime.now(UTC)
+    start = arguments.parse_since(since, now) if since else now - DEFAULT_SINCE
+    if start is not None and start > now and not follow:
+        sys.stderr.write(
+            f"--since {since}: that time is in the future, so there is nothing to show\n"
+        )
+    printer = _Printer(json=json, group=group)
+    bus = await which.connect()
+    try:
+        live = Live(bus)
+        if follow:
+            await live.open()
+        if since or not follow:
+            async for raw in replay(bus, start):
+                printer.show(raw)
+        if follow:
+            async for raw in live.events():
+                printer.show(raw)
+    finally:
+        await bus.close()
+    if group and not printer.found:
+        sys.stderr.write(f"--group {group}: it has no events in this period\n")
+    return 0
+
+
+class _Printer:
+    """Prints each event once: at the seam of past and present an event comes from both sides."""
+
+    def __init__(self, *, json: bool, group: str = "") -> None:
+        self._json, self._group = json, group
+        self.found = False
+        self._shown: dict[str, None] = {}
+        self._console = Console(highlight=False, soft_wrap=True)
+
+    def show(self, raw: bytes) -> None:
+        try:
+            envelope = decode_envelope(raw, place="event")
+        except MalformedEvent as error:
+            self._console.print(Text(f"unreadable event: {error.problem}", style="red"))
+            return
+        if envelope.id in self._shown or not self._wanted(envelope):
+            return
+        self.found = True
+        self._shown[envelope.id] = None
+        if len(self._shown) > 50_000:
+            del self._shown[next(iter(self._shown))]
+        self._print(raw, envelope)
+
+    def _wanted(self, envelope: Envelope) -> bool:
+        # Earlier versions tell the group by the subject alone.
+        return not self._group or self._group == (envelope.group or group_of(envelope, None))
+
+    def _print(self, raw: bytes, envelope: Envelope) -> None:
+        if self._json:
+            self._console.out(raw.decode())
+            return
+        name = envelope.type.split(".")[1]
+        line = Text(f"{_time(envelope)} ", style="dim")
+        line.append(f"{envelope.source.split('/', 2)[-1]:32} ", style="cyan")
+        line.append(f"{name:20} ", style="bold")
+        line.append(describe(envelope), style="default")
+        self._console.print(line)
+
+
+def _time(envelope: Envelope) -> str:
+    try:
+        return shown(datetime.fromisoformat(envelope.time), datetime.now(UTC))
+    except (ValueError, OverflowError):
+        return "at no time"

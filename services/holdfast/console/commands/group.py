@@ -1,0 +1,185 @@
+"""`holdfast switchover`, `stop`, `start`: move, stop or start a group, and wait for the result."""
+
+import getpass
+from datetime import UTC, datetime
+from typing import Literal
+
+import msgspec
+from rich.console import Console
+from rich.markup import escape
+
+from holdfast.bus.bus import Bus
+from holdfast.config import ClusterFile
+from holdfast.console.client import groups
+from holdfast.console.client.arguments import Reason, Timeout
+from holdfast.console.client.configurations import newest
+from holdfast.console.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.console.client.groups import UNDER_WAY_WITHIN, Outcome, request_and_wait
+from holdfast.console.client.leader import status_where
+from holdfast.console.client.volumes import accept_loss_on
+from holdfast.errors import HoldfastError
+from holdfast.wire import GroupRequest, ScheduleRequest
+
+
+async def switchover(
+    group: str,
+    /,
+    *,
+    to: str | None = None,
+    at: str | None = None,
+    cancel: bool = False,
+    reason: Reason = "",
+    timeout: Timeout = 120.0,
+    json: bool = False,
+    which: Which = DEFAULT_CLUSTER,
+) -> int:
+    """Stop a group cleanly and start it on another node. If that fails, it moves back.
+
+    Before anything is stopped, both nodes are asked whether it can succeed.
+
+    Exit code 0: it runs on the new node; 1: refused, rolled back, not finished in time, or a host
+    was switched off because it did not stop there. With --at or --cancel, 0 means that the request
+    is stored.
+
+    Parameters
+    ----------
+    group
+        The group to move.
+    to
+        The node to move it to: default the best other one.
+    at
+        Schedule it for this local time: 02:00, "sunday 02:00", "in 2h".
+    cancel
+        Cancel the switchover that --at has scheduled.
+    reason
+        Why, for the record: `status`, `why` and `events --group` show it.
+    timeout
+        How long to wait for the result: seconds, or a duration such as 2m.
+    json
+        Print the outcome as JSON: done, incident, phase, owner and reason.
+    """
+    if at is None and not cancel:
+        request = _request("switchover", group, to, reason)
+        return await _carry_out(await which.connect(), request, timeout, json=json)
+    if cancel and (at is not None or to is not None):
+        cure = "give it alone; a new --at replaces the earlier one by itself"
+        raise HoldfastError("it takes no time and no node", place="--cancel", cure=cure)
+    due = None if at is None else groups.due_time(at, datetime.now(UTC))
+    later = ScheduleRequest(
+        group=group, at=due, target=to, operator=getpass.getuser(), reason=reason
+    )
+    return await _schedule(await which.connect(), later, timeout, json=json)
+
+
+async def _schedule(bus: Bus, request: ScheduleRequest, timeout: float, *, json: bool) -> int:
+    try:
+        incident, said = await groups.store_schedule(bus, request, timeout)
+    finally:
+        await bus.close()
+    outcome = Outcome(done=incident is not None, incident=incident, reason=said)
+    Console(highlight=False).out(msgspec.json.encode(outcome).decode() if json else said)
+    return 0 if outcome.done else 1
+
+
+async def stop(
+    group: str,
+    /,
+    *,
+    reason: Reason = "",
+    timeout: Timeout = 120.0,
+    json: bool = False,
+    which: Which = DEFAULT_CLUSTER,
+) -> int:
+    """Stop a group and keep it stopped, whatever happens, until `holdfast start`.
+
+    A group that is held stays down from then on. A stop that has failed is tried once more.
+
+    Exit code 0: it is stopped; 1: refused, failed or not finished in time, so it may still be
+    running.
+
+    Parameters
+    ----------
+    group
+        The group to stop.
+    reason
+        Why, for the record: `status`, `why` and `events --group` show it.
+    timeout
+        How long to wait for the result: seconds, or a duration such as 2m.
+    json
+        Print the outcome as JSON: done, incident, phase, owner and reason.
+    """
+    request = _request("stop", group, None, reason)
+    return await _carry_out(await which.connect(), request, timeout, json=json)
+
+
+async def start(
+    group: str,
+    /,
+    *,
+    on: str | None = None,
+    accept_loss: bool = False,
+    reason: Reason = "",
+    timeout: Timeout = 120.0,
+    json: bool = False,
+    which: Which = DEFAULT_CLUSTER,
+) -> int:
+    """Start a group that is held, has failed, or was stopped by an operator.
+
+    Exit code 0: it runs; 1: refused or not finished in time.
+
+    Parameters
+    ----------
+    group
+        The group to start.
+    on
+        The node to start it on: default the best one.
+    accept_loss
+        With `--on`: start it even if that node's copies lack acknowledged writes. The loss is shown
+        and recorded.
+    reason
+        Why, for the record: `status`, `why` and `events --group` show it.
+    timeout
+        How long to wait for the result: seconds, or a duration such as 2m.
+    json
+        Print the outcome as JSON: done, incident, phase, owner and reason.
+    """
+    request = _request("start", group, on, reason)
+    bus = await which.connect()
+    if accept_loss and not await accept_loss_on(bus, await _cluster(bus, which), group, on):
+        await bus.close()
+        return 1
+    return await _carry_out(bus, request, timeout, json=json, itself=accept_loss)
+
+
+async def _cluster(bus: Bus, which: Which) -> ClusterFile:
+    """The cluster file in use, which may have groups that the one here lacks."""
+    status = await status_where(bus, lambda _: True, UNDER_WAY_WITHIN)
+    return await newest(bus, which.find().cluster, status.configuration if status else 0)
+
+
+def _request(
+    action: Literal["switchover", "stop", "start"], group: str, target: str | None, reason: str
+) -> GroupRequest:
+    who = getpass.getuser()
+    return GroupRequest(action=action, group=group, target=target, operator=who, reason=reason)
+
+
+async def _carry_out(
+    bus: Bus, request: GroupRequest, timeout: float, *, json: bool, itself: bool = False
+) -> int:
+    """Ask, and follow the group until it is where the request wants it, or settles elsewhere."""
+    try:
+        outcome = await request_and_wait(bus, request, timeout, quiet=json, itself=itself)
+    finally:
+        await bus.close()
+    console = Console(highlight=False)
+    if json:
+        console.out(msgspec.json.encode(outcome).decode())
+    elif not outcome.phase:
+        console.print(f"[bold red]{escape(outcome.reason)}[/]")
+    else:
+        where = f"on {outcome.owner}" if outcome.owner else ""
+        colour = "green" if outcome.done else "bold red"
+        said = f"[{colour}]{request.group} is {outcome.phase} {where}[/]"
+        console.print(f"{said} {escape(outcome.reason)}")
+    return 0 if outcome.done else 1

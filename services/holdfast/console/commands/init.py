@@ -1,0 +1,165 @@
+"""`holdfast init`, `holdfast bus-config`: what a cluster of several machines needs beforehand."""
+
+import os
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Annotated
+
+from cyclopts import Parameter
+from rich.console import Console
+from rich.text import Text
+
+from holdfast.bus.certificates import CURE, ending
+from holdfast.config.load import in_order, load, read
+from holdfast.config.problem import ConfigError
+from holdfast.confirmation import OPERATOR
+from holdfast.console.config import validation
+from holdfast.console.deploy.flags import AS_BEFORE, NO_LAYOUT, Deployment, Layout
+from holdfast.console.provision import credentials
+from holdfast.console.provision.bus_access import admit, closed_to, group_of, known_group
+from holdfast.console.provision.bus_config import ROUTES_FILE, render, render_routes
+from holdfast.console.provision.files import folder, write
+from holdfast.console.provision.permissions import PEOPLE
+from holdfast.errors import HoldfastError
+
+
+def init(
+    *,
+    layout: Layout = NO_LAYOUT,
+    deployment: Deployment = AS_BEFORE,
+    config: Annotated[Path | None, Parameter(name=["--config", "-c"])] = None,
+    out: Path | None = None,
+    bundles: bool = False,
+    tls: bool = False,
+    renew: bool = False,
+    san: list[str] | None = None,
+) -> int:
+    """Make a cluster's folder: its file, keys, certificates and a bundle for each place.
+
+    It replaces no key. With `--config` it makes keys only, unless `--bundles` is given.
+
+    Parameters
+    ----------
+    config
+        A cluster file of your own, instead of `--node` and the like.
+    out
+        The folder: default $HOLDFAST_HOME.
+    bundles
+        With `--config`: make certificates and bundles too.
+    tls
+        Make a certificate authority (its key stays in `ca`) and certificates too.
+    renew
+        Renew all certificates, with the same authority, keys and names.
+    san
+        An extra name in a place's certificate, as place=name; may be repeated.
+    """
+    if out is None and not os.environ.get("HOLDFAST_HOME"):
+        cure = "give it, or set HOLDFAST_HOME, to a folder that you keep safe"
+        raise HoldfastError("no folder for the keys", place="--out", cure=cure)
+    out = out or Path(os.environ["HOLDFAST_HOME"])
+    console = Console(highlight=False, soft_wrap=True)
+    if config is None or bundles or (layout, deployment) != (NO_LAYOUT, AS_BEFORE):
+        # Not at the top: `bus-config` runs at every start of a place in containers.
+        from holdfast.console.deploy.home import create_home
+
+        places = create_home(out, config, layout, deployment, renew=renew, names=_names(san or []))
+        for place in places:
+            console.print(Text(f"made {out / place}.tar.gz"))
+            warn_of_ends(out / place)
+        console.print("Next: `holdfast deploy`, or `holdfast join BUNDLE` on each place")
+        return 0
+    cluster = load(config, new=True)
+    if not (out / OPERATOR).exists():  # Compose runs this again at every start
+        validation.refuse_claims(cluster, str(config))
+    made = credentials.initialise(cluster, out, tls=tls, renew=renew, names=_names(san or []))
+    for path in made:
+        console.print(Text(f"made {path}"))
+    if renew:
+        console.print(
+            Text(
+                f"{len(made)} made under {out}. Copy each folder to its place, and run there: "
+                "systemctl reload holdfast-bus. Services load them when they next connect"
+            )
+        )
+        return 0
+    console.print(Text(f"{len(made)} made under {out}; what was there is unchanged"))
+    for name in (*cluster.places(), *PEOPLE, "ca"):
+        warn_of_ends(out / name)
+    return 0
+
+
+def bus_config(
+    *,
+    config: Annotated[Path, Parameter(name=["--config", "-c"])],
+    place: str,
+    secrets: Path,
+    store: Path,
+    out: Path,
+    user: str | None = None,
+) -> int:
+    """Write the nats-server configuration of one place: nats.conf and routes.conf.
+
+    Only you may read them, and the group of `--out` if that folder has mode 0750.
+
+    Parameters
+    ----------
+    config
+        The cluster file.
+    place
+        The place.
+    secrets
+        The place's own folder from `holdfast init`, by the path that nats-server will see.
+    store
+        Where its nats-server keeps JetStream's data.
+    out
+        Folder to write to.
+    user
+        The user that nats-server runs as, if it is not you. It gets to read these files, and its
+        certificate and key. It is needed only once for a folder.
+    """
+    cluster, file = read(config, new=True)
+    if place not in cluster.places():
+        known = ", ".join(cluster.places())
+        raise HoldfastError("there is no such place", place=place, cure=f"one of: {known}")
+    found = validation.own_names(cluster, validation.resolve(validation.names_of(cluster)))
+    mine = (f"nodes.{place}.", f"witnesses.{place}.")
+    if local := [one for one in found if one.key.startswith(mine)]:
+        raise ConfigError(str(config), in_order(file, local))
+    keys = credentials.read_register(secrets)
+    tls = credentials.server_tls(secrets)
+    token = credentials.read_route_token(secrets)
+    text = render(cluster, place, keys, store=str(store), tls=tls)
+    folder(out)
+    group = known_group(out) if user is None else group_of(user)
+    write(out / ROUTES_FILE, render_routes(cluster, place, token, tls=tls), group=group)
+    write(out / "nats.conf", text, group=group)
+    if group is not None and user is not None:
+        proofs = [Path(one) for one in (tls.ca, tls.certificate, tls.key)] if tls else []
+        admit(group, read=[out, *proofs], enter=[secrets] if tls else [])
+        for closed in sorted({*closed_to(user, out), *(closed_to(user, secrets) if tls else ())}):
+            text = f"! {user} cannot enter {closed}: move the files to a folder that it can enter"
+            Console(highlight=False, soft_wrap=True).print(Text(text, style="yellow"))
+    warn_of_ends(secrets)
+    return 0
+
+
+def warn_of_ends(folder: Path) -> None:
+    """Say on standard error which certificates in a folder end soon, or have ended."""
+    now = datetime.now(UTC)
+    ends = ending(folder, now)
+    console = Console(stderr=True, highlight=False, soft_wrap=True)
+    for one in ends:
+        console.print(Text(f"warning: {one.words(now)}", "yellow"))
+    if ends:
+        console.print(Text(f"cure: {CURE}"))
+
+
+def _names(san: list[str]) -> dict[str, list[str]]:
+    names: dict[str, list[str]] = {}
+    for one in san:
+        place, equals, name = one.partition("=")
+        if not equals or not name:
+            cure = "write it as --san alpha=alpha.example.org"
+            raise HoldfastError("not place=name", place=f"--san {one}", cure=cure)
+        names.setdefault(place, []).append(name)
+    return names

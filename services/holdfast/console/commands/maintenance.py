@@ -1,0 +1,209 @@
+"""`holdfast maintenance`, `group clear`, `node clear`: set, list and end overrides."""
+
+import getpass
+from typing import Annotated
+
+import msgspec
+from cyclopts import Parameter
+from rich.console import Console
+from rich.markup import escape
+from rich.table import Table
+
+from holdfast.console.client.arguments import duration
+from holdfast.console.client.connection import DEFAULT_CLUSTER, Target, Unreachable, Which
+from holdfast.console.client.leader import STORED_WITHIN, status_where, store_override
+from holdfast.errors import HoldfastError
+from holdfast.events.policies import Scope
+from holdfast.wire import ClearRequest, MaintenanceRequest, MarkStatus
+
+LONGEST = 31 * 86_400
+For = Annotated[str, Parameter(name="--for")]
+
+
+async def on(
+    *,
+    lasts: For,
+    reason: str,
+    node: str | None = None,
+    group: str | None = None,
+    network: bool = False,
+    json: bool = False,
+    which: Which = DEFAULT_CLUSTER,
+) -> int:
+    """Begin, or change, a maintenance of the cluster, or of one node or group. It always expires.
+
+    Exit code 0: it is in force; 1: refused, or not stored in time; 2: no decider answers.
+
+    Parameters
+    ----------
+    lasts
+        How long: 90s, 30m, 2h, 1d or "1 h 30 min", at most 31 days.
+    reason
+        Why; shown by `holdfast status` and on the record.
+    node
+        The node; without --node and --group it is the whole cluster.
+    group
+        The group.
+    network
+        Work on the network: groups keep running without it for that time, at most 4 hours.
+        Meanwhile a group starts elsewhere only when its node is proven to be off.
+    json
+        Print the outcome as JSON.
+    """
+    if network and (node is not None or group is not None):
+        raise HoldfastError(
+            "network maintenance applies to the whole cluster",
+            place="--network",
+            cure="leave --node and --group out",
+        )
+    seconds = duration(lasts, "--for", LONGEST)
+    if not 0 < len(reason) <= 1000:
+        raise HoldfastError(
+            f"{len(reason)} characters", place="--reason", cure="say it in 1 to 1000 characters"
+        )
+    where = which.find()
+    scope, name = _about(where, node, group)
+    request = MaintenanceRequest(
+        action="on",
+        scope=scope,
+        name=name,
+        seconds=seconds,
+        reason=reason,
+        operator=getpass.getuser(),
+        network=network,
+    )
+    return await _carry_out(where, request, json=json)
+
+
+async def off(
+    *,
+    node: str | None = None,
+    group: str | None = None,
+    network: bool = False,
+    json: bool = False,
+    which: Which = DEFAULT_CLUSTER,
+) -> int:
+    """End maintenance. The decider acts on the current state at once.
+
+    Exit code 0: it is over; 1: refused, or not stored in time; 2: no decider answers.
+
+    Parameters
+    ----------
+    node
+        The node; without --node and --group it is the whole cluster.
+    group
+        The group.
+    network
+        End work on the network. The same as giving neither --node nor --group.
+    json
+        Print the outcome as JSON.
+    """
+    where = which.find()
+    scope, name = _about(where, None if network else node, None if network else group)
+    request = MaintenanceRequest(action="off", scope=scope, name=name, operator=getpass.getuser())
+    return await _carry_out(where, request, json=json)
+
+
+async def list_(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
+    """Show what is in maintenance or in quarantine. Exit code 0, or 2: no decider answers.
+
+    Parameters
+    ----------
+    json
+        Print a list of {kind, scope, name, reason, operator, incident, left}; `left` in seconds.
+    """
+    bus = await which.connect()
+    try:
+        reply = await status_where(bus, lambda _: True, STORED_WITHIN)
+    finally:
+        await bus.close()
+    if reply is None:
+        raise _nobody()
+    console = Console(highlight=False)
+    if json:
+        console.out(msgspec.json.encode(reply.marks).decode())
+    else:
+        console.print(marks(reply.marks) if reply.marks else "nothing is in maintenance")
+    return 0
+
+
+async def clear_group(group: str, /, *, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
+    """Forget a group's failures. Its quarantine ends, and it may run on any of its nodes again.
+
+    Exit code 0: done; 1: refused, or not stored in time; 2: no decider answers.
+
+    Parameters
+    ----------
+    group
+        The group.
+    json
+        Print the outcome as JSON.
+    """
+    request = ClearRequest(scope="group", name=group, operator=getpass.getuser())
+    return await _carry_out(which.find(), request, json=json)
+
+
+async def clear_node(node: str, /, *, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
+    """Forget a node's failures, and end its quarantine.
+
+    Exit code 0: done; 1: refused, or not stored in time; 2: no decider answers.
+
+    Parameters
+    ----------
+    node
+        The node.
+    json
+        Print the outcome as JSON.
+    """
+    request = ClearRequest(scope="node", name=node, operator=getpass.getuser())
+    return await _carry_out(which.find(), request, json=json)
+
+
+def marks(found: list[MarkStatus]) -> Table:
+    """Maintenance and quarantine as a table."""
+    table = Table("what", "state", "ends", "by", "reason")
+    for mark in found:
+        table.add_row(
+            f"{mark.scope} {escape(mark.name)}",
+            "[yellow]work on the network[/]" if mark.network else f"[yellow]{mark.kind}[/]",
+            "when cleared" if mark.left is None else f"in {mark.left / 60:.0f} min",
+            escape(mark.operator or "the decider"),
+            escape(mark.reason),
+        )
+    return table
+
+
+def _about(where: Target, node: str | None, group: str | None) -> tuple[Scope, str]:
+    if node is not None and group is not None:
+        raise HoldfastError(
+            "both a node and a group", place="--node, --group", cure="give one of them, or none"
+        )
+    if node is not None:
+        return Scope.NODE, node
+    return (Scope.GROUP, group) if group else (Scope.CLUSTER, where.cluster.cluster.name)
+
+
+async def _carry_out(
+    where: Target, request: MaintenanceRequest | ClearRequest, *, json: bool
+) -> int:
+    bus = await where.connect()
+    try:
+        outcome = await store_override(bus, request)
+    finally:
+        await bus.close()
+    console = Console(highlight=False)
+    if json:
+        console.out(msgspec.json.encode(outcome).decode())
+    elif outcome["done"]:
+        console.print(f"[green]done[/] [dim]incident {outcome['incident']}[/]")
+    else:
+        console.print(f"[bold red]not done:[/] {escape(outcome['reason'])}")
+    return 0 if outcome["done"] else 1
+
+
+def _nobody() -> Unreachable:
+    return Unreachable(
+        "no decider answered",
+        place="ha.admin.decider",
+        cure="check `holdfast status` for a leader",
+    )

@@ -1,0 +1,188 @@
+"""`holdfast protect`: finds the named service, shows its group, and takes it over."""
+
+import asyncio
+import sys
+from pathlib import Path
+from typing import Annotated, Literal
+
+from cyclopts import Parameter
+from rich.console import Console
+
+from holdfast.bus.bus import Bus
+from holdfast.config.model import Group
+from holdfast.console.client import configurations
+from holdfast.console.client.arguments import Reason, Timeout
+from holdfast.console.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.console.commands.config_apply import confirmed
+from holdfast.console.protect import preflight
+from holdfast.console.protect.draft import Draft, Found, as_name
+from holdfast.console.protect.proposal import Proposed, Wishes, propose, survey
+from holdfast.console.protect.takeover import Takeover
+from holdfast.errors import HoldfastError
+from holdfast.kinds.address.section import AddressResource
+from holdfast.kinds.adoptable import unmanaged
+from holdfast.kinds.base import ActionFailed, Unable
+
+Sort = Literal["unit", "container", "compose"]
+
+
+async def find(name: str, sort: Sort | None, engine: str | None) -> Found:
+    """The one unit, container or Compose project of that name. Raises HoldfastError."""
+    try:
+        from holdfast.console.protect.containers import find_container, find_project
+        from holdfast.console.protect.units import find_unit
+    except ImportError as error:
+        cure = "pip install 'holdfast[host]'"
+        raise HoldfastError("it is not installed", place=str(error.name), cure=cure) from error
+    finders = {
+        "unit": lambda: find_unit(name, engine),
+        "container": lambda: find_container(name, engine),
+        "compose": lambda: find_project(name, engine),
+    }
+    sort = sort or ("unit" if name.endswith(".service") else None)
+    found, unknown = list[Found](), set[str]()
+    for each in [sort] if sort else finders:
+        try:
+            if name and (one := await finders[each]()):
+                found.append(one)
+        except Unable:
+            pass  # no engine is installed
+        except ActionFailed as error:
+            unknown.add(str(error))
+    if len(found) > 1:
+        problem = f"it could mean {' or '.join(one.title for one in found)}"
+        raise HoldfastError(problem, place=name, cure="add --kind unit, container or compose")
+    if not found:
+        raise HoldfastError(
+            "; ".join(["nothing of that name is found running on this host", *sorted(unknown)]),
+            place=name,
+            cure="run this as root on the node where it runs, with the name that `systemctl`, "
+            "`docker ps` or `docker compose ls` shows",
+        )
+    return found[0]
+
+
+async def protect(
+    service: str,
+    /,
+    *,
+    address: str | None = None,
+    group: str | None = None,
+    nodes: str = "",
+    kind: Sort | None = None,
+    engine: Path | None = None,
+    local_data: bool = False,
+    dry_run: bool = False,
+    yes: Annotated[bool, Parameter(name=["--yes", "-y"])] = False,
+    reason: Reason = "",
+    timeout: Timeout = 30.0,
+    which: Which = DEFAULT_CLUSTER,
+) -> int:
+    """Take over a service that runs on this host, without restarting it.
+
+    It finds the service's ports and data, checks the other nodes, and asks you to confirm the new
+    group.
+    Exit code 0: it is protected; 1: refused; 2: an error. The service keeps running in every case.
+
+    Parameters
+    ----------
+    service
+        A systemd service, a container, or a Compose project by its name, folder or file.
+    address
+        A free address that moves with it, such as 10.0.0.10/24.
+    group
+        The name of the group: default that of the service.
+    nodes
+        The nodes that may run it, with commas: default all. This one comes first.
+    kind
+        The kind of service, if the name matches several.
+    engine
+        The socket of the container engine: default docker's, else podman's.
+    local_data
+        Accept that data on a local disk does not move: each node has its own.
+    dry_run
+        Show the group, and change nothing.
+    yes
+        Do not ask.
+    reason
+        Why, for the record and for `config history`.
+    timeout
+        How long to wait for each step: seconds, or a duration such as 2m.
+    """
+    wishes = _wishes(group, nodes, address, local_data=local_data)
+    if not (yes or dry_run or sys.stdin.isatty()):
+        cure = "look at --dry-run, then give --yes"
+        raise HoldfastError("it is not a terminal", place="standard input", cure=cure)
+    console = Console(highlight=False, markup=False, emoji=False, soft_wrap=True)
+    where = which.find()
+    found = await find(service, kind, str(Path.cwd() / engine) if engine else None)
+    bus = await where.connect()
+    try:
+        now = await configurations.fetch(bus)
+        cluster = now.cluster()
+        if (has := preflight.group_with(cluster, found.service)) and _whole(cluster.groups[has]):
+            console.print(f"{found.title} is in the group {has} already: nothing is changed")
+            return 0
+        proposed = await propose(bus, now, found, wishes)
+        _show(console, proposed)
+        if proposed.problems or dry_run:
+            console.print("nothing is changed")
+            return 1 if proposed.problems else 0
+        if not yes and not await asyncio.to_thread(confirmed, console, "Protect it?"):
+            return 1
+        draft, base = proposed.draft, proposed.base
+        takeover = Takeover(bus, where, console, draft=draft, base=base, now=now, reason=reason)
+        await takeover.run(timeout)
+        await _conclude(bus, console, draft)
+    finally:
+        await bus.close()
+    return 0
+
+
+def _wishes(group: str | None, nodes: str, address: str | None, *, local_data: bool) -> Wishes:
+    if group is not None and group != as_name(group):
+        raise HoldfastError("not a name", place=f"--group {group}", cure=f"try {as_name(group)}")
+    resource = None if address is None else AddressResource(address=address.strip())
+    if resource is not None and (fault := next(resource.faults(), None)):
+        raise HoldfastError(fault.problem, place=f"--address {address}", cure=fault.cure)
+    names = list(dict.fromkeys(nodes.replace(",", " ").split()))
+    return Wishes(group=group, nodes=names, address=resource, local_data=local_data)
+
+
+def _whole(group: Group) -> bool:
+    """Whether it is more than a step of a takeover."""
+    begun = len(group.nodes) == 1 and not group.redundant
+    return not begun and not any(map(unmanaged, group.resources.values()))
+
+
+def _show(console: Console, proposed: Proposed) -> None:
+    draft, found = proposed.draft, proposed.draft.found
+    home, *others = draft.nodes
+    console.print(f"{found.title} runs on {home}", style="bold")
+    console.print(f"  ports: {', '.join(map(str, found.listeners)) or 'none found'}")
+    storage = proposed.answers[home].storage
+    for verb, paths in (("writes", found.written), ("reads", found.read)):
+        for path in paths:
+            console.print(f"  {verb}: {path}, on {storage.get(path, 'unknown storage')}")
+    if not found.written:
+        console.print("  writes: no data folder found")
+    console.print(f"\n{draft.section()}")
+    for warning in preflight.warnings(draft, proposed.answers):
+        console.print(f"! {warning}", style="yellow")
+    for problem in proposed.problems:
+        console.print(f"refused: {problem}", style="bold red")
+    if others and not proposed.problems:
+        console.print(f"{', '.join(others)} could run it; its configuration is not compared")
+
+
+async def _conclude(bus: Bus, console: Console, draft: Draft) -> None:
+    """Say only what the nodes confirm."""
+    home, *others = draft.nodes
+    answers = await survey(bus, draft.found, None, draft.nodes)
+    same = " and was not restarted" if preflight.home(draft.found, answers) == home else ""
+    console.print(f"{draft.found.title} is protected{same}", style="green")
+    for node in others:
+        if answers[node].running:
+            console.print(f"! it was started on {node} meanwhile; Holdfast stops it there")
+    if others:
+        console.print(f"to see it move: holdfast switchover {draft.group}")

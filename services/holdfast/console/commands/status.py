@@ -1,0 +1,173 @@
+"""`holdfast status`: the cluster as its leading decider sees it."""
+
+import asyncio
+from datetime import UTC, datetime
+from pathlib import Path
+
+import msgspec
+from rich.console import Console, Group
+from rich.live import Live
+from rich.markup import escape
+from rich.table import Table
+
+from holdfast.bus.bus import Bus
+from holdfast.bus.certificates import CURE, ending
+from holdfast.clock import monotonic
+from holdfast.config.model import ClusterFile
+from holdfast.console.client import arguments, volume_view
+from holdfast.console.client.configurations import newest
+from holdfast.console.client.connection import DEFAULT_CLUSTER, Unreachable, Which
+from holdfast.console.client.findings import Finding, findings, life
+from holdfast.console.client.leader import read_status
+from holdfast.console.history import channels
+from holdfast.errors import HoldfastError
+from holdfast.timing import LONGEST_TTL
+from holdfast.wire import NodeStatus, StatusReply
+
+WATCH_EVERY = 1.0
+WATCH_CHANNELS_EVERY = 15.0
+
+
+async def status(
+    *,
+    json: bool = False,
+    watch: bool = False,
+    which: Which = DEFAULT_CLUSTER,
+) -> int:
+    """Show nodes and groups. Exit code 0: healthy, 1: degraded, 2: no decider answers.
+
+    Healthy means that every group is served and could move, and that a failure would be notified.
+    Where a person is needed, the command to type is shown.
+
+    Parameters
+    ----------
+    json
+        Print the reply as JSON.
+    watch
+        Refresh every second until Ctrl-C.
+    """
+    console = Console(highlight=False)
+    where = which.find()
+    bus = await where.connect()
+    try:
+        if watch:
+            await _watch(bus, where.cluster, console)
+        reply = await read_status(bus)
+        reports, told = await _channels(bus, where.cluster, reply.configuration)
+    finally:
+        await bus.close()
+    found = [*findings(reply), *told, *_own_keys(where.secrets / "operator")]
+    if json:
+        console.out(_json(reply, found, reports))
+    else:
+        console.print(_render(reply, found))
+    return 1 if any(one.wrong for one in found) else 0
+
+
+async def _watch(bus: Bus, own: ClusterFile, console: Console) -> None:
+    """Until Ctrl-C, which ends the command."""
+    told: list[Finding] = []
+    channels_due = 0.0
+    with Live(console=console, auto_refresh=False, screen=console.is_terminal) as live:
+        while True:
+            try:
+                reply = await read_status(bus)
+                if monotonic() >= channels_due:
+                    _, told = await _channels(bus, own, reply.configuration)
+                    channels_due = monotonic() + WATCH_CHANNELS_EVERY
+                live.update(_render(reply, [*findings(reply), *told]), refresh=True)
+            except Unreachable as error:
+                live.update(escape(str(error)), refresh=True)
+            await asyncio.sleep(WATCH_EVERY)
+
+
+async def _channels(
+    bus: Bus, own: ClusterFile, applied: int
+) -> tuple[list[channels.ChannelReport], list[Finding]]:
+    """How the notification channels are, and what is to be told of them."""
+    try:
+        names = (await newest(bus, own, applied)).notifications.channels
+    except HoldfastError as error:
+        return [], [Finding(f"the state of notifications is unknown: {error.problem}", wrong=False)]
+    return await channels.check(bus, names)
+
+
+def _own_keys(folder: Path) -> list[Finding]:
+    """That the operator's own certificates end soon; nobody else sees them."""
+    now = datetime.now(UTC)
+    return [Finding(f"{one.words(now)}; {CURE}", wrong=False) for one in ending(folder, now)]
+
+
+def _json(reply: StatusReply, found: list[Finding], reports: list[channels.ChannelReport]) -> str:
+    """The reply, and beside it what is made of it."""
+    said = {
+        "channels": msgspec.to_builtins(reports),
+        "wrong": [one.text for one in found if one.wrong],
+        "critical": [{"text": one.text, "command": one.command} for one in found if one.command],
+        "notes": [one.text for one in found if not one.wrong],
+    }
+    return msgspec.json.encode({**msgspec.to_builtins(reply), **said}).decode()
+
+
+def _render(reply: StatusReply, found: list[Finding]) -> Group:
+    notes = [f"[dim]· {escape(one.text)}[/]" for one in found if not one.wrong]
+    wrong = [_wrong(one) for one in sorted(found, key=lambda one: bool(one.command)) if one.wrong]
+    verdict = notes + (wrong or ["[green]healthy[/]"])
+    head = f"cluster [bold]{reply.cluster}[/], led by {reply.leader} (term {reply.leader_term})"
+    paths = [_paths(reply)] if reply.paths else []
+    copies = [volume_view.volumes(reply.volumes)] if reply.volumes else []
+    return Group(head, _nodes(reply), *paths, _groups(reply), *copies, *verdict)
+
+
+def _wrong(found: Finding) -> str:
+    """The command has a line of its own, so that no line break splits it."""
+    if not found.command:
+        return f"[yellow]![/] {escape(found.text)}"
+    return f"[bold red]! critical:[/] {escape(found.text)}\n    [bold]{escape(found.command)}[/]"
+
+
+def _nodes(reply: StatusReply) -> Table:
+    table = Table("node", "state", "heard", "lease", "term", "boot")
+    for node in reply.nodes:
+        table.add_row(
+            node.node,
+            _coloured(life(node), good=node.state == "alive"),
+            f"{node.silent_for:.1f} s ago" if life(node) != "unseen" else "never",
+            _coloured(_lease(node), good=node.lease_valid),
+            str(node.term),
+            escape(node.boot[:8]),
+        )
+    return table
+
+
+def _lease(node: NodeStatus) -> str:
+    """Whether it is valid, and how long it would last unheard, if that is more than moments."""
+    lasts = f" for {node.lease_lasts / 60:.0f} min" if node.lease_lasts > LONGEST_TTL else ""
+    return f"valid{lasts}" if node.lease_valid else "none"
+
+
+def _paths(reply: StatusReply) -> Table:
+    table = Table("network", "from", "paths")
+    for path in reply.paths:
+        state = f"lost to {', '.join(path.lost)}" if path.lost else "all up"
+        table.add_row(path.network, path.node, _coloured(state, good=not path.lost))
+    return table
+
+
+def _groups(reply: StatusReply) -> Table:
+    table = Table("group", "owner", "phase", "reported", "since", "epoch", "reason")
+    for group in reply.groups:
+        table.add_row(
+            group.group,
+            group.owner or "none",
+            _coloured(group.phase, good=group.phase == "active"),
+            _coloured(group.reported, good=group.reported == "active"),
+            arguments.local_time(group.since),
+            str(group.epoch),
+            escape(group.reason),
+        )
+    return table
+
+
+def _coloured(text: str, *, good: bool) -> str:
+    return f"[{'green' if good else 'red'}]{escape(text)}[/]"

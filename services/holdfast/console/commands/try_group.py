@@ -1,0 +1,90 @@
+"""`holdfast try`: could each node run a group? Nothing is started or stopped."""
+
+from collections.abc import Iterator
+
+import msgspec
+from rich.console import Console
+from rich.markup import escape
+from rich.table import Table
+
+from holdfast.bus import subjects
+from holdfast.bus.bus import Bus, BusError
+from holdfast.console.client.connection import DEFAULT_CLUSTER, Unreachable, Which
+from holdfast.wire import Refused, Tried, TryReply, TryRequest
+
+TIMEOUT = 20.0
+
+
+async def try_(
+    group: str,
+    /,
+    *,
+    on: str | None = None,
+    json: bool = False,
+    which: Which = DEFAULT_CLUSTER,
+) -> int:
+    """Find out whether each node could run a group, without starting anything.
+
+    Exit code 0: each could; 1: one could not, and the table says why.
+
+    Parameters
+    ----------
+    group
+        The group to try.
+    on
+        Only on this node.
+    json
+        Print the findings as JSON.
+    """
+    bus = await which.connect()
+    try:
+        reply = await _ask(bus, group)
+    finally:
+        await bus.close()
+    console = Console(highlight=False)
+    if isinstance(reply, Refused):
+        console.print(f"refused: {reply.reason}", markup=False)
+        return 1
+    tried = [one for one in reply.nodes if on in (None, one.node)]
+    if not tried:
+        console.print(f"refused: {on} is not among the nodes of {group}", markup=False)
+        return 1
+    if json:
+        console.out(msgspec.json.encode(tried).decode())
+    else:
+        _show(console, tried)
+    return 1 if any(one.unable for one in tried) else 0
+
+
+async def _ask(bus: Bus, group: str) -> TryReply | Refused:
+    try:
+        reply: TryReply | Refused = await bus.request(
+            subjects.admin("decider"), TryRequest(group=group), TryReply | Refused, timeout=TIMEOUT
+        )
+    except BusError as error:
+        raise Unreachable(
+            f"no decider answered: {error.problem}",
+            place=error.place,
+            cure="check `holdfast status` for a leader",
+        ) from error
+    return reply
+
+
+def _show(console: Console, tried: list[Tried]) -> None:
+    table = Table("node", "could run it", "")
+    for one in tried:
+        yes = "[yellow]yes, but[/]" if one.obstacles else "[green]yes[/]"
+        able = "[red]no[/]" if one.unable else "[green]runs it[/]" if one.runs else yes
+        table.add_row(one.node, able, escape("\n".join(filter(None, [one.unable, *one.obstacles]))))
+    console.print(table)
+    for text in differing(tried):
+        console.print(f"[yellow]![/] {escape(text)}")
+
+
+def differing(tried: list[Tried]) -> Iterator[str]:
+    """Resources of which other packages are installed on some nodes than on others."""
+    for resource in dict.fromkeys(name for one in tried for name in one.versions):
+        found = {one.node: one.versions[resource] for one in tried if resource in one.versions}
+        if len(set(found.values())) > 1:
+            said = ", ".join(f"{package} on {node}" for node, package in found.items())
+            yield f"{resource} differs: {said}"

@@ -1,0 +1,135 @@
+"""`holdfast volume attach` and `detach`: a volume as a disk of this host, outside any group."""
+
+from pathlib import Path
+
+import msgspec
+from rich.console import Console
+from rich.markup import escape
+
+from holdfast.console.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.console.client.volumes import serving
+from holdfast.kinds.volume.attaching import attach as attaching
+from holdfast.kinds.volume.attaching.attachments import AttachError, Shelf
+from holdfast.wire.volumes import VolumeStatus
+
+
+async def attach(
+    volume: str,
+    /,
+    *,
+    uri: bool = False,
+    at: Path | None = None,
+    json: bool = False,
+    which: Which = DEFAULT_CLUSTER,
+) -> int:
+    """Attach a volume as a disk on the host where its group runs, and print its path.
+
+    It is a block device if the kernel has nbd (root, nbd-client), else a file (nbdfuse). Repeating
+    the command prints the same path.
+    Exit code 0: attached; 1: this host has neither, and only the URI is printed.
+
+    Parameters
+    ----------
+    volume
+        The volume.
+    uri
+        Attach nothing; print the URI at which any NBD client on this host finds it.
+    at
+        The folder for the file and its bookkeeping: default /run/holdfast/volumes, or without root
+        $XDG_RUNTIME_DIR/holdfast/volumes.
+    json
+        Print the outcome as JSON: volume, how (device, file, uri), path and uri.
+    """
+    bus = await which.connect()
+    try:
+        found = await serving(bus, volume)
+    finally:
+        await bus.close()
+    door = socket_of(found)
+    address = uri_of(found)
+    if uri:
+        return _print(Outcome(volume=volume, how="uri", uri=address), json=json)
+    shelf = Shelf(at)
+    with shelf.locked(volume):
+        pulse = found.pulse
+        done = attaching.attach(shelf, volume, pulse.export, pulse.socket, door)
+    if done is not None:
+        return _print(Outcome(volume=volume, how=done.how, path=done.path, uri=address), json=json)
+    _print(Outcome(volume=volume, how="uri", uri=address), json=json)
+    Console(stderr=True, highlight=False, soft_wrap=True).print(
+        "[yellow]not attached:[/] this host has neither the nbd driver and nbd-client (root), nor "
+        "nbdfuse and /dev/fuse; NBD clients find the volume at the URI"
+    )
+    return 1
+
+
+async def detach(volume: str, /, *, at: Path | None = None, json: bool = False) -> int:
+    """Undo `attach`. Needs no cluster. Exit code 0: done; 1: it was not attached; 2: it is in use.
+
+    Parameters
+    ----------
+    volume
+        The volume.
+    at
+        As given to `attach`.
+    json
+        Print the outcome as JSON: volume, how and path. The path is empty if nothing was attached.
+    """
+    shelf = Shelf(at)
+    with shelf.locked(volume):
+        known = shelf.read(volume)
+        if known is not None:
+            attaching.detach(shelf, known)
+    if json:
+        told = Outcome(volume=volume, how=known.how, path=known.path) if known else None
+        Console().out(msgspec.json.encode(told or Outcome(volume=volume)).decode())
+    elif known is None:
+        Console(highlight=False).print(f"{escape(volume)} is not attached here")
+    else:
+        Console(highlight=False).print(f"detached: {escape(known.path)}")
+    return 0 if known else 1
+
+
+class Outcome(msgspec.Struct, frozen=True, kw_only=True):
+    """What `--json` prints."""
+
+    volume: str
+    how: str = ""
+    path: str = ""
+    uri: str = ""
+
+
+def _print(outcome: Outcome, *, json: bool) -> int:
+    text = msgspec.json.encode(outcome).decode() if json else outcome.path or outcome.uri
+    Console().out(text)
+    return 0
+
+
+def uri_of(found: VolumeStatus) -> str:
+    return attaching.uri_of(found.pulse.export, found.pulse.socket)
+
+
+def socket_of(found: VolumeStatus) -> str:
+    """Which socket its primary has on this host. Raises AttachError: none."""
+    volume, node, path = found.pulse.volume, found.node, found.pulse.socket
+    if not path:
+        raise AttachError(
+            f"{node} does not say where it serves it",
+            place=f"volume {volume}",
+            cure=f"update storage_replication on {node}: it is older than this command",
+        )
+    try:
+        return attaching.door(Path(path))
+    except PermissionError as error:
+        raise AttachError(
+            "only the user of its data path may use it",
+            place=path,
+            cure="be that user, or root",
+        ) from error
+    except OSError as error:
+        raise AttachError(
+            f"{node} serves volume {volume}, not this host: {error.strerror}",
+            place=path,
+            cure=f"run this on {node}, or first move its group here: "
+            "`holdfast switchover GROUP --to NODE`",
+        ) from error

@@ -1,0 +1,1 @@
+"""Checking, explaining, planning and sending a cluster file."""

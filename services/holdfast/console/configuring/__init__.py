@@ -1,1 +1,0 @@
-"""`holdfast config`: the cluster's configuration, planned, applied, shown and rolled back."""

@@ -1,0 +1,158 @@
+"""What a place is given: its bundle of files, a compressed tar archive, and Holdfast's wheels."""
+
+import base64
+import gzip
+import hashlib
+import io
+import re
+import tarfile
+import time
+import zipfile
+import zlib
+from pathlib import Path
+
+import msgspec
+from msgspec import UNSET
+
+from holdfast.applied.signed import digest
+from holdfast.config.live import layout
+from holdfast.config.load import understood
+from holdfast.config.model import ClusterFile
+from holdfast.console.deploy.installer import Files, Manifest, Package
+from holdfast.console.deploy.machine import CLUSTER, MANIFEST, as_bytes, as_text
+from holdfast.console.provision.bus_config import monitor_host
+from holdfast.console.provision.files import replacing
+from holdfast.errors import HoldfastError
+
+FORMAT = 1
+MOST_BYTES = 8 * 1024 * 1024
+_TEMPLATES = Path(__file__).parent
+_KNOWN = re.compile(
+    r"bundle\.json|cluster\.toml|compose\.yaml|\.env|(secrets|systemd)(/\w[\w@.-]*){1,2}"
+)
+MOST_PACKAGE_BYTES = 256 * 1024 * 1024
+_BUILD_WHEELS = (
+    "in the project's folder: pip wheel --constraint constraints.txt --wheel-dir NEW '.[host]'"
+)
+
+
+def parsed(text: str) -> ClusterFile:
+    """What the text of a cluster file says. Raises ConfigError."""
+    return understood(as_bytes(text), CLUSTER).cluster
+
+
+def services(cluster: ClusterFile, place: str) -> list[str]:
+    """What runs at a place, in the order of starting."""
+    # Two notifiers, so that the loss of either place is still reported.
+    notifier = ["notifier"] if place in cluster.cluster.voters[-2:] else []
+    host = ["storage_replication", "monitor", "recovery"] if place in cluster.nodes else []
+    return ["bus", "failover_decider", *notifier, *host]
+
+
+def make(text: str, place: str, secrets: Files, image: str | None) -> Files:
+    """With a Compose project if there is an `image`, else with systemd units."""
+    cluster = parsed(text)
+    here, wanted = cluster.places()[place], services(cluster, place)
+    supervision = _project(place, wanted, image) if image else _units()
+    fixed = {".".join(key): value for key, value in layout(cluster).items() if value is not UNSET}
+    node = cluster.nodes.get(place)
+    manifest = Manifest(
+        format=FORMAT,
+        place=place,
+        addresses=here.all_addresses(),
+        voter=place in cluster.cluster.all_voters(),
+        watchdog=node.watchdog.device if node and node.watchdog else None,
+        services=wanted,
+        bus_health=f"{monitor_host(here.address)}:{here.bus.monitor_port}",
+        image=image,
+        stamp=digest(msgspec.json.encode([fixed, supervision], order="sorted")),
+    )
+    keys = {f"secrets/{name}": content for name, content in secrets.items()}
+    return {MANIFEST: msgspec.json.encode(manifest).decode(), CLUSTER: text, **keys, **supervision}
+
+
+def _units() -> Files:
+    found = [*_TEMPLATES.glob("systemd/*.service"), *_TEMPLATES.glob("systemd/**/*.conf")]
+    return {str(path.relative_to(_TEMPLATES)): path.read_text("utf-8") for path in found}
+
+
+def _project(place: str, wanted: list[str], image: str) -> Files:
+    parts = ["place", *(one for one in ("notifier", "recovery") if one in wanted)]
+    texts = [(_TEMPLATES / f"compose/{one}.yaml").read_text("utf-8") for one in parts]
+    return {
+        "compose.yaml": "\n".join(texts),
+        ".env": f"COMPOSE_PROJECT_NAME=holdfast-{place.lower()}\nPLACE={place}\nIMAGE={image}\n",
+    }
+
+
+def save(path: Path, files: Files) -> None:
+    """For its owner alone, since it holds keys. Raises HoldfastError."""
+    with replacing(path) as file, tarfile.open(fileobj=file, mode="w:gz") as tar:
+        for name, text in files.items():
+            entry, content = tarfile.TarInfo(name), as_bytes(text)
+            entry.size, entry.mode, entry.mtime = len(content), 0o600, int(time.time())
+            tar.addfile(entry, io.BytesIO(content))
+
+
+def read(path: Path) -> Files:
+    """All of it or nothing. Raises HoldfastError."""
+    try:
+        files = _unpacked(path)
+        manifest = msgspec.json.decode(files[MANIFEST], type=Manifest)
+    except (OSError, EOFError, ValueError, tarfile.TarError, zlib.error) as error:
+        cure = "copy PLACE.tar.gz from the folder of `holdfast init` again"
+        raise HoldfastError(
+            f"is not a complete bundle: {error}", place=str(path), cure=cure
+        ) from error
+    if manifest["format"] > FORMAT:
+        cure = "install that version here, and join with it"
+        raise HoldfastError("was made by a newer version", place=str(path), cure=cure)
+    return files
+
+
+def _unpacked(path: Path) -> Files:
+    with gzip.open(path) as packed:
+        raw = packed.read(MOST_BYTES + 1)
+    if len(raw) > MOST_BYTES:
+        raise ValueError("it is too large")
+    files = {}
+    with tarfile.open(fileobj=io.BytesIO(raw), mode="r:") as tar:
+        for entry in tar:
+            content = tar.extractfile(entry) if entry.type == tarfile.REGTYPE else None
+            if content is None or entry.issparse() or not _KNOWN.fullmatch(entry.name):
+                raise ValueError(f"it holds {entry.name!r}")
+            files[entry.name] = as_text(content.read())
+    if missing := {MANIFEST, CLUSTER} - files.keys():
+        raise ValueError(f"it lacks {min(missing)}")
+    return files
+
+
+def read_package(path: Path) -> Package:
+    """Raises HoldfastError."""
+    try:
+        return _package(path)
+    except (OSError, EOFError, ValueError, zipfile.BadZipFile, zlib.error) as error:
+        raise HoldfastError(
+            f"is no package: {error}", place=str(path), cure=_BUILD_WHEELS
+        ) from error
+
+
+def _package(path: Path) -> Package:
+    found = sorted(path.glob("*.whl")) if path.is_dir() else [path]
+    if sum(one.stat().st_size for one in found) > MOST_PACKAGE_BYTES:
+        raise ValueError(f"it is larger than {MOST_PACKAGE_BYTES >> 20} MiB")
+    own = [one.name for one in found if re.fullmatch(r"holdfast-[\w.+]+-[\w.-]+\.whl", one.name)]
+    if len(own) != 1:
+        raise ValueError(f"it has {len(own)} wheels of Holdfast, not one")
+    wheels = {one.name: one.read_bytes() for one in found}
+    with zipfile.ZipFile(io.BytesIO(wheels[own[0]])) as wheel:
+        pinned = [one for one in wheel.namelist() if one.endswith("share/holdfast/constraints.txt")]
+        constraints = wheel.read(pinned[0]).decode() if pinned else ""
+    # Two builds may bear one version number.
+    content = hashlib.sha256(b"".join(wheels.values())).hexdigest()[:12]
+    return Package(
+        release=f"{own[0].split('-')[1]}-{content}",
+        wheel=own[0],
+        constraints=constraints,
+        wheels={name: base64.b64encode(raw).decode() for name, raw in wheels.items()},
+    )

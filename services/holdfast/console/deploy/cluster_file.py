@@ -1,0 +1,151 @@
+"""Makes a cluster file from flags, and edits its places without losing comments. Pure."""
+
+from collections.abc import Sequence
+from typing import Any
+
+import tomlkit
+from tomlkit.exceptions import ParseError
+
+from holdfast.config.load import understood
+from holdfast.config.model import Profile
+from holdfast.console.deploy.flags import NO_FENCING, Fencing
+from holdfast.console.deploy.machine import as_bytes
+from holdfast.errors import HoldfastError
+from holdfast.parsing.text import decoded_loosely
+
+_SECRET = ("passw", "secret", "token", "community", "api_key")
+_FENCE = "alpha=fence_ipmilan,ip=10.0.9.1,secret_file=/root/alpha.ipmi"
+
+
+def new_cluster(
+    name: str,
+    nodes: Sequence[str],
+    witness: str | None,
+    fencing: Fencing,
+    *,
+    lease_only: bool,
+    profile: Profile | None,
+) -> str:
+    """A file without groups. Raises HoldfastError."""
+    hosts = [pair(one, "--node") for one in nodes]
+    witnesses = [pair(witness, "--witness")] if witness else []
+    names = [place for place, _ in hosts + witnesses]
+    if len(set(names)) < len(names):
+        raise HoldfastError("two places have one name", place="--node", cure="rename one of them")
+    if len(names) < 3:
+        cure = "give two hosts and a --witness, or three hosts"
+        raise HoldfastError("a majority needs three places", place="--node", cure=cure)
+    if fencing == NO_FENCING and not lease_only:
+        raise HoldfastError(
+            "nothing could prove that a silent host is off",
+            place="--node",
+            cure="give --fence for each host, or --watchdog, or --lease-only: see docs/fencing.md",
+        )
+    votes = 5 if len(names) >= 5 else 3
+    voters = [place for place, _ in hosts[: votes - len(witnesses)] + witnesses]
+    cluster: dict[str, Any] = {"name": name, "voters": voters}
+    if profile is not None:
+        cluster["profile"] = profile.value
+    if lease_only:
+        cluster["fencing"] = "lease-only"
+    tree = {"cluster": cluster, "nodes": _nodes(dict(hosts), fencing)}
+    if witnesses:
+        tree["witnesses"] = {place: {"address": address} for place, address in witnesses}
+    return _checked(tree)
+
+
+def with_node(text: str, name: str, address: str, fencing: Fencing) -> str:
+    """With one more host; unchanged if it has that very one. Raises HoldfastError."""
+    tree = _document(text)
+    node = _nodes({name: address}, fencing)[name]
+    if name not in tree["nodes"]:
+        tree["nodes"][name] = node
+    elif tree["nodes"][name].unwrap() != node:
+        raise HoldfastError("the cluster has such a host", place=name, cure="choose another name")
+    return _checked(tree)
+
+
+def without_node(text: str, name: str) -> str:
+    """Without a host or witness, also in groups. Raises HoldfastError if something needs it."""
+    tree = _document(text)
+    tree["nodes"].pop(name, None)
+    tree.get("witnesses", {}).pop(name, None)
+    for group in tree.get("groups", {}).values():
+        if name in group["nodes"]:
+            group["nodes"].remove(name)
+    return _checked(tree)
+
+
+def with_witness_at(text: str, name: str, address: str) -> str:
+    """With a witness at that address, new or not. Raises HoldfastError."""
+    tree = _document(text)
+    if "witnesses" not in tree:
+        tree["witnesses"] = {name: {"address": address}}
+    elif name not in tree["witnesses"]:
+        tree["witnesses"][name] = {"address": address}
+    tree["witnesses"][name]["address"] = address
+    return _checked(tree)
+
+
+def with_voters(text: str, voters: list[str], next_voters: Sequence[str] = ()) -> str:
+    """With that list, and the one that it changes to. Raises HoldfastError."""
+    tree = _document(text)
+    tree["cluster"]["voters"] = voters
+    tree["cluster"].pop("next_voters", None)
+    if next_voters:
+        tree["cluster"]["next_voters"] = list(next_voters)
+    return _checked(tree)
+
+
+def pair(given: str, flag: str, example: str = "alpha=10.0.0.1") -> tuple[str, str]:
+    """Both sides of `name=value`. Raises HoldfastError."""
+    name, _, value = (part.strip() for part in given.partition("="))
+    if not name or not value or not given.isprintable():
+        raise HoldfastError(f"{name!r} is not name=value", place=flag, cure=f"write {example}")
+    return name, value
+
+
+def _nodes(addresses: dict[str, str], fencing: Fencing) -> dict[str, dict[str, Any]]:
+    nodes: dict[str, dict[str, Any]] = {name: {"address": at} for name, at in addresses.items()}
+    for given in fencing.fence:
+        name, device = pair(given, "--fence", _FENCE)
+        if name not in nodes:
+            cure = f"one of: {', '.join(nodes)}"
+            raise HoldfastError(f"there is no host {name}", place="--fence", cure=cure)
+        nodes[name].setdefault("fence", []).append(_device(device))
+    if fencing.watchdog:
+        for node in nodes.values():
+            node["watchdog"] = {"device": "/dev/watchdog"}
+    return nodes
+
+
+def _device(given: str) -> dict[str, Any]:
+    agent, *options = given.split(",")
+    device: dict[str, Any] = {"agent": agent.strip()}
+    for key, value in (pair(one, "--fence", _FENCE) for one in options):
+        if key in ("plug", "secret_file"):
+            device[key] = value
+        elif any(word in key.lower() for word in _SECRET) and not key.endswith("_script"):
+            raise HoldfastError(
+                "other users can read a command line",
+                place=f"--fence {key}",
+                cure=f"write {key}=... into a file on every voter, and give secret_file=PATH",
+            )
+        else:
+            device.setdefault("options", tomlkit.inline_table())[key] = value
+    return device
+
+
+def _document(text: str) -> Any:
+    place = "the cluster file in use"
+    try:
+        return tomlkit.parse(decoded_loosely(as_bytes(text), place)[0])
+    except ParseError as error:
+        cure = "write that line as strict TOML, with plain quotes: holdfast config edit"
+        raise HoldfastError(f"cannot be edited: {error}", place=place, cure=cure) from error
+
+
+def _checked(tree: Any) -> str:
+    text = tomlkit.dumps(tree)
+    understood(as_bytes(text), "the new cluster file", new=True)
+    return text

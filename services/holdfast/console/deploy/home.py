@@ -1,0 +1,190 @@
+"""The folder that `holdfast init` creates: cluster file, keys, bundles and deployment settings."""
+
+import fcntl
+import re
+from collections.abc import Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass
+from pathlib import Path
+
+import msgspec
+
+from holdfast.config.model import ClusterFile
+from holdfast.confirmation import OPERATOR
+from holdfast.console.client.connection import Which, state_folder
+from holdfast.console.config.validation import read_new, refuse_claims
+from holdfast.console.deploy import bundle
+from holdfast.console.deploy.bundle import parsed
+from holdfast.console.deploy.cluster_file import new_cluster
+from holdfast.console.deploy.flags import NO_LAYOUT, Deployment, Layout
+from holdfast.console.deploy.installer import Files
+from holdfast.console.deploy.machine import CLUSTER, as_bytes, as_text
+from holdfast.console.provision import credentials
+from holdfast.console.provision.files import write
+from holdfast.errors import HoldfastError
+
+SETTINGS = "deployment.json"
+
+
+class Settings(msgspec.Struct, frozen=True, kw_only=True):
+    """What `holdfast init` was told that is not part of the cluster file."""
+
+    image: str | None = None
+    """None: the places run under systemd."""
+    ssh_user: str = "root"
+    operators: list[str] = []
+    """The places that get the operator's key."""
+
+    def check(self, cluster: ClusterFile) -> None:
+        """Raises HoldfastError."""
+        if not re.fullmatch(r"\w[\w.@-]*", self.ssh_user):
+            raise HoldfastError(
+                "is not a user name", place="--ssh-user", cure="give one like admin"
+            )
+        if self.image is None:
+            return
+        if not re.fullmatch(r"\w[\w./:@-]*", self.image):
+            raise HoldfastError("is no image", place="--compose", cure="give one like holdfast:0.1")
+        if any(node.watchdog for node in cluster.nodes.values()):
+            cure = "use fence devices, or leave --compose out"
+            raise HoldfastError("the containers have no watchdog", place="--compose", cure=cure)
+
+
+@dataclass(frozen=True)
+class Home:
+    """One such folder. Every method raises HoldfastError."""
+
+    path: Path
+
+    @property
+    def which(self) -> Which:
+        """Its cluster, for other commands."""
+        return Which(config=self.path / CLUSTER, secrets=self.path)
+
+    def text(self) -> str:
+        """Its cluster file, checked."""
+        return as_text(read_new(self.path / CLUSTER).text)
+
+    def settings(self) -> Settings:
+        """The defaults, for a folder that was made without bundles."""
+        path = self.path / SETTINGS
+        try:
+            return msgspec.json.decode(path.read_bytes(), type=Settings)
+        except FileNotFoundError:
+            return Settings()
+        except (OSError, ValueError) as error:
+            cure = "delete it, and run `holdfast init` again"
+            raise HoldfastError(f"cannot be read: {error}", place=str(path), cure=cure) from error
+
+    def make_keys(self, cluster: ClusterFile) -> None:
+        """For places that have none yet. The authority may be offline otherwise."""
+        if not all((self.path / place).is_dir() for place in cluster.places()):
+            tls = (self.path / OPERATOR / "ca.pem").exists()
+            if tls and not (self.path / "ca/ca.pem").exists():
+                cure = "restore the `ca` folder"
+                raise HoldfastError("the authority is missing", place=str(self.path), cure=cure)
+            credentials.initialise(cluster, self.path, tls=tls)
+
+    def bundle(self, text: str, place: str) -> Files:
+        """The bundle of a place, with that cluster file."""
+        settings, secrets = self.settings(), self._keys(place)
+        if place in settings.operators:
+            secrets |= {f"{OPERATOR}/{name}": key for name, key in self._keys(OPERATOR).items()}
+        return bundle.make(text, place, secrets, settings.image)
+
+    def keep(self, text: str) -> None:
+        """Make this its cluster file, and write the bundles anew."""
+        file = self.path / CLUSTER
+        if file.exists() and (before := file.read_bytes()) != as_bytes(text):
+            write(self.path / f"{CLUSTER}.before", before)
+        write(file, as_bytes(text))
+        for place in bundle.parsed(text).places():
+            bundle.save(self.path / f"{place}.tar.gz", self.bundle(text, place))
+
+    def _keys(self, owner: str) -> Files:
+        folder = self.path / owner
+        try:
+            found = sorted(one for one in folder.iterdir() if re.fullmatch(r"\w[\w.-]*", one.name))
+            return {one.name: as_text(one.read_bytes()) for one in found if one.is_file()}
+        except OSError as error:
+            cure = "restore it from your copy, or with `holdfast restore`"
+            raise HoldfastError(f"cannot be read: {error}", place=str(folder), cure=cure) from error
+
+
+@contextmanager
+def locked(state: Path | None) -> Iterator[Home]:
+    """The folder meant, for this command alone. Raises HoldfastError."""
+    path = state_folder(state)
+    try:
+        lock = credentials.seed_file(path, OPERATOR).open("rb")
+    except OSError as error:
+        problem = f"is not a folder made by `holdfast init`: {error.strerror}"
+        cure = "give that with --state, or in HOLDFAST_HOME"
+        raise HoldfastError(problem, place=str(path), cure=cure) from error
+    with lock:
+        try:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+        except BlockingIOError:
+            problem = "another command is changing this cluster"
+            raise HoldfastError(
+                problem, place=str(path), cure="wait until it has finished"
+            ) from None
+        yield Home(path)
+
+
+def create_home(
+    out: Path,
+    config: Path | None,
+    layout: Layout,
+    deployment: Deployment,
+    *,
+    renew: bool,
+    names: dict[str, list[str]],
+) -> list[str]:
+    """Fill the folder with cluster file, keys and bundles; returns the places.
+
+    Raises HoldfastError, for bad flags before anything is written.
+    """
+    home = Home(out)
+    text, before = _cluster_text(home, config, layout), home.settings()
+    cluster = parsed(text)
+    if not (out / OPERATOR).exists():
+        refuse_claims(cluster, str(config or out / CLUSTER))
+    if (out / CLUSTER).exists() and parsed(home.text()) != cluster:
+        cure = "change that file and run `holdfast init` without flags, or take another folder"
+        raise HoldfastError(
+            "already exists with other content", place=str(out / CLUSTER), cure=cure
+        )
+    for place in {*deployment.operator, *names} - cluster.places().keys():
+        cure = f"one of: {', '.join(cluster.places())}"
+        raise HoldfastError("there is no such place", place=place, cure=cure)
+    settings = Settings(
+        image=deployment.compose or before.image,
+        ssh_user=deployment.ssh_user or before.ssh_user,
+        operators=list(deployment.operator) or before.operators,
+    )
+    settings.check(cluster)
+    # A cluster that runs without TLS cannot get it one place at a time.
+    tls = not (out / OPERATOR).exists() or (out / "ca").exists()
+    credentials.initialise(cluster, out, tls=tls, renew=renew, names=names)
+    write(out / SETTINGS, msgspec.json.encode(settings))
+    home.keep(text)
+    return list(cluster.places())
+
+
+def _cluster_text(home: Home, config: Path | None, layout: Layout) -> str:
+    if config is not None:
+        if layout != NO_LAYOUT:
+            cure = "give either the file, or --node and the like"
+            raise HoldfastError("the cluster is described twice", place="--config", cure=cure)
+        return as_text(read_new(config).text)
+    if layout == NO_LAYOUT and (home.path / CLUSTER).exists():
+        return home.text()
+    return new_cluster(
+        layout.name,
+        layout.node,
+        layout.witness,
+        layout.fencing,
+        lease_only=layout.lease_only,
+        profile=layout.profile,
+    )

@@ -1,0 +1,132 @@
+"""The paths of an installed place, and the installer's access to files, systemd and Compose.
+
+This file is sent over ssh with `installer.py`, so it uses the standard library only.
+"""
+
+import contextlib
+import fcntl
+import os
+import pwd
+import shutil
+import subprocess
+from collections.abc import Iterator
+from pathlib import Path
+
+MANIFEST, CLUSTER = "bundle.json", "cluster.toml"
+ETC = Path("/etc/holdfast")
+STATE, STORE = Path("/var/lib/holdfast"), Path("/var/lib/holdfast-bus")
+RELEASES = Path("/opt/holdfast-releases")
+UNITS = Path("/usr/local/lib/systemd/system")
+"""What the operator puts into /etc/systemd/system takes precedence, and is never touched."""
+NEEDRESTART = Path("/etc/needrestart/conf.d/holdfast.conf")
+COMMAND = Path("/usr/local/bin/holdfast")
+BUS_USER = "holdfast-bus"
+SERVICES = ("bus", "failover_decider", "notifier", "storage_replication", "monitor", "recovery")
+STEP_WITHIN, INSTALL_WITHIN, ASK_WITHIN, POLL = 120.0, 900.0, 5.0, 0.5
+
+
+class Failed(Exception):
+    """Its arguments are the problem and the cure."""
+
+
+def as_text(raw: bytes) -> str:
+    """Loses no byte, whatever the encoding: a cluster file is known by its digest."""
+    return raw.decode(errors="surrogateescape")
+
+
+def as_bytes(text: str) -> bytes:
+    """The reverse."""
+    return text.encode(errors="surrogateescape")
+
+
+def write_file(path: Path, text: str, mode: int, group: int = 0) -> None:
+    path.parent.mkdir(parents=True, exist_ok=True)
+    partial = path.with_name(f".{path.name}.new")
+    with open(os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode), "wb") as file:
+        os.fchown(file.fileno(), 0, group)
+        file.write(as_bytes(text))
+        file.flush()
+        os.fsync(file.fileno())
+    partial.replace(path)
+
+
+def read_file(path: Path) -> str:
+    return as_text(path.read_bytes()) if path.exists() else ""
+
+
+def unit_name(service: str) -> str:
+    return "holdfast-bus" if service == "bus" else f"holdfast@{service}"
+
+
+def unit_property(service: str, what: str) -> str:
+    return run("systemctl", "show", "--value", "--property", what, unit_name(service)).strip()
+
+
+def unit_states() -> Iterator[tuple[str, str]]:
+    said = run(
+        "systemctl", "show", "--value", "--property", "ActiveState", *map(unit_name, SERVICES)
+    )
+    return zip(SERVICES, said.split(), strict=True)
+
+
+def compose(*arguments: str) -> str:
+    program = ["docker-compose"] if shutil.which("docker-compose") else ["docker", "compose"]
+    return run(*program, *arguments, within=INSTALL_WITHIN, folder=ETC)
+
+
+def run(
+    *argv: str | Path,
+    cure: str = "correct that, and run the command again",
+    within: float = STEP_WITHIN,
+    codes: tuple[int, ...] = (0,),
+    folder: Path = Path("/"),
+) -> str:
+    try:
+        done = subprocess.run(
+            argv, input="", capture_output=True, errors="replace", timeout=within, cwd=folder
+        )
+    except (OSError, subprocess.TimeoutExpired) as error:
+        raise Failed(str(error), cure) from error
+    if done.returncode not in codes:
+        said = (done.stdout + done.stderr).strip()[-2000:]
+        raise Failed(f"`{' '.join(map(str, argv[:3]))}` failed: {said}", cure)
+    return done.stdout
+
+
+@contextlib.contextmanager
+def session() -> Iterator[None]:
+    """Around any of the steps. Whatever goes wrong on the machine becomes Failed."""
+    if os.geteuid():
+        raise Failed("this needs root", "run it with sudo")
+    os.umask(0o022)
+    try:
+        with open("/run/holdfast-installer.lock", "w") as lock:
+            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            yield
+    except BlockingIOError as error:
+        raise Failed(
+            "another installation is under way here", "wait until it has finished"
+        ) from error
+    except (OSError, ValueError) as error:
+        raise Failed(str(error), "correct that, and run the command again") from error
+
+
+def holdfast_starts(environment: str | Path) -> bool:
+    with contextlib.suppress(Failed):
+        run(f"{environment}/bin/python", "-I", "-c", "import holdfast")
+        return True
+    return False
+
+
+def beat_since(service: str, moment: float) -> bool:
+    try:
+        return (STATE / service / "alive").stat().st_mtime > moment
+    except FileNotFoundError:
+        return False
+
+
+def bus_user() -> pwd.struct_passwd:
+    with contextlib.suppress(KeyError):
+        return pwd.getpwnam(BUS_USER)
+    run("useradd", "--system", "--user-group", "--shell", "/usr/sbin/nologin", BUS_USER)
+    return pwd.getpwnam(BUS_USER)

@@ -1,0 +1,89 @@
+"""The checks before and between the restarts of a rollout. Pure."""
+
+from collections.abc import Collection, Iterator
+
+from holdfast.config.model import ClusterFile
+from holdfast.config.problem import Problem
+from holdfast.config.volumes import ReplicatedVolume
+from holdfast.console.client.findings import degradations
+from holdfast.events.fields import CERTIFICATES_PROBE, group_entity, volume_entity
+from holdfast.lease.voter import NO_MEMORY
+from holdfast.structs import replace
+from holdfast.wire import SignalSummary, StatusReply
+
+_BEING_CURED = (CERTIFICATES_PROBE, "fence", "cluster-file")
+"""Probes whose complaints a deployment may be meant to end."""
+
+
+def health_problems(
+    status: StatusReply, absent: Collection[str] = (), ignored: Collection[str] = ()
+) -> list[str]:
+    """What is wrong, maintenance or not. `absent`: places that are known to be away.
+
+    `ignored`: probes, groups (`group/NAME`) and volumes (`volume/NAME`) that are left out.
+    """
+
+    def counts(signal: SignalSummary) -> bool:
+        known = signal.probe in _BEING_CURED or signal.node in absent
+        return not known and signal.entity not in ignored and signal.probe not in ignored
+
+    relevant = replace(
+        status,
+        marks=[],
+        unbearable=[],
+        notices={place: said for place, said in status.notices.items() if said == NO_MEMORY},
+        silent_voters=[one for one in status.silent_voters if one not in absent],
+        groups=[one for one in status.groups if group_entity(one.group) not in ignored],
+        volumes=[
+            one
+            for one in status.volumes
+            if one.node not in absent and volume_entity(one.pulse.volume) not in ignored
+        ],
+        nodes=[
+            replace(node, signals=list(filter(counts, node.signals)))
+            for node in status.nodes
+            if node.node not in absent
+        ],
+    )
+    leaving = [f"node {one.node}: {one.leaving}" for one in relevant.nodes if one.leaving]
+    return [*degradations(relevant), *leaving]
+
+
+def lost_copies(cluster: ClusterFile, blank: Collection[str]) -> list[tuple[str, str]]:
+    """Volume and node of each replicated copy on a machine that is set up anew.
+
+    Only an operator replaces such a copy, so a deployment cannot wait for its volume.
+    """
+    return [
+        (name, node)
+        for name, volume in cluster.volumes.items()
+        if isinstance(volume, ReplicatedVolume)
+        for node in volume.members
+        if node in blank
+    ]
+
+
+def in_maintenance(status: StatusReply, absent: Collection[str] = ()) -> Iterator[Problem]:
+    """Maintenances, which a restart would end with its own."""
+    for mark in status.marks:
+        if mark.kind == "maintenance" and mark.name not in absent:
+            cure = "end it with `holdfast maintenance off`, or wait until it expires"
+            yield Problem(key=mark.name, problem=f"is in maintenance: {mark.reason}", cure=cure)
+
+
+def disturbed(before: StatusReply, after: StatusReply) -> list[str]:
+    """The groups that were moved or started anew in between."""
+    now = {(one.group, one.owner, one.epoch) for one in after.groups}
+    return [g.group for g in before.groups if g.owner and (g.group, g.owner, g.epoch) not in now]
+
+
+def owned(status: StatusReply, node: str) -> list[str]:
+    """The groups that may run on a node."""
+    return [one.group for one in status.groups if one.owner == node]
+
+
+def heard(status: StatusReply, cluster: ClusterFile, place: str) -> bool:
+    """Whether some machine lives as that place. A witness is heard by its votes alone."""
+    if place in cluster.witnesses:
+        return place in cluster.cluster.all_voters() and place not in status.silent_voters
+    return any(one.node == place and one.state == "alive" for one in status.nodes)

@@ -1,0 +1,86 @@
+"""Runs a step of the installer on another machine, with the user's own ssh and its settings."""
+
+import asyncio
+import contextlib
+import inspect
+import json
+import shlex
+from collections.abc import Callable
+from dataclasses import dataclass
+from typing import ParamSpec, TypeVar
+
+from holdfast.console.deploy import installer, machine
+from holdfast.errors import HoldfastError
+
+WITHIN = machine.INSTALL_WITHIN + 3 * machine.STEP_WITHIN
+# An entry in sys.modules is found first, so the installer never imports a Holdfast that is there.
+_SOURCE = f"""\
+import sys, types
+sys.modules[{machine.__name__!r}] = module = types.ModuleType({machine.__name__!r})
+exec({inspect.getsource(machine)!r}, vars(module))
+{inspect.getsource(installer)}"""
+_OPTIONS = ("-T", "-oBatchMode=yes", "-oConnectTimeout=30", "-oServerAliveInterval=15")
+_LOADER = "import json, sys; exec(json.loads(sys.stdin.readline()))"
+_TOO_OLD = ["has no Python 3.11 or later", "install one (RHEL 9: `dnf install python3.12`)"]
+# RHEL 9 keeps python3 at 3.9, and calls newer ones python3.N. One line, for any login shell.
+_CHOOSER = (
+    "import os, shutil, sys; "
+    "found = [sys.executable] * (sys.version_info >= (3, 11)); "
+    "found += filter(None, (shutil.which('python3.%d' % n) for n in range(40, 10, -1))); "
+    "os.execv(found[0], [found[0], '-I', '-c', sys.argv[1]]) if found else print(sys.argv[2])"
+)
+P = ParamSpec("P")
+R = TypeVar("R")
+
+
+class NoAnswer(HoldfastError):
+    """The machine was not reached, or it is not known how the step ended."""
+
+
+@dataclass(frozen=True)
+class Remote:
+    """The machine of a place. Any user but root goes through sudo."""
+
+    place: str
+    address: str
+    user: str
+
+    async def run(self, step: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
+        """Keys travel on standard input only. Raises HoldfastError."""
+        lines = (_SOURCE, [step.__name__, args, kwargs])
+        said, complaint = await self._ssh("\n".join(map(json.dumps, lines)).encode())
+        try:
+            outcome = json.loads(said.splitlines()[-1])
+        except (IndexError, ValueError):
+            raise self._no_answer(complaint.decode(errors="replace").strip()[-1000:]) from None
+        if "failed" in outcome:
+            problem, cure = outcome["failed"]
+            raise HoldfastError(problem, place=self.place, cure=cure)
+        result: R = outcome["result"]
+        return result
+
+    @property
+    def _python(self) -> str:
+        return "python3" if self.user == "root" else "sudo -n python3"
+
+    async def _ssh(self, request: bytes) -> tuple[bytes, bytes]:
+        arguments = (_CHOOSER, _LOADER, json.dumps({"failed": _TOO_OLD}))
+        command = f"{self._python} -I -c {shlex.join(arguments)}"
+        argv = ("ssh", *_OPTIONS, "-l", self.user, "--", self.address, command)
+        pipe = asyncio.subprocess.PIPE
+        try:
+            ssh = await asyncio.create_subprocess_exec(*argv, stdin=pipe, stdout=pipe, stderr=pipe)
+        except OSError as error:
+            raise self._no_answer(str(error)) from error
+        try:
+            return await asyncio.wait_for(ssh.communicate(request), WITHIN)
+        except TimeoutError:
+            raise self._no_answer(f"none within {WITHIN:.0f} s") from None
+        finally:
+            with contextlib.suppress(ProcessLookupError):
+                ssh.kill()
+            await ssh.wait()
+
+    def _no_answer(self, why: str) -> NoAnswer:
+        cure = f"`ssh {self.user}@{self.address} {self._python} -V` must work without a prompt"
+        return NoAnswer(f"no answer over ssh: {why}", place=self.place, cure=cure)

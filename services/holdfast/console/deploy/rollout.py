@@ -1,0 +1,385 @@
+"""Brings the places to one cluster file and one version: all are checked, then each is changed.
+
+It keeps no journal. Each place knows what its services were started with, so a command that was
+cut short goes on where it was when it is run again.
+"""
+
+import asyncio
+from collections.abc import AsyncIterator, Awaitable, Iterable
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import Annotated, TypeVar
+
+from cyclopts import Parameter
+
+from holdfast.applied.local_settings import overridden
+from holdfast.config import ClusterFile
+from holdfast.config.live import fixed
+from holdfast.console.client import configurations
+from holdfast.console.client.arguments import Timeout
+from holdfast.console.config import copies
+from holdfast.console.deploy import installer, machine
+from holdfast.console.deploy.bundle import parsed
+from holdfast.console.deploy.home import Home, locked
+from holdfast.console.deploy.installer import Files, Found, Package
+from holdfast.console.deploy.preflight import heard, in_maintenance, lost_copies, owned
+from holdfast.console.deploy.remote import NoAnswer, Remote
+from holdfast.console.deploy.running import AGAIN, Running, report
+from holdfast.errors import HoldfastError
+from holdfast.events.fields import group_entity, volume_entity
+from holdfast.wire import StatusReply
+
+T = TypeVar("T")
+
+
+@Parameter(name="*")
+@dataclass(frozen=True, kw_only=True)
+class Options:
+    """Of every command that changes places."""
+
+    state: Annotated[Path | None, Parameter(name=["--state", "-s"])] = None
+    """The folder of `holdfast init`: default $HOLDFAST_HOME."""
+    move: bool = False
+    """Move a host's groups away before its services are restarted."""
+    timeout: Timeout = 180.0
+    """How long to wait for a healthy cluster after each step: seconds, or a duration such as 5m."""
+
+
+USUAL = Options()
+
+
+@dataclass
+class Place:
+    """A machine as it was found, and what it is to get."""
+
+    name: str
+    remote: Remote
+    found: Found
+    files: Files = field(default_factory=dict)
+    environment: str = ""
+    stale: list[str] = field(default_factory=list)
+    """The services to start or restart."""
+
+    @property
+    def runs(self) -> bool:
+        """Whether Holdfast did when it was found."""
+        return bool(self.found["running"])
+
+
+class Rollout:
+    """Use `begin`. Every method raises HoldfastError."""
+
+    def __init__(self, home: Home, options: Options, reason: str, stack: AsyncExitStack) -> None:
+        self.home, self._options, self._reason, self._stack = home, options, reason, stack
+        self.text = home.text()
+        """The cluster file that the places are to have."""
+        self.places: list[Place] = []
+        self._running: Running | None = None
+        self._extends: dict[str, bool] = {}
+        self._applied: int | None = None
+        """The configuration that `text` rests on; None: the leader's version knows none."""
+        self._fallen_back = False
+        """Some place lives from its own file, although a configuration was applied."""
+
+    @property
+    def tells(self) -> bool:
+        """Whether the leader's version tells its configurations; known after `in_use`."""
+        return self._applied is not None
+
+    async def cluster(self) -> Running:
+        """Connects at the first call."""
+        if self._running is None:
+            where = self.home.which.find()
+            bus = await where.connect()
+            self._stack.push_async_callback(bus.close)
+            self._running = Running(bus, where, self._reason, self._options.timeout)
+        return self._running
+
+    def remote(self, text: str, name: str) -> Remote:
+        """The machine of a place, by that cluster file."""
+        return Remote(name, parsed(text).places()[name].address, self.home.settings().ssh_user)
+
+    def need_systemd(self) -> None:
+        """Containers are started here, but never restarted."""
+        if self.home.settings().image:
+            cure = "follow `Change or upgrade a place` in docs/containers.md"
+            raise HoldfastError("the places run in containers", place=self._reason, cure=cure)
+
+    def need_all(self) -> None:
+        """Every place must run."""
+        for place in self.places:
+            if not place.runs:
+                cure = "start it first: `holdfast deploy`"
+                raise HoldfastError("Holdfast does not run there", place=place.name, cure=cure)
+
+    async def in_use(self) -> str:
+        """The cluster file in use, which may have groups that the folder's lacks."""
+        cluster = await self.cluster()
+        status = await cluster.status()
+        if not status.configuration and not self.home.settings().image:
+            with suppress(NoAnswer):  # the folder may still name a replaced witness
+                leader = await self._look(status.leader)
+                # Such a version is also too old to tell its configuration.
+                if not await self._extend_leases([leader]):
+                    return leader.found["text"]
+        known = await configurations.fetch(cluster.bus)
+        self._applied = known.number
+        self._fallen_back = bool(known.latest) and not all(
+            [known.number, *(one.configuration for one in status.nodes if one.state == "alive")]
+        )
+        if known.history and not known.number:
+            known = _not_fallen_back(
+                known, await configurations.fetch(cluster.bus, known.history[0].number)
+            )
+        return machine.as_text(known.text)
+
+    async def survey(self) -> None:
+        """Look at the machine of every place."""
+        wanted = parsed(self.text)
+        self.home.settings().check(wanted)
+        self.home.make_keys(wanted)
+        self.places = await _all(map(self._look, wanted.places()))
+
+    async def _look(self, name: str) -> Place:
+        remote, files = self.remote(self.text, name), self.home.bundle(self.text, name)
+        return Place(name, remote, await remote.run(installer.inspect_machine, files))
+
+    async def prepare(self, package: Package | None, *, upgrade: bool = False) -> None:
+        """Install software where it is needed, and try every bundle. Touches nothing that runs."""
+
+        async def one(place: Place) -> None:
+            place.files = self.home.bundle(self.text, place.name)
+            place.environment = place.found["environment"]
+            installed = place.environment and place.found["text"]
+            if self.home.settings().image is None and (upgrade or not installed):
+                if package is None:
+                    cure = "name the wheel, or folder of wheels, of the cluster's version"
+                    problem = "has no Holdfast yet"
+                    if place.found["text"]:
+                        problem = "its Holdfast does not start; has its Python changed?"
+                    raise HoldfastError(problem, place=place.name, cure=cure)
+                await _install(place, package, host=place.name in parsed(self.text).nodes)
+            place.stale = await place.remote.run(installer.check, place.files, place.environment)
+
+        await _all(map(one, self.places))
+
+    async def start(self, places: Iterable[Place]) -> None:
+        """Start what does not run there."""
+
+        async def one(place: Place) -> None:
+            report(f"{place.name}: starting")
+            stopped = [one for one in place.stale if one not in place.found["running"]]
+            await place.remote.run(installer.start, place.files, place.environment, stopped)
+
+        await _all(map(one, places))
+
+    async def permit(self) -> None:
+        """Refuse now what would be refused halfway."""
+        cluster, wanted = await self.cluster(), parsed(self.text)
+        status = await cluster.status()
+        restarted = [one.name for one in self.places if one.runs and one.stale]
+        for found in in_maintenance(status, cluster.absent) if restarted else ():
+            raise HoldfastError(found.problem, place=found.key, cure=found.cure)
+        if not self._options.move:
+            for place in self.places:
+                if place.name in restarted and place.name in wanted.nodes:
+                    await self._must_keep_lease(place, status)
+
+    async def _must_keep_lease(self, place: Place, status: StatusReply) -> None:
+        groups = ", ".join(owned(status, place.name))
+        if not groups or "recovery" not in place.stale:
+            return
+        if any(parsed(one).nodes[place.name].watchdog for one in (self.text, place.found["text"])):
+            problem = f"its watchdog would reset it, with {groups}, if recovery restarts slowly"
+        elif not await self._extend_leases(self.places):
+            problem = f"one of the versions would stop {groups} if recovery restarts slowly"
+        else:
+            return
+        cure = "give --move: groups are then switched over first, with a short outage"
+        raise HoldfastError(problem, place=place.name, cure=cure)
+
+    async def _extend_leases(self, places: list[Place]) -> bool:
+        """Whether all their versions can, the old and the new."""
+        for place in places:
+            for path in {place.environment, place.found["environment"]} - {""}:
+                # A release is the same everywhere; what was installed otherwise may not be.
+                ours = Path(path).parent == machine.RELEASES
+                key = path.removesuffix("-host") if ours else f"{place.name}:{path}"
+                if key not in self._extends:
+                    self._extends[key] = await place.remote.run(installer.extends_leases, path)
+                if not self._extends[key]:
+                    return False
+        return True
+
+    async def change(self) -> None:
+        """Start the places that are missing, and restart the others one at a time."""
+        cluster, wanted = await self.cluster(), parsed(self.text)
+        missing = [one for one in self.places if not one.runs]
+        await self._no_twins(missing)
+        if self._fallen_back:
+            cluster.ignored |= {name for one in self.places for name in _lacking(one, wanted)}
+        # Voters first: a restart must leave a majority. Other hosts last, when all know them.
+        late = [one for one in missing if one.name not in wanted.cluster.all_voters()]
+        cluster.absent |= {one.name for one in late}
+        await self.start(one for one in missing if one not in late)
+        if self.home.settings().image is None:
+            await self._restart_all([one for one in self.places if one not in late])
+        else:
+            report("places that run in containers are left as they are: see docs/containers.md")
+        await self.start(late)
+        cluster.absent -= {one.name for one in late}
+        blank = [one.name for one in missing if not one.found["environment"]]
+        repaired = [one.name for one in missing if one.found.get("broken")]
+        lost = lost_copies(wanted, set(blank) - set(repaired))
+        cluster.ignored = {volume_entity(volume) for volume, _ in lost}
+        for volume, node in lost:
+            members = f"holdfast volume members %s {volume} {node}"
+            report(
+                f"{node}: if its copy of {volume} was lost with its disk, run "
+                f"`{members % 'remove'}` and `{members % 'add'}` afterwards",
+                style="yellow",
+            )
+
+    async def finish(self, *, record: bool = True) -> None:
+        """See that all is healthy, and bring the folder up to date."""
+        if self.home.settings().image is None:
+            await _all(one.remote.run(installer.ready, one.files) for one in self.places)
+            await _all(one.remote.run(installer.prune) for one in self.places)
+        cluster = await self.cluster()
+        await cluster.settled()
+        if record and self._applied is not None:
+            await cluster.record(self.text)
+        self.home.keep(self.text)
+        copies.note(self.home.path, machine.as_bytes(self.text))
+        report(f"done: {', '.join(one.name for one in self.places)} run", style="green")
+
+    async def _no_twins(self, missing: list[Place]) -> None:
+        status = await (await self.cluster()).status()
+        for place in missing:
+            if heard(status, parsed(self.text), place.name):
+                cure = "switch the other one off for good, and run this command again"
+                raise HoldfastError("is heard from another machine", place=place.name, cure=cure)
+
+    async def _restart_all(self, places: list[Place]) -> None:
+        cluster, wanted = await self.cluster(), parsed(self.text)
+        running = [one for one in places if one.runs]
+        for place in running:
+            if not fixed(parsed(place.found["text"]), wanted):
+                await place.remote.run(installer.refresh, place.files)
+        stale = [one for one in running if one.stale]
+        if not stale:
+            return
+        status = await cluster.settled()
+        stale.sort(key=lambda one: (one.name in wanted.nodes, len(owned(status, one.name))))
+        # Who gains a vote comes first, who loses it last: a restart must leave every majority.
+        gains = {one.name: _votes(one, self.text) - _votes(one, one.found["text"]) for one in stale}
+        for place in sorted(stale, key=lambda one: -gains[one.name]):
+            others = [one for one in places if one is not place]
+            # A place whose turn is still to come may not have all of its new services yet.
+            await _all(
+                one.remote.run(installer.ready, one.files, one.found["running"]) for one in others
+            )
+            await self._turn(place)
+            if gains[place.name] < 0:
+                await cluster.streams_left(place.name, self.home.path / place.name)
+
+    async def _turn(self, place: Place) -> None:
+        cluster = await self.cluster()
+        status = await cluster.status()
+        if self._applied and status.configuration > self._applied:
+            raise HoldfastError("was changed meanwhile", place="the configuration", cure=AGAIN)
+        move, restart = self._options.move, partial(self._restart, place)
+        if not move:
+            await self._must_keep_lease(place, status)
+        await cluster.turn(place.name, parsed(self.text), place.stale, restart, move=move)
+
+    async def _restart(self, place: Place, services: list[str]) -> None:
+        if not services:
+            return
+        cluster = await self.cluster()
+        before = await cluster.status()
+        report(f"{place.name}: restarting {', '.join(services)}")
+        try:
+            await place.remote.run(installer.start, place.files, place.environment, services)
+            await place.remote.run(installer.ready, place.files)
+        except HoldfastError as error:
+            await self._go_back(place, services, error)
+            raise
+        # No going back from here: the trouble may be elsewhere, and need this place's vote.
+        await cluster.undisturbed(before, place.name)
+
+    async def _go_back(self, place: Place, services: list[str], error: HoldfastError) -> None:
+        if parsed(self.text).cluster.next_voters:
+            return  # the voters may have left the old list by now, and grant it no lease
+        if not place.found["environment"]:
+            return  # what it had does not start
+        report(f"{place.name}: going back to what it had")
+        files = self.home.bundle(place.found["text"], place.name)
+        if not fixed(parsed(place.found["text"]), parsed(self.text)):
+            files = place.files  # its own file may lack groups that were applied since
+        try:
+            await place.remote.run(installer.start, files, place.found["environment"], services)
+        except HoldfastError as later:
+            error.problem += f"\ngoing back failed, too: {later.problem}"
+
+
+@asynccontextmanager
+async def begin(options: Options, reason: str) -> AsyncIterator[Rollout]:
+    """`reason` is for the record. Raises HoldfastError."""
+    async with AsyncExitStack() as stack:
+        yield Rollout(stack.enter_context(locked(options.state)), options, reason, stack)
+
+
+def _not_fallen_back(
+    own: configurations.Revision, applied: configurations.Revision
+) -> configurations.Revision:
+    """Of the leader's own file and the last applied configuration, the one that is meant.
+
+    Earlier versions fall back to a place's own file when that lacks an applied volume.
+    """
+    ours, theirs = own.cluster(), applied.cluster()
+    if not overridden(theirs, ours, None):
+        return applied
+    if ours.groups.keys() != theirs.groups.keys():
+        raise HoldfastError(
+            f"has other groups and other settings than {applied.name}",
+            place="the cluster file in use",
+            cure=f"make one file of `holdfast config show` and `holdfast config show "
+            f"{applied.number}`, and apply it",
+        )
+    return own
+
+
+def _lacking(place: Place, wanted: ClusterFile) -> list[str]:
+    """The groups and volumes that the place's own file lacks."""
+    own = parsed(place.found["text"]) if place.found["text"] else wanted
+    groups = map(group_entity, wanted.groups.keys() - own.groups.keys())
+    return [*groups, *map(volume_entity, wanted.volumes.keys() - own.volumes.keys())]
+
+
+def _votes(place: Place, text: str) -> bool:
+    return place.name in parsed(text).cluster.all_voters()
+
+
+async def _install(place: Place, package: Package, *, host: bool) -> None:
+    role = "-host" if host else ""
+    release = package["release"] + role
+    if str(machine.RELEASES / release) in place.found["broken"]:
+        # Beside the broken one, from which services may still run.
+        release = f"{package['release']}-py{place.found['python']}{role}"
+    place.environment = str(machine.RELEASES / release)
+    if release not in place.found["releases"]:
+        report(f"{place.name}: installing {package['release']}")
+        await place.remote.run(installer.install, package, release, host)
+
+
+async def _all(steps: Iterable[Awaitable[T]]) -> list[T]:
+    """Side by side, and each to its end: a step would go on there if its ssh were ended."""
+    results = []
+    for outcome in await asyncio.gather(*steps, return_exceptions=True):
+        if isinstance(outcome, BaseException):
+            raise outcome
+        results.append(outcome)
+    return results

@@ -1,1 +1,0 @@
-"""`holdfast config check --explain`: what a cluster file means, and what follows from it."""

@@ -1,0 +1,1 @@
+"""Reading the event log, and what is derived from it: causes, timelines, audits."""

@@ -1,0 +1,203 @@
+"""Events from the bus: stored ones in order, through the loss of a server, and live ones.
+
+Live events do not pass through JetStream, which may stall for seconds when its leader is lost.
+"""
+
+import asyncio
+from collections import deque
+from collections.abc import AsyncIterator, Callable
+from datetime import UTC, datetime, timedelta
+
+import nats.errors
+from nats.aio.msg import Msg
+from nats.js.api import AckPolicy, ConsumerConfig, DeliverPolicy
+
+from holdfast.bus.bus import Bus
+from holdfast.bus.subjects import EVENT_STREAM, EVENTS
+from holdfast.clock import monotonic
+from holdfast.console.client.connection import Unreachable
+from holdfast.errors import HoldfastError
+from holdfast.local.stopping import cancellable
+
+RETRY_FOR = 15.0
+"""Seconds without any progress. The loss of a server has been seen to cost a stream 4 to 9."""
+PAUSE = 0.5
+BATCH = 500
+TIMEOUT = 10.0
+FORGET_AFTER = 30.0
+GivenUp = Callable[[int, nats.errors.Error], HoldfastError]
+"""What is raised in the end: made of the sequence that was to be read, and why it was not."""
+NOTICED_WITHIN = timedelta(seconds=30)
+"""At most so long before a loss is noticed the last event came; clocks may differ a little."""
+TRY_AGAIN = 2.0
+MAX_WAITING = 20_000
+"""Live events kept while the past is printed; older ones are dropped and can be replayed."""
+
+
+class RetryWindow:
+    """Of one reader; it begins anew with everything that is read."""
+
+    def __init__(self, seconds: float = RETRY_FOR) -> None:
+        self._seconds = seconds
+        self._until = monotonic() + seconds
+
+    def renew(self) -> None:
+        """Something was read."""
+        self._until = monotonic() + self._seconds
+
+    async def lasts(self) -> bool:
+        """Pause before another attempt; False: it is over, and the failure final."""
+        if monotonic() >= self._until:
+            return False
+        await asyncio.sleep(PAUSE)
+        return True
+
+
+async def stored_messages(
+    bus: Bus,
+    given_up: GivenUp,
+    *,
+    first: int = 1,
+    since: datetime | None = None,
+    last: int | None = None,
+    subject: str = EVENTS,
+) -> AsyncIterator[tuple[int, bytes]]:
+    """Sequence and bytes of every event, from `since`, else from `first` on, through `last`.
+
+    `subject`: that of one type of events; then there is no `last`.
+
+    Without `last` it ends where the stream ends now. Raises what `given_up` makes.
+    """
+    following, patience = first, RetryWindow()
+    while last is None or following <= last:
+        try:
+            async for sequence, raw in _from(bus, following, since, last, subject):
+                following, since = sequence + 1, None
+                patience.renew()
+                yield sequence, raw
+            return
+        except nats.errors.Error as error:
+            # The consumer's server may have gone: another one continues where this one ended.
+            if not await patience.lasts():
+                raise given_up(following, error) from error
+
+
+async def _from(
+    bus: Bus, first: int, since: datetime | None, last: int | None, subject: str
+) -> AsyncIterator[tuple[int, bytes]]:
+    """By one consumer, which is lost with its server."""
+    config = ConsumerConfig(
+        deliver_policy=DeliverPolicy.BY_START_TIME if since else DeliverPolicy.BY_START_SEQUENCE,
+        opt_start_seq=None if since else first,
+        opt_start_time=since,
+        ack_policy=AckPolicy.NONE,
+        inactive_threshold=FORGET_AFTER,
+        mem_storage=True,
+        num_replicas=1,
+    )
+    js = bus.jetstream(timeout=TIMEOUT)
+    consumer = await js.pull_subscribe(subject, stream=EVENT_STREAM, config=config)
+    try:
+        if last is None:
+            left = (await consumer.consumer_info()).num_pending or 0
+        else:
+            left = last - first + 1
+        while left > 0:
+            with cancellable():
+                messages = await consumer.fetch(min(BATCH, left), timeout=TIMEOUT)
+            for message in messages:
+                at = message.metadata.sequence.stream
+                # A replica that is behind has nothing pending, but has not come to `last`.
+                left = message.metadata.num_pending if last is None else last - at
+                yield at, message.data
+    finally:
+        if bus.connected:
+            await consumer.unsubscribe()
+
+
+async def replay(
+    bus: Bus, since: datetime | None = None, subject: str = EVENTS
+) -> AsyncIterator[bytes]:
+    """Every stored event in order, as published, up to now. Raises Unreachable.
+
+    `subject`: that of one type of events only.
+    """
+    async for _, raw in stored_messages(bus, _unreachable, since=since, subject=subject):
+        yield raw
+
+
+def _unreachable(_: int, error: Exception) -> Unreachable:
+    return Unreachable(
+        f"the record of events cannot be read now: {error!r}",
+        place=f"stream {EVENT_STREAM}",
+        cure="try again in ten seconds; if it lasts, are most nats-servers running?",
+    )
+
+
+class Live:
+    """Events as they happen, from the moment `open` returns, whatever servers come and go.
+
+    What was published while there was no connection is read from the record afterwards; some of
+    it may come twice.
+    """
+
+    def __init__(self, bus: Bus) -> None:
+        self._bus = bus
+        self._waiting: deque[bytes] = deque(maxlen=MAX_WAITING)
+        self._arrived = asyncio.Event()
+        self._opened = datetime.now(UTC)
+        self._missing_since: datetime | None = None
+        self._catching_up: asyncio.Task[None] | None = None
+        self._failure: BaseException | None = None
+
+    async def open(self) -> None:
+        """Begin to listen."""
+        self._bus.on_disconnected.append(self._lost)
+        self._bus.on_connected.append(self._found)
+        self._bus.on_fault = self._failed
+        await self._bus.client.subscribe(EVENTS, cb=self._receive)
+        await self._bus.flush()
+
+    async def events(self) -> AsyncIterator[bytes]:
+        """What arrived and what will, without end. Raises Unreachable if that is for good."""
+        while True:
+            await self._arrived.wait()
+            self._arrived.clear()
+            while self._waiting:
+                yield self._waiting.popleft()
+            if self._failure is not None:
+                raise Unreachable(
+                    f"the connection is closed for good: {self._failure}",
+                    place="the bus",
+                    cure="is the operator's key still known to the nats-servers?",
+                )
+
+    async def _catch_up(self) -> None:
+        """Read what was missed, as soon as the record can be read; what is live goes on beside."""
+        while (since := self._missing_since) is not None:
+            self._missing_since = None
+            try:
+                async for raw in replay(self._bus, since):
+                    self._take(raw)
+            except Unreachable:
+                self._missing_since = since
+                await asyncio.sleep(TRY_AGAIN)
+
+    def _lost(self) -> None:
+        noticed = datetime.now(UTC) - NOTICED_WITHIN
+        self._missing_since = self._missing_since or max(noticed, self._opened)
+
+    def _found(self) -> None:
+        if self._catching_up is None or self._catching_up.done():
+            self._catching_up = asyncio.create_task(self._catch_up(), name="missed events")
+
+    def _failed(self, error: BaseException) -> None:
+        self._failure = error
+        self._arrived.set()
+
+    async def _receive(self, message: Msg) -> None:
+        self._take(message.data)
+
+    def _take(self, raw: bytes) -> None:
+        self._waiting.append(raw)
+        self._arrived.set()

@@ -1,1 +1,0 @@
-"""Runs whole clusters on this machine: each place a session of real processes of its own."""

@@ -1,0 +1,128 @@
+"""Finding a container, or the containers of a Compose project, on this host."""
+
+import contextlib
+import os
+import re
+
+import psutil
+
+from holdfast.console.protect import processes
+from holdfast.console.protect.draft import Found, Listener
+from holdfast.errors import HoldfastError
+from holdfast.kinds.base import ActionFailed
+from holdfast.kinds.container import clients
+from holdfast.kinds.container.engine import SOCKETS, Engine, find
+from holdfast.kinds.container.models import PROJECT, Container
+from holdfast.kinds.container.section import ContainerResource
+from holdfast.structs import replace
+
+FILES, FOLDER = f"{PROJECT}.config_files", f"{PROJECT}.working_dir"
+UNIT = "PODMAN_SYSTEMD_UNIT"
+START_TIMEOUT = 90
+"""Seconds, as systemd gives a unit: how long its start takes was never seen."""
+
+
+async def find_container(name: str, socket: str | None) -> Found | None:
+    """None if none of that name runs. Raises HoldfastError, ActionFailed."""
+    if any(ContainerResource(name=name).faults()):
+        return None
+    engine = find(socket)
+    # People also type the twelve digits of an id that `docker ps` shows.
+    one = await (engine.container if re.fullmatch("[0-9a-f]{12}", name) else engine.named)(name)
+    if one is None or not one.up:
+        return None
+    project = one.labels.get(PROJECT)
+    if project == name:
+        return None
+    if whole := project or one.labels.get(UNIT):
+        cure = f"`holdfast protect {whole}`"
+        raise HoldfastError(f"it is a part of {whole}", place=name, cure=cure)
+    service = ContainerResource(name=one.called, engine=socket)
+    return _found(f"the container {one.called}", one.called, service, [one])
+
+
+async def find_project(name: str, socket: str | None) -> Found | None:
+    """By its name, its folder or its file. None if none runs. Raises as `find_container`."""
+    engine = find(socket)
+    names = _projects(name, await engine.labelled(PROJECT))
+    if not names:
+        return None
+    if len(names) > 1:
+        problem = f"the projects {', '.join(names)} run from it"
+        raise HoldfastError(problem, place=name, cure="name one of them")
+    members = [one for one in await engine.of_project(names[0]) if not one.one_off]
+    if not any(one.up for one in members):
+        return None
+    service = ContainerResource(compose=_file(members[0]), project=names[0], engine=socket)
+    return _found(f"the Compose project {names[0]}", names[0], service, members)
+
+
+def _projects(name: str, containers: list[Container]) -> list[str]:
+    def meant(one: Container) -> bool:
+        paths = map(os.path.realpath, (_file(one), os.path.dirname(_file(one))))
+        return one.labels[PROJECT] == name or os.path.realpath(name) in paths
+
+    return sorted({one.labels[PROJECT] for one in containers if one.up and meant(one)})
+
+
+def _file(one: Container) -> str:
+    """Compose 1 records the path as it was typed, and the folder in full."""
+    first = one.labels.get(FILES, "compose.yaml").split(",")[0]
+    if os.path.isabs(first):
+        return first
+    return os.path.join(one.labels.get(FOLDER, "/"), os.path.basename(first))
+
+
+def _found(title: str, name: str, service: ContainerResource, members: list[Container]) -> Found:
+    running = [one for one in members if one.up]
+    for one in running:
+        if one.state.paused or one.state.restarting or one.stopping or one.unhealthy:
+            cure = "repair it first: Holdfast takes over only what works"
+            raise HoldfastError(f"it is {one.said()}", place=one.called, cure=cure)
+    written, read = data(members)
+    patience = max(service.stop_timeout, *(one.config.stop_timeout or 0 for one in members))
+    return Found(
+        title=title,
+        name=name,
+        service=replace(service, start_timeout=START_TIMEOUT, stop_timeout=patience),
+        running=[one.run for one in running],
+        listeners=sorted({listener for one in running for listener in _listeners(one)}),
+        written=written,
+        read=read,
+    )
+
+
+async def of_unit(unit: str, runners: list[psutil.Process], socket: str | None) -> list[Container]:
+    """The containers that a unit is known to run; none if no engine can be asked."""
+    found = []
+    for path in [socket] if socket else filter(os.path.exists, SOCKETS):
+        with contextlib.suppress(ActionFailed):
+            found += await Engine(path).labelled(f"{UNIT}={unit}")
+    for runner in runners:
+        with contextlib.suppress(ActionFailed, psutil.Error):
+            asked = clients.parse(runner.cmdline(), runner.cwd())
+            found += [one for _, one in await clients.containers(asked, runner.create_time())]
+    return [one for one in found if one.up]
+
+
+def data(containers: list[Container]) -> tuple[list[str], list[str]]:
+    """The paths of this host that they may write, and those that they only read. Pure."""
+    mounts = [
+        mount
+        for one in containers
+        for mount in one.mounts or []
+        if mount.source.startswith("/") and not processes.below(mount.source, processes.SYSTEM)
+    ]
+    written = {mount.source for mount in mounts if mount.writable}
+    return sorted(written), sorted({mount.source for mount in mounts} - written)
+
+
+def _listeners(one: Container) -> list[Listener]:
+    if one.host_config.network_mode == "host":
+        return processes.inspect(processes.family(one.state.pid))[0]
+    return [
+        Listener(int(bound.host_port), inside.rpartition("/")[2], bound.host_ip or "0.0.0.0")
+        for inside, bindings in (one.host_config.port_bindings or {}).items()
+        for bound in bindings or []
+        if bound.host_port.isdecimal() and int(bound.host_port)  # else the engine chooses one
+    ]

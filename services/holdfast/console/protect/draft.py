@@ -1,0 +1,135 @@
+"""A service as found on this host, and its group as text for the cluster file. Pure.
+
+The operator's file keeps its comments and order.
+"""
+
+import re
+from dataclasses import dataclass
+from ipaddress import ip_address
+from typing import Any, NamedTuple
+
+import msgspec
+import tomlkit
+from tomlkit.exceptions import TOMLKitError
+
+from holdfast.config.load import understood
+from holdfast.console.config.validation import New
+from holdfast.errors import HoldfastError
+from holdfast.kinds.address.section import AddressResource
+from holdfast.kinds.container.section import ContainerResource
+from holdfast.kinds.section import TcpCheck
+from holdfast.kinds.systemd.section import SystemdResource
+from holdfast.parsing.text import decoded_loosely
+
+ANY = ("0.0.0.0", "::")
+NAME = "the new cluster file"
+KEEP = "surrogateescape"
+"""A comment may be in a Windows code page: its bytes stay as they are."""
+
+
+class Listener(NamedTuple):
+    """A port that it serves."""
+
+    port: int
+    protocol: str
+    host: str
+
+    def __str__(self) -> str:
+        host = f"[{self.host}]" if ":" in self.host else self.host
+        return f"{host}:{self.port}/{self.protocol}"
+
+
+@dataclass(frozen=True, kw_only=True)
+class Found:
+    """`running` names this run of it, as `Adoptable.running` does."""
+
+    title: str
+    name: str
+    service: SystemdResource | ContainerResource
+    running: list[str]
+    listeners: list[Listener]
+    written: list[str]
+    """Paths where it keeps data."""
+    read: list[str]
+    """Paths that it needs and does not change."""
+    data_unknown: bool = False
+    """It runs a container whose mounts no engine has told."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Draft:
+    """A group for a service. It runs on the first of `nodes`."""
+
+    group: str
+    nodes: list[str]
+    found: Found
+    address: AddressResource | None
+    check: TcpCheck | None
+
+    def section(self, *, alone: bool = False, managed: bool = True) -> str:
+        """As TOML. `alone`: as a step of the takeover, with only the node where it runs."""
+        service = _keys(self.found.service)
+        if self.check is not None:
+            check = tomlkit.inline_table()
+            check.update(_keys(self.check))
+            service["checks"] = tomlkit.array()
+            service["checks"].append(check)
+        if not managed:
+            service["managed"] = False
+        resources = {"address": _keys(self.address)} if self.address else {}
+        name = as_name(self.found.name)
+        resources["service" if name in resources else name] = service
+        head: dict[str, Any] = {"nodes": self.nodes}
+        if alone:
+            head = {"nodes": self.nodes[:1], "redundant": False}
+        return tomlkit.dumps({"groups": {self.group: {**head, "resources": resources}}})
+
+
+def as_name(text: str) -> str:
+    """A name that the cluster file takes: `postgresql@15-main` is `postgresql-15-main`."""
+    return re.sub(r"[^A-Za-z0-9_-]+", "-", text).strip("-_")[:64] or "service"
+
+
+def local_checks(listeners: list[Listener]) -> list[TcpCheck]:
+    """Checks that mean the same on every node, the best first: public ports, then low ones."""
+    loopback = dict(zip(ANY, ("127.0.0.1", "::1"), strict=True))
+    return [
+        TcpCheck(host=loopback.get(one.host, one.host), port=one.port)
+        for one in sorted(listeners, key=lambda one: (one.host not in ANY, one))
+        if one.protocol == "tcp" and (one.host in ANY or ip_address(one.host).is_loopback)
+    ]
+
+
+def as_new(text: bytes) -> New:
+    """Checked. Raises HoldfastError."""
+    return New(name=NAME, text=text, cluster=understood(text, NAME).cluster)
+
+
+def appended(file: bytes, section: str) -> New:
+    """The file with a group at its end. Raises HoldfastError."""
+    return as_new(f"{_text(file).rstrip()}\n\n{section}".encode(errors=KEEP))
+
+
+def without(file: bytes, group: str) -> bytes:
+    """The file without a group. Raises HoldfastError."""
+    try:
+        document: Any = tomlkit.parse(_text(file))
+        del document["groups"][group]
+    except TOMLKitError as error:
+        cure = "finish or remove the group with `holdfast config edit`"
+        raise HoldfastError(str(error), place=f"groups.{group}", cure=cure) from error
+    return tomlkit.dumps(document).encode(errors=KEEP)
+
+
+def _text(file: bytes) -> str:
+    return decoded_loosely(file, NAME)[0]
+
+
+def _keys(section: msgspec.Struct) -> dict[str, Any]:
+    """Its kind, and every key that does not have its default; time-outs last."""
+    given = {
+        field.name: value
+        for field in sorted(msgspec.structs.fields(section), key=lambda f: "timeout" in f.name)
+        if (value := getattr(section, field.name)) and value != field.default
+    }
+    return {"kind": section.__struct_config__.tag, **given}

@@ -1,0 +1,117 @@
+"""The reasons to refuse a takeover, from the cluster file and the nodes' answers. Pure."""
+
+from collections.abc import Iterator, Mapping
+from ipaddress import ip_address, ip_interface
+from pathlib import PurePosixPath
+
+from holdfast.config import ClusterFile
+from holdfast.console.protect.draft import ANY, Draft, Found
+from holdfast.kinds.address.section import AddressResource
+from holdfast.kinds.container.section import ContainerResource
+from holdfast.kinds.section import ResourceSection
+from holdfast.local.mounts import is_shared_storage
+from holdfast.structs import replace
+from holdfast.wire.surveys import Surveyed
+
+Answers = Mapping[str, Surveyed]
+
+
+def group_with(cluster: ClusterFile, wanted: ResourceSection) -> str | None:
+    """The group that has this service, or this address, already."""
+    for name, group in cluster.groups.items():
+        if _identity(wanted) in map(_identity, group.resources.values()):
+            return name
+    return None
+
+
+def _identity(section: ResourceSection) -> object:
+    if isinstance(section, AddressResource):
+        return ip_interface(section.address).ip
+    if isinstance(section, ContainerResource):
+        section = replace(section, engine=None)  # one engine has several names
+    return type(section), section.ending()
+
+
+def home(found: Found, answers: Answers) -> str | None:
+    """The node that this host is: the one that sees the same run of the service."""
+    return next((node for node, said in answers.items() if said.running == found.running), None)
+
+
+def of_nodes(draft: Draft, answers: Answers, *, resumed: bool) -> Iterator[str]:
+    """Why a node is not fit. `resumed`: the group has its address already."""
+    for node in draft.nodes:
+        said, other = answers[node], node != draft.nodes[0]
+        if said.unable:
+            yield f"{node}: {said.unable}"
+        if other and said.running:
+            yield f"{node}: {draft.found.title} runs there too: stop it there first"
+        elif other and said.ports_in_use:
+            ports = ", ".join(map(str, said.ports_in_use))
+            yield f"{node}: another program listens on port {ports}: end it, or change its port"
+        if draft.address and said.address_in_use and not resumed:
+            taken = f"{draft.address.address} is in use, {said.address_in_use}"
+            yield f"{node}: {taken}: choose a free address"
+
+
+def of_address(draft: Draft, cluster: ClusterFile) -> Iterator[str]:
+    """Why clients would not find the service at the address."""
+    if draft.address is None:
+        return
+    ip, listeners = ip_interface(draft.address.address).ip, draft.found.listeners
+    if (group := group_with(cluster, draft.address)) not in (None, draft.group):
+        yield f"{ip} belongs to the group {group}: choose a free address"
+    if listeners and not any(one.host in (*ANY, str(ip)) for one in listeners):
+        yield f"it would not answer at {ip}: let it listen on all addresses"
+
+
+def of_data(
+    draft: Draft, cluster: ClusterFile, answers: Answers, *, local_data: bool
+) -> Iterator[str]:
+    """Why its data would not be there after a move."""
+    if draft.found.data_unknown and not local_data and len(draft.nodes) > 1:
+        yield (
+            "it runs a container whose mounts could not be found: for podman, `systemctl enable "
+            "--now podman.socket`; or give --local-data if it has no data that must move"
+        )
+    for path in [*draft.found.written, *draft.found.read]:
+        storage = {node: answers[node].storage.get(path, "") for node in draft.nodes}
+        here = storage[draft.nodes[0]]
+        lacking = [node for node, one in storage.items() if one != here]
+        if group := _mounting(cluster, path):
+            yield (
+                f"{path} moves with the group {group}, so the service belongs there: add it to "
+                "that group with `holdfast config edit`"
+            )
+        elif local_data or path not in draft.found.written or len(draft.nodes) == 1:
+            continue
+        elif not is_shared_storage(here):
+            yield (
+                f"{path} would not move with it: put it on a volume or on network storage, or "
+                "give --local-data if each node may have its own"
+            )
+        elif lacking:
+            yield f"{path} is not on {here} on {', '.join(lacking)}: mount it there"
+
+
+def _mounting(cluster: ClusterFile, path: str) -> str | None:
+    for name, group in cluster.groups.items():
+        sections = [one.on_node(node) for one in group.resources.values() for node in group.nodes]
+        points = [c.name for one in sections for c in one.claims() if c.type == "mountpoint"]
+        if any(map(PurePosixPath(path).is_relative_to, points)):
+            return name
+    return None
+
+
+def warnings(draft: Draft, answers: Answers) -> Iterator[str]:
+    """What is worth a look, and no reason to refuse."""
+    found, here = draft.found, draft.nodes[0]
+    for node in draft.nodes[1:]:
+        said, ours = answers[node], answers[here].package
+        if said.package and ours and said.package != ours:
+            yield f"{node} has {said.package}, {here} has {ours}"
+        for path in [*found.written, *found.read]:
+            if path not in said.storage and not said.unable:
+                yield f"{path} does not exist on {node}"
+    for one in found.listeners:
+        if one.host not in ANY and not ip_address(one.host).is_loopback:
+            yield f"it listens on {one}: on a node without that address it may not start"

@@ -1,0 +1,68 @@
+"""Finding a systemd service on this host."""
+
+from typing import Any
+
+from holdfast.console.protect import containers, processes
+from holdfast.console.protect.draft import Found
+from holdfast.errors import HoldfastError
+from holdfast.kinds.systemd.manager import booted, manager
+from holdfast.kinds.systemd.section import SystemdResource
+from holdfast.local import cgroup
+
+LONGEST_TIMEOUT = 600
+"""Seconds, for units that would wait longer, or for ever."""
+BY_HAND = "write its group with `holdfast config edit`"
+
+
+async def find_unit(name: str, engine: str | None = None) -> Found | None:
+    """None if no such unit runs. Raises HoldfastError if it cannot be taken over; ActionFailed."""
+    wanted = SystemdResource(unit=name)
+    if wanted.name.startswith(("holdfast@", "holdfast-")):
+        raise HoldfastError("it is a part of Holdfast", place=name, cure="name a service of yours")
+    if not booted() or any(wanted.faults()):
+        return None
+    async with manager() as systemd:
+        unit = await systemd.unit(wanted.name)
+        if not unit.up:
+            return None
+        said = await systemd.properties(wanted.name)
+    name = said["Id"]  # not an alias
+    pids = cgroup.named(unit.cgroup).pids()
+    _check(name, said, pids)
+    listeners, folders = processes.inspect(pids)
+    runners = processes.container_runners(pids)
+    inner = await containers.of_unit(name, runners, engine)
+    written, read = containers.data(inner)
+    if inner:  # what else its processes have open is the engine's, or within the container
+        folders = written
+    declared = [f"/var/lib/{folder}" for folder in said.get("StateDirectory", [])]
+    return Found(
+        title=name,
+        name=name.removesuffix(".service"),
+        service=SystemdResource(
+            unit=name,
+            start_timeout=_seconds(said["TimeoutStartUSec"]),
+            stop_timeout=_seconds(said["TimeoutStopUSec"]),
+        ),
+        running=[unit.invocation],
+        listeners=listeners,
+        written=processes.outermost([*folders, *declared]),
+        read=read,
+        data_unknown=bool(runners) and not inner,
+    )
+
+
+def _check(name: str, said: dict[str, Any], pids: set[int]) -> None:
+    if not name.endswith(".service"):
+        raise HoldfastError("it is not a service", place=name, cure=BY_HAND)
+    if triggers := ", ".join(said["TriggeredBy"]):
+        problem = f"it is started by {triggers}, which would have to move with it"
+        raise HoldfastError(problem, place=name, cure=BY_HAND)
+    if not pids:
+        parts = ", ".join(said["ConsistsOf"])
+        cure = f"name the unit that does the work: {parts}" if parts else BY_HAND
+        raise HoldfastError("no process of it is found", place=name, cure=cure)
+
+
+def _seconds(microseconds: int) -> int:
+    return min(max(1, microseconds // 1_000_000), LONGEST_TIMEOUT)

@@ -1,0 +1,243 @@
+"""A certificate authority of the cluster's own, and what it signs: EC P-256, no passwords.
+
+The authority's key stays in `<out>/ca`; no place gets it.
+"""
+
+from collections.abc import Iterable, Mapping
+from datetime import UTC, datetime, timedelta
+from ipaddress import ip_address
+from pathlib import Path
+
+from cryptography import x509
+from cryptography.hazmat.primitives import hashes, serialization
+from cryptography.hazmat.primitives.asymmetric import ec
+from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
+
+from holdfast.config.model import Node, Witness
+from holdfast.console.provision.files import folder, write
+from holdfast.errors import HoldfastError
+
+CA_DAYS = 3650
+LEAF_DAYS = 825
+SKEW = timedelta(hours=1)
+"""Hosts' clocks may differ; a certificate is valid a little before it was made."""
+
+Signer = tuple[x509.Certificate, ec.EllipticCurvePrivateKey]
+
+
+def issue_missing(
+    places: Mapping[str, Node | Witness],
+    people: Iterable[str],
+    out: Path,
+    names: Mapping[str, list[str]],
+) -> list[Path]:
+    """Sign what is missing; returns the certificates made. Raises HoldfastError."""
+    _known(places, names)
+    made: list[Path] = []
+    signer = _authority(out, made)
+    for place, described in places.items():
+        hosts = _hosts(place, described, names)
+        if _missing(out / place, "server"):
+            made.append(_sign(signer, out / place, "server", place, hosts))
+        if _missing(out / place, "client"):
+            made.append(_sign(signer, out / place, "client", place))
+    absent = [one for one in people if _missing(out / one, "client")]
+    return made + [_sign(signer, out / one, "client", one) for one in absent]
+
+
+def _missing(where: Path, kind: str) -> bool:
+    """Whether a folder that was not moved to its place lacks one."""
+    return where.is_dir() and not (where / f"{kind}.pem").exists()
+
+
+def renew(
+    places: Mapping[str, Node | Witness],
+    people: Iterable[str],
+    out: Path,
+    names: Mapping[str, list[str]],
+) -> list[Path]:
+    """Sign every certificate anew, in place; returns those made. Raises HoldfastError.
+
+    Keys and names stay, so old and new ones work side by side. The authority's own certificate is
+    renewed with its old key when it would end before those that it signs. A folder that was moved
+    to its place is made again, with new keys.
+    """
+    _known(places, names)
+    certificate_file, key_file = out / "ca" / "ca.pem", out / "ca" / "ca.key"
+    if not (certificate_file.exists() and key_file.exists()):
+        raise HoldfastError(
+            "the cluster's authority is not here, and only it can renew certificates",
+            place=str(key_file),
+            cure="restore the `ca` folder on the machine where you run `holdfast init`; without "
+            "it, `holdfast init --tls` in an empty folder makes another authority, for all "
+            "places",
+        )
+    made: list[Path] = []
+    signer = _authority(out, made)
+    if signer[0].not_valid_after_utc < datetime.now(UTC) + timedelta(days=LEAF_DAYS):
+        signer = _certify(signer[1], certificate_file), signer[1]
+        made.append(certificate_file)
+    for place, described in places.items():
+        where = folder(out / place)
+        hosts = [*_hosts(place, described, names), *_names_in(where / "server.pem")]
+        made += [
+            _sign(signer, where, "server", place, hosts),
+            _sign(signer, where, "client", place),
+        ]
+    return made + [_sign(signer, folder(out / one), "client", one) for one in people]
+
+
+def _known(places: Mapping[str, Node | Witness], names: Mapping[str, list[str]]) -> None:
+    if unknown := set(names) - set(places):
+        raise HoldfastError(
+            "not a place", place=f"--san {unknown.pop()}", cure=f"one of {', '.join(places)}"
+        )
+
+
+def _hosts(place: str, described: Node | Witness, names: Mapping[str, list[str]]) -> list[str]:
+    """By what its nats-server is called."""
+    hosts = [place, *described.all_addresses(), "localhost", "127.0.0.1"]
+    return hosts + names.get(place, [])
+
+
+def _names_in(certificate_file: Path) -> list[str]:
+    """The names that a certificate has already; none if there is none."""
+    try:
+        old = x509.load_pem_x509_certificate(certificate_file.read_bytes())
+        known = old.extensions.get_extension_for_class(x509.SubjectAlternativeName).value
+    except (OSError, ValueError, x509.ExtensionNotFound):
+        return []
+    return [str(name.value) for name in known]
+
+
+def _authority(out: Path, made: list[Path]) -> Signer:
+    certificate_file, key_file = out / "ca" / "ca.pem", out / "ca" / "ca.key"
+    if not certificate_file.exists():
+        folder(out / "ca")
+        key = ec.generate_private_key(ec.SECP256R1())
+        write(key_file, _pem(key))
+        _certify(key, certificate_file)
+        made.append(certificate_file)
+    try:
+        private = serialization.load_pem_private_key(key_file.read_bytes(), None)
+        certificate = x509.load_pem_x509_certificate(certificate_file.read_bytes())
+    except (OSError, ValueError) as error:
+        raise HoldfastError(
+            f"the cluster's CA cannot be read: {error}",
+            place=str(key_file),
+            cure="restore the `ca` folder on the machine where you run `holdfast init`",
+        ) from error
+    assert isinstance(private, ec.EllipticCurvePrivateKey)
+    return certificate, private
+
+
+def _certify(key: ec.EllipticCurvePrivateKey, certificate_file: Path) -> x509.Certificate:
+    """The authority's word about its own key."""
+    subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "Holdfast cluster CA")])
+    builder = (
+        _builder(subject, subject, key, datetime.now(UTC) + timedelta(days=CA_DAYS))
+        .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)
+        .add_extension(_usage(signs_certificates=True), critical=True)
+    )
+    certificate = builder.sign(key, hashes.SHA256())
+    write(certificate_file, _public(certificate), 0o644)
+    return certificate
+
+
+def _sign(signer: Signer, where: Path, kind: str, name: str, hosts: Iterable[str] = ()) -> Path:
+    """One certificate for TLS, about the key that is there, or a new one.
+
+    A server's is also a client's, as servers call each other.
+    """
+    certificate_file = where / f"{kind}.pem"
+    ca, ca_key = signer
+    key = _key(where / f"{kind}.key")
+    subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
+    purposes = [ExtendedKeyUsageOID.CLIENT_AUTH]
+    if hosts:
+        purposes.insert(0, ExtendedKeyUsageOID.SERVER_AUTH)
+    ends = min(ca.not_valid_after_utc, datetime.now(UTC) + timedelta(days=LEAF_DAYS))
+    identifier = ca.extensions.get_extension_for_class(x509.SubjectKeyIdentifier).value
+    builder = (
+        _builder(subject, ca.subject, key, ends)
+        .add_extension(x509.BasicConstraints(ca=False, path_length=None), critical=True)
+        .add_extension(_usage(signs_certificates=False), critical=True)
+        .add_extension(x509.ExtendedKeyUsage(purposes), critical=False)
+        .add_extension(
+            x509.AuthorityKeyIdentifier.from_issuer_subject_key_identifier(identifier),
+            critical=False,
+        )
+    )
+    if hosts:
+        alternatives = [_alternative(host) for host in dict.fromkeys(hosts)]
+        builder = builder.add_extension(x509.SubjectAlternativeName(alternatives), critical=False)
+    write(where / "ca.pem", _public(ca), 0o644)
+    write(certificate_file, _public(builder.sign(ca_key, hashes.SHA256())), 0o644)
+    return certificate_file
+
+
+def _key(key_file: Path) -> ec.EllipticCurvePrivateKey:
+    """The key in a file, made if there is none. Raises HoldfastError."""
+    if not key_file.exists():
+        key = ec.generate_private_key(ec.SECP256R1())
+        write(key_file, _pem(key))
+        return key
+    try:
+        known = serialization.load_pem_private_key(key_file.read_bytes(), None)
+    except (OSError, ValueError) as error:
+        raise HoldfastError(
+            f"not a readable key: {error}",
+            place=str(key_file),
+            cure="delete it: a new one is made, with a certificate for it",
+        ) from error
+    assert isinstance(known, ec.EllipticCurvePrivateKey)
+    return known
+
+
+def _builder(
+    subject: x509.Name, issuer: x509.Name, key: ec.EllipticCurvePrivateKey, ends: datetime
+) -> x509.CertificateBuilder:
+    now = datetime.now(UTC)
+    return (
+        x509.CertificateBuilder()
+        .subject_name(subject)
+        .issuer_name(issuer)
+        .public_key(key.public_key())
+        .serial_number(x509.random_serial_number())
+        .not_valid_before(now - SKEW)
+        .not_valid_after(ends)
+        .add_extension(x509.SubjectKeyIdentifier.from_public_key(key.public_key()), critical=False)
+    )
+
+
+def _usage(*, signs_certificates: bool) -> x509.KeyUsage:
+    return x509.KeyUsage(
+        digital_signature=not signs_certificates,
+        content_commitment=False,
+        key_encipherment=False,
+        data_encipherment=False,
+        key_agreement=False,
+        key_cert_sign=signs_certificates,
+        crl_sign=signs_certificates,
+        encipher_only=False,
+        decipher_only=False,
+    )
+
+
+def _alternative(host: str) -> x509.GeneralName:
+    try:
+        return x509.IPAddress(ip_address(host))
+    except ValueError:
+        return x509.DNSName(host)
+
+
+def _pem(key: ec.EllipticCurvePrivateKey) -> bytes:
+    return key.private_bytes(
+        serialization.Encoding.PEM,
+        serialization.PrivateFormat.PKCS8,
+        serialization.NoEncryption(),
+    )
+
+
+def _public(certificate: x509.Certificate) -> bytes:
+    return certificate.public_bytes(serialization.Encoding.PEM)

@@ -1,0 +1,1 @@
+"""Whole clusters on this machine: each place is a session of real processes."""

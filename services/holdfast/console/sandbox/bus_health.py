@@ -1,0 +1,107 @@
+"""The health of one nats-server, read from its monitoring port.
+
+Its answers count as heartbeats, because it sends none. A server that met a full disk is restarted
+once there is room: a stream that could not write, or JetStream as a whole, stays out of service
+until then (seen with nats-server 2.15.1, which says so only in /healthz).
+"""
+
+import asyncio
+import json
+import shutil
+from collections.abc import Callable
+from pathlib import Path
+
+from holdfast.clock import monotonic
+from holdfast.config.model import Node, Witness
+from holdfast.console.provision.bus_config import monitor_host
+
+TIMEOUT = 2.0
+MAX_ANSWER = 65_536
+ASK_EVERY = 1.0
+POLL_INTERVAL = 5.0
+AT_MOST_EVERY = 60.0
+DISABLED = "JetStream not enabled"
+ROOM = 64 * 1024 * 1024
+"""Bytes that must be free: less would be used up before the others have been caught up with."""
+
+
+async def healthy(place: Node | Witness) -> bool:
+    """Whether it answers /healthz with 200: in the cluster, its JetStream up to date."""
+    return await complaint(place) == ""
+
+
+async def complaint(place: Node | Witness) -> str:
+    """What /healthz says is wrong; "" if nothing is. No answer is a complaint, too."""
+    try:
+        status, body = await _get(place, "/healthz")
+    except (OSError, TimeoutError) as error:
+        return f"no answer: {error or type(error).__name__}"
+    if " 200 " in status:
+        return ""
+    try:
+        return str(json.loads(body)["error"])
+    except (ValueError, TypeError, KeyError):
+        return status or "no answer"
+
+
+async def answers(place: Node | Witness) -> bool:
+    """Whether it says anything at all, whatever its JetStream waits for."""
+    try:
+        status, _ = await _get(place, "/")
+    except (OSError, TimeoutError):
+        return False
+    return bool(status)
+
+
+async def _get(place: Node | Witness, path: str) -> tuple[str, bytes]:
+    """The status line and the body. Raises OSError, TimeoutError."""
+    host = monitor_host(place.address).strip("[]")
+    async with asyncio.timeout(TIMEOUT):
+        reader, writer = await asyncio.open_connection(host, place.bus.monitor_port)
+        try:
+            writer.write(f"GET {path} HTTP/1.0\r\n\r\n".encode())
+            status, _, rest = (await reader.read(MAX_ANSWER)).partition(b"\r\n")
+            rest += await reader.read(MAX_ANSWER)
+        finally:
+            writer.close()
+            await writer.wait_closed()
+    return status.decode(errors="replace"), rest.rpartition(b"\r\n\r\n")[2]
+
+
+def needs_restart(complaint: str, *, was_well: bool, free: int, since_last: float) -> bool:
+    """Whether a restart helps and has not just been tried. `free` bytes, `since_last` seconds.
+
+    `was_well`: since it was started; before, JetStream is not enabled because it is still reading.
+    """
+    spoiled = "write error" in complaint or (was_well and DISABLED in complaint)
+    return spoiled and free >= ROOM and since_last >= AT_MOST_EVERY
+
+
+async def report_heartbeats(place: Node | Witness, heard: Callable[[], None]) -> None:
+    """Say each time that one server answers, until cancelled."""
+    while True:
+        if await answers(place):
+            heard()
+        await asyncio.sleep(ASK_EVERY)
+
+
+async def restart_after_full_disk(
+    place: Node | Witness, store: Path, pid: Callable[[], int], restart: Callable[[str], None]
+) -> None:
+    """Look after one server until cancelled; `restart` is given the reason."""
+    last, well = -AT_MOST_EVERY, 0
+    while True:
+        await asyncio.sleep(POLL_INTERVAL)
+        asked = pid()
+        said = await complaint(place)
+        if not said:
+            well = asked
+            continue
+        try:
+            free = shutil.disk_usage(store).free
+        except OSError:
+            continue  # not there: its start makes it, or says why it cannot
+        was_well = asked == well
+        if needs_restart(said, was_well=was_well, free=free, since_last=monotonic() - last):
+            last = monotonic()
+            restart(said)

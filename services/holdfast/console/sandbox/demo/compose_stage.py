@@ -1,0 +1,249 @@
+"""The demonstration in the containers of compose.yaml, and its docker and Compose commands."""
+
+import asyncio
+import contextlib
+import os
+import subprocess
+import time
+from collections.abc import Sequence
+from pathlib import Path
+from typing import Any
+
+import msgspec
+
+from holdfast.console.sandbox.demo.processes import DemoFailed, ask, run
+from holdfast.errors import HoldfastError
+
+ASK_TIMEOUT = 15.0
+MAX_OUTPUT_LINES = 15
+"""Last lines of a failed command that go into the error."""
+Inspected = dict[str, Any]
+FILE = Path("compose.yaml")
+DEFAULT_PROJECT = "holdfast-demo"
+SETUP, CONSOLE = "setup", "console"
+URLS = ("http://alpha:8080", "http://beta:8080")
+UP_TIMEOUT = 900.0
+"""Images may have to be pulled and built first."""
+READY_TIMEOUT = 90.0
+DOWN_TIMEOUT = 120.0
+KILL_TIMEOUT = 10.0
+START_TIMEOUT = 30.0
+STOP_GRACE = 3
+POLL = 0.5
+LOG_LINES = 5
+
+
+class EngineError(HoldfastError):
+    """The engine is missing, refuses us, or a command of it failed."""
+
+
+class Engine:
+    """The containers of one Compose project."""
+
+    def __init__(self, file: Path, project: str) -> None:
+        """Raises EngineError unless an engine and Compose answer."""
+        self.project = project
+        _ask("docker", "version", "--format", "{{.Server.Version}}")
+        self._label = f"label=com.docker.compose.project={project}"
+        self._compose = [*_compose_command(), "-f", str(file), "-p", project]
+
+    def leftovers(self) -> str:
+        """Containers and volumes of the project that exist already; empty: none."""
+        containers = _ask("docker", "ps", "-a", "-q", "--filter", self._label)
+        volumes = _ask("docker", "volume", "ls", "-q", "--filter", self._label)
+        return f"{containers}{volumes}"
+
+    def restart(self, containers: Sequence[str]) -> None:
+        """End them at once and start them again."""
+        _ask("docker", "restart", "-t", "0", *containers)
+
+    def says(self, *arguments: str) -> str:
+        """A Compose command for people to type."""
+        *command, _file_flag, _file, _flag, project = self._compose
+        return " ".join([*(Path(part).name for part in command), "-p", project, *arguments])
+
+    async def compose(self, *arguments: str, timeout: float) -> None:
+        """Run a Compose command of the project to its end. Raises EngineError."""
+        code, said = await run([*self._compose, *arguments], timeout=timeout)
+        if code != 0:
+            raise _failed([*self._compose, *arguments], said)
+
+    async def docker(self, *arguments: str, timeout: float = ASK_TIMEOUT) -> str:
+        """Run a docker command to its end; its output. Raises EngineError."""
+        said = await ask(["docker", *arguments], timeout=timeout)
+        if said.code != 0:
+            raise _failed(["docker", *arguments], said.output + said.remarks)
+        return said.output
+
+    async def containers(self) -> dict[str, Inspected]:
+        """`docker inspect` of every container of the project, by the name of its service."""
+        ids = (await self.docker("ps", "-a", "-q", "--filter", self._label)).split()
+        if not ids:
+            return {}
+        inspected: list[Inspected] = msgspec.json.decode(await self.docker("inspect", *ids))
+        return {one["Config"]["Labels"]["com.docker.compose.service"]: one for one in inspected}
+
+
+def _compose_command() -> list[str]:
+    for command in (["docker", "compose"], ["docker-compose"]):
+        try:
+            done = subprocess.run([*command, "version"], capture_output=True, timeout=ASK_TIMEOUT)
+        except (OSError, subprocess.TimeoutExpired):
+            continue
+        if done.returncode == 0:
+            return command
+    raise EngineError(
+        "neither `docker compose` nor `docker-compose` can be run",
+        place="docker",
+        cure="install the Compose plugin, or docker-compose 1.29",
+    )
+
+
+def _ask(*command: str) -> str:
+    """The output of a short command. Raises EngineError with the cure that fits."""
+    try:
+        done = subprocess.run(command, capture_output=True, text=True, timeout=ASK_TIMEOUT)
+    except FileNotFoundError as error:
+        cure = "install Docker, or run `holdfast demo`, which needs no containers"
+        raise EngineError("is not installed", place=command[0], cure=cure) from error
+    except subprocess.TimeoutExpired as error:
+        problem = f"the engine did not answer within {ASK_TIMEOUT:.0f} s"
+        raise EngineError(problem, place="docker", cure="restart it") from error
+    if done.returncode == 0:
+        return done.stdout
+    said = done.stderr.strip()
+    if "permission denied" in said:
+        cure = "run this as root or as a member of the group that owns the engine's socket"
+        raise EngineError("this user may not use the engine", place="docker", cure=cure)
+    if "Cannot connect" in said or "error during connect" in said:
+        cure = "start the Docker engine (for example `systemctl start docker`)"
+        raise EngineError("no engine answers", place="docker", cure=cure)
+    raise _failed(list(command), said)
+
+
+def _failed(command: list[str], said: str) -> EngineError:
+    last = "\n".join(said.strip().splitlines()[-MAX_OUTPUT_LINES:])
+    return EngineError(
+        f"the command failed: {last or 'it said nothing'}",
+        place=" ".join(command),
+        cure="remove what the message names, or free it, and try again",
+    )
+
+
+class ComposeStage:
+    """The project $COMPOSE_PROJECT_NAME, else `holdfast-demo`, of the compose.yaml here."""
+
+    def __init__(self) -> None:
+        """Raises HoldfastError if it cannot work here, or if the project exists already."""
+        if not FILE.is_file():
+            raise HoldfastError(
+                "no compose.yaml here",
+                place=str(Path.cwd()),
+                cure="run it in a checkout of Holdfast, or without --compose",
+            )
+        project = os.environ.get("COMPOSE_PROJECT_NAME") or DEFAULT_PROJECT
+        self._engine = Engine(FILE.absolute(), project)
+        self._containers: dict[str, str] = {}
+        if self._engine.leftovers():
+            raise HoldfastError(
+                "a demonstration was left running, or volumes of it are left",
+                place=f"the containers and volumes of {project}",
+                cure=f"remove them with `{self._engine.says('down', '--volumes')}`",
+            )
+        inside = self._engine.says("exec", CONSOLE, "holdfast")
+        self.ideas = [
+            f"{inside} status --watch",
+            f"{inside} events --follow",
+            f"{inside} why",
+            self._engine.says("kill", *_of_host("beta")),
+            self._engine.says("up", "--detach"),
+            self._engine.says("down", "--volumes"),
+        ]
+
+    async def start(self) -> None:
+        """Bring everything up. Raises HoldfastError unless all of it is healthy in time."""
+        await self._engine.compose("up", "--detach", timeout=UP_TIMEOUT)
+        deadline = time.monotonic() + READY_TIMEOUT
+        while True:
+            # Compose's own `service_healthy` also passes for what has ended since.
+            found = await self._engine.containers()
+            bad = {name: why for name, one in found.items() if (why := _not_ready(name, one))}
+            if found and not bad:
+                break
+            if time.monotonic() > deadline:
+                raise await self._never_ready(bad)
+            await asyncio.sleep(POLL)
+        self._containers = {name: one["Id"] for name, one in found.items()}
+
+    async def stop(self) -> None:
+        """Remove containers, volumes and the network."""
+        down = ["down", "--volumes", "--timeout", str(STOP_GRACE)]
+        await self._engine.compose(*down, timeout=DOWN_TIMEOUT)
+
+    def leave(self) -> None:
+        """Let it run on, without the commands of this demonstration that still run in it."""
+        if CONSOLE in self._containers:
+            self._engine.restart([self._containers[CONSOLE]])
+
+    def holdfast(self, *arguments: str) -> list[str]:
+        """The command that runs `holdfast` in the operator's container."""
+        console = self._containers[CONSOLE]
+        return ["docker", "exec", console, "python", "-m", "holdfast.console", *arguments]
+
+    def observer(self) -> list[str]:
+        """The command that runs the ledger's client in the operator's container."""
+        urls = [word for url in URLS for word in ("--url", url)]
+        program = ["python", "-m", "holdfast.ledger.client", "--until-stdin-closes", "--json"]
+        return ["docker", "exec", "--interactive", self._containers[CONSOLE], *program, *urls]
+
+    async def kill_ledger(self, pid: int) -> None:
+        """SIGKILL; `pid` is one of alpha's PID namespace. Raises HoldfastError."""
+        kill = ["sh", "-c", 'kill -KILL "$1"', "sh", str(pid)]
+        await self._engine.docker("exec", self._containers["alpha"], *kill)
+
+    async def kill_host(self, name: str) -> None:
+        """All containers of the host at once. Raises DemoFailed if one lives on."""
+        ids = self._ids(name)
+        with contextlib.suppress(EngineError):  # some end by themselves when their owner does
+            await self._engine.docker("kill", *ids)
+        await self._engine.docker("wait", *ids, timeout=KILL_TIMEOUT)
+        found = await self._engine.containers()
+        if alive := [one for one in _of_host(name) if found[one]["State"]["Running"]]:
+            raise DemoFailed(f"{', '.join(alive)} could not be killed")
+
+    async def start_host(self, name: str) -> None:
+        """The containers again."""
+        await self._engine.docker("start", *self._ids(name), timeout=START_TIMEOUT)
+
+    def _ids(self, host: str) -> list[str]:
+        return [self._containers[service] for service in _of_host(host)]
+
+    async def _never_ready(self, bad: dict[str, str]) -> HoldfastError:
+        service = next(iter(bad), "")
+        logs = ""
+        if service:
+            container = (await self._engine.containers())[service]["Id"]
+            logs = await self._engine.docker("logs", "--tail", str(LOG_LINES), container)
+        states = ", ".join(f"{name} {why}" for name, why in bad.items()) or "nothing was started"
+        return HoldfastError(
+            f"not healthy within {READY_TIMEOUT:.0f} s: {states}; {service} said last: {logs}",
+            place=f"the containers of {self._engine.project}",
+            cure="a busy machine may need a second try; else the log above says what is wrong",
+        )
+
+
+def _of_host(host: str) -> tuple[str, ...]:
+    """The services of a host."""
+    return (f"nats-{host}", host, f"{host}-monitor", f"{host}-storage", f"{host}-decider")
+
+
+def _not_ready(service: str, container: Inspected) -> str:
+    """Why a container is not as it should be; empty: it is. Pure."""
+    state = container["State"]
+    if service == SETUP:
+        done = state["Status"] == "exited" and state["ExitCode"] == 0
+        return "" if done else f"{state['Status']} ({state['ExitCode']})"
+    health = state.get("Health", {}).get("Status", "healthy")
+    if state["Status"] != "running":
+        return f"is {state['Status']}"
+    return "" if health == "healthy" else f"is {health}"
