@@ -10,6 +10,8 @@ import time
 from datetime import UTC, datetime, timedelta
 from pathlib import Path
 
+from holdfast.local import proctable
+
 _KERNEL_BOOT_ID = Path("/proc/sys/kernel/random/boot_id")
 
 
@@ -40,14 +42,14 @@ def boot_id() -> str:
     if given:
         return given
     kernel = _KERNEL_BOOT_ID.read_text(encoding="ascii").strip()
-    return f"{kernel}.{process_start_ticks(1)}"
+    return f"{kernel}.{proctable.start_ticks(1)}"
 
 
 def uptime() -> float | None:
     """Seconds since the boot that `boot_id` names began; None for a simulated host."""
     if os.environ.get("HOLDFAST_BOOT_ID"):
         return None
-    return max(0.0, monotonic() - process_start_ticks(1) / os.sysconf("SC_CLK_TCK"))
+    return max(0.0, monotonic() - proctable.start_ticks(1) / os.sysconf("SC_CLK_TCK"))
 
 
 def process_start_ticks(pid: int) -> int:
@@ -55,6 +57,4 @@ def process_start_ticks(pid: int) -> int:
 
     Raises FileNotFoundError or ProcessLookupError when there is no such process.
     """
-    stat = Path(f"/proc/{pid}/stat").read_text(encoding="utf-8", errors="replace")
-    # The command name, field 2, may itself hold spaces and parentheses: read after the last one.
-    return int(stat.rpartition(")")[2].split()[19])
+    return proctable.start_ticks(pid)

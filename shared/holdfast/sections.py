@@ -1,4 +1,4 @@
-"""What the sections of the cluster file have in common.
+"""The base class and the value types of the cluster file's sections.
 
 `format` is what people may write a value as: `holdfast.config.decode` reads it so, and the
 reference page says it.
@@ -18,7 +18,10 @@ COMMAND = {"format": "command"}
 """Program and arguments: a list, or text without anything that only a shell understands."""
 
 Positive = Annotated[float, Meta(gt=0, le=86_400, extra_json_schema=DURATION)]
+MAX_PERCENT = 100
 Percent = Annotated[float, Meta(gt=0, le=86_400, extra_json_schema=PERCENT)]
+"""A new file may not exceed MAX_PERCENT (`holdfast.config.check.percent_problems`). The type
+allows more, because files and journals of version 0.1.0 may hold such values and must load."""
 Port = Annotated[int, Meta(ge=1, le=65_535)]
 Command = Annotated[list[str], Meta(min_length=1, max_length=64, extra_json_schema=COMMAND)]
 

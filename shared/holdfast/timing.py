@@ -1,4 +1,4 @@
-"""Timing profiles: how long a lease lasts and when silence becomes suspicion. All in seconds."""
+"""Timing profiles (how long a lease lasts, when silence is suspicious) and back-off, in seconds."""
 
 from datetime import datetime
 
@@ -95,3 +95,14 @@ def wall_seconds(since: str, until: str) -> float:
     except (ValueError, TypeError):
         return 0.0
     return max(0.0, between.total_seconds())
+
+
+def backoff(first: float, longest: float, times: int = 1, *, factor: float = 2.0) -> float:
+    """A pause of `first` seconds after it has grown `times` times, and at most `longest`. Pure.
+
+    Recorded decisions are replayed with this function, so its results must never change.
+    """
+    try:
+        return float(min(first * factor**times, longest))
+    except OverflowError:
+        return float(longest) if first else 0.0

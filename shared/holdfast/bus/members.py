@@ -7,7 +7,6 @@ only user may do this and nothing else, and proves itself with the secret of the
 """
 
 import asyncio
-import json
 import logging
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager, suppress
@@ -15,6 +14,7 @@ from pathlib import Path
 from typing import Any
 
 import nats.errors
+import orjson
 from nats.aio.client import Client
 
 from holdfast.bus.credentials import tls_context
@@ -55,7 +55,7 @@ async def leave_to_voters(cluster: ClusterFile, servers: list[str], secrets: Pat
         for name in strangers:
             if name not in storing:
                 # At once, whatever the others do: a majority of members must live.
-                body = json.dumps({"peer": name}).encode()
+                body = orjson.dumps({"peer": name})
                 answer = await client.request(REMOVE, body, timeout=ANSWER_WITHIN)
                 said = answer.data.decode()
                 _log.warning("%s has no vote and keeps no streams: %s", name, said)
@@ -119,7 +119,9 @@ async def _members(client: Client) -> tuple[dict[str, bool], set[str]]:
     alive, disabled = set(), set()
     try:
         while True:
-            answer: dict[str, Any] = json.loads((await inbox.next_msg(timeout=ANSWER_WITHIN)).data)
+            answer: dict[str, Any] = orjson.loads(
+                (await inbox.next_msg(timeout=ANSWER_WITHIN)).data
+            )
             name, said = answer["server"]["name"], answer.get("data", {})
             alive.add(name)
             if said.get("disabled"):

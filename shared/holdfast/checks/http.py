@@ -9,11 +9,11 @@ import functools
 import ssl
 
 from holdfast import clock
-from holdfast.checks.exchange import MAX_BODY, Address, Answer, NoAnswer, address, exchange
 from holdfast.checks.names import Addresses, resolve
 from holdfast.checks.result import CheckResult, despite, inconclusive, unconnected
 from holdfast.checks.tcp import connect
 from holdfast.config.model import HttpCheck
+from holdfast.http_client import MAX_BODY, Address, Answer, NoAnswer, address, exchange
 from holdfast.local.threads import PatientCall
 from holdfast.structs import replace
 
@@ -62,7 +62,7 @@ async def _ask(
     try:
         async with asyncio.timeout(check.deadline):
             over = await connect(addresses, to.port)
-            answer = await exchange(to, "GET", _HEADERS, over=over, context=context, wanted=wanted)
+            answer = await exchange(to, "GET", _HEADERS, over=over, context=context, until=wanted)
     except NoAnswer as error:
         status, problem = 0, str(error)
     except TimeoutError:
@@ -91,7 +91,7 @@ async def _ask(
 def _problem(check: HttpCheck, answer: Answer) -> str:
     if not check.accepts(answer.status):
         return f"status {answer.status}"
-    if answer.short or check.contains is None or answer.found:
+    if answer.short or check.contains is None or check.contains.encode() in answer.body:
         return answer.short
     return f"the text of `contains` is not in the first {MAX_BODY // 1024} KiB of the answer"
 

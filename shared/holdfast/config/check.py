@@ -3,6 +3,8 @@
 from collections.abc import Iterator
 from pathlib import PurePosixPath
 
+import msgspec
+
 from holdfast.config import addresses, claims, volume_check
 from holdfast.config.addresses import has_host, same
 from holdfast.config.model import (
@@ -23,6 +25,7 @@ from holdfast.config.volumes import DrbdVolume, ReplicatedVolume, Volume
 from holdfast.events.registry import event_types
 from holdfast.kinds.adoptable import unmanaged
 from holdfast.kinds.vm.section import VmResource
+from holdfast.sections import MAX_PERCENT, Percent
 from holdfast.timing import PROFILES
 
 RESERVED_PLACES = frozenset({"ca", "operator", "reader"})
@@ -121,6 +124,18 @@ def problems(cluster: ClusterFile) -> list[Problem]:
     ]
     told = {one.key for one in found}
     return found + [one for one in claims.never_accepted(cluster) if one.key not in told]
+
+
+def percent_problems(cluster: ClusterFile) -> Iterator[Problem]:
+    """Percentages above 100: refused in a new file, but not in one that a cluster runs with."""
+    for field in msgspec.structs.fields(cluster.monitor):
+        value = getattr(cluster.monitor, field.name)
+        if field.type == Percent and value > MAX_PERCENT:
+            yield Problem(
+                key=f"monitor.{field.name}",
+                problem=f"{value:g} is more than {MAX_PERCENT} percent",
+                cure=f"write at most {MAX_PERCENT}, or leave it out for {field.default:g}",
+            )
 
 
 def secret_files(cluster: ClusterFile) -> Iterator[tuple[str, str]]:

@@ -12,7 +12,7 @@ from typing import Any, NamedTuple
 import msgspec
 
 from holdfast.config import addresses, volume_check
-from holdfast.config.check import problems, secret_files
+from holdfast.config.check import percent_problems, problems, secret_files
 from holdfast.config.decode import fit
 from holdfast.config.model import ClusterFile
 from holdfast.config.problem import ConfigError, Problem
@@ -152,6 +152,7 @@ def understood(raw: bytes, name: str, *, verify_files: bool = False, new: bool =
         more += _unreadable(cluster) if verify_files else []
         more += addresses.problems(cluster) if new else []
         more += volume_check.new_problems(cluster) if new else []
+        more += percent_problems(cluster) if new else []
         found = found + [one for one in more if not _follows(one, found)]
     if found or cluster is None:
         raise ConfigError(name, in_order(file, found))

@@ -13,6 +13,8 @@ import threading
 from collections.abc import Iterator
 from pathlib import Path
 
+from holdfast.local import proctable
+
 _BY_NUMBER = Path("/sys/dev/block")
 _PR_SET_IO_FLUSHER = 57
 
@@ -70,10 +72,10 @@ def held(device: str) -> bool:
 def writers(device: str) -> list[int]:
     """The processes that have the device open for writing."""
     found = []
-    for pid in filter(str.isdecimal, os.listdir("/proc")):
+    for pid in proctable.pids():
         with contextlib.suppress(OSError):
             if any(_writes(f"/proc/{pid}/fd/{fd}", device) for fd in os.listdir(f"/proc/{pid}/fd")):
-                found.append(int(pid))
+                found.append(pid)
     return found
 
 

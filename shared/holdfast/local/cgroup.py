@@ -13,8 +13,9 @@ import select
 from collections.abc import Iterator
 from pathlib import Path
 
+from holdfast.local import mounts
+
 HOME = "holdfast-workloads.service"
-_MOUNTS = Path("/proc/self/mountinfo")
 _PREFIX = "holdfast-"
 _HEX = 16
 _TRIES = 5
@@ -165,13 +166,13 @@ def _ours() -> tuple[Path, Path] | None:
     """Where version 2 is mounted, and our own group in there."""
     own = name_of("self")
     try:
-        mounts = [line.split() for line in _MOUNTS.read_text().splitlines()]
+        table = mounts.read()
     except OSError:
         return None
-    for fields in mounts:
-        if fields[fields.index("-") + 1] != "cgroup2":
+    for mount in table:
+        if mount.type != "cgroup2":
             continue
-        root, top = fields[3], Path(fields[4].replace(r"\040", " "))
+        root, top = mount.root, Path(mount.point)
         if own and Path(own).is_relative_to(root) and ".." not in own:
             return top, top / Path(own).relative_to(root)
     return None

@@ -11,7 +11,7 @@ import errno
 import os
 from pathlib import Path
 
-from holdfast.local.files import replace_atomically
+from holdfast.local.files import replace_atomically, sync_folder
 
 LEAST = 16 * 1024
 _EXCHANGE = 2
@@ -30,11 +30,7 @@ def store_json(path: Path, content: bytes, *, sync: bool = True) -> None:
         with contextlib.suppress(OSError):
             replace_atomically(beside, b" " * size)
     if sync:
-        folder = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
-        try:
-            os.fsync(folder)
-        finally:
-            os.close(folder)
+        sync_folder(path.parent)
 
 
 def keep(fd: int, size: int) -> bool:

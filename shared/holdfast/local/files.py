@@ -1,30 +1,53 @@
-"""Files that are either the old or the new, never half of one."""
+"""Atomic replacement of files: a reader finds the old content or the new, never half of one."""
 
 import os
+from collections.abc import Iterator
+from contextlib import contextmanager, suppress
 from pathlib import Path
+from typing import BinaryIO
 
 
 def replace_durably(path: Path, content: bytes, *, mode: int = 0o666) -> None:
     """Replace a file; when this returns it survives a power loss. Raises OSError."""
     replace_atomically(path, content, sync=True, mode=mode)
-    folder = os.open(path.parent, os.O_RDONLY | os.O_DIRECTORY)
-    try:
-        os.fsync(folder)
-    finally:
-        os.close(folder)
+    sync_folder(path.parent)
 
 
 def replace_atomically(
     path: Path, content: bytes, *, sync: bool = False, mode: int = 0o666
 ) -> None:
-    """Replace a file; without `sync` it survives our death, not the machine's. Raises OSError.
-
-    `mode` is that of the new file, less the umask.
-    """
-    new = path.with_name(path.name + ".new")
-    with open(os.open(new, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode), "wb") as file:
+    """Replace a file; without `sync` it survives our death, not the machine's. Raises OSError."""
+    with replacing(path, sync=sync, mode=mode) as file:
         file.write(content)
-        if sync:
-            file.flush()
-            os.fsync(file.fileno())
-    new.replace(path)
+
+
+@contextmanager
+def replacing(
+    path: Path, *, sync: bool = False, mode: int = 0o666, temporary: Path | None = None
+) -> Iterator[BinaryIO]:
+    """A new file that replaces `path` when the block ends without an error. Raises OSError.
+
+    `mode` is that of the new file, less the umask. `temporary` is its path until then: processes
+    that may write the same file at once each need their own.
+    """
+    new = temporary or path.with_name(path.name + ".new")
+    try:
+        with open(os.open(new, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode), "wb") as file:
+            yield file
+            if sync:
+                file.flush()
+                os.fsync(file.fileno())
+        new.replace(path)
+    except BaseException:
+        with suppress(OSError):
+            new.unlink()
+        raise
+
+
+def sync_folder(folder: Path) -> None:
+    """Make the names in a folder survive a power loss. Raises OSError."""
+    fd = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
+    try:
+        os.fsync(fd)
+    finally:
+        os.close(fd)

@@ -1,4 +1,4 @@
-"""What /proc says of processes. Only `environment` may hang, with a process that hangs."""
+"""The process table, read from /proc. `arguments` and `environment` hang with a hung process."""
 
 import os
 from dataclasses import dataclass
@@ -19,44 +19,77 @@ class Process:
 
 @dataclass(frozen=True, slots=True)
 class Stat:
-    """Where a live process stands: its name, its parent's pid, its process group."""
+    """A line of /proc/PID/stat. `dead`: only the zombie is left."""
 
     process: Process
     name: str
     parent: int
     group: int
+    session: int
+    dead: bool
 
 
 Table = dict[int, Stat]
 """By pid."""
 
 
+def parse(text: str) -> Stat:
+    """Raises ValueError. Pure."""
+    pid, _, rest = text.partition(" (")
+    # The name may itself hold spaces and parentheses: the fields begin after the last one.
+    name, _, rest = rest.rpartition(") ")
+    fields = rest.split()
+    if len(fields) < 20:
+        raise ValueError(f"not a process state: {text[:80]!r}")
+    # A leader whose main thread ended is shown as a zombie while its other threads run on.
+    dead = fields[0] in ("Z", "X", "x") and int(fields[17]) <= 1
+    parent, group, session = map(int, fields[1:4])
+    return Stat(Process(int(pid), int(fields[19])), name, parent, group, session, dead)
+
+
+def stat(pid: int) -> Stat:
+    """Also of a zombie. Raises FileNotFoundError or ProcessLookupError if there is no process."""
+    fd = os.open(f"/proc/{pid}/stat", os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        return parse(os.read(fd, 4096).decode(errors="replace"))
+    finally:
+        os.close(fd)
+
+
+def start_ticks(pid: int) -> int:
+    """When a process started, in clock ticks since boot. Raises as `stat` does."""
+    return stat(pid).process.ticks
+
+
 def read(pid: int) -> Stat | None:
     """None if there is no such process, or only its zombie."""
     try:
-        fd = os.open(f"/proc/{pid}/stat", os.O_RDONLY | os.O_CLOEXEC)
+        found = stat(pid)
     except (FileNotFoundError, ProcessLookupError):
         return None
-    try:
-        text = os.read(fd, 4096).decode(errors="replace")
-    except ProcessLookupError:
-        return None
-    finally:
-        os.close(fd)
-    # The name may itself hold spaces and parentheses: the fields begin after the last one.
-    before, _, after = text.rpartition(")")
-    fields = after.split()
-    # A leader whose main thread ended is shown as a zombie while its other threads run on.
-    if fields[0] in "ZX" and int(fields[17]) <= 1:
-        return None
-    name = before.partition("(")[2]
-    return Stat(Process(pid, int(fields[19])), name, int(fields[1]), int(fields[2]))
+    return None if found.dead else found
+
+
+def pids() -> list[int]:
+    """Of all processes that this one may see, zombies included."""
+    return [int(name) for name in os.listdir("/proc") if name.isdecimal()]
 
 
 def table() -> Table:
     """All live processes of this machine."""
-    stats = (read(int(name)) for name in os.listdir("/proc") if name.isdecimal())
-    return {stat.process.pid: stat for stat in stats if stat is not None}
+    return {pid: found for pid in pids() if (found := read(pid)) is not None}
+
+
+def name(pid: int) -> str:
+    """The kernel's short name of a process. Raises OSError."""
+    return stat(pid).name
+
+
+def arguments(pid: int) -> list[str]:
+    """The command line of a process. Raises OSError."""
+    with open(f"/proc/{pid}/cmdline", "rb") as file:
+        line = os.fsdecode(file.read())
+    return line.removesuffix("\0").split("\0") if line else []
 
 
 def environment(pid: int) -> list[bytes]:

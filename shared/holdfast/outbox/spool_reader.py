@@ -16,6 +16,7 @@ import msgspec
 from holdfast.events import ChainHead, Envelope, MalformedEvent, decode_envelope
 from holdfast.events.chain import head_after
 from holdfast.events.envelope import compute_hash
+from holdfast.local.files import replace_atomically
 from holdfast.outbox.spool import SPOOL_BYTES, Cursor, Segment, Spool, unusable
 
 KEPT_ASIDE = 8
@@ -113,7 +114,7 @@ class _Recovery:
             number += 1  # few are kept, so one of the first few numbers is free
         path.rename(aside)
         if kept:
-            _write_whole(path, b"".join(kept))
+            replace_atomically(path, b"".join(kept), sync=True)
             assert self._head is not None
             self._segments.append(Segment(path, self._head.sequence, sum(map(len, kept))))
         self._aside.append(SetAside(aside, reason, len(kept), _delete_oldest(self._folder)))
@@ -132,12 +133,3 @@ def _split_torn(raw: bytes) -> tuple[list[bytes], int]:
     """The whole lines, and the length of an unfinished last one."""
     *whole, rest = raw.split(b"\n")
     return whole, len(rest)
-
-
-def _write_whole(path: Path, content: bytes) -> None:
-    fresh = path.with_suffix(".new")
-    with fresh.open("wb") as file:
-        file.write(content)
-        file.flush()
-        os.fsync(file.fileno())
-    fresh.rename(path)

@@ -50,7 +50,7 @@ class Workload:
 
 def identify(pid: int) -> Process:
     """The process that has `pid` now. Raises FileNotFoundError or ProcessLookupError."""
-    return Process(pid, clock.process_start_ticks(pid))
+    return Process(pid, proctable.start_ticks(pid))
 
 
 def parse_instance(instance: str) -> Process | None:

@@ -6,7 +6,7 @@ import ssl
 
 import pytest
 
-from holdfast.checks.exchange import Answer
+from holdfast.http_client import Answer
 from holdfast.notifier.shell.channels import webhook
 
 

@@ -18,9 +18,10 @@ from cryptography.hazmat.primitives import hashes, serialization
 from cryptography.hazmat.primitives.asymmetric import ec
 
 from holdfast import checks
-from holdfast.checks import Setting, exchange
+from holdfast.checks import Setting
 from holdfast.config.model import CommandCheck, HttpCheck, ProcessResource
 from holdfast.events import Health
+from holdfast.http_client import MAX_BODY
 from holdfast.local.threads import MAX_THREADS, Loop
 from tests.unit.shared.test_checks import PATIENCE, serving
 
@@ -138,7 +139,7 @@ async def test_a_server_that_wants_a_client_certificate_has_not_failed(tmp_path)
         (b"200 OK\r\nContent-Length: 5\r\n\r\nready", {"contains": "ready"}, OK),
         (b"200 OK\r\nX: ready\r\nContent-Length: 4\r\n\r\nbusy", {"contains": "ready"}, FAILED),
         (b"200 OK\r\n\r\nit is ready", {"contains": "ready"}, OK),
-        (b"200 OK\r\n\r\n" + b"x" * exchange.MAX_BODY + b"ready", {"contains": "ready"}, FAILED),
+        (b"200 OK\r\n\r\n" + b"x" * MAX_BODY + b"ready", {"contains": "ready"}, FAILED),
         (b"500 No\r\n\r\nready", {"contains": "ready"}, FAILED),
         (b"200 OK\r\nTransfer-Encoding: chunked\r\n\r\nready\r\n", {"contains": "ready"}, FAILED),
     ],

@@ -10,8 +10,7 @@ from pathlib import Path
 
 import pytest
 
-from holdfast import checks
-from holdfast.checks import exchange
+from holdfast import checks, http_client
 from holdfast.config.model import CommandCheck, HttpCheck, TcpCheck
 from tests.support.waiting import gone, until
 
@@ -87,7 +86,7 @@ async def test_interim_answers_are_passed_over() -> None:
         (b"", "closed after 0 bytes"),
         (b"HTTP/1.1 200 OK\r\nContent-Le", "closed after 27 bytes"),
         (b"HTTP/1.1 200 OK\r\nContent-Length: 10\r\n\r\nhalf", "ended after 4 of 10 bytes"),
-        (b"HTTP/1.1 200 OK\r\nX: " + b"x" * 2 * exchange.MAX_HEAD, "header is longer"),
+        (b"HTTP/1.1 200 OK\r\nX: " + b"x" * 2 * http_client.MAX_HEAD, "header is longer"),
     ],
 )
 async def test_anything_else_is_not(answer: bytes, reason: str) -> None:
@@ -97,9 +96,32 @@ async def test_anything_else_is_not(answer: bytes, reason: str) -> None:
     assert reason in result.reason
 
 
+@pytest.mark.parametrize(
+    "answer",
+    [
+        b"HTTP/1.0 200 OK\r\n\r\nready",
+        b"HTTP/1.1 200\r\n\r\nready",
+        b"HTTP/1.1 200 \x00\xff\r\n\r\nready",
+        b"HTTP/1.1 200 OK\nContent-Length: 5\n\nready",
+        b"HTTP/1.1 200 OK\r\nno header at all\r\n\r\nready",
+        b"HTTP/1.1 200 OK\r\n indented: 1\r\nX Y : \x00\r\n\r\nready",
+        b"HTTP/1.1 200 OK\r\nContent-Length: five\r\n\r\nready",
+        b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\nContent-Length: 6\r\n\r\nready",
+        b"HTTP/1.1 200 OK\r\nContent-Length: 5\r\n\r\nready, and more than was declared",
+        b"HTTP/1.1 200 OK\r\nTransfer-Encoding: identity\r\n\r\nready",
+        b"HTTP/1.1 200 OK\r\n" + b"Transfer-Encoding: chunked\r\n" * 2 + b"\r\n5 \r\nready",
+    ],
+)
+async def test_a_healthy_server_passes_though_its_http_is_sloppy(answer: bytes) -> None:
+    async with serving(answer, hang=True) as (port, _):
+        check = HttpCheck(url=f"http://127.0.0.1:{port}/", contains="ready", deadline=PATIENCE)
+        result = await checks.run(check)
+    assert result.ok, result.reason
+
+
 async def test_a_large_body_is_not_read_to_its_end() -> None:
     head = b"HTTP/1.1 200 OK\r\nContent-Length: 999999999\r\n\r\n"
-    async with serving(head + b"x" * exchange.MAX_BODY, hang=True) as (port, _):
+    async with serving(head + b"x" * http_client.MAX_BODY, hang=True) as (port, _):
         assert (await get(port)).ok
 
 

@@ -29,6 +29,7 @@ from holdfast.local import cgroup
 from holdfast.local.cgroup import Cgroup
 from holdfast.local.child_log import KILLED, last_line, size
 from holdfast.local.environment import of_resource
+from holdfast.timing import backoff
 from holdfast.workloads import footprint, logins, processes
 from holdfast.workloads.deadman import DeadMan
 from holdfast.workloads.footprint import Footprint
@@ -125,7 +126,7 @@ class CommandKind:
                     "needs longer, raise `start_timeout`"
                 )
             await asyncio.sleep(pause)
-            pause = min(2 * pause, ASK_AT_LEAST)
+            pause = backoff(pause, ASK_AT_LEAST)
 
     async def _lives(self, action: RunAction) -> bool:
         answer, _ = await self._ask(action, action.timeout)
@@ -184,7 +185,7 @@ class CommandKind:
                     "told to stop; if it needs longer, raise `stop_timeout`"
                 )
             await asyncio.sleep(pause)
-            pause = min(2 * pause, ASK_AT_LEAST)
+            pause = backoff(pause, ASK_AT_LEAST)
 
     def alive(self, known: ResourceState) -> bool:
         """Only its probe can tell, and that takes time: the monitor asks it."""

@@ -5,20 +5,20 @@ Each has a connection of its own, so one that hangs holds up no other.
 
 import asyncio
 import contextlib
-import json
 import os
 import socket as sockets
 import struct
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
-import h11
+import orjson
 
+from holdfast.http_client import NoAnswer, Response, request
 from holdfast.kinds.base import ActionFailed
 
 MAX_ANSWER = 8 * 1024 * 1024
 MAX_HEAD = 64 * 1024
-READ = 64 * 1024
+MAX_REASON = 64 * 1024
 
 
 class NoEngine(ActionFailed):
@@ -65,6 +65,8 @@ async def opened(
     socket: str, method: str, target: str, body: object = None
 ) -> AsyncIterator[AsyncIterator[bytes]]:
     """The answer's body as it comes, once the engine has agreed."""
+    headers = {} if body is None else {"Content-Type": "application/json"}
+    content = b"" if body is None else orjson.dumps(body)
     try:
         reader, writer = await asyncio.open_unix_connection(socket)
     except (FileNotFoundError, ConnectionRefusedError) as error:
@@ -73,63 +75,31 @@ async def opened(
         raise Unsure(f"{socket}: this service may not use it; run it as root") from error
     except OSError as error:
         raise Unsure(f"{socket}: {error.strerror or error}") from error
-    exchange = _Exchange(reader, socket)
+    response = Response(reader, MAX_HEAD)
     try:
-        writer.write(exchange.request(method, target, body))
-        status = await exchange.status()
+        writer.write(request(method, "engine", target, headers, content))
+        status = await response.status()
         if status >= 400:
-            raise Refused(status, await exchange.refusal())
-        yield exchange.parts()
+            raise Refused(status, await _refusal(response))
+        yield _parts(response)
     except TimeoutError:
         raise  # the caller's own
-    except (OSError, h11.ProtocolError) as error:
+    except (OSError, NoAnswer) as error:
         raise Unsure(f"the container engine at {socket} was lost: {error}") from error
     finally:
         writer.transport.abort()
 
 
-class _Exchange:
-    def __init__(self, reader: asyncio.StreamReader, socket: str) -> None:
-        self._reader, self._socket = reader, socket
-        self._http = h11.Connection(h11.CLIENT, max_incomplete_event_size=MAX_HEAD)
+async def _parts(response: Response) -> AsyncIterator[bytes]:
+    while part := await response.part():
+        yield part
 
-    def request(self, method: str, target: str, body: object) -> bytes:
-        content = b"" if body is None else json.dumps(body).encode()
-        headers = [("Host", "engine"), ("Connection", "close")]
-        headers += [("Content-Length", str(len(content)))]
-        if body is not None:
-            headers.append(("Content-Type", "application/json"))
-        sent = bytearray()
-        for event in (
-            h11.Request(method=method, target=target, headers=headers),
-            h11.Data(data=content),
-            h11.EndOfMessage(),
-        ):
-            sent += self._http.send(event) or b""
-        return bytes(sent)
 
-    async def status(self) -> int:
-        while True:
-            event = await self._next()
-            if isinstance(event, h11.Response):
-                return int(event.status_code)
-            if not isinstance(event, h11.InformationalResponse):
-                raise Unsure(f"the container engine at {self._socket} ended the connection")
-
-    async def parts(self) -> AsyncIterator[bytes]:
-        while isinstance(event := await self._next(), h11.Data):
-            yield bytes(event.data)
-
-    async def refusal(self) -> str:
-        """Its reason, as `{"message": ...}`."""
-        said = bytearray()
-        async for part in self.parts():
-            said += part[: READ - len(said)]
-        with contextlib.suppress(ValueError, TypeError, KeyError):
-            return str(json.loads(said)["message"]).strip()
-        return said.decode(errors="replace").strip()[:400]
-
-    async def _next(self) -> object:
-        while (event := self._http.next_event()) is h11.NEED_DATA:
-            self._http.receive_data(await self._reader.read(READ))
-        return event
+async def _refusal(response: Response) -> str:
+    """The engine's reason, which comes as `{"message": ...}`."""
+    body = bytearray()
+    async for part in _parts(response):
+        body += part[: MAX_REASON - len(body)]
+    with contextlib.suppress(ValueError, TypeError, KeyError):
+        return str(orjson.loads(body)["message"]).strip()
+    return body.decode(errors="replace").strip()[:400]

@@ -9,9 +9,9 @@ from pathlib import Path
 from typing import Any
 from urllib.parse import quote, urlencode
 
-import h11
 import msgspec
 
+from holdfast.http_client import NoAnswer
 from holdfast.kinds.base import Unable
 from holdfast.kinds.container.connection import Refused, Unsure, call, opened
 from holdfast.kinds.container.models import PROJECT, Container, Image, last_line
@@ -205,7 +205,7 @@ class News:
         """Hear no more."""
         if self._next is not None:
             self._next.cancel()
-            with contextlib.suppress(asyncio.CancelledError, OSError, h11.ProtocolError):
+            with contextlib.suppress(asyncio.CancelledError, OSError, NoAnswer):
                 await self._next
 
     async def _read(self) -> bytes:

@@ -16,6 +16,7 @@ from holdfast.kinds.container.engine import Engine, find
 from holdfast.kinds.container.footprint import of_containers, whole
 from holdfast.kinds.container.members import Members
 from holdfast.kinds.container.models import Container
+from holdfast.timing import backoff
 from holdfast.workloads.footprint import Footprint
 
 FALLBACK_POLL = 60.0
@@ -105,7 +106,7 @@ class Guard:
                         await self._look(engine)
                         await news.next(FALLBACK_POLL)
             await asyncio.sleep(pause)
-            pause = min(2 * pause, ASK_AT_LEAST)
+            pause = backoff(pause, ASK_AT_LEAST)
 
     async def _look(self, engine: Engine) -> None:
         async with self._turn:

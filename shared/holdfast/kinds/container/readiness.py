@@ -8,6 +8,7 @@ from holdfast.kinds.container.creation import SECOND
 from holdfast.kinds.container.engine import Engine
 from holdfast.kinds.container.members import ending, layers
 from holdfast.kinds.container.models import SERVICE, Container
+from holdfast.timing import backoff
 
 POLL_AGAIN, LOOK_AT_LEAST = 0.1, 2.0
 CHECK_WITHIN = 30.0
@@ -51,7 +52,7 @@ async def _up(engine: Engine, one: Container, *, ends: bool, project: bool) -> b
         if not ends and await _works(engine, now):
             return True
         await asyncio.sleep(pause)
-        pause = min(2 * pause, LOOK_AT_LEAST)
+        pause = backoff(pause, LOOK_AT_LEAST)
 
 
 async def ended(engine: Engine, one: Container) -> ActionFailed:

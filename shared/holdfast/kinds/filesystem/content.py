@@ -1,9 +1,10 @@
 """What a device holds, and the file system that a new volume gets: never over anything."""
 
-import json
 import mmap
 import os
 import shutil
+
+import orjson
 
 from holdfast.kinds.filesystem.programs import last, run, say
 from holdfast.kinds.filesystem.task import Problem, Task
@@ -59,7 +60,7 @@ def written(uri: str) -> list[tuple[int, int]] | None:
     nothing but a hole, and need not be read."""
     code, said = run("nbdinfo", "--map", "--json", uri)
     try:
-        extents = json.loads(said) if code == 0 else None
+        extents = orjson.loads(said) if code == 0 else None
         return extents and [(e["offset"], e["length"]) for e in extents if not e["type"] & _ZERO]
     except (ValueError, TypeError, KeyError):
         return None

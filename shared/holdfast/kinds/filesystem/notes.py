@@ -13,8 +13,8 @@ from pathlib import Path
 
 import msgspec
 
-from holdfast.clock import process_start_ticks
 from holdfast.kinds.filesystem.task import Problem, Task
+from holdfast.local import proctable
 from holdfast.local.files import replace_atomically
 from holdfast.local.mounts import Mount
 
@@ -97,6 +97,6 @@ def forget(task: Task) -> None:
 def unmounting(note: Note) -> bool:
     """Whether the process that unmounts it still runs."""
     try:
-        return bool(note.pid) and process_start_ticks(note.pid) == note.ticks
+        return bool(note.pid) and proctable.start_ticks(note.pid) == note.ticks
     except (FileNotFoundError, ProcessLookupError):
         return False

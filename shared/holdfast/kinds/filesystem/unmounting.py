@@ -6,7 +6,6 @@ import signal
 import subprocess
 import time
 
-from holdfast.clock import process_start_ticks
 from holdfast.kinds.filesystem import namespace, notes, origin, remains
 from holdfast.kinds.filesystem.disk import Disk
 from holdfast.kinds.filesystem.notes import Note
@@ -14,7 +13,7 @@ from holdfast.kinds.filesystem.programs import last, run, say
 from holdfast.kinds.filesystem.remains import Placed
 from holdfast.kinds.filesystem.task import Problem, Task
 from holdfast.kinds.filesystem.users import User, users
-from holdfast.local import mounts, pidfds
+from holdfast.local import mounts, pidfds, proctable
 from holdfast.local.child_log import KILLED
 from holdfast.local.mounts import NETWORK, Mount
 from holdfast.structs import replace
@@ -120,7 +119,7 @@ class _Ending:
         )
         # These errors: it has ended already.
         with contextlib.suppress(FileNotFoundError, ProcessLookupError), notes.locked(self._task):
-            note, ticks = notes.read(self._task) or Note(), process_start_ticks(process.pid)
+            note, ticks = notes.read(self._task) or Note(), proctable.start_ticks(process.pid)
             notes.keep(self._task, replace(note, pid=process.pid, ticks=ticks))
         patience = max(1.0, self._kill_at - time.monotonic()) if there.type in NETWORK else None
         try:

@@ -13,7 +13,7 @@ from collections.abc import Callable, Iterable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from holdfast.local import mounts
+from holdfast.local import mounts, proctable
 from holdfast.local.mounts import Mount
 
 PROC = Path("/proc")
@@ -173,8 +173,7 @@ def _ancestors() -> set[int]:
     while pid and pid not in found:
         found.add(pid)
         try:
-            stat = (PROC / str(pid) / "stat").read_text(errors="replace")
+            pid = proctable.stat(pid).parent
         except OSError:
             break
-        pid = int(stat.rpartition(")")[2].split()[1])
     return found | {1}

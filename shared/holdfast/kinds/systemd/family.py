@@ -9,7 +9,6 @@ import contextlib
 import math
 import os
 from collections.abc import Iterator
-from pathlib import Path
 
 from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.container import clients
@@ -77,7 +76,7 @@ def _clients(unit: Unit) -> list[clients.Client]:
         stat = proctable.read(pid)
         if stat is not None and stat.name in clients.PROGRAMS:
             with contextlib.suppress(OSError):
-                argv = os.fsdecode(Path(f"/proc/{pid}/cmdline").read_bytes()).split("\0")[:-1]
+                argv = proctable.arguments(pid)
                 found += clients.parse(argv, os.readlink(f"/proc/{pid}/cwd"))
     return found
 

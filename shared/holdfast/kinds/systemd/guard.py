@@ -11,6 +11,7 @@ import math
 import os
 from pathlib import Path
 
+from holdfast.local.files import replace_atomically
 from holdfast.workloads import logins
 
 UNITS = Path("/etc/systemd/system")
@@ -86,9 +87,7 @@ def _write(file: Path, text: str) -> bool:
         if file.read_text("utf-8") == text:
             return False
     file.parent.mkdir(parents=True, exist_ok=True)
-    new = file.with_suffix(".new")
-    new.write_text(text, "utf-8")
-    new.replace(file)
+    replace_atomically(file, text.encode())
     return True
 
 

@@ -14,6 +14,7 @@ from pathlib import Path
 
 from holdfast.kinds.base import Unable
 from holdfast.kinds.vm.virsh import virsh
+from holdfast.local import proctable
 from holdfast.local.files import replace_durably
 
 HOOKS = Path("/etc/libvirt/hooks/qemu.d")
@@ -85,6 +86,6 @@ def _daemon() -> int:
     for name in ("virtqemud", "libvirtd"):
         with contextlib.suppress(FileNotFoundError, ProcessLookupError, ValueError):
             pid = int(Path(f"/run/{name}.pid").read_text())
-            if Path(f"/proc/{pid}/comm").read_text().strip() == name:
+            if proctable.name(pid) == name:
                 return pid
     raise Unable("libvirt's processes cannot be seen: run recovery on the host, not in a container")

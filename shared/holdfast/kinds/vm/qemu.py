@@ -8,7 +8,7 @@ import signal
 import weakref
 from pathlib import Path
 
-from holdfast.local import pidfds
+from holdfast.local import pidfds, proctable
 from holdfast.workloads import processes
 from holdfast.workloads.footprint import Footprint
 
@@ -55,15 +55,15 @@ def find(domain: str) -> Qemu | None:
     try:
         pid = int((PID_FILES / f"{domain}.pid").read_text())
         qemu = Qemu(pid)
-        arguments = Path(f"/proc/{pid}/cmdline").read_bytes()
-        program = Path(f"/proc/{pid}/comm").read_bytes()
+        arguments = proctable.arguments(pid)
+        program = proctable.name(pid)
     except (FileNotFoundError, ProcessLookupError, ValueError):
         return None
     # The file outlives QEMU while libvirt is away, and the number may have been reused.
-    names = (one.partition(b",")[0] for one in arguments.split(b"\0"))
-    named = f"guest={domain}".encode() in names
+    names = (one.partition(",")[0] for one in arguments)
+    named = f"guest={domain}" in names
     # One that is exiting has no arguments any more, but may still have writes in flight.
-    exiting = not arguments and (program.startswith(b"qemu") or program == b"kvm\n")
+    exiting = not arguments and (program.startswith("qemu") or program == "kvm")
     return qemu if (named or exiting) and not qemu.ended else None
 
 

@@ -8,10 +8,10 @@ from email.utils import parsedate_to_datetime
 import msgspec
 
 from holdfast import clock
-from holdfast.checks.exchange import Answer, NoAnswer, address, exchange
 from holdfast.config.model import WebhookChannel
 from holdfast.events import CONTENT_TYPE, Envelope
 from holdfast.events.sentences import describe
+from holdfast.http_client import Answer, NoAnswer, address, exchange
 from holdfast.notifier.shell.channels.alertmanager import alerts, is_alertmanager
 from holdfast.notifier.shell.channels.base import SendFailed
 from holdfast.timing import wall_seconds

@@ -9,10 +9,10 @@ from pathlib import Path
 
 from msgspec.structs import replace
 
-from holdfast.clock import monotonic, process_start_ticks
+from holdfast.clock import monotonic
 from holdfast.kinds.volume.attaching.attachments import AttachError, Attachment
 from holdfast.kinds.volume.attaching.in_use import in_use, users
-from holdfast.local import block_device, pidfds
+from holdfast.local import block_device, pidfds, proctable
 
 WITHIN = 20.0
 """Seconds to begin, and to end: what was written is written out then."""
@@ -49,7 +49,7 @@ def attach(attachment: Attachment) -> Attachment:
         )
     try:
         _until_mounted(path, process, log)
-        done = replace(attachment, pid=process.pid, ticks=process_start_ticks(process.pid))
+        done = replace(attachment, pid=process.pid, ticks=proctable.start_ticks(process.pid))
     except BaseException:
         process.terminate()
         process.wait(WITHIN)
@@ -110,7 +110,7 @@ def _shown(path: Path) -> bool:
 
 def _runs(attachment: Attachment) -> bool:
     try:
-        return process_start_ticks(attachment.pid) == attachment.ticks
+        return proctable.start_ticks(attachment.pid) == attachment.ticks
     except (FileNotFoundError, ProcessLookupError):
         return False
 

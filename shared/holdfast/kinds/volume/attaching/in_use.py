@@ -5,6 +5,7 @@ import stat
 from pathlib import Path
 
 from holdfast.kinds.volume.attaching.attachments import AttachError
+from holdfast.local import mounts, proctable
 
 SHOWN = 5
 
@@ -28,14 +29,13 @@ def users(path: Path, *, but: str | None = None) -> list[str]:
 
 
 def _mounts(device: str) -> list[str]:
-    with Path("/proc/self/mounts").open(encoding="utf-8", errors="replace") as lines:
-        mounts = [line.split()[:2] for line in lines]
     number = _number(device)
     return [
-        f"mounted at {where}"
-        for what, where in mounts
+        f"mounted at {one.point}"
+        for one in mounts.read()
         # One disk has several names: /dev/dm-0 is mounted as /dev/mapper/NAME.
-        if what == device or (number and what.startswith("/dev/") and _number(what) == number)
+        if one.source == device
+        or (number and one.source.startswith("/dev/") and _number(one.source) == number)
     ]
 
 
@@ -69,12 +69,12 @@ def _processes(path: Path, but: str | None) -> list[str]:
         return []
     device = about.st_rdev if stat.S_ISBLK(about.st_mode) else 0
     found = []
-    for process in filter(str.isdecimal, os.listdir("/proc")):
+    for process in proctable.pids():
         folder = f"/proc/{process}/fd"
         try:
             opened = [f"{folder}/{number}" for number in os.listdir(folder)]
-            if int(process) != os.getpid() and any(_same(one, path, device) for one in opened):
-                name = Path(f"/proc/{process}/comm").read_text(errors="replace").strip()
+            if process != os.getpid() and any(_same(one, path, device) for one in opened):
+                name = proctable.name(process)
                 if name != but:
                     found.append(f"open in {name} ({process})")
         except OSError:
