@@ -72,7 +72,7 @@ async def test_none_of_it_writes_on_when_su_was_killed(
         before = size(data)
         await until(lambda: size(data) > before + 1_000_000, within=30.0, what="it writes")
         assert len(of_database(data)) >= 7
-        database.follower.look()
+        database.follower.poll()
         os.kill(su, signal.SIGKILL)
         await until(lambda: gone(su))
         assert len(of_database(data)) >= 7, "none of them ends with su"

@@ -364,12 +364,12 @@ def one_outlet_of_two_is_enough() -> Any:
 
 def watchdog_petted_without_renewal() -> Any:
     """The watchdog is petted as long as the hands live, lease or not."""
-    real = watchdog.Watchdog.look
+    real = watchdog.Watchdog.tick
 
-    def look(self: Any, _: float, now: float, **owns: Any) -> None:
+    def tick(self: Any, _: float, now: float, **owns: Any) -> None:
         real(self, now + 100.0, now, **owns)
 
-    return patch.object(watchdog.Watchdog, "look", look)
+    return patch.object(watchdog.Watchdog, "tick", tick)
 
 
 def last_pet_of_the_kernel_forgotten() -> Any:

@@ -21,7 +21,7 @@ from holdfast.recovery.core.messages import (
     Reply,
     Resumed,
     RunAction,
-    SignalHeard,
+    SignalReceived,
     Tick,
 )
 from holdfast.recovery.core.plan import GroupPlan
@@ -194,7 +194,7 @@ class World:
             since=self.now - 0.5,
             instance=changes.get("instance", self.state.resource(name).instance),
         )
-        self.feed(SignalHeard(summary))
+        self.feed(SignalReceived(summary))
 
     def names(self) -> list[str]:
         """Names of all events so far."""

@@ -19,7 +19,7 @@ from holdfast.kinds.base import Host
 from holdfast.kinds.volume.served import sockets
 from holdfast.lease import electorate
 from holdfast.local.stopping import end
-from holdfast.recovery.core.messages import LeaseEnded, LookAgain, OrderReceived
+from holdfast.recovery.core.messages import LeaseEnded, OrderReceived, ProbeNow
 from holdfast.recovery.core.orders import NOT_ARMED, begins, refuse
 from holdfast.recovery.shell.ancestry import AncestryTracker
 from holdfast.recovery.shell.emitter import Emitter
@@ -78,35 +78,35 @@ class Reconnections:
 
 
 class NotANode(HoldfastError):
-    """The hands were started at a place that is no host."""
+    """Recovery was started at a place that is no host."""
 
 
 async def main(rt: Runtime) -> None:
-    """Be the hands of this node until told to stop. The workloads go on (I10)."""
+    """Run recovery on this node until it is asked to stop. The workloads go on (I10)."""
     if rt.place not in rt.cluster.nodes:
         raise NotANode(
             f"{rt.place} is not one of the nodes ({', '.join(rt.cluster.nodes)})",
             place="--place",
             cure="run recovery on nodes only; a witness runs nothing",
         )
-    hands = Recovery(rt)
+    recovery = Recovery(rt)
     try:
-        await hands.run()
+        await recovery.run()
     finally:
-        hands.close()
+        recovery.close()
 
 
 class Recovery:
-    """One node's hands. It works without the bus: what must end with the lease ends then."""
+    """One node's recovery. It works without the bus: what must end with the lease ends then."""
 
     def __init__(self, rt: Runtime) -> None:
         """Take up what the journal holds. Raises JournalError."""
         self._rt = rt
         self._subject = subjects.command(rt.place, "recovery")
         self._dead_man = DeadMan()
-        self._suspended = Maintenance(rt.place, rt.boot, monotonic())
+        self._maintenance = Maintenance(rt.place, rt.boot, monotonic())
         journal = Journal(rt.state)
-        self._follower = AncestryTracker(self._dead_man, journal.logs)
+        self._ancestry = AncestryTracker(self._dead_man, journal.logs)
         self._starting = 0
         self._booting = Booting()
         self._last_pet: asyncio.TimerHandle | None = None
@@ -124,49 +124,49 @@ class Recovery:
             reject=lambda subject, why: rt.rejects.reject(subject, "forged", why),
             journal=journal,
             dead_man=self._dead_man,
-            looked=self._lease_looked_at,
+            polled=self._lease_polled,
             changed=self._lease_changed,
-            suspended=self._suspended,
+            maintenance=self._maintenance,
         )
         if rt.telemetry is not None:
             lease = self._lease
             rt.telemetry.gauge(
                 "holdfast.lease.left", "s", lambda: max(0.0, lease.valid_until - monotonic())
             )
-        self._recorder = Emitter(
+        self._emitter = Emitter(
             rt.outbox.emit, lambda kind, why: rt.rejects.reject(self._subject, kind, why)
         )
-        self._reporter = Reporter(rt, self._lease, self._watchdog, self._recorder.record)
+        self._reporter = Reporter(rt, self._lease, self._watchdog, self._emitter.emit)
         builder = Builder(
             bus=rt.bus,
             journal=journal,
             dead_man=self._dead_man,
-            recorder=self._recorder,
+            emitter=self._emitter,
             changed=self._group_changed,
-            suspended=self._suspended,
+            maintenance=self._maintenance,
             sockets=lambda: sockets(rt.cluster, rt.place, rt.state.parent),
             booted=self._booting.over,
         )
-        self._returns = Reconnections(rt.timing.suspect_after, builder.announce)
-        self._lease.voted = self._returns.voted
+        self._reconnections = Reconnections(rt.timing.suspect_after, builder.announce)
+        self._lease.voted = self._reconnections.voted
         self._groups = GroupManager(rt, journal, builder, lambda: self._lease.tenure.held)
         self._actors = self._reporter.actors = self._groups.actors
-        self._leaving = Leaving(rt, self._actors, self._recorder.record, self._reporter.changed.set)
+        self._leaving = Leaving(rt, self._actors, self._emitter.emit, self._reporter.changed.set)
         self._reporter.leaving = lambda: self._leaving.reason
         self._reporter.booting = lambda: self._booting.reason
-        self._roles = Roles(rt, self._actors, self._lease, self._recorder)
+        self._roles = Roles(rt, self._actors, self._lease, self._emitter)
         self._surveyor = Surveyor(Host(rt.place, rt.boot))
         rt.reconfigured = self._reconfigured
         self._dead_man.start()
-        self._follower.start()
+        self._ancestry.start()
 
     async def run(self) -> None:
         """Work until stopping."""
         self._rt.paths.start(self._rt.spawn)
         self._groups.run()
-        self._rt.before_stopping = self._leaving.before_the_end
+        self._rt.before_stopping = self._leaving.before_exit
         lease = self._rt.spawn(self._lease.run(), "lease")
-        await self._booting.look()  # before the first pulse and the first order
+        await self._booting.poll()  # before the first pulse and the first order
         tasks = [
             lease,
             self._rt.spawn(self._booting.wait(self._booted), "boot"),
@@ -188,28 +188,28 @@ class Recovery:
         """End without touching a workload. An armed watchdog stays so: a successor must come."""
         if self._last_pet is not None:
             self._last_pet.cancel()
-        self._follower.close()
+        self._ancestry.close()
         self._dead_man.close()
 
     async def _listen(self) -> None:
         await self._rt.bus.ready.wait()
-        await self._rt.bus.subscribe(subjects.pulse(self._rt.place), Pulse, self._heard)
+        await self._rt.bus.subscribe(subjects.pulse(self._rt.place), Pulse, self._on_pulse)
         await self._rt.bus.serve(
-            self._subject, Order | Suspend | PreflightRequest | Survey, self._ordered
+            self._subject, Order | Suspend | PreflightRequest | Survey, self._on_request
         )
 
-    async def _ordered(
+    async def _on_request(
         self, order: Order | Suspend | PreflightRequest | Survey
     ) -> OrderReply | PreflightReply | Surveyed | None:
         if isinstance(order, Survey):
             ours = order.boot == self._rt.boot
             return await self._surveyor.survey(order.proposal) if ours else None
         if isinstance(order, Suspend):
-            self._suspended.hear(order, monotonic())
+            self._maintenance.update(order, monotonic())
             return None
         if isinstance(order, PreflightRequest):
             asked = self._actors.get(order.group) if order.boot == self._rt.boot else None
-            return await asked.look(order) if asked is not None else None
+            return await asked.preflight(order) if asked is not None else None
         if order.group not in self._actors:
             await self._rt.catch_up()  # who leads has a new cluster file a moment before
         current = self._groups.renewed(order.group)
@@ -217,7 +217,7 @@ class Recovery:
         if actor is None:
             reason = f"{self._rt.place} does not run group {order.group}"
             refusal = refuse(order, self._rt.place, uuid7(), "forged", reason)
-            self._recorder.refused(refusal)
+            self._emitter.refused(refusal)
             return refusal.reply if order.boot == self._rt.boot else None
         if not current and actor.settles:
             return None  # it goes on with a new file in a moment: ask again
@@ -253,7 +253,7 @@ class Recovery:
         """What could not be probed while the machine was booting may answer now."""
         for actor in self._actors.values():
             if actor.state.phase == "unknown" and actor.state.action == 0:
-                actor.tell(LookAgain())
+                actor.send(ProbeNow())
         self._reporter.changed.set()
 
     def _reconfigured(self) -> None:
@@ -263,51 +263,51 @@ class Recovery:
         self._reporter.changed.set()
 
     def _group_changed(self) -> None:
-        # Not before its turn is over.
+        # Not before its step is over.
         asyncio.get_running_loop().call_soon(self._groups.renew)
         if not self._owns():
             self._watchdog.idle()
         self._leaving.group_changed()
         self._reporter.group_changed()
-        self._roles.look()
+        self._roles.changed()
 
-    def _lease_looked_at(self, valid_until: float) -> None:
+    def _lease_polled(self, valid_until: float) -> None:
         now = monotonic()
-        self._watchdog.look(valid_until, now, owns=self._owns())
+        self._watchdog.tick(valid_until, now, owns=self._owns())
         if self._last_pet is not None:
             self._last_pet.cancel()
             self._last_pet = None
         at = self._watchdog.last_pet(valid_until)
         if at is not None and at > now:
             loop = asyncio.get_running_loop()
-            self._last_pet = loop.call_later(at - now, self._lease_looked_at, valid_until)
+            self._last_pet = loop.call_later(at - now, self._lease_polled, valid_until)
 
-    def _heard(self, pulse: Pulse) -> None:
+    def _on_pulse(self, pulse: Pulse) -> None:
         if not isinstance(pulse, MonitorPulse):
             return
         if (pulse.node, pulse.boot) != (self._rt.place, self._rt.boot):
             reason = f"a pulse of {pulse.node}, boot {pulse.boot}"
             self._rt.rejects.reject(subjects.pulse(self._rt.place), "stale", reason)
             return
-        self._returns.monitored(pulse)
+        self._reconnections.monitored(pulse)
         for signal in pulse.signals:
             kind, _, rest = signal.entity.partition("/")
             actor = self._actors.get(rest.partition("/")[0])
-            if actor is None or self._left_alone(actor, signal):
+            if actor is None or self._ignored(actor, signal):
                 continue
             if kind == "resource" and signal.state is Health.FAILED:
-                self._rt.spawn(self._heed(actor, signal), "heed a failure")
+                self._rt.spawn(self._on_failure(actor, signal), "heed a failure")
 
-    async def _heed(self, actor: Actor, signal: SignalSummary) -> None:
-        heard = await actor.confirmed(signal)
-        if await self._leaving.explains_a_failure() or heard is None:
+    async def _on_failure(self, actor: Actor, signal: SignalSummary) -> None:
+        received = await actor.confirmed(signal)
+        if await self._leaving.explains_a_failure() or received is None:
             return
-        if not self._left_alone(actor, signal):  # maintenance may have begun during the look
-            actor.hint(heard)
+        if not self._ignored(actor, signal):  # maintenance may have begun during the recheck
+            actor.offer(received)
 
-    def _left_alone(self, actor: Actor, signal: SignalSummary) -> bool:
+    def _ignored(self, actor: Actor, signal: SignalSummary) -> bool:
         group, lease_until = actor.plan.group, self._lease.valid_until
-        return self._suspended.leaves_alone(group, signal, monotonic(), lease_until)
+        return self._maintenance.ignores(group, signal, monotonic(), lease_until)
 
     def _lease_changed(self, change: Literal["acquired", "lost"]) -> None:
         """Say so, and if it is lost stop the groups. The signal is what everything follows from."""
@@ -323,21 +323,21 @@ class Recovery:
             previous=Health.FAILED if held else Health.OK,
             reason=reason,
         )
-        seen = self._record(signal, None, None)
+        seen = self._emit(signal, None, None)
         if held:
             ttl = self._rt.timing.ttl
             acquired = LeaseAcquired(node=place, boot=boot, term=term, ttl=ttl)
-            self._record(acquired, seen, seen)
+            self._emit(acquired, seen, seen)
         else:
-            lost = self._record(
+            lost = self._emit(
                 LeaseLost(node=place, boot=boot, term=term, reason=reason), seen, seen
             )
             for actor in self._actors.values():
-                actor.tell(LeaseEnded(lost, seen, reason))
+                actor.send(LeaseEnded(lost, seen, reason))
         _log.warning("lease %s: %s", change, reason)
         self._reporter.changed.set()
 
-    def _record(self, data: EventData, incident: str | None, cause: str | None) -> str:
+    def _emit(self, data: EventData, incident: str | None, cause: str | None) -> str:
         draft = Draft(
             id=uuid7(),
             data=data,
@@ -345,5 +345,5 @@ class Recovery:
             incident=incident,
             cause=cause,
         )
-        self._recorder.record(draft)
+        self._emitter.emit(draft)
         return draft.id

@@ -31,7 +31,7 @@ from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.recovery.core import decide
 from holdfast.recovery.core.messages import Effect as HandsEffect
 from holdfast.recovery.core.messages import Input as HandsInput
-from holdfast.recovery.core.messages import OrderReceived, Refuse, Reply, RunAction, SignalHeard
+from holdfast.recovery.core.messages import OrderReceived, Refuse, Reply, RunAction, SignalReceived
 from holdfast.wire import Claim, Release, Renew
 from tests.simulation.simulator.machine import Process
 from tests.simulation.simulator.outlive import Workloads
@@ -308,7 +308,7 @@ class Invariants:
                 order.action == "start"
             ):
                 raise Violation("I2", f"{place.name} obeys an order of a past epoch: {order}")
-        if isinstance(event, OrderReceived | SignalHeard) and self._world.chance.random() < 0.2:
+        if isinstance(event, OrderReceived | SignalReceived) and self._world.chance.random() < 0.2:
             now = hands.clock()
             again, more = decide.decide(actor.plan, state, event, now, self._world.mint)
             if again != state or any(not isinstance(e, Reply | Refuse) for e in more):

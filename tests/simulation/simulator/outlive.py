@@ -11,12 +11,12 @@ from holdfast.recovery.core.messages import (
     ActionDone,
     Input,
     LeaseEnded,
-    MachineEnds,
     Resumed,
     RunAction,
-    SignalHeard,
+    ShutdownBegan,
+    SignalReceived,
 )
-from holdfast.recovery.core.state import Work
+from holdfast.recovery.core.state import Job
 from tests.simulation.simulator.violation import Violation
 
 if TYPE_CHECKING:
@@ -42,9 +42,9 @@ class Workloads:
         match event:
             case LeaseEnded() | Resumed(adopt=False):
                 excused = not self._lasts(hands, hands.world.timing.stop_before)
-            case MachineEnds():
+            case ShutdownBegan():
                 excused = hands.place.shuts_down
-            case SignalHeard():
+            case SignalReceived():
                 excused = not self._runs(hands, actor, work.resource)
             case _:
                 excused = isinstance(event, ActionDone) and not event.ok
@@ -84,5 +84,5 @@ class Workloads:
         return hands.clock() < hands.holder.valid_until - before_its_end
 
 
-def _name(hands: "HandsService", actor: "Actor", work: Work) -> tuple[str, str, str, float]:
+def _name(hands: "HandsService", actor: "Actor", work: Job) -> tuple[str, str, str, float]:
     return hands.place.boot, actor.state.group, work.kind, work.began

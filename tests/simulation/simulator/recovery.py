@@ -17,14 +17,14 @@ from holdfast.recovery.core.messages import (
     Input,
     Journal,
     LeaseEnded,
-    LookAgain,
-    MachineEnds,
     OrderReceived,
+    ProbeNow,
     Refuse,
     Reply,
     Resumed,
     RunAction,
-    SignalHeard,
+    ShutdownBegan,
+    SignalReceived,
     Tick,
 )
 from holdfast.recovery.core.orders import NOT_ARMED, begins
@@ -33,7 +33,7 @@ from holdfast.recovery.core.state import GroupState, blank
 from holdfast.recovery.shell.journal import StoredLease
 from holdfast.recovery.shell.lease.holder import Tenure
 from holdfast.recovery.shell.lease.watchdog import Watchdog
-from holdfast.recovery.shell.lifecycle import GOES_DOWN
+from holdfast.recovery.shell.lifecycle import SHUTTING_DOWN
 from holdfast.recovery.shell.maintenance import Maintenance
 from holdfast.structs import replace
 from holdfast.wire import (
@@ -111,7 +111,7 @@ class HandsService(Service):
         """On which volumes are started and stopped."""
 
     def start(self) -> None:
-        """As `Hands.__init__` and `Hands.run` do."""
+        """As `Recovery.__init__` and `Recovery.run` do."""
         self._take_up()
         for name, plan in plans(self.world.file, self.place.name, self.place.boot).items():
             stored = self.place.journal.get(name)
@@ -215,11 +215,11 @@ class HandsService(Service):
         )
 
     def _look(self) -> None:
-        """The lease was looked at; as `Hands._lease_looked_at`."""
+        """The lease was looked at; as `Recovery._lease_polled`."""
         if not self.has_watchdog:
             return
         until, now = self.holder.valid_until, self.clock()
-        self.watchdog.look(until, now, owns=self._owns())
+        self.watchdog.tick(until, now, owns=self._owns())
         at = self.watchdog.last_pet(until)
         if at is not None and at > max(now, self._last_pet_at):
             self._last_pet_at = at
@@ -227,7 +227,7 @@ class HandsService(Service):
 
     def suspend(self, told: Suspend) -> None:
         """The leader says which groups are in maintenance."""
-        self.suspended.hear(told, self.clock())
+        self.suspended.update(told, self.clock())
 
     def heed(self, pulse: MonitorPulse) -> None:
         """This node's monitor says what is not well."""
@@ -237,14 +237,14 @@ class HandsService(Service):
         for signal in pulse.signals:
             group = signal.entity.split("/")[1]
             actor = self.actors.get(group)
-            alone = self.suspended.leaves_alone(group, signal, now, lease_until)
+            alone = self.suspended.ignores(group, signal, now, lease_until)
             if actor is not None and alone:
                 self.world.seen["a failure left alone in maintenance"] += 1
             elif actor is not None and signal.state is Health.FAILED:
                 if self.place.shuts_down:
                     self.leave()  # what a shutdown ends has not failed
                 else:
-                    self.turn(actor, SignalHeard(signal))
+                    self.turn(actor, SignalReceived(signal))
 
     @property
     def empty(self) -> bool:
@@ -252,10 +252,10 @@ class HandsService(Service):
         return not self._owns()
 
     def leave(self) -> None:
-        """As `recovery.leaving`: the machine goes down."""
+        """As recovery's `Leaving`: the machine goes down."""
         if self.leaving:
             return
-        self.leaving = GOES_DOWN
+        self.leaving = SHUTTING_DOWN
         signal = HealthSignal(
             layer=Layer.HOST_OS,
             node=self.place.name,
@@ -263,11 +263,11 @@ class HandsService(Service):
             probe="shutdown",
             state=Health.DEGRADED,
             previous=Health.OK,
-            reason=GOES_DOWN,
+            reason=SHUTTING_DOWN,
         )
         seen = self._record(signal, None)
         for actor in self.actors.values():
-            self.turn(actor, MachineEnds(seen, seen, GOES_DOWN))
+            self.turn(actor, ShutdownBegan(seen, seen, SHUTTING_DOWN))
         self._changed()
 
     # --- lease ----------------------------------------------------------------------------
@@ -284,7 +284,7 @@ class HandsService(Service):
             valid_until=stored.valid_until,
         )
         self.dead_man.arm(stored.valid_until - self.world.timing.kill_before)
-        self.tenure = self.tenure.taken_up(stored.since, stored.valid_until, self.clock())
+        self.tenure = self.tenure.restored(stored.since, stored.valid_until, self.clock())
 
     def _renew(self) -> None:
         now, work_until = self.clock(), self.suspended.work_until
@@ -418,7 +418,7 @@ class HandsService(Service):
         """Could this node run it, or stop it?"""
         actor, programs = self.actors[group], self.world.programs
         assert programs is not None
-        self.turn(actor, LookAgain())
+        self.turn(actor, ProbeNow())
         looked = PreflightReply(
             unable=programs.unable(self.place.name, group), report=self._report(actor.state)
         )

@@ -9,7 +9,7 @@ if TYPE_CHECKING:
 
 
 class Timer:
-    """The device below `recovery.watchdog.Watchdog`."""
+    """The device below recovery's `Watchdog`."""
 
     def __init__(self, world: "World", place: Place) -> None:
         self._world, self._place = world, place

@@ -53,7 +53,7 @@ async def test_nothing_survives_whose_leader_was_killed(
     web = Resource(tmp_path, f"{STRAY} sleep 7654")
     leader = await web.start()
     stray = await web.said("stray")
-    web.follower.look()
+    web.follower.poll()
     os.kill(leader, signal.SIGKILL)
     await until(lambda: gone(leader))
     assert not gone(stray)
@@ -87,7 +87,7 @@ async def test_what_an_older_version_started_comes_into_its_group(
         known = ResourceState(token=token, instance=processes.identify(old.pid).instance)
         web = Resource(tmp_path, "")
         web.kind.hold(known)
-        await until(lambda: (web.follower.look(), len(group_of(tmp_path).pids()) >= 3)[1])
+        await until(lambda: (web.follower.poll(), len(group_of(tmp_path).pids()) >= 3)[1])
         web.known = known
         assert (await web.kind.stop(web.action("stop"))).found
         assert group_of(tmp_path).pids() == set()
@@ -124,7 +124,7 @@ async def test_who_takes_no_notice_is_killed_with_all_others(held: bool, tmp_pat
     web = Resource(tmp_path, f"trap '' TERM; {STRAY} while :; do sleep 1; done", timeout=0.3)
     await web.start()
     stray = await web.said("stray")
-    web.follower.look()
+    web.follower.poll()
     stopped = await web.kind.stop(web.action("stop"))
     assert (stopped.found, stopped.killed) == (True, True)
     assert gone(stray)

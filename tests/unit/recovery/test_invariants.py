@@ -12,7 +12,7 @@ STEPS = st.sampled_from([1, 1, 1, 0, -1, 2])
 INTENTS = st.sampled_from("abc")
 
 
-class Hands(RuleBasedStateMachine):
+class Recovery(RuleBasedStateMachine):
     """The world asserts I9 and "never started twice" itself, with every input."""
 
     @initialize(adopt=st.booleans())
@@ -147,5 +147,5 @@ class Hands(RuleBasedStateMachine):
         assert twin.running == {}
 
 
-TestHands = Hands.TestCase
-TestHands.settings = settings(max_examples=300, stateful_step_count=50, deadline=None)
+TestRecovery = Recovery.TestCase
+TestRecovery.settings = settings(max_examples=300, stateful_step_count=50, deadline=None)

@@ -42,8 +42,8 @@ def test_a_gap_is_seen_in_when_it_was_acquired() -> None:
 
 def test_a_restart_is_no_gap_while_the_lease_lasts() -> None:
     fresh = Tenure(stop_before=1.0)
-    assert fresh.taken_up(5.0, 10.0, 8.9).since == 5.0
-    ended = fresh.taken_up(5.0, 10.0, 9.0)
+    assert fresh.restored(5.0, 10.0, 8.9).since == 5.0
+    ended = fresh.restored(5.0, 10.0, 9.0)
     assert not ended.held
     assert ended.advance(20.0, 11.0)[0].since == 11.0
 

@@ -3,11 +3,11 @@
 import pytest
 
 from holdfast.events.hands import GroupStopped, ResourceStopped
-from holdfast.recovery.core.messages import LeaseEnded, MachineEnds, OrderReceived
+from holdfast.recovery.core.messages import LeaseEnded, OrderReceived, ShutdownBegan
 from holdfast.wire import Order
 from tests.support.recovery_world import World, plan_of, resource
 
-DOWN = MachineEnds("down", "down", "the machine shuts down")
+DOWN = ShutdownBegan("down", "down", "the machine shuts down")
 LOST = LeaseEnded("lost", "lease-signal", "the lease runs out")
 
 
@@ -70,7 +70,7 @@ def test_a_start_that_comes_too_late_is_over_at_once_and_uses_its_epoch_up(activ
 
 @pytest.mark.parametrize("end", [DOWN, LOST])
 def test_what_only_its_surroundings_ended_may_start_again(
-    active: World, end: LeaseEnded | MachineEnds
+    active: World, end: LeaseEnded | ShutdownBegan
 ) -> None:
     active.feed(end)
     active.settle()

@@ -17,7 +17,7 @@ from tests.unit.recovery.test_ability import commanded, plan, script, stopped
 @pytest.fixture(autouse=True)
 def patient(monkeypatch):
     monkeypatch.setattr(inspection, "WITHIN", 60.0)
-    monkeypatch.setattr(poller, "PATIENCE", 60.0)
+    monkeypatch.setattr(poller, "BACKGROUND_WITHIN", 60.0)
 
 
 def passive(**resources):
@@ -54,8 +54,8 @@ async def test_a_slow_look_takes_no_finding_back(tmp_path, monkeypatch):
     await node.refresh()
     script(tmp_path, "sleep 60")
     monkeypatch.setattr(ability, "WITHIN", 0.1)
-    monkeypatch.setattr(poller, "PATIENCE", 0.1)
-    assert "a program is missing" in (await node.glance()).unable
+    monkeypatch.setattr(poller, "BACKGROUND_WITHIN", 0.1)
+    assert "a program is missing" in (await node.preflight()).unable
     assert "could not be checked" in (await node.inspect(idle=True)).obstacles[0]
 
 

@@ -92,8 +92,8 @@ async def test_a_command_hears_each_change_once_and_may_fail(tmp_path: Path) -> 
             changes, start=len(await lines(0) if heard.exists() else [])
         ):
             roles["web"] = active
-            commands.look()
-            commands.look()
+            commands.changed()
+            commands.changed()
             await lines(count + 1)
         await until(
             lambda: (
@@ -112,6 +112,6 @@ async def test_a_command_hears_each_change_once_and_may_fail(tmp_path: Path) -> 
     assert [one.role for one in failed] == ["inactive"]
     roles["web"] = False  # while nobody looked
     again = made()
-    again.look()
+    again.changed()
     await play(again)
     assert (await lines(4))[3] == "web inactive one inactive"

@@ -9,7 +9,7 @@ import pytest
 from holdfast.kinds.command.section import CommandResource
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.filesystem.task import SOCKET
-from holdfast.recovery.shell.groups import builder as build
+from holdfast.recovery.shell.groups.builder import Builder
 from holdfast.recovery.shell.journal import Journal
 from tests.support.recovery_world import plan_of
 
@@ -28,13 +28,13 @@ async def test_a_new_volumes_socket_is_known(
     monkeypatch.setattr("holdfast.kinds.command.kind.CommandKind", Kind)
     served: dict[str, str] = {}
     nobody: Any = None
-    builder = build.Builder(
+    builder = Builder(
         bus=nobody,
         journal=Journal(tmp_path),
         dead_man=nobody,
-        recorder=SimpleNamespace(record=print),
+        emitter=SimpleNamespace(emit=print),
         changed=lambda: None,
-        suspended=nobody,
+        maintenance=nobody,
         sockets=lambda: served,
     )
     served["new"] = "/run/new.sock"

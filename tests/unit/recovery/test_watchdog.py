@@ -67,9 +67,9 @@ def test_it_is_petted_only_while_the_lease_outlasts_it() -> None:
     assert dog.arm(valid_until=105.9, now=100.0, owns=False) == NOT_FRESH
     assert dog.arm(valid_until=106.3, now=100.0, owns=False) == ""
     assert dog.arm(valid_until=0.0, now=100.1, owns=True) == "", "it is armed already"
-    dog.look(106.3, 100.2, owns=True)
-    dog.look(106.3, 100.31, owns=True)
-    dog.look(0.0, 100.4, owns=True)
+    dog.tick(106.3, 100.2, owns=True)
+    dog.tick(106.3, 100.31, owns=True)
+    dog.tick(0.0, 100.4, owns=True)
     assert device.words == ["open 6", "pet"]
     assert dog.last_pet(106.3) == pytest.approx(100.3 - JUST_BEFORE)
     report = dog.report()
@@ -80,7 +80,7 @@ def test_it_is_petted_only_while_the_lease_outlasts_it() -> None:
 def test_it_is_disarmed_when_nothing_runs_and_not_armed_for_nothing() -> None:
     device = Counter()
     dog = Watchdog(device, 6)
-    dog.look(106.3, 100.0, owns=False)
+    dog.tick(106.3, 100.0, owns=False)
     dog.idle()
     assert device.words == []
     dog.arm(106.3, 100.0, owns=False)
@@ -92,9 +92,9 @@ def test_it_is_disarmed_when_nothing_runs_and_not_armed_for_nothing() -> None:
 def test_a_successor_arms_it_with_its_first_renewal() -> None:
     device = Counter()
     dog = Watchdog(device, 6)
-    dog.look(105.0, 100.0, owns=True)
+    dog.tick(105.0, 100.0, owns=True)
     assert device.words == [], "the lease of the journal is no renewal"
-    dog.look(107.3, 101.0, owns=True)
+    dog.tick(107.3, 101.0, owns=True)
     assert device.words == ["open 6"]
 
 
@@ -107,10 +107,10 @@ def test_what_cannot_be_armed_says_so_and_is_tried_again() -> None:
     assert report is not None
     assert (report.armed, report.problem) == (False, "broken")
     device.broken = False
-    dog.look(106.3, 100.1, owns=False)
+    dog.tick(106.3, 100.1, owns=False)
     assert device.words == []
     now = 100.0 + TRY_AGAIN
-    dog.look(now + 6.3, now, owns=False)
+    dog.tick(now + 6.3, now, owns=False)
     assert device.words == ["open 6", "close"]
     report = dog.report()
     assert report is not None
@@ -125,7 +125,7 @@ def test_one_that_is_petted_in_vain_says_so_until_it_is_not() -> None:
     dog.arm(106.3, 100.0, owns=False)
     for broken in (False, True, True, False, False):
         device.broken = broken
-        dog.look(106.3, 100.1, owns=True)
+        dog.tick(106.3, 100.1, owns=True)
         signals.see(dog.report())
     failed, well = [draft.data for draft in recorded]
     assert isinstance(failed, HealthSignal)
@@ -144,7 +144,7 @@ def test_one_that_cannot_be_stopped_is_never_well_again() -> None:
     dog.arm(106.3, 100.0, owns=False)
     for broken in (True, False):
         device.broken = broken
-        dog.look(106.3, 100.1, owns=False)
+        dog.tick(106.3, 100.1, owns=False)
     report = dog.report()
     assert report is not None
     assert report.problem
@@ -159,10 +159,10 @@ def test_one_that_cannot_be_stopped_guards_nothing_and_resets_nothing() -> None:
     report = dog.report()
     assert report is not None
     assert (report.armed, report.problem) == (False, "nowayout is set")
-    dog.look(0.0, 101.0, owns=False)
+    dog.tick(0.0, 101.0, owns=False)
     dog.idle()
     assert "nowayout" in dog.arm(200.0, 102.0, owns=False)
-    dog.look(200.0, 102.0 + TRY_AGAIN, owns=False)
+    dog.tick(200.0, 102.0 + TRY_AGAIN, owns=False)
     assert device.words == ["open 6", "pet", "pet"], "lease or not, and never opened again"
 
 
@@ -170,10 +170,10 @@ def test_one_that_does_not_stop_when_nothing_runs_any_more_is_petted_on() -> Non
     device = Counter()
     dog = Watchdog(device, 6)
     device.stoppable = False
-    dog.look(106.3, 100.0, owns=True)
+    dog.tick(106.3, 100.0, owns=True)
     assert device.words == ["open 6"], "what runs is not left unguarded for a trial"
     dog.idle()
-    dog.look(0.0, 110.0, owns=False)
+    dog.tick(0.0, 110.0, owns=False)
     assert device.words == ["open 6", "pet"]
     assert "nowayout" in dog.arm(206.3, 200.0, owns=False)
 
@@ -187,8 +187,8 @@ def test_a_shorter_time_than_asked_for_is_what_it_is_petted_by_and_told(
     assert dog.arm(105.9, 100.0, owns=False) == NOT_FRESH
     assert dog.arm(106.3, 100.0, owns=False) == ""
     assert "at most 4 of 6 s" in caplog.text
-    dog.look(106.3, 102.2, owns=True)
-    dog.look(106.3, 102.4, owns=True)
+    dog.tick(106.3, 102.2, owns=True)
+    dog.tick(106.3, 102.4, owns=True)
     assert device.words == ["open 6", "pet"]
     assert dog.last_pet(106.3) == pytest.approx(102.3 - JUST_BEFORE)
     report = dog.report()

@@ -14,17 +14,17 @@ from holdfast.recovery.core.messages import (
     Effect,
     Input,
     LeaseEnded,
-    LookAgain,
-    MachineEnds,
     OrderReceived,
+    ProbeNow,
     Resumed,
-    SignalHeard,
+    ShutdownBegan,
+    SignalReceived,
     Spawned,
     Tick,
 )
 from holdfast.recovery.core.plan import GroupPlan
-from holdfast.recovery.core.state import GroupState, Work
-from holdfast.recovery.core.step import Turn
+from holdfast.recovery.core.state import GroupState, Job
+from holdfast.recovery.core.step import Step
 from holdfast.wire import SignalSummary
 
 RUNNING = ("active", "recovering")
@@ -40,25 +40,25 @@ def decide(
 ) -> tuple[GroupState, list[Effect]]:
     """What one input leads to. Total: any input is allowed at any time. `now` is monotonic, and so
     is the time until which maintenance keeps it from restarting what failed."""
-    turn = Turn(plan, state, now, mint, suspended_until)
+    step = Step(plan, state, now, mint, suspended_until)
     match event:
         case OrderReceived():
-            orders.receive(turn, event)
-        case SignalHeard():
-            _heed(turn, event)
+            orders.receive(step, event)
+        case SignalReceived():
+            _on_signal(step, event)
         case Spawned():
-            _spawned(turn, event)
+            _spawned(step, event)
         case ActionDone():
-            results.action_done(turn, event)
-        case LeaseEnded() | MachineEnds():
-            _end_all(turn, event)
+            results.action_done(step, event)
+        case LeaseEnded() | ShutdownBegan():
+            _end_all(step, event)
         case Resumed():
-            resume.resume(turn, event)
+            resume.resume(step, event)
         case Tick():
-            jobs.go_on(turn)
-        case LookAgain():
-            jobs.look_again(turn)
-    return turn.finish()
+            jobs.on_tick(step)
+        case ProbeNow():
+            jobs.probe_now(step)
+    return step.finish()
 
 
 def failed_resource(plan: GroupPlan, state: GroupState, signal: SignalSummary) -> str | None:
@@ -75,41 +75,41 @@ def failed_resource(plan: GroupPlan, state: GroupState, signal: SignalSummary) -
     return None
 
 
-def _heed(turn: Turn, heard: SignalHeard) -> None:
+def _on_signal(step: Step, received: SignalReceived) -> None:
     """A failed application is restarted here."""
-    signal = heard.signal
-    if (name := failed_resource(turn.plan, turn.state, signal)) is not None:
-        turn.set_resource(name, handled=signal.event)
-        since = min(signal.since, turn.now)
-        restart.recover(turn, name, signal.event, signal.incident, since, heard.ended)
+    signal = received.signal
+    if (name := failed_resource(step.plan, step.state, signal)) is not None:
+        step.set_resource(name, handled=signal.event)
+        since = min(signal.since, step.now)
+        restart.recover(step, name, signal.event, signal.incident, since, received.ended)
 
 
-def _spawned(turn: Turn, event: Spawned) -> None:
+def _spawned(step: Step, event: Spawned) -> None:
     """Note a new process while its start goes on, so that a stop, or a restart of us, finds it."""
-    if turn.state.resource(event.resource).token == event.token:
-        turn.set_resource(event.resource, instance=event.instance, pid=event.pid)
+    if step.state.resource(event.resource).token == event.token:
+        step.set_resource(event.resource, instance=event.instance, pid=event.pid)
 
 
-def _end_all(turn: Turn, event: LeaseEnded | MachineEnds) -> None:
+def _end_all(step: Step, event: LeaseEnded | ShutdownBegan) -> None:
     """Stop everything. Only an order with a higher epoch starts the group again."""
-    state = turn.state
+    state = step.state
     stopping = state.work is not None and state.work.kind in ("stop", "lease", "confirm")
     if stopping:
-        jobs.look_again(turn)
+        jobs.probe_now(step)
         return
     if state.work is None and state.all_stopped():
         return
-    turn.set_order(done=True, error=event.reason, event=event.event, lease_ended=True)
-    turn.set(resumable=state.phase in RUNNING)
+    step.set_order(done=True, error=event.reason, event=event.event, lease_ended=True)
+    step.set(resumable=state.phase in RUNNING)
     jobs.begin(
-        turn,
-        Work(
+        step,
+        Job(
             kind="lease",
-            steps=jobs.stop_steps(turn.plan.names),
+            steps=jobs.stop_actions(step.plan.names),
             root=event.event,
             last=event.event,
             incident=event.incident,
-            began=turn.now,
+            began=step.now,
             reason=event.reason,
         ),
         phase="stopping",

@@ -20,7 +20,7 @@ __all__ = [
     "Reply",
     "Resumed",
     "RunAction",
-    "SignalHeard",
+    "SignalReceived",
     "Spawned",
     "Tick",
 ]
@@ -41,7 +41,7 @@ class OrderReceived(msgspec.Struct, frozen=True):
     leaving: str = ""
 
 
-class SignalHeard(msgspec.Struct, frozen=True):
+class SignalReceived(msgspec.Struct, frozen=True):
     """A signal from a pulse of this node; it is repeated with every pulse until it is ok.
 
     `ended`: how the resource's process ended, if this service saw that.
@@ -81,7 +81,7 @@ class LeaseEnded(msgspec.Struct, frozen=True):
     reason: str
 
 
-class MachineEnds(msgspec.Struct, frozen=True):
+class ShutdownBegan(msgspec.Struct, frozen=True):
     """The machine goes down, in order. `event` is the signal that says so."""
 
     event: str
@@ -104,20 +104,20 @@ class Tick(msgspec.Struct, frozen=True):
     """The time asked for with `GroupState.wake_at` has come."""
 
 
-class LookAgain(msgspec.Struct, frozen=True):
-    """Somebody wants to know now: what waits to be looked at again waits no longer."""
+class ProbeNow(msgspec.Struct, frozen=True):
+    """Somebody wants to know now: a stop that waits for its retry runs at once."""
 
 
 Input = (
     OrderReceived
-    | SignalHeard
+    | SignalReceived
     | Spawned
     | ActionDone
     | LeaseEnded
-    | MachineEnds
+    | ShutdownBegan
     | Resumed
     | Tick
-    | LookAgain
+    | ProbeNow
 )
 
 # --- effects, to be carried out in the order given -------------------------------------------

@@ -6,38 +6,38 @@ from holdfast.events.hands import OrderAccepted, OrderRefused
 from holdfast.recovery.core import jobs
 from holdfast.recovery.core.messages import OrderReceived, Refuse, Reply
 from holdfast.recovery.core.plan import GroupPlan
-from holdfast.recovery.core.state import GroupState, OrderState, Work, WorkKind
-from holdfast.recovery.core.step import Turn
+from holdfast.recovery.core.state import GroupState, Job, JobKind, OrderState
+from holdfast.recovery.core.step import Step
 from holdfast.structs import replace
 from holdfast.wire import Order, OrderReply
 
 NO_LEASE = "no_lease"
 UNGUARDED = "unguarded"
 NOT_ARMED = "nothing was armed for it, as it was to be refused"
-NOT_ITS_FAULT = (NO_LEASE, UNGUARDED)
+LOCAL_REFUSALS = (NO_LEASE, UNGUARDED)
 """The kinds of refusal that are not the sender's mistake."""
 
 
-def receive(turn: Turn, received: OrderReceived) -> None:
+def receive(step: Step, received: OrderReceived) -> None:
     """Refuse, answer how a known order stands, or accept a new one."""
     order = received.order
-    refusal = _refusal(turn, received)
+    refusal = _refusal(step, received)
     if refusal is not None:
-        turn.later(refuse(order, turn.plan.node, turn.mint(), *refusal))
+        step.later(refuse(order, step.plan.node, step.mint(), *refusal))
         return
-    known = turn.state.order
+    known = step.state.order
     if known is None or not _same(known, order):
-        _accept(turn, order, received.leaving)
-    turn.later(Reply(_standing(turn, order)))
+        _accept(step, order, received.leaving)
+    step.later(Reply(_reply(step, order)))
 
 
 def refuse(order: Order, node: str, event_id: str, kind: str, reason: str) -> Refuse:
     """The refusal of an order: reply, event, and the kind under which it is counted.
 
     The event names the order's cause only if nothing but this node speaks against the order: what
-    a stale or forged one names may not exist, and the record could then never be proven again.
+    a stale or forged one names may not exist, and the event log could then never be proven again.
     """
-    believed = kind in NOT_ITS_FAULT
+    trusted = kind in LOCAL_REFUSALS
     data = OrderRefused(
         group=order.group,
         node=node,
@@ -53,8 +53,8 @@ def refuse(order: Order, node: str, event_id: str, kind: str, reason: str) -> Re
             id=event_id,
             data=data,
             entity=group_entity(order.group),
-            incident=order.incident if believed else None,
-            cause=order.cause if believed else None,
+            incident=order.incident if trusted else None,
+            cause=order.cause if trusted else None,
         ),
         kind=kind,
     )
@@ -68,19 +68,19 @@ def begins(plan: GroupPlan, state: GroupState, received: OrderReceived, now: flo
     order = received.order
     if order.action != "start" or (state.order is not None and _same(state.order, order)):
         return False
-    # A refusal emits nothing, so this turn needs no ids and is forgotten.
-    return _refusal(Turn(plan, state, now, str), replace(received, unguarded="")) is None
+    # A refusal emits nothing, so this step needs no ids and is forgotten.
+    return _refusal(Step(plan, state, now, str), replace(received, unguarded="")) is None
 
 
-def _refusal(turn: Turn, received: OrderReceived) -> tuple[str, str] | None:
+def _refusal(step: Step, received: OrderReceived) -> tuple[str, str] | None:
     """Kind and reason if the order must not be taken."""
-    order, plan, state = received.order, turn.plan, turn.state
+    order, plan, state = received.order, step.plan, step.state
     if order.node != plan.node:
         return "forged", f"the order is for node {order.node}, this is {plan.node}"
     if order.boot != plan.boot:
         return "stale", f"the order is for boot {order.boot}, this boot is {plan.boot}"
-    if turn.now > order.not_after:
-        return "stale", f"the order expired {turn.now - order.not_after:.3f} s ago"
+    if step.now > order.not_after:
+        return "stale", f"the order expired {step.now - order.not_after:.3f} s ago"
     if state.order is not None and _same(state.order, order):
         return None
     if order.epoch < state.epoch:
@@ -90,7 +90,7 @@ def _refusal(turn: Turn, received: OrderReceived) -> tuple[str, str] | None:
             return "forged", f"by its cluster file {plan.node} does not run group {plan.group}"
         if order.epoch == state.epoch:
             return "stale", f"epoch {order.epoch} was already used here; a start needs a higher one"
-        if turn.now >= received.act_until:
+        if step.now >= received.act_until:
             return NO_LEASE, "this node does not hold its lease, so it may start nothing"
         if received.unguarded:
             return UNGUARDED, received.unguarded
@@ -102,8 +102,8 @@ def _same(known: OrderState, order: Order) -> bool:
     return (known.intent, known.action, known.epoch) == (order.intent, order.action, order.epoch)
 
 
-def _standing(turn: Turn, order: Order) -> OrderReply:
-    state = turn.state
+def _reply(step: Step, order: Order) -> OrderReply:
+    state = step.state
     assert state.order is not None
     return OrderReply(
         intent=order.intent,
@@ -114,17 +114,17 @@ def _standing(turn: Turn, order: Order) -> OrderReply:
         lease_ended=state.order.lease_ended,
         runs_on=state.order.runs_on,
         kill=state.kill,
-        takes=turn.plan.takes(order.action) + state.order.patience * len(turn.plan.startable),
+        takes=step.plan.takes(order.action) + state.order.patience * len(step.plan.startable),
     )
 
 
-def _accept(turn: Turn, order: Order, leaving: str) -> None:
+def _accept(step: Step, order: Order, leaving: str) -> None:
     """Begin what is ordered. A start on a machine that goes down is over at once: its epoch is used
     up, so whoever ordered it may know from the next report that nothing runs here."""
-    accepted = turn.emit(
+    accepted = step.emit(
         OrderAccepted(
             group=order.group,
-            node=turn.plan.node,
+            node=step.plan.node,
             action=order.action,
             epoch=order.epoch,
             intent=order.intent,
@@ -132,7 +132,7 @@ def _accept(turn: Turn, order: Order, leaving: str) -> None:
         incident=order.incident,
         cause=order.cause,
     )
-    turn.set(
+    step.set(
         epoch=order.epoch,
         order=OrderState(
             action=order.action,
@@ -143,26 +143,26 @@ def _accept(turn: Turn, order: Order, leaving: str) -> None:
         ),
         resumable=False,
     )
-    names, ran = turn.plan.names, turn.state.phase == "active"
-    kind: WorkKind = order.action
+    names, ran = step.plan.names, step.state.phase == "active"
+    kind: JobKind = order.action
     if order.action == "start" and leaving:
-        turn.set_order(done=True, error=leaving, event=accepted, lease_ended=True)
-        kind, todo = "lease", jobs.stop_steps(names)
+        step.set_order(done=True, error=leaving, event=accepted, lease_ended=True)
+        kind, todo = "lease", jobs.stop_actions(names)
     elif order.action == "start":
         # Whatever may be left of an earlier epoch goes first; nothing is taken for stopped.
-        left = tuple(n for n in names if turn.state.resource(n).state != "stopped")
-        todo = jobs.stop_steps(left) + jobs.start_steps(turn.plan.startable)
+        left = tuple(n for n in names if step.state.resource(n).state != "stopped")
+        todo = jobs.stop_actions(left) + jobs.start_actions(step.plan.startable)
     else:
-        # Also what is believed stopped is looked at again: the reply is a fence proof.
-        todo = jobs.stop_steps(names)
-    begun = Work(
+        # Also what is believed stopped is probed again: the reply is a fence proof.
+        todo = jobs.stop_actions(names)
+    begun = Job(
         kind=kind,
         steps=todo,
         root=accepted,
         last=accepted,
         incident=order.incident,
-        began=turn.now,
+        began=step.now,
         ran=ran,
         reason=leaving if kind == "lease" else "",
     )
-    jobs.begin(turn, begun, phase="starting" if kind == "start" else "stopping")
+    jobs.begin(step, begun, phase="starting" if kind == "start" else "stopping")

@@ -49,13 +49,13 @@ class GroupPlan:
         if action == "stop":
             return stops
         started = [self.resources[name] for name in self.startable]
-        looks = sum(
+        checks = sum(
             check.deadline * check.failures
             for config in started
             for check in config.checks
             if not isinstance(check, ProcessCheck)
         )
-        return stops + sum(config.start_timeout for config in started) + looks
+        return stops + sum(config.start_timeout for config in started) + checks
 
     def with_dependents(self, resource: str) -> tuple[str, ...]:
         """The resource and all that, directly or not, were started after it; starting order."""

@@ -8,8 +8,8 @@ from dataclasses import dataclass
 from holdfast.config.model import LocalRecovery
 from holdfast.events.hands import RecoveryExhausted, RecoveryStarted
 from holdfast.recovery.core import jobs
-from holdfast.recovery.core.state import Phase, Work
-from holdfast.recovery.core.step import Turn
+from holdfast.recovery.core.state import Job, Phase
+from holdfast.recovery.core.step import Step
 
 RESTART = "restart_resource"
 DISABLED = "recovery_disabled"
@@ -56,13 +56,13 @@ def within(policy: LocalRecovery, attempts: tuple[float, ...], now: float) -> tu
 
 
 def recover(
-    turn: Turn, resource: str, cause: str, incident: str, since: float, ended: str = ""
+    step: Step, resource: str, cause: str, incident: str, since: float, ended: str = ""
 ) -> None:
     """Restart a resource and what depends on it, or escalate. `since`: when it was seen to fail.
 
     `ended`: how its process ended, if that is known.
     """
-    work = Work(
+    job = Job(
         kind="recover",
         steps=(),
         root=cause,
@@ -71,25 +71,25 @@ def recover(
         began=since,
         resource=resource,
     )
-    renamed = _renamed(turn, resource)
-    if resource not in turn.plan.startable and not renamed:
-        escalate(turn, work, cause=cause, reason=f"retired: {RETIRED}", phase="failed")
+    renamed = _renamed(step, resource)
+    if resource not in step.plan.startable and not renamed:
+        escalate(step, job, cause=cause, reason=f"retired: {RETIRED}", phase="failed")
         return
-    rules = turn.plan.resources[resource].recovery
-    known = turn.state.resource(resource)
-    verdict = judge(rules, known.attempts, turn.now)
+    rules = step.plan.resources[resource].recovery
+    known = step.state.resource(resource)
+    verdict = judge(rules, known.attempts, step.now)
     if isinstance(verdict, Escalate):
         reason = f"{verdict.reason}; {ended}"[:1000] if ended else verdict.reason
-        escalate(turn, work, cause=cause, reason=reason, phase="failed")
+        escalate(step, job, cause=cause, reason=reason, phase="failed")
         return
-    attempts = (*within(rules, known.attempts, turn.now), turn.now)
-    turn.set_resource(resource, attempts=attempts)
-    started = turn.emit(
+    attempts = (*within(rules, known.attempts, step.now), step.now)
+    step.set_resource(resource, attempts=attempts)
+    started = step.emit(
         RecoveryStarted(
-            group=turn.plan.group,
+            group=step.plan.group,
             resource=resource,
-            node=turn.plan.node,
-            epoch=turn.state.epoch,
+            node=step.plan.node,
+            epoch=step.state.epoch,
             rule=verdict.rule,
             attempt=verdict.attempt,
             attempts_allowed=rules.attempts,
@@ -100,33 +100,33 @@ def recover(
         cause=cause,
         resource=resource,
     )
-    touched = renamed or turn.plan.with_dependents(resource)
-    again = tuple(name for name in touched if name not in turn.plan.retired)
-    begun = Work(
+    touched = renamed or step.plan.with_dependents(resource)
+    again = tuple(name for name in touched if name not in step.plan.retired)
+    begun = Job(
         kind="recover",
-        steps=jobs.stop_steps(touched) + jobs.start_steps(again),
+        steps=jobs.stop_actions(touched) + jobs.start_actions(again),
         root=started,
         last=started,
         incident=incident,
         began=since,
-        not_before=turn.now + verdict.delay,
+        not_before=step.now + verdict.delay,
         resource=resource,
         attempt=verdict.attempt,
         reason=f"{resource} failed; restart {verdict.attempt} of {rules.attempts}",
     )
-    jobs.begin(turn, begun, phase="recovering")
+    jobs.begin(step, begun, phase="recovering")
 
 
-def _renamed(turn: Turn, resource: str) -> tuple[str, ...]:
+def _renamed(step: Step, resource: str) -> tuple[str, ...]:
     """What to restart for a retired resource that a new one of its kind replaces; else nothing.
 
     Nothing says which new name is whose. So all that is retired or changed stops before anything
     new starts, and no program runs under two names.
     """
-    plan = turn.plan
-    if resource not in plan.retired or turn.state.work is not None:
+    plan = step.plan
+    if resource not in plan.retired or step.state.work is not None:
         return ()
-    new = [name for name in plan.startable if turn.state.resource(name).state != "running"]
+    new = [name for name in plan.startable if step.state.resource(name).state != "running"]
     if not any(type(plan.resources[name]) is type(plan.resources[resource]) for name in new):
         return ()
     changed = (*plan.retired, *plan.former, *new)
@@ -134,19 +134,19 @@ def _renamed(turn: Turn, resource: str) -> tuple[str, ...]:
     return tuple(name for name in plan.names if name in touched)
 
 
-def escalate(turn: Turn, work: Work, *, cause: str, reason: str, phase: Phase) -> None:
-    event = turn.emit(
+def escalate(step: Step, job: Job, *, cause: str, reason: str, phase: Phase) -> None:
+    event = step.emit(
         RecoveryExhausted(
-            group=turn.plan.group,
-            resource=work.resource,
-            node=turn.plan.node,
-            epoch=turn.state.epoch,
+            group=step.plan.group,
+            resource=job.resource,
+            node=step.plan.node,
+            epoch=step.state.epoch,
             reason=reason,
         ),
-        incident=work.incident,
+        incident=job.incident,
         cause=cause,
-        resource=work.resource,
+        resource=job.resource,
     )
-    jobs.settle(turn, phase, event=event, reason=reason)
-    turn.set(incident=work.incident)
-    turn.set_order(error=reason, event=event)
+    jobs.settle(step, phase, event=event, reason=reason)
+    step.set(incident=job.incident)
+    step.set_order(error=reason, event=event)

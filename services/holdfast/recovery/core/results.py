@@ -13,228 +13,230 @@ from holdfast.events.hands import (
 from holdfast.events.health import HealthSignal
 from holdfast.recovery.core import jobs, restart
 from holdfast.recovery.core.messages import ActionDone
-from holdfast.recovery.core.state import Action, Work
-from holdfast.recovery.core.step import Turn
+from holdfast.recovery.core.state import Action, Job
+from holdfast.recovery.core.step import Step
 from holdfast.wire.pulses import Kill
 
-TOLD_LOOKS = 6
-"""So many vain looks are events; later ones are seen in the report alone."""
+REPORTED_RETRIES = 6
+"""So many failed retries are events; later ones are seen in the report alone."""
 NEW_BOOT = "a new boot: finding out whether anything still runs"
-LOOK_AGAIN_AFTER, LOOK_AT_LEAST = 1.0, 60.0
+RETRY_FIRST, RETRY_LONGEST = 1.0, 60.0
 """Seconds before a stop that nobody repeats is tried again: doubled each time, but for ever, for
 whoever repairs the cause must not have to know that somebody waits for it."""
 
 
-def finish(turn: Turn) -> None:
-    """Every step succeeded."""
-    work = turn.state.work
-    assert work is not None
-    match work.kind:
+def finish(step: Step) -> None:
+    """Every action succeeded."""
+    job = step.state.work
+    assert job is not None
+    match job.kind:
         case "start":
-            jobs.settle(turn, "active", event=_verified(turn, work))
-            turn.set_order(done=True, error="", event=turn.state.event)
+            jobs.settle(step, "active", event=_verified(step, job))
+            step.set_order(done=True, error="", event=step.state.event)
         case "recover":
-            jobs.settle(turn, "active", event=_recovered(turn, work))
+            jobs.settle(step, "active", event=_recovered(step, job))
         case "stop":
-            jobs.settle(turn, "stopped", event=_group_stopped(turn, work))
-            turn.set_order(done=True, error="", event=turn.state.event)
+            jobs.settle(step, "stopped", event=_group_stopped(step, job))
+            step.set_order(done=True, error="", event=step.state.event)
         case "lease" | "confirm":
-            # A look that found nothing, at a group never ordered here, is not worth an event.
-            event = _group_stopped(turn, work) if work.root else None
-            jobs.settle(turn, "stopped", event=event, reason=work.reason)
-            if turn.state.order is not None and turn.state.order.action == "stop":
-                turn.set_order(done=True, error="", event=event)
+            # A probe that found nothing, at a group never ordered here, is not worth an event.
+            event = _group_stopped(step, job) if job.root else None
+            jobs.settle(step, "stopped", event=event, reason=job.reason)
+            if step.state.order is not None and step.state.order.action == "stop":
+                step.set_order(done=True, error="", event=event)
 
 
-def failed(turn: Turn, action: Action, done: ActionDone) -> None:
-    """A step failed. What it acted on is from now on `unknown`, never taken for stopped (I4)."""
-    work = turn.state.work
-    assert work is not None
+def failed(step: Step, action: Action, done: ActionDone) -> None:
+    """An action failed. What it acted on is from now on `unknown`, never taken for stopped (I4)."""
+    job = step.state.work
+    assert job is not None
     reason = done.reason or "no reason was given"
     if action.verb == "start" and done.unbegun:
-        turn.set_resource(action.resource, state="stopped", instance="", pid=0, token="")
+        step.set_resource(action.resource, state="stopped", instance="", pid=0, token="")
     elif action.verb != "verify":
-        turn.set_resource(action.resource, state="unknown")
-    told = f"{action.verb} of {action.resource} failed: {reason}"[:1000]
-    if work.kind in jobs.UNORDERED and work.attempt >= TOLD_LOOKS:
-        _try_on(turn, work, turn.state.event, told)
+        step.set_resource(action.resource, state="unknown")
+    message = f"{action.verb} of {action.resource} failed: {reason}"[:1000]
+    if job.kind in jobs.UNORDERED and job.attempt >= REPORTED_RETRIES:
+        _retry_later(step, job, step.state.event, message)
         return
-    event = turn.emit(
+    event = step.emit(
         ResourceFailed(
-            group=turn.plan.group,
+            group=step.plan.group,
             resource=action.resource,
-            node=turn.plan.node,
-            epoch=turn.state.epoch,
+            node=step.plan.node,
+            epoch=step.state.epoch,
             action=action.verb,
             reason=reason,
         ),
-        incident=work.incident or None,
-        cause=work.root or None,
+        incident=job.incident or None,
+        cause=job.root or None,
         resource=action.resource,
     )
-    if work.kind in jobs.UNORDERED:
-        _try_on(turn, work, event, told)
-    elif work.kind == "stop":
-        _stop_failed(turn, work, action, event, told, runs_on=done.runs_on)
-    elif work.kind != "recover":
+    if job.kind in jobs.UNORDERED:
+        _retry_later(step, job, event, message)
+    elif job.kind == "stop":
+        _stop_failed(step, job, action, event, message, runs_on=done.runs_on)
+    elif job.kind != "recover":
         jobs.settle(
-            turn, "failed" if action.verb != "stop" else "unknown", event=event, reason=told
+            step, "failed" if action.verb != "stop" else "unknown", event=event, reason=message
         )
-        turn.set(incident=work.incident or event)
-        turn.set_order(done=True, error=told, event=event)
+        step.set(incident=job.incident or event)
+        step.set_order(done=True, error=message, event=event)
     elif action.verb == "stop":
         rule = restart.STOP_FAILED
-        restart.escalate(turn, work, cause=event, reason=f"{rule}: {told}"[:1000], phase="unknown")
+        restart.escalate(
+            step, job, cause=event, reason=f"{rule}: {message}"[:1000], phase="unknown"
+        )
     elif done.slow:
         # To begin anew takes as long again. Where no node is better, the decider gives it more.
         rule = restart.TOO_SLOW
-        restart.escalate(turn, work, cause=event, reason=f"{rule}: {told}"[:1000], phase="failed")
+        restart.escalate(step, job, cause=event, reason=f"{rule}: {message}"[:1000], phase="failed")
     else:
-        restart.recover(turn, work.resource, event, work.incident, work.began, done.ended)
+        restart.recover(step, job.resource, event, job.incident, job.began, done.ended)
 
 
 def _stop_failed(
-    turn: Turn, work: Work, action: Action, event: str, told: str, *, runs_on: bool
+    step: Step, job: Job, action: Action, event: str, message: str, *, runs_on: bool
 ) -> None:
     """The order has failed. If it had no effect, all runs on as it did; else it is tried again."""
-    others = [r.state for name, r in turn.state.resources.items() if name != action.resource]
-    runs_on = runs_on and work.ran and all(state == "running" for state in others)
-    turn.set_order(done=True, error=told, event=event, runs_on=runs_on)
+    others = [r.state for name, r in step.state.resources.items() if name != action.resource]
+    runs_on = runs_on and job.ran and all(state == "running" for state in others)
+    step.set_order(done=True, error=message, event=event, runs_on=runs_on)
     if runs_on:
-        turn.set_resource(action.resource, state="running")
-        jobs.settle(turn, "active", event=event, reason=told)
-        turn.set(incident=work.incident)
+        step.set_resource(action.resource, state="running")
+        jobs.settle(step, "active", event=event, reason=message)
+        step.set(incident=job.incident)
     else:
-        _try_on(turn, turn.set_work(kind="confirm", attempt=0), event, told)
+        _retry_later(step, step.set_job(kind="confirm", attempt=0), event, message)
 
 
-def _try_on(turn: Turn, work: Work, event: str | None, told: str) -> None:
+def _retry_later(step: Step, job: Job, event: str | None, message: str) -> None:
     """Nobody repeats this stop, so it is tried again from here, ever more rarely."""
-    pause = min(LOOK_AT_LEAST, LOOK_AGAIN_AFTER * 2 ** min(work.attempt, 10))
-    turn.set_work(attempt=work.attempt + 1, not_before=turn.now + pause)
-    turn.set(action=0, phase="unknown", reason=told, event=event)
+    pause = min(RETRY_LONGEST, RETRY_FIRST * 2 ** min(job.attempt, 10))
+    step.set_job(attempt=job.attempt + 1, not_before=step.now + pause)
+    step.set(action=0, phase="unknown", reason=message, event=event)
 
 
-def _verified(turn: Turn, work: Work) -> str:
+def _verified(step: Step, job: Job) -> str:
     data = GroupVerified(
-        group=turn.plan.group,
-        node=turn.plan.node,
-        epoch=turn.state.epoch,
-        checks=work.checks,
-        took=turn.now - work.began,
+        group=step.plan.group,
+        node=step.plan.node,
+        epoch=step.state.epoch,
+        checks=job.checks,
+        took=step.now - job.began,
     )
-    return turn.emit(data, incident=work.incident, cause=work.last)
+    return step.emit(data, incident=job.incident, cause=job.last)
 
 
-def _recovered(turn: Turn, work: Work) -> str:
+def _recovered(step: Step, job: Job) -> str:
     data = RecoverySucceeded(
-        group=turn.plan.group,
-        resource=work.resource,
-        node=turn.plan.node,
-        epoch=turn.state.epoch,
-        attempt=work.attempt,
-        took=turn.now - work.began,
+        group=step.plan.group,
+        resource=job.resource,
+        node=step.plan.node,
+        epoch=step.state.epoch,
+        attempt=job.attempt,
+        took=step.now - job.began,
     )
-    return turn.emit(data, incident=work.incident, cause=work.last, resource=work.resource)
+    return step.emit(data, incident=job.incident, cause=job.last, resource=job.resource)
 
 
-def _group_stopped(turn: Turn, work: Work) -> str:
+def _group_stopped(step: Step, job: Job) -> str:
     data = GroupStopped(
-        group=turn.plan.group,
-        node=turn.plan.node,
-        epoch=turn.state.epoch,
-        confirmed=work.kind == "confirm" and (work.last == work.root or work.reason == NEW_BOOT),
-        killed=list(work.killed),
-        took=turn.now - work.began,
+        group=step.plan.group,
+        node=step.plan.node,
+        epoch=step.state.epoch,
+        confirmed=job.kind == "confirm" and (job.last == job.root or job.reason == NEW_BOOT),
+        killed=list(job.killed),
+        took=step.now - job.began,
     )
-    return turn.emit(data, incident=work.incident, cause=work.last)
+    return step.emit(data, incident=job.incident, cause=job.last)
 
 
-def action_done(turn: Turn, done: ActionDone) -> None:
+def action_done(step: Step, done: ActionDone) -> None:
     """Take note of an action's end and go on. Ends of actions that were given up mean nothing."""
-    work = turn.state.work
-    if work is None or done.number == 0 or done.number != turn.state.action:
+    job = step.state.work
+    if job is None or done.number == 0 or done.number != step.state.action:
         return
-    action = work.steps[0]
+    action = job.steps[0]
     if not done.ok:
-        failed(turn, action, done)
+        failed(step, action, done)
         return
     match action.verb:
         case "start":
-            _started(turn, work, action, done)
+            _started(step, job, action, done)
         case "stop":
-            _stopped(turn, work, action, done)
+            _stopped(step, job, action, done)
         case "verify":
-            turn.set_work(checks=work.checks + done.checks)
-    if not jobs.next_step(turn):
-        finish(turn)
+            step.set_job(checks=job.checks + done.checks)
+    if not jobs.next_action(step):
+        finish(step)
 
 
-def _started(turn: Turn, work: Work, action: Action, done: ActionDone) -> None:
-    turn.set_resource(action.resource, state="running", instance=done.instance)
-    last = turn.emit(
+def _started(step: Step, job: Job, action: Action, done: ActionDone) -> None:
+    step.set_resource(action.resource, state="running", instance=done.instance)
+    last = step.emit(
         ResourceStarted(
-            group=turn.plan.group,
+            group=step.plan.group,
             resource=action.resource,
-            node=turn.plan.node,
-            epoch=turn.state.epoch,
+            node=step.plan.node,
+            epoch=step.state.epoch,
             instance=done.instance,
             took=done.took,
         ),
-        incident=work.incident,
-        cause=work.root,
+        incident=job.incident,
+        cause=job.root,
         resource=action.resource,
     )
-    if work.kind == "start" and not any(s.verb == "start" for s in work.steps[1:]):
-        last = turn.emit(
+    if job.kind == "start" and not any(s.verb == "start" for s in job.steps[1:]):
+        last = step.emit(
             GroupStarted(
-                group=turn.plan.group,
-                node=turn.plan.node,
-                epoch=turn.state.epoch,
-                took=turn.now - work.began,
+                group=step.plan.group,
+                node=step.plan.node,
+                epoch=step.state.epoch,
+                took=step.now - job.began,
             ),
-            incident=work.incident,
+            incident=job.incident,
             cause=last,
         )
-    turn.set_work(last=last)
+    step.set_job(last=last)
 
 
-def _stopped(turn: Turn, work: Work, action: Action, done: ActionDone) -> None:
-    before = turn.state.resource(action.resource)
-    turn.set_resource(action.resource, state="stopped", instance="", pid=0, token="")
-    if work.kind == "lease" and before.state == "running" and not done.found:
+def _stopped(step: Step, job: Job, action: Action, done: ActionDone) -> None:
+    before = step.state.resource(action.resource)
+    step.set_resource(action.resource, state="stopped", instance="", pid=0, token="")
+    if job.kind == "lease" and before.state == "running" and not done.found:
         # Nothing restarts what ends in maintenance: then somebody who works on it stopped it.
-        turn.set(resumable=turn.state.resumable and turn.now >= turn.suspended_until)
+        step.set(resumable=step.state.resumable and step.now >= step.suspended_until)
     if not done.found:
         return
-    if not work.root:
-        work = _found_unordered(turn, action, before.instance)
-    last = turn.emit(
+    if not job.root:
+        job = _found_unordered(step, action, before.instance)
+    last = step.emit(
         ResourceStopped(
-            group=turn.plan.group,
+            group=step.plan.group,
             resource=action.resource,
-            node=turn.plan.node,
-            epoch=turn.state.epoch,
+            node=step.plan.node,
+            epoch=step.state.epoch,
             took=done.took,
             killed=done.killed,
         ),
-        incident=work.incident,
-        cause=work.root,
+        incident=job.incident,
+        cause=job.root,
         resource=action.resource,
     )
-    killed = {*work.killed, action.resource} if done.killed else work.killed
-    work = turn.set_work(last=last, killed=tuple(sorted(killed)))
-    kill = Kill(resources=list(work.killed[:64]), incident=work.incident, at=turn.now)
-    turn.set(kill=kill if work.killed else None)
+    killed = {*job.killed, action.resource} if done.killed else job.killed
+    job = step.set_job(last=last, killed=tuple(sorted(killed)))
+    kill = Kill(resources=list(job.killed[:64]), incident=job.incident, at=step.now)
+    step.set(kill=kill if job.killed else None)
 
 
-def _found_unordered(turn: Turn, action: Action, instance: str) -> Work:
+def _found_unordered(step: Step, action: Action, instance: str) -> Job:
     """Something runs that no order known here started: that finding begins the incident."""
-    signal = turn.emit(
+    signal = step.emit(
         HealthSignal(
             layer=Layer.APPLICATION,
-            node=turn.plan.node,
-            observer=turn.plan.node,
+            node=step.plan.node,
+            observer=step.plan.node,
             probe="resource",
             state=Health.FAILED,
             previous=Health.UNKNOWN,
@@ -245,4 +247,4 @@ def _found_unordered(turn: Turn, action: Action, instance: str) -> Work:
         cause=None,
         resource=action.resource,
     )
-    return turn.set_work(root=signal, last=signal, incident=signal)
+    return step.set_job(root=signal, last=signal, incident=signal)

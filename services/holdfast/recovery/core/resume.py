@@ -5,42 +5,43 @@ from holdfast.kinds.adoptable import unmanaged
 from holdfast.recovery.core import jobs, results
 from holdfast.recovery.core.messages import Resumed
 from holdfast.recovery.core.plan import GroupPlan
-from holdfast.recovery.core.state import Action, ResourceState, Work
-from holdfast.recovery.core.step import Turn
+from holdfast.recovery.core.state import Action, Job, ResourceState
+from holdfast.recovery.core.step import Step
 
 LEASE_PASSED = "the lease ran out while the recovery service was away"
 ADDED = "the cluster file has new resources for it: checking whether they run"
 
 
-def resume(turn: Turn, resumed: Resumed) -> None:
+def resume(step: Step, resumed: Resumed) -> None:
     """Fit the journal to the configuration, then decide what to do with what may be running."""
-    state = turn.state
+    state = step.state
     same_boot = state.boot == resumed.boot
-    turn.set(
+    step.set(
         boot=resumed.boot,
         action=0,
         kill=state.kill if same_boot else None,
         resources={
-            name: _carried(state.resource(name), same_boot=same_boot) for name in turn.plan.names
+            name: _carried_over(state.resource(name), same_boot=same_boot)
+            for name in step.plan.names
         },
-        unmanaged=tuple(name for name, one in turn.plan.resources.items() if unmanaged(one)),
+        unmanaged=tuple(name for name, one in step.plan.resources.items() if unmanaged(one)),
     )
     # What was called stopped while it was unmanaged may run (I4).
-    taken_over = set(state.unmanaged) - set(turn.state.unmanaged)
+    taken_over = set(state.unmanaged) - set(step.state.unmanaged)
     unseen = tuple(
-        n for n in turn.plan.names if n in taken_over and state.resource(n).state == "stopped"
+        n for n in step.plan.names if n in taken_over and state.resource(n).state == "stopped"
     )
     for name in unseen:
-        turn.set_resource(name, state="unknown")
+        step.set_resource(name, state="unknown")
     if not same_boot:
-        _confirm(turn, results.NEW_BOOT)
+        _confirm(step, results.NEW_BOOT)
     elif resumed.adopt:
-        _adopt(turn, resumed, unseen)
-    elif state.work is not None or not turn.state.all_stopped():
-        _confirm(turn, LEASE_PASSED)
+        _adopt(step, resumed, unseen)
+    elif state.work is not None or not step.state.all_stopped():
+        _confirm(step, LEASE_PASSED)
 
 
-def _carried(known: ResourceState, *, same_boot: bool) -> ResourceState:
+def _carried_over(known: ResourceState, *, same_boot: bool) -> ResourceState:
     """Of an older boot nothing is known any more, and its monotonic times mean nothing."""
     if same_boot:
         return known
@@ -49,18 +50,18 @@ def _carried(known: ResourceState, *, same_boot: bool) -> ResourceState:
     )
 
 
-def _adopt(turn: Turn, resumed: Resumed, unseen: tuple[str, ...]) -> None:
+def _adopt(step: Step, resumed: Resumed, unseen: tuple[str, ...]) -> None:
     """The lease lasts. Finish what was begun; what runs is left to run (I10)."""
-    state = turn.state
-    work = state.work
-    for name in turn.plan.names:
+    state = step.state
+    job = state.work
+    for name in step.plan.names:
         known = state.resource(name)
         if known.state == "running" and name in resumed.alive:
-            turn.emit(
+            step.emit(
                 ResourceStarted(
-                    group=turn.plan.group,
+                    group=step.plan.group,
                     resource=name,
-                    node=turn.plan.node,
+                    node=step.plan.node,
                     epoch=state.epoch,
                     instance=known.instance,
                     took=0.0,
@@ -70,48 +71,48 @@ def _adopt(turn: Turn, resumed: Resumed, unseen: tuple[str, ...]) -> None:
                 cause=state.event,
                 resource=name,
             )
-    if work is not None:
-        head, left = work.steps[0], _planned(turn.plan, work)
-        if work.kind not in ("start", "recover"):
+    if job is not None:
+        head, left = job.steps[0], _planned(step.plan, job)
+        if job.kind not in ("start", "recover"):
             # A stop that is under way has passed over what was unmanaged until now.
-            left = (*jobs.stop_steps(unseen), *left)
-        begun = head.verb == "start" and head.resource in turn.plan.resources
+            left = (*jobs.stop_actions(unseen), *left)
+        begun = head.verb == "start" and head.resource in step.plan.resources
         if begun and state.resource(head.resource).state == "starting":
             # How far that start came nobody knows: undo it, then do it again.
             left = (Action("stop", head.resource), *left)
-        turn.set_work(steps=left)
+        step.set_job(steps=left)
         if left:
-            jobs.take_step(turn)
+            jobs.run_action(step)
         else:
-            results.finish(turn)
+            results.finish(step)
     elif state.phase == "stopped" and not state.all_stopped():
-        _confirm(turn, ADDED)
+        _confirm(step, ADDED)
 
 
-def _planned(plan: GroupPlan, work: Work) -> tuple[Action, ...]:
-    """The steps that are left to do, but no start of what the file does not have any more."""
+def _planned(plan: GroupPlan, job: Job) -> tuple[Action, ...]:
+    """The actions that are left to do, but no start of what the file does not have any more."""
     return tuple(
         action
-        for action in work.steps
+        for action in job.steps
         if action.resource in (plan.resources if action.verb == "stop" else plan.startable)
     )
 
 
-def _confirm(turn: Turn, reason: str) -> None:
-    """Look at each resource, and stop what runs: without a lasting lease it is not ours."""
-    state = turn.state
+def _confirm(step: Step, reason: str) -> None:
+    """Probe each resource, and stop what runs: without a lasting lease it is not ours."""
+    state = step.state
     known = state.event or ""
     if state.order is not None and state.order.action == "start":
-        turn.set_order(done=True, error=reason, lease_ended=True)
+        step.set_order(done=True, error=reason, lease_ended=True)
     jobs.begin(
-        turn,
-        Work(
+        step,
+        Job(
             kind="confirm",
-            steps=jobs.stop_steps(turn.plan.names),
+            steps=jobs.stop_actions(step.plan.names),
             root=known,
             last=known,
             incident=state.incident or "",
-            began=turn.now,
+            began=step.now,
             reason=reason,
         ),
         phase="unknown",

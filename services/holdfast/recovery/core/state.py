@@ -7,8 +7,8 @@ import msgspec
 from holdfast.kinds.base import ResourceState, Verb
 from holdfast.wire.pulses import Kill
 
-__all__ = ["Action", "GroupState", "OrderState", "Phase", "ResourceState", "Verb", "Work", "blank"]
-WorkKind = Literal["start", "stop", "recover", "lease", "confirm"]
+__all__ = ["Action", "GroupState", "Job", "OrderState", "Phase", "ResourceState", "Verb", "blank"]
+JobKind = Literal["start", "stop", "recover", "lease", "confirm"]
 
 Phase = Literal["stopped", "starting", "active", "stopping", "recovering", "failed", "unknown"]
 
@@ -35,13 +35,13 @@ class Action(msgspec.Struct, frozen=True):
     resource: str
 
 
-class Work(msgspec.Struct, frozen=True, kw_only=True):
-    """What the group is in the middle of: the steps that are left, and what they are for.
+class Job(msgspec.Struct, frozen=True, kw_only=True):
+    """A group's job: the actions that are left (`steps`), and what they are for.
 
     Times are monotonic seconds. `root` is the event that began it, `last` the newest of it.
     """
 
-    kind: WorkKind
+    kind: JobKind
     steps: tuple[Action, ...]
     root: str
     last: str
@@ -77,8 +77,9 @@ class GroupState(msgspec.Struct, frozen=True, kw_only=True):
     unmanaged: tuple[str, ...] = ()
     """Resources with `managed = false`: they may run although they are called stopped."""
     kill: Kill | None = None
-    """The last work that stopped something had to kill."""
-    work: Work | None = None
+    """The last job that stopped something had to kill."""
+    work: Job | None = None
+    """The job in progress."""
     action: int = 0
     """Number of the action in flight; 0 if none."""
     actions: int = 0
@@ -99,5 +100,5 @@ class GroupState(msgspec.Struct, frozen=True, kw_only=True):
 
 
 def blank(group: str, resources: tuple[str, ...]) -> GroupState:
-    """A group of which nothing is known, as of no boot: it is looked at before all else."""
+    """A group of which nothing is known, as of no boot: it is probed before all else."""
     return GroupState(group=group, boot="", resources={name: ResourceState() for name in resources})

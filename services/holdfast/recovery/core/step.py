@@ -9,11 +9,11 @@ from holdfast.events.fields import group_entity, resource_entity
 from holdfast.ids import Mint
 from holdfast.recovery.core.messages import Effect, Emit, Journal, RunAction
 from holdfast.recovery.core.plan import GroupPlan
-from holdfast.recovery.core.state import Action, GroupState, OrderState, ResourceState, Work
+from holdfast.recovery.core.state import Action, GroupState, Job, OrderState, ResourceState
 
 
-class Turn:
-    """Collects what one input leads to. Lives for one call of `core.decide`, hence still pure."""
+class Step:
+    """Collects what one input leads to. Lives for one call of `decide`, hence still pure."""
 
     def __init__(
         self,
@@ -52,12 +52,12 @@ class Turn:
         self.set(resources={**self.state.resources, name: resource})
         return resource
 
-    def set_work(self, **changes: Any) -> Work:
-        """Change fields of the work in progress."""
+    def set_job(self, **changes: Any) -> Job:
+        """Change fields of the job in progress."""
         assert self.state.work is not None
-        work = msgspec.structs.replace(self.state.work, **changes)
-        self.set(work=work)
-        return work
+        job = msgspec.structs.replace(self.state.work, **changes)
+        self.set(work=job)
+        return job
 
     def set_order(self, **changes: Any) -> None:
         """Record how the last order stands; nothing if there was none."""
@@ -82,14 +82,14 @@ class Turn:
         """An effect to follow the journal."""
         self._later.append(effect)
 
-    def run(self, action: Action, work: Work) -> None:
+    def run(self, action: Action, job: Job) -> None:
         """Begin one action; it replaces the one in flight."""
         config = self.plan.resources[action.resource]
         number = self.state.actions + 1
         self.set(action=number, actions=number)
         timeout = config.stop_timeout if action.verb == "stop" else config.start_timeout
         order = self.state.order
-        ordered = action.verb == "start" and work.kind == "start" and order is not None
+        ordered = action.verb == "start" and job.kind == "start" and order is not None
         self.later(
             RunAction(
                 number=number,
@@ -99,9 +99,9 @@ class Turn:
                 epoch=self.state.epoch,
                 known=self.state.resource(action.resource),
                 timeout=timeout,
-                incident=work.incident,
-                cause=work.root,
+                incident=job.incident,
+                cause=job.root,
                 patience=order.patience if ordered and order is not None else 0.0,
-                handover=work.kind == "stop" and work.ran and order is not None and order.handover,
+                handover=job.kind == "stop" and job.ran and order is not None and order.handover,
             )
         )

@@ -18,7 +18,7 @@ from holdfast.workloads.processes import Process, Workload
 
 EVERY = 1.0
 SHARE = 0.01
-"""Of a processor, at most: on a machine with very many processes it looks less often."""
+"""Of a processor, at most: on a machine with very many processes it polls less often."""
 _LOGINS = Path("/run/systemd/seats")
 _log = logging.getLogger("holdfast.recovery")
 
@@ -31,11 +31,11 @@ class AncestryTracker:
         self._ending = threading.Event()
 
     def start(self) -> None:
-        """Begin to look."""
+        """Begin to poll."""
         threading.Thread(target=self._run, name="follower", daemon=True).start()
 
     def close(self) -> None:
-        """Look no more."""
+        """Stop polling."""
         self._ending.set()
 
     def _run(self) -> None:
@@ -44,13 +44,13 @@ class AncestryTracker:
         while not self._ending.wait(pause):
             began = clock.monotonic()
             try:
-                self.look()
+                self.poll()
                 log_keeping.ensure(self._logs)
             except Exception:
                 _log.exception("the workloads' processes cannot be followed; trying again")
             pause = max(EVERY, (clock.monotonic() - began) / SHARE)
 
-    def look(self) -> None:
+    def poll(self) -> None:
         """Once."""
         held = {token: one for token, one in self._dead_man.all_held().items() if _may_stray(one)}
         table = proctable.table() if held else {}

@@ -20,18 +20,18 @@ from holdfast.events.fields import node_entity
 from holdfast.events.health import HealthSignal
 from holdfast.local import shutdown
 from holdfast.local.shutdown import systemctl
-from holdfast.recovery.core.messages import MachineEnds
+from holdfast.recovery.core.messages import ShutdownBegan
 from holdfast.recovery.shell.groups.actor import Actor
 from holdfast.service import Runtime
 
-GOES_DOWN = "the machine is shutting down cleanly"
-SAID_FOR = 6
+SHUTTING_DOWN = "the machine is shutting down cleanly"
+FINAL_PULSES = 6
 """Pulses after the last group has stopped: one may get lost, and who leads begins to act."""
-SAID_WITHIN = 10.0
+FINAL_PULSES_WITHIN = 10.0
 """Seconds for which a bus that is away is waited for with that."""
-HOPELESS_AFTER = 1.0
+STOP_BEGINS_WITHIN = 1.0
 """Seconds within which every group has begun to stop."""
-POLL_AGAIN = 1.0
+SHUTDOWN_POLL_INTERVAL = 1.0
 _log = logging.getLogger("holdfast.recovery")
 UNIT = "holdfast@recovery.service"
 BOOT_TIMEOUT = 180.0
@@ -46,43 +46,43 @@ class Leaving:
         self,
         rt: Runtime,
         actors: Mapping[str, Actor],
-        record: Callable[[Draft], object],
+        emit: Callable[[Draft], object],
         changed: Callable[[], object],
     ) -> None:
         self._rt, self._actors = rt, actors
-        self._record, self._changed = record, changed
+        self._emit, self._changed = emit, changed
         self.reason = ""
         self._moved = asyncio.Event()
         self._stopped: asyncio.Task[None] | None = None
-        self._looking = asyncio.Lock()
-        self._looked_at = -POLL_AGAIN
+        self._polling = asyncio.Lock()
+        self._polled_at = -SHUTDOWN_POLL_INTERVAL
 
-    async def before_the_end(self) -> None:
+    async def before_exit(self) -> None:
         """This service is told to end: with the machine, the groups go first."""
         if self.reason or await shutdown.under_way(asked_to_end=True):
             await self._leave()
-            await self._say()
+            await self._send_final_pulses()
 
     async def explains_a_failure(self) -> bool:
         """Whether what failed here was ended with the machine: a shutdown ends much at once."""
-        async with self._looking:
+        async with self._polling:
             now = clock.monotonic()
-            if not self.reason and now - self._looked_at >= POLL_AGAIN:
-                self._looked_at = now
+            if not self.reason and now - self._polled_at >= SHUTDOWN_POLL_INTERVAL:
+                self._polled_at = now
                 if await shutdown.under_way() and not self.reason:
-                    self.reason = GOES_DOWN
-                    self._rt.spawn(self._leave_and_see(), "leaving")
+                    self.reason = SHUTTING_DOWN
+                    self._rt.spawn(self._leave_and_poll(), "leaving")
         return bool(self.reason)
 
     def group_changed(self) -> None:
         """A group has moved on."""
         self._moved.set()
 
-    async def _leave_and_see(self) -> None:
+    async def _leave_and_poll(self) -> None:
         """Nobody has told this service to end yet: if the machine stays up after all, go on."""
         await self._leave()
         while True:
-            await asyncio.sleep(POLL_AGAIN)
+            await asyncio.sleep(SHUTDOWN_POLL_INTERVAL)
             if not await shutdown.under_way():
                 break
         self._signal(Health.OK, "the machine stays up after all")
@@ -96,35 +96,35 @@ class Leaving:
 
     async def _stop_all(self) -> None:
         """Until every group was seen to be stopped, or has had all the time it may take."""
-        self.reason = GOES_DOWN
-        _log.warning("%s: its groups are stopped", GOES_DOWN)
-        seen = self._signal(Health.DEGRADED, f"{GOES_DOWN}: its groups are stopped")
+        self.reason = SHUTTING_DOWN
+        _log.warning("%s: its groups are stopped", SHUTTING_DOWN)
+        seen = self._signal(Health.DEGRADED, f"{SHUTTING_DOWN}: its groups are stopped")
         for actor in self._actors.values():
-            actor.tell(MachineEnds(seen, seen, GOES_DOWN))
+            actor.send(ShutdownBegan(seen, seen, SHUTTING_DOWN))
         self._changed()
         began = clock.monotonic()
         longest = max((a.plan.takes("stop") for a in self._actors.values()), default=0.0)
-        while not all(map(_is_out, self._actors.values())):
+        while not all(map(_is_stopped, self._actors.values())):
             passed = clock.monotonic() - began
-            stuck = [a.plan.group for a in self._actors.values() if not _is_out(a)]
+            stuck = [a.plan.group for a in self._actors.values() if not _is_stopped(a)]
             idle = all(a.state.work is None for a in self._actors.values())
-            if passed > longest or (idle and passed > HOPELESS_AFTER):
+            if passed > longest or (idle and passed > STOP_BEGINS_WITHIN):
                 _log.critical("groups that could not be stopped: %s", ", ".join(stuck))
                 return
             self._moved.clear()
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(HOPELESS_AFTER):
+                async with asyncio.timeout(STOP_BEGINS_WITHIN):
                     await self._moved.wait()
 
-    async def _say(self) -> None:
+    async def _send_final_pulses(self) -> None:
         """Beat on for a moment, so that everybody has heard how the groups are."""
         with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(SAID_WITHIN):
-                said = 0
-                while said < SAID_FOR:
+            async with asyncio.timeout(FINAL_PULSES_WITHIN):
+                sent = 0
+                while sent < FINAL_PULSES:
                     self._changed()
                     await asyncio.sleep(self._rt.timing.pulse_every)
-                    said += self._rt.bus.connected
+                    sent += self._rt.bus.connected
 
     def _signal(self, health: Health, reason: str) -> str:
         place = self._rt.place
@@ -138,11 +138,11 @@ class Leaving:
             reason=reason,
         )
         draft = Draft(id=ids.uuid7(), data=data, entity=node_entity(place))
-        self._record(draft)
+        self._emit(draft)
         return draft.id
 
 
-def _is_out(actor: Actor) -> bool:
+def _is_stopped(actor: Actor) -> bool:
     return actor.state.work is None and actor.state.all_stopped()
 
 
@@ -160,7 +160,7 @@ class Booting:
         self.reason = ""
         self.over = asyncio.Event()
 
-    async def look(self) -> None:
+    async def poll(self) -> None:
         """Ask systemd once. If it does not answer, the last finding stands."""
         jobs = await systemctl("list-jobs", "--no-legend", "--plain", "--full")
         after = await systemctl("show", "--value", "--property", "After", UNIT) if jobs else ""
@@ -173,11 +173,11 @@ class Booting:
         self.reason = reason
 
     async def wait(self, changed: Callable[[], object]) -> None:
-        """Follow the boot after a first `look`, until nothing is waited for or time is over."""
+        """Follow the boot after a first `poll`, until nothing is waited for or time is over."""
         deadline = clock.monotonic() + BOOT_TIMEOUT
         while self.reason and clock.monotonic() < deadline:
             await asyncio.sleep(BOOT_POLL_INTERVAL)
-            await self.look()
+            await self.poll()
         if self.reason:
             _log.error("groups may start after %g s, although %s", BOOT_TIMEOUT, self.reason)
         self.reason = ""

@@ -12,7 +12,7 @@ from holdfast.kinds.base import UNHEALTHY
 from holdfast.timing import LONGEST_TTL
 from holdfast.wire import SignalSummary, Suspend
 
-TOLD_WITHIN = 3.0
+ANNOUNCED_WITHIN = 3.0
 """Seconds: the leader says it every two, while there is such a group."""
 ENDED = ("process", "systemd", "container", "vm")
 """The probes whose failure says that a program ended, unless the reason names its health check."""
@@ -25,7 +25,7 @@ class Maintenance:
 
     def __init__(self, node: str, boot: str, started: float) -> None:
         self._here = (node, boot)
-        self._listens_until = started + TOLD_WITHIN
+        self._listens_until = started + ANNOUNCED_WITHIN
         self._groups: frozenset[str] = frozenset()
         self._until = 0.0
         self.work_until: float | None = None
@@ -34,23 +34,25 @@ class Maintenance:
         self.off = ""
         """An earlier boot of this node that is proven to be off: the lease is not kept for it."""
 
-    def hear(self, told: Suspend, now: float) -> None:
+    def update(self, announcement: Suspend, now: float) -> None:
         """Take the set over, unless it is meant for another boot, too late or overtaken."""
-        overtaken = told.not_after < self._until - OVERTAKEN
-        if (told.node, told.boot) == self._here and now <= told.not_after and not overtaken:
-            self._groups, self._until = frozenset(told.groups), told.not_after
-            if told.work_until is not None:
-                self.work_until = told.work_until
-            self.off = told.off
+        overtaken = announcement.not_after < self._until - OVERTAKEN
+        if (
+            (announcement.node, announcement.boot) == self._here
+            and now <= announcement.not_after
+            and not overtaken
+        ):
+            self._groups, self._until = frozenset(announcement.groups), announcement.not_after
+            if announcement.work_until is not None:
+                self.work_until = announcement.work_until
+            self.off = announcement.off
             self._listens_until = 0.0
 
     def covers(self, group: str, now: float) -> bool:
         """Whether local recovery leaves the group alone now."""
         return now <= self.until(group)
 
-    def leaves_alone(
-        self, group: str, signal: SignalSummary, now: float, lease_until: float
-    ) -> bool:
+    def ignores(self, group: str, signal: SignalSummary, now: float, lease_until: float) -> bool:
         """Whether local recovery does not heed what this signal says is wrong.
 
         `lease_until`: a service that was restarted meanwhile, unheard, knows of the work by it.

@@ -35,21 +35,23 @@ _log = logging.getLogger("holdfast.recovery")
 
 
 class ReadinessSignals:
-    """Says each change once. `record` takes an event."""
+    """Says each change once. `emit` takes an event."""
 
-    def __init__(self, node: str, record: Callable[[Draft], object]) -> None:
-        self._node, self._record = node, record
-        self._told: dict[str, tuple[Health, Draft]] = {}
+    def __init__(self, node: str, emit: Callable[[Draft], object]) -> None:
+        self._node, self._emit = node, emit
+        self._published: dict[str, tuple[Health, Draft]] = {}
         """The last signal about each group that this node is not ready for."""
 
     def see(self, groups: Mapping[str, Readiness]) -> None:
         """How every group stands now."""
-        self._told = {name: told for name, told in self._told.items() if name in groups}
+        self._published = {
+            name: published for name, published in self._published.items() if name in groups
+        }
         for name, readiness in groups.items():
             self._see(name, readiness.health, readiness.unable or readiness.obstacle)
 
     def _see(self, group: str, health: Health, why: str) -> None:
-        previous, before = self._told.get(group, (Health.OK, None))
+        previous, before = self._published.get(group, (Health.OK, None))
         if health in (previous, Health.UNKNOWN):
             return
         ready = f"is not ready to run it: {why}" if why else "is ready to run it again"
@@ -69,18 +71,18 @@ class ReadinessSignals:
             incident=before.correlation if before else None,
             cause=before.id if before else None,
         )
-        self._record(draft)
+        self._emit(draft)
         if why:
-            self._told[group] = health, draft
+            self._published[group] = health, draft
         else:
-            del self._told[group]
+            del self._published[group]
 
 
 class WatchdogSignals:
-    """Says it once; another reason is no news. `record` takes an event."""
+    """Says it once; another reason is no news. `emit` takes an event."""
 
-    def __init__(self, place: str, boot: str, record: Callable[[Draft], object]) -> None:
-        self._place, self._boot, self._record = place, boot, record
+    def __init__(self, place: str, boot: str, emit: Callable[[Draft], object]) -> None:
+        self._place, self._boot, self._emit = place, boot, emit
         self._failed: Draft | None = None
 
     def see(self, report: WatchdogReport | None) -> None:
@@ -107,7 +109,7 @@ class WatchdogSignals:
             cause=before.id if before else None,
         )
         self._failed = draft if problem else None
-        self._record(draft)
+        self._emit(draft)
 
 
 class Reporter:
@@ -118,11 +120,11 @@ class Reporter:
         rt: Runtime,
         lease: LeaseHolder,
         watchdog: Watchdog,
-        record: Callable[[Draft], object],
+        emit: Callable[[Draft], object],
     ) -> None:
         self._rt, self._lease, self._watchdog = rt, lease, watchdog
-        self._watchdog_signals = WatchdogSignals(rt.place, rt.boot, record)
-        self._readiness_signals = ReadinessSignals(rt.place, record)
+        self._watchdog_signals = WatchdogSignals(rt.place, rt.boot, emit)
+        self._readiness_signals = ReadinessSignals(rt.place, emit)
         self.actors: Mapping[str, Actor] = {}
         self.leaving: Callable[[], str] = str
         """Why nothing is started here any more; empty: all is as ever."""
@@ -179,7 +181,7 @@ class Reporter:
                 node=self._rt.place,
                 boot=self._rt.boot,
                 since=self._lease.tenure.since,
-                valid_until=self._lease.told_until,
+                valid_until=self._lease.published_until,
             )
             with contextlib.suppress(BusError):
                 await self._rt.bus.publish(subject, lease)

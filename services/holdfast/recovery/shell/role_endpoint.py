@@ -29,18 +29,18 @@ def answer(request: bytes, states: Mapping[str, str], node: str) -> bytes:
     """The whole response to the head of a request. Pure."""
     asked = _REQUEST.match(request)
     if asked is None:
-        told: dict[str, str] = {"error": "ask for /groups/NAME"}
-        return _response(404 if b" HTTP/1." in request.split(b"\n")[0] else 400, told)
+        document: dict[str, str] = {"error": "ask for /groups/NAME"}
+        return _response(404 if b" HTTP/1." in request.split(b"\n")[0] else 400, document)
     group = asked[2].decode()
     if group not in states:
         return _response(404, {"error": f"{node} runs no group of this name"}, asked[1])
     state = states[group]
-    told = {"group": group, "node": node, "state": state}
-    return _response(200 if state == "active" else 503, told, asked[1])
+    document = {"group": group, "node": node, "state": state}
+    return _response(200 if state == "active" else 503, document, asked[1])
 
 
-def _response(status: int, told: dict[str, str], method: bytes = b"GET") -> bytes:
-    body = msgspec.json.encode(told) + b"\n"
+def _response(status: int, document: dict[str, str], method: bytes = b"GET") -> bytes:
+    body = msgspec.json.encode(document) + b"\n"
     head = (
         f"HTTP/1.1 {status} {_REASONS[status]}\r\nContent-Type: application/json\r\n"
         f"Content-Length: {len(body)}\r\nCache-Control: no-store\r\nConnection: close\r\n\r\n"
@@ -65,19 +65,19 @@ async def serve(addresses: list[str], port: int, node: str, states: States) -> N
             with contextlib.suppress(OSError):
                 writer.close()
 
-    said = False
+    logged = False
     while True:
         try:
             server = await asyncio.start_server(handle, addresses, port, limit=MAX_REQUEST)
         except OSError as error:
-            if not said:
+            if not logged:
                 _log.error(
                     "load balancers get no answer at port %d: %s. Cure: stop what listens there, "
                     "or choose another `cluster.group_port`",
                     port,
                     error.strerror or error,
                 )
-            said = True
+            logged = True
             await asyncio.sleep(AGAIN_AFTER)
             continue
         async with server:

@@ -51,14 +51,14 @@ class RoleCommands:
         self._commands = commands
         self._node, self._file, self._roles, self._failed = node, folder / FILE, roles, failed
         self._changed = asyncio.Event()
-        self._told = self._read()
+        self._reported = self._read()
 
     def use(self, commands: Mapping[str, list[str]]) -> None:
         """The cluster file has changed."""
         self._commands = commands
         self._changed.set()
 
-    def look(self) -> None:
+    def changed(self) -> None:
         """Something may have changed."""
         self._changed.set()
 
@@ -72,10 +72,10 @@ class RoleCommands:
                 for group, active in self._roles().items():
                     if not self._commands.get(group) or group in running:
                         continue
-                    if self._told.get(group, False) == active:
+                    if self._reported.get(group, False) == active:
                         continue
                     task = asyncio.create_task(
-                        self._tell(group, self._commands[group], active=active)
+                        self._report(group, self._commands[group], active=active)
                     )
                     running[group] = task
                     task.add_done_callback(partial(self._ended, running, group))
@@ -88,15 +88,15 @@ class RoleCommands:
         del running[group]
         self._changed.set()
 
-    async def _tell(self, group: str, command_: list[str], *, active: bool) -> None:
+    async def _report(self, group: str, command_: list[str], *, active: bool) -> None:
         role: Literal["active", "inactive"] = "active" if active else "inactive"
-        self._told[group] = active
-        words = [*command_, group, role, self._node]
+        self._reported[group] = active
+        argv = [*command_, group, role, self._node]
         names = {"HOLDFAST_GROUP": group, "HOLDFAST_ROLE": role, "HOLDFAST_NODE": self._node}
         environment = {**os.environ, **names}
         environment.pop("NOTIFY_SOCKET", None)
         result = await command.run(
-            CommandCheck(command=words, deadline=COMMAND_DEADLINE), environment
+            CommandCheck(command=argv, deadline=COMMAND_DEADLINE), environment
         )
         if not result.ok:
             _log.error("the command for %s being %s here failed: %s", group, role, result.reason)
@@ -115,18 +115,18 @@ class RoleCommands:
 
     def _write(self) -> None:
         try:
-            replace_atomically(self._file, msgspec.json.encode(self._told))
+            replace_atomically(self._file, msgspec.json.encode(self._reported))
         except OSError as error:
             _log.warning("%s: %s; a restart may repeat role commands", self._file, error.strerror)
 
 
 class Roles:
-    """Beside the hands: what is done here holds up none of their work."""
+    """Runs beside the groups, and delays none of their work."""
 
     def __init__(
-        self, rt: Runtime, actors: Mapping[str, Actor], lease: LeaseHolder, recorder: Emitter
+        self, rt: Runtime, actors: Mapping[str, Actor], lease: LeaseHolder, emitter: Emitter
     ) -> None:
-        self._rt, self._actors, self._lease, self._recorder = rt, actors, lease, recorder
+        self._rt, self._actors, self._lease, self._emitter = rt, actors, lease, emitter
         self._commands = RoleCommands(
             _commands(rt.cluster), rt.place, rt.state, self._roles, self._failed
         )
@@ -135,9 +135,9 @@ class Roles:
         """The cluster file is another one now."""
         self._commands.use(_commands(self._rt.cluster))
 
-    def look(self) -> None:
+    def changed(self) -> None:
         """A group, or the lease, has changed."""
-        self._commands.look()
+        self._commands.changed()
 
     async def run(self) -> None:
         """Tell changes of role until cancelled."""
@@ -167,7 +167,7 @@ class Roles:
         }
 
     def _failed(self, data: RoleCommandFailed) -> None:
-        self._recorder.record(Draft(id=uuid7(), data=data, entity=group_entity(data.group)))
+        self._emitter.emit(Draft(id=uuid7(), data=data, entity=group_entity(data.group)))
 
 
 def _commands(cluster: ClusterFile) -> dict[str, list[str]]:

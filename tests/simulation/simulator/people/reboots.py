@@ -19,7 +19,7 @@ SHARE = 0.2
 FIRST, LAST = 12.0, 40.0
 """True seconds between which the first one begins."""
 SAID_FOR = 6
-"""Pulses after the last group has stopped, as `recovery.leaving` has it."""
+"""Pulses after the last group has stopped, as recovery's `Leaving` has it."""
 POLL_INTERVAL = 0.2
 GIVEN_UP_AFTER = 30.0
 """Seconds after which systemd ends what has not ended by itself."""

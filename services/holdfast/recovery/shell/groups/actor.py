@@ -15,12 +15,12 @@ from holdfast.recovery.core.messages import (
     Effect,
     Emit,
     Input,
-    LookAgain,
     OrderReceived,
+    ProbeNow,
     Refuse,
     Reply,
     RunAction,
-    SignalHeard,
+    SignalReceived,
     Tick,
 )
 from holdfast.recovery.core.messages import Journal as StoreState
@@ -69,7 +69,7 @@ class Inputs:
         """Whether nothing waits."""
         return self._queue.empty()
 
-    def tell(self, event: Input) -> None:
+    def send(self, event: Input) -> None:
         """Add an input."""
         self._queue.put_nowait((event, None))
 
@@ -98,24 +98,24 @@ class Actor:
         inputs: Inputs,
         executor: Executor,
         journal: Journal,
-        recorder: Emitter,
+        emitter: Emitter,
         changed: Callable[[], None],
         suspended_until: Callable[[], float],
         booted: asyncio.Event | None = None,
     ) -> None:
-        """`changed` is called after each turn; `suspended_until`: see `core.decide`."""
+        """`changed` is called after each step; `suspended_until`: see `decide`."""
         self.plan, self.state = plan, state
         self._executor, self._journal = executor, journal
-        self._recorder, self._changed = recorder, changed
+        self._emitter, self._changed = emitter, changed
         self._suspended_until, self._booted = suspended_until, booted
         self._inputs = inputs
         self._action: asyncio.Task[None] | None = None
         self._problem = ""
         """Why the newest state is not on disk."""
         self.readiness = Readiness(plan, lambda: self.state, changed)
-        self._second_look = Recheck(plan, recorder.record)
+        self._recheck = Recheck(plan, emitter.emit)
         self._changes = asyncio.Event()
-        """Set at the end of the next turn."""
+        """Set at the end of the next step."""
         self._waits = False
         """For an input."""
 
@@ -132,23 +132,23 @@ class Actor:
         """Whether it comes to rest this moment."""
         return self.state.work is None and not self._problem and not self.rests
 
-    def tell(self, event: Input) -> None:
+    def send(self, event: Input) -> None:
         """An input that must not be lost."""
-        self._inputs.tell(event)
+        self._inputs.send(event)
 
-    def hint(self, event: Input) -> None:
+    def offer(self, event: Input) -> None:
         """An input that is repeated anyway; dropped when many wait."""
         if not self._inputs.full:
-            self._inputs.tell(event)
+            self._inputs.send(event)
 
-    async def confirmed(self, signal: SignalSummary) -> SignalHeard | None:
+    async def confirmed(self, signal: SignalSummary) -> SignalReceived | None:
         """The input for a failed signal; None if it restarts nothing, or its check passes again."""
         name = failed_resource(self.plan, self.state, signal)
         if name is None or name not in self.plan.resources:
             return None
-        if not await self._second_look.confirms(name, self.state.epoch, signal):
+        if not await self._recheck.confirms(name, self.state.epoch, signal):
             return None
-        return SignalHeard(signal, self._executor.ended(name, signal.instance))
+        return SignalReceived(signal, self._executor.ended(name, signal.instance))
 
     async def order(self, event: OrderReceived) -> OrderReply | None:
         """The answer to an order; None (no answer, ask again) when too many inputs wait."""
@@ -172,20 +172,20 @@ class Actor:
             kill=kill if kill and clock.monotonic() - kill.at < KILL_REPORTED_FOR else None,
         )
 
-    async def look(self, asked: PreflightRequest) -> PreflightReply:
+    async def preflight(self, asked: PreflightRequest) -> PreflightReply:
         """Whether this node could run the group, or stop what it runs of it; seen just now."""
         if self.state.phase == "unknown" and self.state.action == 0:
-            self.tell(LookAgain())
+            self.send(ProbeNow())
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(ability.WITHIN):
                     await self._changed_phase()
         if asked.thorough:
-            looked = await self.readiness.inspect(idle=asked.idle)
+            reply = await self.readiness.inspect(idle=asked.idle)
         else:
-            looked = await self.readiness.glance()
-        return replace(looked, report=self.report())
+            reply = await self.readiness.preflight()
+        return replace(reply, report=self.report())
 
-    async def _keep_looking(self) -> None:
+    async def _poll_readiness(self) -> None:
         """Now and then, so that what was repaired or removed meanwhile is known."""
         if self._booted is not None:
             await self._booted.wait()  # until then a program may only seem to be missing
@@ -223,17 +223,17 @@ class Actor:
 
     async def run(self) -> None:
         """Work until cancelled. Being cancelled gives up the action in flight, no workload."""
-        looking = asyncio.create_task(self._keep_looking(), name=f"look {self.plan.group}")
+        polling = asyncio.create_task(self._poll_readiness(), name=f"readiness {self.plan.group}")
         try:
             while True:
                 event, answer = await self._next()
                 try:
-                    await self._turn(event, answer)
+                    await self._step(event, answer)
                 finally:
                     if answer is not None and not answer.done():
                         answer.cancel()
         finally:
-            await end(looking)
+            await end(polling)
             await self._give_up_action()
 
     async def _next(self) -> tuple[Input, Answer | None]:
@@ -247,7 +247,7 @@ class Actor:
         finally:
             self._waits = False
 
-    async def _turn(self, event: Input, answer: Answer | None) -> None:
+    async def _step(self, event: Input, answer: Answer | None) -> None:
         self.state, effects = decide(
             self.plan,
             self.state,
@@ -267,16 +267,16 @@ class Actor:
     async def _carry_out(self, effect: Effect, answer: Answer | None) -> None:
         match effect:
             case Emit():
-                self._recorder.record(effect.draft)
+                self._emitter.emit(effect.draft)
             case StoreState():
                 await self._store(effect.state)
             case RunAction():
                 await self._begin(effect)
             case Refuse():
-                self._recorder.refused(effect)
+                self._emitter.refused(effect)
                 _answer(answer, effect.reply)
             case Reply():
-                _answer(answer, self._honest(effect.reply))
+                _answer(answer, self._unless_unstored(effect.reply))
 
     async def _store(self, state: GroupState) -> None:
         try:
@@ -287,7 +287,7 @@ class Actor:
                 _log.critical("group %s: %s", self.plan.group, error)
             self._problem = f"the journal cannot be written: {error.problem}"
 
-    def _honest(self, reply: OrderReply) -> OrderReply:
+    def _unless_unstored(self, reply: OrderReply) -> OrderReply:
         """A promise that is not on disk is not given."""
         if not self._problem:
             return reply
@@ -298,9 +298,9 @@ class Actor:
     async def _begin(self, action: RunAction) -> None:
         await self._give_up_action()
         unstored = self._problem or self._journal.problem(action.group)
-        problem = unstored or self._recorder.problem
+        problem = unstored or self._emitter.problem
         if action.verb == "start" and problem:
-            self.tell(ActionDone(number=action.number, ok=False, took=0.0, reason=problem))
+            self.send(ActionDone(number=action.number, ok=False, took=0.0, reason=problem))
             return
         self._action = asyncio.create_task(self._act(action), name=f"{action.verb} {action.group}")
 
@@ -310,7 +310,7 @@ class Actor:
         except Exception as error:
             _log.exception("group %s: %s of %s", action.group, action.verb, action.resource)
             done = ActionDone(number=action.number, ok=False, took=0.0, reason=f"defect: {error!r}")
-        self.tell(replace(done, number=action.number))
+        self.send(replace(done, number=action.number))
 
     async def _give_up_action(self) -> None:
         task, self._action = self._action, None

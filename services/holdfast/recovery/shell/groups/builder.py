@@ -35,15 +35,15 @@ class Builder:
         bus: Bus,
         journal: Journal,
         dead_man: DeadMan,
-        recorder: Emitter,
+        emitter: Emitter,
         changed: Callable[[], None],
-        suspended: Maintenance,
+        maintenance: Maintenance,
         sockets: Callable[[], dict[str, str]],
         booted: asyncio.Event | None = None,
     ) -> None:
         """`sockets`: where this node serves its volumes, by the cluster file in use."""
         self._bus, self._journal, self._dead_man = bus, journal, dead_man
-        self._recorder, self._changed, self._suspended = recorder, changed, suspended
+        self._emitter, self._changed, self._maintenance = emitter, changed, maintenance
         self._sockets, self._booted = sockets, booted
         self._addresses: dict[object, tuple[AddressResource, Kind]] = {}
         self._announcing: WeakSet[Announcing] = WeakSet()
@@ -63,11 +63,11 @@ class Builder:
         state = self._journal.load(plan.group) or blank(plan.group, plan.names)
         inputs = Inputs()
         kinds: dict[str, Kind] = {
-            n: self._kind(plan, n, c, inputs.tell) for n, c in plan.resources.items()
+            n: self._kind(plan, n, c, inputs.send) for n, c in plan.resources.items()
         }
         kept = {**plan.resources, **plan.former}
         for name, config in plan.former.items():
-            former = self._kind(plan, name, config, inputs.tell)
+            former = self._kind(plan, name, config, inputs.send)
             kinds[name] = ChangedKind(former, kinds[name], self._forgetting(plan, name, kept))
         for tracker in self._trackers.pop(plan.group, []):
             tracker.pause()
@@ -79,13 +79,13 @@ class Builder:
             inputs,
             executor,
             self._journal,
-            self._recorder,
+            self._emitter,
             self._changed,
-            lambda: self._suspended.until(plan.group),
+            lambda: self._maintenance.until(plan.group),
             self._booted,
         )
         resumed = self._resumed(plan, state, kinds, lease_lasts=lease_lasts)
-        actor.tell(replace(resumed, alive=frozenset()) if known else resumed)
+        actor.send(replace(resumed, alive=frozenset()) if known else resumed)
         return actor
 
     def _resumed(
@@ -95,7 +95,7 @@ class Builder:
         for name, kind in kinds.items():
             known = state.resource(name)
             kind.hold(known if state.boot == plan.boot else replace(known, earlier=True))
-            # Of what has no process nobody has looked whether it runs: the monitor will.
+            # Of what has no process nobody has checked whether it runs: the monitor will.
             if known.state == "running" and known.pid and kind.alive(known):
                 alive.add(name)
         return Resumed(boot=plan.boot, adopt=lease_lasts, alive=frozenset(alive))
@@ -130,7 +130,7 @@ class Builder:
             spawned=spawned,
             bus=self._bus,
             volumes=self._sockets(),
-            in_maintenance=lambda: self._suspended.covers(plan.group, clock.monotonic()),
+            in_maintenance=lambda: self._maintenance.covers(plan.group, clock.monotonic()),
         )
         kind = registry.make(config, site)
         if isinstance(kind, Announcing):
@@ -146,8 +146,8 @@ class Builder:
         it must outlive its actor when the cluster file changes."""
         key = (plan.group, name, config.ending())
         if key in self._addresses:
-            was, keeper = self._addresses[key]
-            kind = keeper if was == config else ChangedKind(keeper, kind, _nothing_to_forget)
+            was, running = self._addresses[key]
+            kind = running if was == config else ChangedKind(running, kind, _nothing_to_forget)
         self._addresses[key] = config, kind
         return kind
 

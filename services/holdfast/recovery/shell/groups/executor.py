@@ -91,7 +91,7 @@ class Executor:
     async def _start(self, kind: Kind, action: RunAction) -> str:
         progress, began = [""], clock.monotonic()
         limit = action.timeout + action.patience
-        slow = asyncio.get_running_loop().call_later(action.timeout, self._say_slow, action)
+        slow = asyncio.get_running_loop().call_later(action.timeout, self._report_slow, action)
         try:
             async with asyncio.timeout(limit):
                 running = self._started[action.resource] = await kind.start(action)
@@ -105,7 +105,7 @@ class Executor:
             slow.cancel()
         return running.instance
 
-    def _say_slow(self, action: RunAction) -> None:
+    def _report_slow(self, action: RunAction) -> None:
         if action.patience:
             self.slow = (
                 f"{action.resource} is not up after {action.timeout:g} s (`start_timeout`); it is "

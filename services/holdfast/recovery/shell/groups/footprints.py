@@ -103,19 +103,19 @@ class FootprintTracker:
     ) -> None:
         self._kind, self._claims = kind, claims
         self._journal, self._name = journal, name
-        self._record = self._stored = StoredFootprint(boot=boot)
+        self._current = self._stored = StoredFootprint(boot=boot)
         self._writing = threading.Lock()
         self._following: asyncio.Task[None] | None = None
 
     @property
     def footprint(self) -> Footprint:
         """All that the resource is known to have."""
-        return self._record.footprint
+        return self._current.footprint
 
     async def begin(self, known: ResourceState) -> None:
         """Before a start: note what is in the claimed places already, then follow the start."""
         self.pause()
-        self._record = replace(self._record, token=known.token, before=None, started=False)
+        self._current = replace(self._current, token=known.token, before=None, started=False)
         try:
             async with asyncio.timeout(TRACE_WITHIN):
                 before = await self._claimed()
@@ -124,8 +124,8 @@ class FootprintTracker:
         else:
             wanted = {claim.name for claim in self._claims if claim.type == "address"}
             addresses = Footprint(addresses=frozenset(wanted - before.addresses))
-            self._record = replace(
-                self._record, footprint=self.footprint | addresses, before=before
+            self._current = replace(
+                self._current, footprint=self.footprint | addresses, before=before
             )
         await self.trace(known)
         self.follow(known, WHILE_STARTING)
@@ -134,19 +134,19 @@ class FootprintTracker:
         """After a start that succeeded. A mount that was there before has been adopted; an
         address that was may be the host's own."""
         self.pause()
-        before = Footprint(addresses=(self._record.before or Footprint()).addresses)
-        self._record = replace(self._record, before=before, started=True)
+        before = Footprint(addresses=(self._current.before or Footprint()).addresses)
+        self._current = replace(self._current, before=before, started=True)
         await self.trace(known)
         self.follow(known, WHILE_RUNNING, pause=WHILE_STARTING)
 
     def resume(self, known: ResourceState) -> None:
         """Go on from the journal. An earlier version stored no footprint: it is traced anew."""
         stored = self._journal.load_footprint(self._name)
-        if stored is not None and (stored.boot, stored.token) == (self._record.boot, known.token):
-            self._record = self._stored = stored
+        if stored is not None and (stored.boot, stored.token) == (self._current.boot, known.token):
+            self._current = self._stored = stored
         elif known.state == "running":
-            self._record = replace(self._record, before=Footprint(), started=True)
-        self._record = replace(self._record, token=known.token)
+            self._current = replace(self._current, before=Footprint(), started=True)
+        self._current = replace(self._current, token=known.token)
         self.follow(known, WHILE_RUNNING, pause=0.0)
 
     def follow(self, known: ResourceState, longest: float, pause: float = FIRST_PAUSE) -> None:
@@ -165,7 +165,7 @@ class FootprintTracker:
     def forget(self) -> None:
         """The footprint is gone. What the journal has counts only for its own start's token."""
         self.pause()
-        self._record = self._stored = StoredFootprint(boot=self._record.boot)
+        self._current = self._stored = StoredFootprint(boot=self._current.boot)
 
     async def trace(self, known: ResourceState, within: float = TRACE_WITHIN) -> None:
         """Add what the resource has now. A manager that does not answer takes nothing away."""
@@ -175,7 +175,7 @@ class FootprintTracker:
                 await self._trace_kind(known)
         except (ActionFailed, OSError) as error:
             _log.debug("%s: its footprint cannot be traced now: %r", self._name, error)
-        if self._record.token and self._record != self._stored:
+        if self._current.token and self._current != self._stored:
             await asyncio.to_thread(self._store)
 
     async def _follow(self, known: ResourceState, pause: float, longest: float) -> None:
@@ -191,30 +191,32 @@ class FootprintTracker:
 
     async def _trace_claims(self) -> None:
         """Only until the start is over: what somebody mounts there later is not the resource's."""
-        if (before := self._record.before) is not None:
+        if (before := self._current.before) is not None:
             new = await self._claimed() - before
-            later = None if self._record.started else before
-            self._record = replace(self._record, footprint=self.footprint | new, before=later)
+            later = None if self._current.started else before
+            self._current = replace(self._current, footprint=self.footprint | new, before=later)
 
     async def _trace_kind(self, known: ResourceState) -> None:
         if not isinstance(self._kind, Traceable):
             return
         named = await self._kind.footprint(known)
-        if not self._record.token:  # not started here: a device's other users are not ours
+        if not self._current.token:  # not started here: a device's other users are not ours
             named = named.only_processes()
-        self._record = replace(self._record, footprint=self.footprint | named)
+        self._current = replace(self._current, footprint=self.footprint | named)
         followed = await asyncio.to_thread(self.footprint.followed)
         # The kind's own control groups stay, also while they are empty.
-        self._record = replace(self._record, footprint=followed | Footprint(cgroups=named.cgroups))
+        self._current = replace(
+            self._current, footprint=followed | Footprint(cgroups=named.cgroups)
+        )
 
     def _store(self) -> None:
         """One write at a time: the thread of a trace that was cancelled may still be writing."""
         if not self._writing.acquire(timeout=TRACE_WITHIN):
             return
         try:
-            record = self._record
-            self._journal.store_footprint(self._name, record)
-            self._stored = record
+            current = self._current
+            self._journal.store_footprint(self._name, current)
+            self._stored = current
         except JournalError as error:
             _log.error("%s: a restart of recovery would lose its footprint: %s", self._name, error)
         finally:

@@ -31,9 +31,9 @@ def all_plans(cluster: ClusterFile, node: str, boot: str, journal: Journal) -> d
 
     Raises JournalError when what is kept cannot be read.
     """
-    filed = plans(cluster, node, boot)
-    names = dict.fromkeys([*filed, *journal.planned()])
-    found = {group: plan_of(group, filed.get(group), node, boot, journal) for group in names}
+    configured = plans(cluster, node, boot)
+    names = dict.fromkeys([*configured, *journal.planned()])
+    found = {group: plan_of(group, configured.get(group), node, boot, journal) for group in names}
     made = {group: plan for group, plan in found.items() if plan is not None}
     for plan in made.values():
         store_plan(journal, plan)
@@ -41,9 +41,9 @@ def all_plans(cluster: ClusterFile, node: str, boot: str, journal: Journal) -> d
 
 
 def plan_of(
-    group: str, filed: GroupPlan | None, node: str, boot: str, journal: Journal
+    group: str, configured: GroupPlan | None, node: str, boot: str, journal: Journal
 ) -> GroupPlan | None:
-    """The plan of one group, of which the file says `filed`. None: nothing of it is here.
+    """The plan of one group, of which the file says `configured`. None: nothing of it is here.
 
     It is to be kept before anything is started by it.
 
@@ -51,10 +51,10 @@ def plan_of(
     """
     state = journal.load(group)
     left = _left(journal.load_plan(group), state)
-    if filed is None and not left:
+    if configured is None and not left:
         journal.forget_plan(group)
         return None
-    here = filed or GroupPlan(group=group, node=node, boot=boot, resources={})
+    here = configured or GroupPlan(group=group, node=node, boot=boot, resources={})
     plan = with_retired(here, left)
     if state is not None and state.boot not in ("", boot):
         # What an earlier boot ran is over, and its commands may be gone with it.
@@ -95,7 +95,7 @@ class GroupManager:
         """Take up what the journal holds. Raises JournalError."""
         self._rt, self._journal, self._builder = rt, journal, builder
         self._lease_lasts = lease_lasts
-        self._filed = plans(rt.cluster, rt.place, rt.boot)
+        self._configured = plans(rt.cluster, rt.place, rt.boot)
         """What the file says of each group, as its actor was made."""
         self._busy: set[str] = set()
         """Groups whose actor has an older file."""
@@ -118,11 +118,11 @@ class GroupManager:
 
     def reconfigured(self) -> None:
         """The cluster file is another one now."""
-        filed = plans(self._rt.cluster, self._rt.place, self._rt.boot)
-        for name in {*filed, *self._filed}:
-            if not _alike(filed.get(name), self._filed.get(name)):
+        configured = plans(self._rt.cluster, self._rt.place, self._rt.boot)
+        for name in {*configured, *self._configured}:
+            if not _alike(configured.get(name), self._configured.get(name)):
                 self._busy.add(name)
-        self._filed = filed
+        self._configured = configured
         self.renew()
 
     def renew(self) -> None:
@@ -137,9 +137,9 @@ class GroupManager:
         old = self.actors.get(name)
         if old is not None and not old.rests:
             return False
-        filed, place, boot = self._filed.get(name), self._rt.place, self._rt.boot
+        configured, place, boot = self._configured.get(name), self._rt.place, self._rt.boot
         try:
-            plan = plan_of(name, filed, place, boot, self._journal)
+            plan = plan_of(name, configured, place, boot, self._journal)
         except JournalError as error:
             _log.critical("group %s keeps the old cluster file: %s", name, error)
             return False

@@ -22,8 +22,8 @@ _log = logging.getLogger("holdfast.recovery")
 
 
 @dataclass(slots=True)
-class _Looked:
-    """The looks at one signal. No other look begins before `not_before`, in monotonic seconds."""
+class _Rechecks:
+    """The rechecks of one signal. No other begins before `not_before`, in monotonic seconds."""
 
     event: str
     not_before: float = 0.0
@@ -33,36 +33,36 @@ class _Looked:
 class Recheck:
     """For the resources of one group."""
 
-    def __init__(self, plan: GroupPlan, record: Callable[[Draft], object]) -> None:
-        self._plan, self._record = plan, record
-        self._looked: dict[tuple[str, str], _Looked] = {}
+    def __init__(self, plan: GroupPlan, emit: Callable[[Draft], object]) -> None:
+        self._plan, self._emit = plan, emit
+        self._rechecks: dict[tuple[str, str], _Rechecks] = {}
 
     async def confirms(self, resource: str, epoch: int, signal: SignalSummary) -> bool:
         """Whether to act on a failed signal now. What is no check, as an exit, counts at once."""
         if (found := self._check(resource, epoch, signal.probe)) is None:
             return True
         check, run = found
-        looked = self._looked.get((resource, signal.probe))
-        if looked is None or looked.event != signal.event:
-            looked = self._looked[resource, signal.probe] = _Looked(signal.event)
-        if clock.monotonic() < looked.not_before:
+        rechecks = self._rechecks.get((resource, signal.probe))
+        if rechecks is None or rechecks.event != signal.event:
+            rechecks = self._rechecks[resource, signal.probe] = _Rechecks(signal.event)
+        if clock.monotonic() < rechecks.not_before:
             return False
-        looked.not_before = float("inf")
+        rechecks.not_before = float("inf")
         try:
             result = await run()
-        except Exception:  # a look must not end the service that holds the lease
+        except Exception:  # a recheck must not end the service that holds the lease
             _log.exception("group %s: second look at %s", self._plan.group, resource)
             return True
         finally:
-            looked.not_before = 0.0
-        before, looked.last = looked.last, result
-        # A look that cannot tell puts off what the monitor saw, until the monitor has looked anew.
+            rechecks.not_before = 0.0
+        before, rechecks.last = rechecks.last, result
+        # An inconclusive recheck delays the restart until the monitor has probed again.
         if not result.alive and (not result.unknown or (before is not None and not before.alive)):
             return True
         rounds = 1 if result.alive else check.failures
-        looked.not_before = clock.monotonic() + rounds * (check.interval + check.deadline)
+        rechecks.not_before = clock.monotonic() + rounds * (check.interval + check.deadline)
         if before is None:
-            self._record(self._not_restarted(signal, result))
+            self._emit(self._not_restarted(signal, result))
         return False
 
     def _check(
@@ -76,10 +76,10 @@ class Recheck:
         if name != probe.NAME or (own := probe.Own.of(config, setting)) is None:
             return None
         # Twice the time tells a probe that is slow from one that hangs.
-        patient = probe.Own(replace(own.check, deadline=2 * own.check.deadline), own.setting)
+        extended = probe.Own(replace(own.check, deadline=2 * own.check.deadline), own.setting)
 
         async def run() -> CheckResult:
-            result, _ = await patient.run()
+            result, _ = await extended.run()
             return result
 
         return own.check, run

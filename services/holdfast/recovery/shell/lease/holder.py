@@ -42,7 +42,7 @@ class Tenure(msgspec.Struct, frozen=True):
     held: bool = False
     since: float = 0.0
 
-    def taken_up(self, since: float, valid_until: float, now: float) -> "Tenure":
+    def restored(self, since: float, valid_until: float, now: float) -> "Tenure":
         """What an earlier run of this service held goes on if it lasts."""
         new, change = self.advance(valid_until, now)
         return replace(new, since=since) if change == "acquired" else new
@@ -68,7 +68,7 @@ class Tenure(msgspec.Struct, frozen=True):
 class LeaseHolder:
     """The lease `node/<node>`; `changed` is called when it is acquired or about to be lost.
 
-    `looked` is told until when it is valid, again and again.
+    `polled` is told until when it is valid, again and again.
     """
 
     def __init__(
@@ -82,14 +82,14 @@ class LeaseHolder:
         reject: Callable[[str, str], None],
         journal: Journal,
         dead_man: DeadMan,
-        looked: Callable[[float], None],
+        polled: Callable[[float], None],
         changed: Callable[[Literal["acquired", "lost"]], None],
-        suspended: Maintenance,
+        maintenance: Maintenance,
     ) -> None:
         voters = members(electorate)
         self._voters, self._timing, self._paths, self._reject = voters, timing, paths, reject
         self._journal, self._dead_man, self._changed = journal, dead_man, changed
-        self._looked, self._suspended = looked, suspended
+        self._polled, self._maintenance = polled, maintenance
         self._holder = HolderState(
             lease=node_lease(node),
             holder=node,
@@ -107,7 +107,7 @@ class LeaseHolder:
         self._asking: set[asyncio.Task[None]] = set()
         self._alarm: asyncio.TimerHandle | None = None
         self._stored = StoredLease(boot=boot)
-        self._take_up(journal.load_lease())
+        self._restore(journal.load_lease())
 
     @property
     def valid_until(self) -> float:
@@ -115,7 +115,7 @@ class LeaseHolder:
         return self._holder.valid_until
 
     @property
-    def told_until(self) -> float:
+    def published_until(self) -> float:
         """What other services here may count on. A promise for work on the network may be given
         back, so they are told of no more than a ttl, again and again."""
         return min(self.valid_until, clock.monotonic() + self._timing.ttl - self._timing.margin)
@@ -136,7 +136,7 @@ class LeaseHolder:
             while True:
                 # One look at the clock for both: no gap can hide between them.
                 now = clock.monotonic()
-                self._felt(now)
+                self._poll(now)
                 self._ask_all(now)
                 # Timers stand still while the machine is suspended: the next look is not theirs.
                 await asyncio.sleep(self._timing.renew_every)
@@ -161,7 +161,7 @@ class LeaseHolder:
         granted = sum(isinstance(answer, Vote) and answer.granted for answer in answers)
         _log.info("the lease is given up; %d of %d voters heard it", granted, len(answers))
 
-    def _take_up(self, stored: StoredLease) -> None:
+    def _restore(self, stored: StoredLease) -> None:
         """What an earlier run of this service, in this boot, was promised is still promised."""
         if stored.boot != self._holder.boot:
             return
@@ -174,14 +174,14 @@ class LeaseHolder:
         )
         self._dead_man.arm(stored.valid_until - self._timing.kill_before)
         now = clock.monotonic()
-        self.tenure = self.tenure.taken_up(stored.since, stored.valid_until, now)
+        self.tenure = self.tenure.restored(stored.since, stored.valid_until, now)
 
     def _ask_all(self, now: float) -> None:
-        work_until = self._suspended.work_until
+        work_until = self._maintenance.work_until
         if work_until == 0:
             self._give_back(now)
         lasts = min(max(0.0, (work_until or 0.0) - now), LONGEST_WORK)
-        vouched = self._suspended.off
+        vouched = self._maintenance.off
         self._holder, request = self._holder.request(now, lasts=lasts, vouched=vouched)
         for voter in self._voters:
             task = asyncio.create_task(self._ask(voter, request), name=f"lease {voter}")
@@ -197,10 +197,10 @@ class LeaseHolder:
         self._holder = before.given_back(now)
         if self._holder is before:
             return
-        self._felt(now)
+        self._poll(now)
         if self._stored.valid_until != self._holder.valid_until:
             self._holder = before
-            self._felt(now)
+            self._poll(now)
 
     async def _ask(self, voter: str, request: Renew | Claim) -> None:
         timeout = self._timing.renew_every * ANSWER_WITHIN_ROUNDS
@@ -214,14 +214,14 @@ class LeaseHolder:
             return
         now = clock.monotonic()
         self._holder = self._holder.on_vote(vote, now)
-        self._felt(now)
+        self._poll(now)
         self.voted(voter, now)
 
-    def _felt(self, now: float) -> None:
+    def _poll(self, now: float) -> None:
         """Compare the lease with the clock: first the switches, then the file, then the groups."""
         valid_until = self._holder.valid_until
         self._dead_man.arm(valid_until - self._timing.kill_before)
-        self._looked(valid_until)
+        self._polled(valid_until)
         self.tenure, change = self.tenure.advance(valid_until, now)
         boot, since = self._holder.boot, self.tenure.since
         self._store(StoredLease(boot=boot, term=self.term, since=since, valid_until=valid_until))
@@ -238,7 +238,7 @@ class LeaseHolder:
             self._alarm = loop.call_later(self.tenure.act_until - now, self._alarmed)
 
     def _alarmed(self) -> None:
-        self._felt(clock.monotonic())
+        self._poll(clock.monotonic())
 
     def _store(self, lease: StoredLease) -> None:
         if lease == self._stored:

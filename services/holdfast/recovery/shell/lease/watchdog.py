@@ -70,7 +70,7 @@ class Watchdog:
             self._open(now, idle=not owns)
         return f"the watchdog cannot be armed: {self._problem}" if self._problem else ""
 
-    def look(self, valid_until: float, now: float, *, owns: bool) -> None:
+    def tick(self, valid_until: float, now: float, *, owns: bool) -> None:
         """Pet while the lease outlasts the watchdog's time. `owns`: something may run here."""
         if self._device is None:
             return
@@ -84,9 +84,9 @@ class Watchdog:
                 self.idle()  # it was only tried whether it can be armed again
 
     def last_pet(self, valid_until: float) -> float | None:
-        """When to look at the latest, for the watchdog to act at the end of the lease, no earlier.
+        """When to tick at the latest, for the watchdog to act at the end of the lease, no earlier.
 
-        So hands that are cut off have the time to stop everything, and to disarm it.
+        So a node that is cut off has the time to stop everything, and to disarm it.
         """
         return valid_until - self._timeout - JUST_BEFORE if self._armed else None
 
@@ -118,20 +118,20 @@ class Watchdog:
     def _refused(self, error: WatchdogError) -> None:
         if isinstance(error, Unstoppable):
             self._unstoppable, self._armed = True, False
-        self._say(error)
+        self._log_problem(error)
 
     def _pet(self) -> None:
         assert self._device is not None
         try:
             self._device.pet()
         except WatchdogError as error:
-            self._say(error)
+            self._log_problem(error)
             self._unpetted = True
             return
         if self._unpetted and not self._unstoppable:
             self._unpetted, self._problem = False, ""
 
-    def _say(self, error: WatchdogError) -> None:
+    def _log_problem(self, error: WatchdogError) -> None:
         if error.problem != self._problem:
             _log.critical("%s", error)
         self._problem = error.problem

@@ -1,8 +1,8 @@
 """The machine's watchdog: Linux' device, or the socket of a simulated one.
 
 A device counts down and resets the machine, unless it is petted or closed with the magic `V`. The
-simulated one (`holdfast.fence_host.watchdog`) takes the same three words over a socket, and kills
-the processes of a host that is simulated as a session.
+simulated one (`holdfast.fence_host.watchdog`) takes the same three commands over a socket, and
+kills the processes of a host that is simulated as a session.
 """
 
 import contextlib
@@ -70,7 +70,7 @@ class KernelWatchdog:
             self._refuse_nowayout()
             self._file = os.open(self._path, os.O_WRONLY | os.O_CLOEXEC)
         except OSError as error:
-            raise WatchdogError(_words(error), place=self._path, cure=_LOAD) from error
+            raise WatchdogError(_reason(error), place=self._path, cure=_LOAD) from error
         try:
             granted = self._set(timeout)
             self._take_back_the_magic()
@@ -84,7 +84,7 @@ class KernelWatchdog:
             raise
         except OSError as error:
             self.close()
-            problem = f"no watchdog: {_words(error)}"
+            problem = f"no watchdog: {_reason(error)}"
             raise WatchdogError(problem, place=self._path, cure=_LOAD) from error
         return granted
 
@@ -94,7 +94,7 @@ class KernelWatchdog:
             fcntl.ioctl(self._file, KEEP_ALIVE, bytes(_INT.size))
         except OSError as error:
             cure = "look at the kernel's log; this node resets itself unless it can be fed again"
-            raise WatchdogError(_words(error), place=self._path, cure=cure) from error
+            raise WatchdogError(_reason(error), place=self._path, cure=cure) from error
 
     def close(self) -> None:
         """Disarm it. Raises Unstoppable, and then it counts on and is still open, to be petted."""
@@ -102,13 +102,15 @@ class KernelWatchdog:
         try:
             os.write(self._file, b"V")
         except OSError as error:
-            raise self._unstoppable(f"it does not take the magic close: {_words(error)}") from error
+            raise self._unstoppable(
+                f"it does not take the magic close: {_reason(error)}"
+            ) from error
         file, self._file = self._file, -1
         os.close(file)
 
     def _set(self, timeout: int) -> int:
-        said = fcntl.ioctl(self._file, GET_SUPPORT, bytes(_INFO.size))
-        options, _, _ = _INFO.unpack(said)
+        info = fcntl.ioctl(self._file, GET_SUPPORT, bytes(_INFO.size))
+        options, _, _ = _INFO.unpack(info)
         lacking = [
             what
             for flag, what in ((CAN_SET_TIMEOUT, "set its time-out"), (CAN_CLOSE, "magic close"))
@@ -145,14 +147,14 @@ class KernelWatchdog:
                 raise WatchdogError("nowayout is set", place=self._path, cure=_NOWAYOUT)
 
     def _stop(self) -> None:
-        """No more counting. A driver that does not know the word has the magic close alone."""
+        """No more counting. A driver that does not know the ioctl has the magic close alone."""
         try:
             fcntl.ioctl(self._file, SET_OPTIONS, _INT.pack(STOP))
         except OSError as error:
             if error.errno in _UNKNOWN:
                 return
             nowayout = error.errno == errno.EBUSY
-            problem = "nowayout is set" if nowayout else f"it does not stop: {_words(error)}"
+            problem = "nowayout is set" if nowayout else f"it does not stop: {_reason(error)}"
             raise self._unstoppable(problem) from error
 
     def _start(self) -> None:
@@ -168,7 +170,7 @@ class KernelWatchdog:
 
 
 class SocketWatchdog:
-    """A simulated watchdog: one word, one answer."""
+    """A simulated watchdog: one command, one answer."""
 
     def __init__(self, path: str) -> None:
         self._path = path
@@ -180,7 +182,7 @@ class SocketWatchdog:
         self._socket.settimeout(ANSWER_WITHIN)
         try:
             self._socket.connect(self._path)
-            self._tell(f"T{timeout}".encode())
+            self._send(f"T{timeout}".encode())
         except (OSError, WatchdogError):
             self._socket.close()
             self._socket = None
@@ -189,25 +191,25 @@ class SocketWatchdog:
 
     def pet(self) -> None:
         """Begin to count anew. Raises WatchdogError."""
-        self._tell(b"K")
+        self._send(b"K")
 
     def close(self) -> None:
         """Disarm it. Raises WatchdogError."""
         try:
-            self._tell(b"V")
+            self._send(b"V")
         finally:
             if self._socket is not None:
                 self._socket.close()
             self._socket = None
 
-    def _tell(self, word: bytes) -> None:
+    def _send(self, command: bytes) -> None:
         try:
             if self._socket is None:
                 raise self._failed("is not open")
-            self._socket.sendall(word)
+            self._socket.sendall(command)
             answer = self._socket.recv(16)
         except OSError as error:
-            raise self._failed(_words(error)) from error
+            raise self._failed(_reason(error)) from error
         if answer != b"ok":
             raise self._failed("refuses")
 
@@ -216,5 +218,5 @@ class SocketWatchdog:
         return WatchdogError(f"the simulated watchdog {problem}", place=self._path, cure=cure)
 
 
-def _words(error: OSError) -> str:
+def _reason(error: OSError) -> str:
     return error.strerror or str(error)

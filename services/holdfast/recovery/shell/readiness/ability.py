@@ -23,10 +23,10 @@ from holdfast.structs import replace
 WITHIN = 1.5
 """Seconds: a move waits for the answer."""
 _PROBE_WITHIN = 60.0
-"""Longer than any look: it is the look that must run out of time."""
+"""Longer than any preflight, which is what must run out of time."""
 _INSTALLED = ("/bin/", "/sbin/", "/usr/", "/lib/")
 """What lies here is on no volume of a group."""
-_LOOK = """cd "$1" 2>/dev/null; shift
+_FIND_PROGRAMS = """cd "$1" 2>/dev/null; shift
 for program; do
     case $program in
     */*) test -x "$program" ;;
@@ -92,9 +92,9 @@ async def _not_found(programs: list[str], config: Resource) -> str:
         environment |= {k: v for k, v in config.environment.items() if k == "PATH"}
     if isinstance(config, ProcessResource):
         folder = config.directory or folder
-    look = CommandCheck(command=["/bin/sh", "-c", _LOOK, "look", folder, *programs])
-    looked = await command.run(look, environment)
-    return looked.reason.partition(": ")[2] if looked.measurements.get("exit_code") == 9 else ""
+    check = CommandCheck(command=["/bin/sh", "-c", _FIND_PROGRAMS, "look", folder, *programs])
+    result = await command.run(check, environment)
+    return result.reason.partition(": ")[2] if result.measurements.get("exit_code") == 9 else ""
 
 
 def _first(plan: GroupPlan, name: str) -> bool:
@@ -107,9 +107,9 @@ async def _refused(plan: GroupPlan, state: GroupState) -> str:
     for name in plan.startable:
         config = plan.resources[name].commands()
         if config is not None and _first(plan, name):
-            answer, code, said = await _ask(plan, state, name, config)
+            answer, code, output = await _ask(plan, state, name, config)
             if answer is Answer.ABSENT:
-                return f"the probe of {name} says {said}: {probe.explain(code)}"
+                return f"the probe of {name} says {output}: {probe.explain(code)}"
     return ""
 
 
@@ -118,10 +118,10 @@ async def _unstoppable(plan: GroupPlan, state: GroupState) -> str:
         config = resource.commands()
         if name in plan.former or config is None:
             continue
-        answer, code, said = await _ask(plan, state, name, config)
+        answer, code, output = await _ask(plan, state, name, config)
         # An error may be the death of it, which a stop clears away.
         if code not in (None, probe.ERROR) and answer in (Answer.ABSENT, Answer.UNCLEAR):
-            return f"the probe of {name} says {said}: {probe.explain(code)}"
+            return f"the probe of {name} says {output}: {probe.explain(code)}"
         if await _not_found([config.stop[0]], config):
             return f"{name} is stopped by {config.stop[0]}, which is not there"
     return ""

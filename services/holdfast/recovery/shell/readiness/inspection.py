@@ -86,5 +86,5 @@ async def package_of(config: Resource) -> str:
     if not files:
         return ""
     ask = ["/bin/sh", "-c", _PACKAGES, "packages", *files]
-    looked = await command.run(CommandCheck(command=ask, deadline=WITHIN))
-    return looked.reason.partition(": ")[2].rstrip("|").replace("|", ", ")
+    result = await command.run(CommandCheck(command=ask, deadline=WITHIN))
+    return result.reason.partition(": ")[2].rstrip("|").replace("|", ", ")

@@ -11,10 +11,10 @@ from holdfast.recovery.shell.readiness import ability, inspection
 from holdfast.wire import PreflightReply
 
 POLL_INTERVAL = 60.0
-"""Seconds between two looks at what is certain, and at obstacles for as long as there are any."""
+"""Seconds between two checks of what is certain, and of obstacles for as long as there are any."""
 INSPECT_EVERY = 86_400.0
-PATIENCE = 6.0
-"""Seconds for a look that no move waits for."""
+BACKGROUND_WITHIN = 6.0
+"""Seconds for a check that no move waits for."""
 _log = logging.getLogger("holdfast.recovery")
 
 
@@ -52,17 +52,17 @@ class Readiness:
     def _stopped(self) -> bool:
         return self._state().phase == "stopped"
 
-    async def glance(self) -> PreflightReply:
+    async def preflight(self) -> PreflightReply:
         """Before a move. If that takes too long, the last finding stands."""
         found = await self._ability(ability.WITHIN)
         return PreflightReply(unable=self.unable if found is None else found)
 
     async def inspect(self, *, idle: bool) -> PreflightReply:
         """For `holdfast try`. `idle`: the group runs on no node."""
-        found = await self._ability(PATIENCE)
+        found = await self._ability(BACKGROUND_WITHIN)
         obstacles = await self._obstacles(idle=idle)
         if found is None:
-            found, obstacles = self.unable, [*obstacles, inspection.too_slow(PATIENCE)]
+            found, obstacles = self.unable, [*obstacles, inspection.too_slow(BACKGROUND_WITHIN)]
         versions = await inspection.versions(self._plan)
         return PreflightReply(unable=found, obstacles=obstacles[:32], versions=versions)
 
@@ -73,11 +73,11 @@ class Readiness:
             self._inspect_at = clock.monotonic() + POLL_INTERVAL
             return
         try:
-            await self._ability(PATIENCE)
+            await self._ability(BACKGROUND_WITHIN)
             if self._obstacle or clock.monotonic() >= self._inspect_at:
                 self._inspect_at = clock.monotonic() + INSPECT_EVERY
                 await self._obstacles(idle=False)
-        except Exception:  # a kind from another package must not end the looking
+        except Exception:  # a kind from another package must not end the polling
             _log.exception("group %s: its readiness is not known", self._plan.group)
 
     async def _ability(self, within: float) -> str | None:

@@ -57,7 +57,9 @@ class Surveyor:
             unable=await kind.unguardable(),
             running=await kind.running(),
             address_in_use=await _in_use(proposal.address) if proposal.address else "",
-            ports_in_use=[one.port for one, said in zip(probes, answers, strict=True) if said.ok],
+            ports_in_use=[
+                one.port for one, result in zip(probes, answers, strict=True) if result.ok
+            ],
             storage=await self._storage(proposal.paths),
             package=await package_of(service),
         )

@@ -6,7 +6,7 @@ from holdfast.events.fields import Health, Layer
 from holdfast.kinds.container import models
 from holdfast.kinds.container.watch import judge
 from holdfast.recovery.core.messages import LeaseEnded
-from holdfast.recovery.shell.maintenance import TOLD_WITHIN, Maintenance
+from holdfast.recovery.shell.maintenance import ANNOUNCED_WITHIN, Maintenance
 from holdfast.wire import SignalSummary, Suspend
 from tests.support.recovery_world import World, plan_of, resource
 
@@ -106,7 +106,7 @@ def about_work(until: float | None, not_after: float) -> Suspend:
 
 def test_while_the_network_is_worked_on_only_a_program_that_ended_counts() -> None:
     suspended = Maintenance("alpha", "boot-1", 100.0)
-    suspended.hear(about_work(400.0, 140.0), 110.0)
+    suspended.update(about_work(400.0, 140.0), 110.0)
     sick, exited = (
         judge([models.Container(id="c", state=state)], 1)[1]
         for state in (
@@ -115,32 +115,32 @@ def test_while_the_network_is_worked_on_only_a_program_that_ended_counts() -> No
         )
     )
     for one in failed("address"), failed("http-1"), failed("container", sick):
-        assert suspended.leaves_alone("web", one, 399.0, 395.0)
+        assert suspended.ignores("web", one, 399.0, 395.0)
     for one in failed("process"), failed("systemd"), failed("container", exited):
-        assert not suspended.leaves_alone("web", one, 399.0, 395.0)
-    assert not suspended.leaves_alone("web", failed("address"), 401.0, 406.0), "it is over"
+        assert not suspended.ignores("web", one, 399.0, 395.0)
+    assert not suspended.ignores("web", failed("address"), 401.0, 406.0), "it is over"
     restarted = Maintenance("alpha", "boot-1", 200.0)
-    assert restarted.leaves_alone("web", failed("address"), 210.0, 395.0)
-    assert not restarted.leaves_alone("web", failed("address"), 210.0, 215.0), "a lease as ever"
+    assert restarted.ignores("web", failed("address"), 210.0, 395.0)
+    assert not restarted.ignores("web", failed("address"), 210.0, 215.0), "a lease as ever"
 
 
 def test_a_word_about_the_network_that_was_overtaken_does_not_end_the_work() -> None:
     suspended = Maintenance("alpha", "boot-1", 100.0)
-    suspended.hear(about_work(400.0, 140.0), 110.0)
-    suspended.hear(about_work(0.0, 138.0), 111.0)  # of an earlier leader, held back
+    suspended.update(about_work(400.0, 140.0), 110.0)
+    suspended.update(about_work(0.0, 138.0), 111.0)  # of an earlier leader, held back
     assert suspended.work_until == 400.0
-    suspended.hear(about_work(None, 142.0), 112.0)  # a new leader, who does not know yet
+    suspended.update(about_work(None, 142.0), 112.0)  # a new leader, who does not know yet
     assert suspended.work_until == 400.0
-    suspended.hear(about_work(0.0, 141.9), 113.0)
+    suspended.update(about_work(0.0, 141.9), 113.0)
     assert suspended.work_until == 0.0
 
 
 def test_hands_that_have_just_started_listen_first() -> None:
     """What was told to those before them counts for a group on which somebody works."""
     suspended = Maintenance("alpha", "boot-1", 100.0)
-    assert suspended.covers("web", 100.0 + TOLD_WITHIN / 2)
-    assert not suspended.covers("web", 100.1 + TOLD_WITHIN)
+    assert suspended.covers("web", 100.0 + ANNOUNCED_WITHIN / 2)
+    assert not suspended.covers("web", 100.1 + ANNOUNCED_WITHIN)
     told = Suspend(node="alpha", boot="boot-1", groups=["web"], not_after=130.0)
-    suspended.hear(told, 100.5)
+    suspended.update(told, 100.5)
     assert suspended.covers("web", 120.0)
     assert not suspended.covers("other", 101.0), "it is known now that nobody works on that"

@@ -3,7 +3,7 @@
 import pytest
 
 from holdfast.events.hands import ResourceFailed
-from holdfast.recovery.core.messages import ActionDone, LeaseEnded, LookAgain
+from holdfast.recovery.core.messages import ActionDone, LeaseEnded, ProbeNow
 from tests.support.recovery_world import World, plan_of, resource
 
 LEASE_ENDED = LeaseEnded("lost", "lease-signal", "the lease runs out")
@@ -59,7 +59,7 @@ def test_who_asks_shortens_the_pause_before_the_next_look(active: World) -> None
     active.order("stop", 5, "b")
     active.finish(ok=False, effective=False)
     assert active.pending is None
-    active.feed(LookAgain())
+    active.feed(ProbeNow())
     active.settle()
     assert active.phase == "stopped"
 
