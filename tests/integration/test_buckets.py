@@ -8,7 +8,7 @@ from holdfast.bus import jetstream
 from holdfast.bus.bus import Bus, BusUnavailable
 from holdfast.bus.store import OWNERSHIP_STREAM, OwnershipStore
 from holdfast.bus.streams import VOLUMES_STREAM, BucketsLost, bucket_times
-from holdfast.failover_decider.leadership.buckets import FILE, BucketMemory, Buckets
+from holdfast.failover_decider.shell.buckets import FILE, BucketMemory, Buckets
 from holdfast.ownership import OwnershipRecord
 from holdfast.wire import Terms
 from tests.support.buses import MakeBus

@@ -9,10 +9,10 @@ import pytest
 
 from holdfast import clock
 from holdfast.config.model import FenceDevice, Node
-from holdfast.failover_decider.fencing.fence_agent import fence
-from holdfast.failover_decider.fencing.fence_runs import FenceRuns
-from holdfast.failover_decider.messages import FenceDone, RunFence
-from holdfast.failover_decider.state import Fencing, Suspicion, Trail, initial
+from holdfast.failover_decider.core.messages import FenceDone, RunFence
+from holdfast.failover_decider.core.state import Fencing, Suspicion, Trail, initial
+from holdfast.failover_decider.shell.fence_agent import fence
+from holdfast.failover_decider.shell.fence_runs import FenceRuns
 from holdfast.structs import replace
 from tests.support.decider_world import TIMING, cluster
 from tests.support.waiting import gone, until

@@ -13,7 +13,7 @@ import pytest
 
 from holdfast.config.load import load
 from holdfast.config.model import FenceDevice, Node
-from holdfast.failover_decider.fencing.fence_agent import fence
+from holdfast.failover_decider.shell.fence_agent import fence
 from holdfast.fence_agents import options, program
 from holdfast.fence_agents.check import Checked, check_devices
 from holdfast.fence_agents.metadata import OLD_NAMES, FenceError

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from holdfast.failover_decider.leadership.buckets import FILE
+from holdfast.failover_decider.shell.buckets import FILE
 from holdfast.wire import StatusReply
 from tests.support.cluster import RunningCluster
 from tests.support.cluster_fixture import running

@@ -8,11 +8,11 @@ import pytest
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
-from holdfast.failover_decider.leadership import voter_store
-from holdfast.failover_decider.leadership.sitting import Sitting
-from holdfast.failover_decider.leadership.voter import Voter
-from holdfast.failover_decider.leadership.voter_store import Pledge, VoterStoreError
-from holdfast.failover_decider.messages import LeaderSeen
+from holdfast.failover_decider.core.messages import LeaderSeen
+from holdfast.failover_decider.shell import voter_store
+from holdfast.failover_decider.shell.duplicate_voter import Sitting
+from holdfast.failover_decider.shell.voter import Voter
+from holdfast.failover_decider.shell.voter_store import Pledge, VoterStoreError
 from holdfast.lease import electorate
 from holdfast.local.stopping import end
 from holdfast.timing import LONGEST_TTL, PROFILES, Timing

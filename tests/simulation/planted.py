@@ -7,21 +7,19 @@ from unittest.mock import patch
 
 import msgspec
 
-from holdfast.failover_decider import state
-from holdfast.failover_decider.fencing import (
-    fence_agent,
-    fence_answers,
+from holdfast.failover_decider.core import state
+from holdfast.failover_decider.core.moves import ordering_phase, orders, transitions, writing
+from holdfast.failover_decider.core.nodes import (
     fencing,
+    leadership,
     proofs,
     restraint,
     revoking,
+    silence,
 )
-from holdfast.failover_decider.fencing import watchdog as watching
-from holdfast.failover_decider.leadership import leadership
-from holdfast.failover_decider.liveness import patience
-from holdfast.failover_decider.moves import onward, ordering_phase, writing
-from holdfast.failover_decider.moves import orders as sending
-from holdfast.failover_decider.rules import reboots, rules
+from holdfast.failover_decider.core.nodes import watchdog as watching
+from holdfast.failover_decider.core.rules import failures, reboots
+from holdfast.failover_decider.shell import fence_agent
 from holdfast.lease import holder, voter
 from holdfast.overrides import Overrides
 from holdfast.recovery.core import decide as hands_core
@@ -103,7 +101,7 @@ def suspicion_counts_as_proof() -> Any:
     real = fencing._seek_proof
 
     def seek(turn: Any, view: Any, suspicion: Any) -> None:
-        if patience.silent_past_ttl(turn.state, suspicion, turn.now):
+        if silence.silent_past_ttl(turn.state, suspicion, turn.now):
             proof = LeaseExpired(node=view.node, boot=view.boot)
             trail = suspicion.trail
             turn.set_suspicion(view.node, replace(suspicion, proof=proof, proof_trail=trail))
@@ -138,11 +136,11 @@ def failed_stop_counts_as_stopped() -> Any:
 
 def overdue_stop_counts_as_stopped() -> Any:
     """A stop that does not end in time is assumed to have worked."""
-    real = onward.step_failed
+    real = transitions.step_failed
 
     def failed(turn: Any, view: Any, reason: str, **more: Any) -> None:
-        if sending.action_of(view) == "stop":
-            onward.start_or_hold(turn, view, "stop")
+        if orders.action_of(view) == "stop":
+            transitions.start_or_hold(turn, view, "stop")
         else:
             real(turn, view, reason, **more)
 
@@ -151,7 +149,7 @@ def overdue_stop_counts_as_stopped() -> Any:
 
 def unknown_counts_as_stopped_at_owner() -> Any:
     """An owner that lost track of a group is taken to have stopped it."""
-    real = rules.owner_stopped_it
+    real = failures.owner_stopped_it
 
     def stopped(state: Any, view: Any, now: float) -> Any:
         owner = state.nodes[view.record.owner]
@@ -164,7 +162,7 @@ def unknown_counts_as_stopped_at_owner() -> Any:
         heard = replace(owner, hands=msgspec.structs.replace(owner.hands, groups=said))
         return real(replace(state, nodes={**state.nodes, owner.node: heard}), view, now)
 
-    return patch.object(rules, "owner_stopped_it", stopped)
+    return patch.object(failures, "owner_stopped_it", stopped)
 
 
 def revision_ignored() -> Any:
@@ -401,12 +399,12 @@ def off_is_believed_of_what_beats() -> Any:
             proven = replace(suspicion, proof=off.proof, proof_trail=off.said)
             turn.set_suspicion(view.node, proven)
 
-    return patch.object(fence_answers, "believe", believe)
+    return patch.object(proofs, "believe", believe)
 
 
 def start_never_taken_counts_as_active() -> Any:
     """A start that a stall interrupted is taken for done; and where it was not, for a failure."""
-    remembered, emptied = writing.next_intent, rules._emptied
+    remembered, emptied = writing.next_intent, failures._emptied
 
     def intent(*args: Any, **changes: Any) -> Any:
         return remembered(*args, **{**changes, "interrupted": False})
@@ -417,7 +415,7 @@ def start_never_taken_counts_as_active() -> Any:
 
     return _both(
         patch.object(ordering_phase, "next_intent", intent),
-        patch.object(rules, "_emptied", failed),
+        patch.object(failures, "_emptied", failed),
     )
 
 

@@ -3,7 +3,7 @@
 from typing import Any
 from unittest.mock import patch
 
-from holdfast.failover_decider.liveness import boots
+from holdfast.failover_decider.core.nodes import boots
 from holdfast.fence_agents import program
 from holdfast.lease import Seat
 from tests.simulation.planted import Bug

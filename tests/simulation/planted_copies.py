@@ -8,7 +8,7 @@ from unittest.mock import patch
 
 from holdfast.bus.errors import BusTimeout
 from holdfast.errors import HoldfastError
-from holdfast.failover_decider.liveness import liveness
+from holdfast.failover_decider.core.nodes import liveness
 from holdfast.storage_replication.core import transitions
 from holdfast.storage_replication.engine import handshake, membership, primary
 from holdfast.storage_replication.shell.replicated import lease, role, supervisor

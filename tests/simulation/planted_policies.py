@@ -4,18 +4,16 @@ from typing import Any
 from unittest.mock import patch
 
 from holdfast.events.ownership import MoveKind
-from holdfast.failover_decider.fencing import fencing_phase
-from holdfast.failover_decider.moves import moves, onward
-from holdfast.failover_decider.operators import maintenance
-from holdfast.failover_decider.placement import constraints
-from holdfast.failover_decider.placement.placement import choose
-from holdfast.failover_decider.rules import rules
+from holdfast.failover_decider.core.moves import fencing_phase, phases, transitions
+from holdfast.failover_decider.core.placement import constraints
+from holdfast.failover_decider.core.placement.placement import choose
+from holdfast.failover_decider.core.rules import failures, maintenance
 from tests.simulation.planted import Bug
 
 
 def maintenance_ignored() -> Any:
     """The decider decides about what somebody works on."""
-    return patch.object(moves, "permitted", lambda _state, _view, verdict: verdict)
+    return patch.object(phases, "permitted", lambda _state, _view, verdict: verdict)
 
 
 def maintenance_counts_as_proof() -> Any:
@@ -24,11 +22,11 @@ def maintenance_counts_as_proof() -> Any:
 
     def fencing(turn: Any, view: Any) -> None:
         if maintenance.over(turn.state, view) is not None:
-            onward.start_or_hold(turn, view, "fence")
+            transitions.start_or_hold(turn, view, "fence")
         else:
             real(turn, view)
 
-    return patch.object(moves, "await_proof", fencing)
+    return patch.object(phases, "await_proof", fencing)
 
 
 def separation_ignored() -> Any:
@@ -59,7 +57,7 @@ def operators_stop_forgotten() -> Any:
     def onward(state: Any, view: Any, now: float) -> Any:
         return MoveKind.FAILOVER, choose(state, view.group, now, [])
 
-    return patch.object(rules, "onward", onward)
+    return patch.object(failures, "onward", onward)
 
 
 BUGS: list[Bug] = [

@@ -4,9 +4,9 @@ from typing import Any
 from unittest.mock import patch
 
 from holdfast.checks import probe
-from holdfast.failover_decider.moves import moves, orders
-from holdfast.failover_decider.placement import placement
-from holdfast.failover_decider.rules import again
+from holdfast.failover_decider.core.moves import orders, phases
+from holdfast.failover_decider.core.placement import placement
+from holdfast.failover_decider.core.rules import retry
 from holdfast.kinds.command import kind
 from tests.simulation.planted import Bug, _both
 
@@ -40,7 +40,7 @@ def coming_up_counts_as_stopped() -> Any:
 
 def held_for_ever() -> Any:
     """What failed on every node is started by nobody but an operator."""
-    return patch.object(again, "tried_again", lambda *_: None)
+    return patch.object(retry, "tried_again", lambda *_: None)
 
 
 def slow_start_given_up() -> Any:
@@ -51,7 +51,7 @@ def slow_start_given_up() -> Any:
 def target_not_asked() -> Any:
     """A healthy group is stopped for a node that could not run it."""
     return _both(
-        patch.object(moves, "asked_first", lambda _turn, _view, verdict: verdict),
+        patch.object(phases, "asked_first", lambda _turn, _view, verdict: verdict),
         patch.object(placement, "_unable", lambda *_: ""),
     )
 

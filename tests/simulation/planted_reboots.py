@@ -5,18 +5,16 @@ from contextlib import ExitStack
 from typing import Any
 from unittest.mock import patch
 
-from holdfast.failover_decider.fencing import fencing_phase
-from holdfast.failover_decider.liveness import leaving
-from holdfast.failover_decider.moves import ordering_phase
-from holdfast.failover_decider.rules import leaving as rules
-from holdfast.failover_decider.rules import rules as of_owners
+from holdfast.failover_decider.core.moves import fencing_phase, ordering_phase
+from holdfast.failover_decider.core.nodes import silence
+from holdfast.failover_decider.core.rules import failures, reboots
 from holdfast.recovery.core import orders
 from tests.simulation.planted import Bug
 
 
 def goodbye_counts_as_stopped() -> Any:
     """A host that says it goes down is taken to have stopped everything already."""
-    return _stopped_if(lambda view, record: leaving.leaves(view) and view.boot == record.boot)
+    return _stopped_if(lambda view, record: silence.leaves(view) and view.boot == record.boot)
 
 
 def starts_while_the_machine_goes_down() -> Any:
@@ -27,21 +25,21 @@ def starts_while_the_machine_goes_down() -> Any:
 
 def silence_after_a_goodbye_is_never_questioned() -> Any:
     """A host that hangs halfway through its shutdown is left alone, with all that runs there."""
-    return patch.object(leaving, "explains_silence", lambda _state, view: leaving.leaves(view))
+    return patch.object(silence, "explains_silence", lambda _state, view: silence.leaves(view))
 
 
 def goodbye_unheard() -> Any:
     """A host that reboots is taken for a lost one."""
     stack = _stopped_if(lambda *_: False)
-    stack.enter_context(patch.object(leaving, "explains_silence", lambda *_: False))
-    stack.enter_context(patch.object(rules, "owner_leaves", lambda *_: None))
-    stack.enter_context(patch.object(of_owners, "owner_stopped_it", lambda *_: None))
+    stack.enter_context(patch.object(silence, "explains_silence", lambda *_: False))
+    stack.enter_context(patch.object(reboots, "owner_leaves", lambda *_: None))
+    stack.enter_context(patch.object(failures, "owner_stopped_it", lambda *_: None))
     return stack
 
 
 def _stopped_if(stopped: Callable[[Any, Any], bool]) -> ExitStack:
     stack = ExitStack()
-    for module in leaving, rules, ordering_phase, fencing_phase:
+    for module in silence, reboots, ordering_phase, fencing_phase:
         stack.enter_context(patch.object(module, "stopped_with_it", stopped))
     return stack
 

@@ -3,7 +3,7 @@
 from typing import Any
 from unittest.mock import patch
 
-from holdfast.failover_decider.fencing import revoking
+from holdfast.failover_decider.core.nodes import revoking
 from holdfast.lease import extension
 from tests.simulation.planted import Bug
 from tests.simulation.simulator import decider

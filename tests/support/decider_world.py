@@ -24,8 +24,8 @@ from holdfast.config.model import (
 )
 from holdfast.events import Draft, EventData
 from holdfast.events.policies import Scope
-from holdfast.failover_decider.core import decide
-from holdfast.failover_decider.messages import (
+from holdfast.failover_decider.core.decide import decide
+from holdfast.failover_decider.core.messages import (
     Answer,
     AskHands,
     AskVoters,
@@ -58,7 +58,7 @@ from holdfast.failover_decider.messages import (
     WriteDone,
     WriteStanding,
 )
-from holdfast.failover_decider.state import DeviceAnswer, State, initial
+from holdfast.failover_decider.core.state import DeviceAnswer, State, initial
 from holdfast.lease import (
     LEADER_LEASE,
     HolderState,

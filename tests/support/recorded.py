@@ -4,12 +4,12 @@ from collections import defaultdict
 from collections.abc import Callable
 from pathlib import Path
 
-from holdfast.failover_decider import core
+from holdfast.failover_decider.core import decide
+from holdfast.failover_decider.core.messages import Effect, Input
+from holdfast.failover_decider.core.state import State
 from holdfast.failover_decider.inputs.journal import Segment, segments_of
 from holdfast.failover_decider.inputs.recorder import Recorder
-from holdfast.failover_decider.messages import Effect, Input
 from holdfast.failover_decider.replay.run import Replay
-from holdfast.failover_decider.state import State
 from holdfast.ids import Mint
 
 MAX_BYTES = 64 * 1024 * 1024
@@ -63,7 +63,7 @@ class Recordings:
         return self._recorders[f"{place}.{self._processes[place]}"]
 
 
-_decide: Decide = core.decide
+_decide: Decide = decide.decide
 
 
 def replayed(folder: Path) -> Replay:

@@ -5,10 +5,9 @@ from typing import Any
 
 from holdfast.events import EventData
 from holdfast.events.standings import GroupState
-from holdfast.failover_decider.messages import Input
-from holdfast.failover_decider.standings.noticed import Noticed
-from holdfast.failover_decider.standings.seen import SeenGroup
-from holdfast.failover_decider.standings.told import tell
+from holdfast.failover_decider.core.messages import Input
+from holdfast.failover_decider.status.events import tell
+from holdfast.failover_decider.status.summary import Noticed, SeenGroup
 from tests.support.decider_world import World, cluster
 
 

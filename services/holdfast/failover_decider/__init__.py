@@ -1,1 +1,1 @@
-"""The judge: votes, correlates, decides, and drives a failover to its end. See DESIGN.md."""
+"""The decider: votes on leases, decides where groups run, and drives each move. See DESIGN.md."""

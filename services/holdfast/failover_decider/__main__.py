@@ -1,4 +1,4 @@
-from holdfast.failover_decider.shell import main
+from holdfast.failover_decider.service import main
 from holdfast.service import run
 
 if __name__ == "__main__":

@@ -5,8 +5,8 @@ from typing import TYPE_CHECKING
 
 import msgspec
 
-from holdfast.failover_decider import core
-from holdfast.failover_decider.messages import (
+from holdfast.failover_decider.core import decide
+from holdfast.failover_decider.core.messages import (
     AskHands,
     AskVoters,
     BucketsChecked,
@@ -33,7 +33,7 @@ from holdfast.failover_decider.messages import (
     WriteDone,
     WriteStanding,
 )
-from holdfast.failover_decider.state import State, initial
+from holdfast.failover_decider.core.state import State, initial
 from holdfast.lease import (
     LEADER_LEASE,
     VoterState,
@@ -118,7 +118,7 @@ class DeciderService(Service):
     def feed(self, happened: Input) -> None:
         """One step of the core, and what follows from it."""
         before = self.state
-        self.state, effects = core.decide(before, happened, self.clock(), self.world.mint)
+        self.state, effects = decide.decide(before, happened, self.clock(), self.world.mint)
         self.world.invariants.on_decided(self, happened, effects)
         for effect in effects:
             if self.blown():

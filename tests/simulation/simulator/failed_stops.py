@@ -9,7 +9,7 @@ from collections.abc import Callable
 from random import Random
 from typing import TYPE_CHECKING, Literal
 
-from holdfast.failover_decider.messages import GroupAsked
+from holdfast.failover_decider.core.messages import GroupAsked
 from holdfast.ownership import Phase
 from holdfast.wire import GroupRequest
 from tests.simulation.simulator.machine import Machine

@@ -7,9 +7,9 @@ from functools import partial
 from random import Random
 from typing import TYPE_CHECKING
 
-from holdfast.failover_decider.fencing.fencing import wanted_off
-from holdfast.failover_decider.fencing.restraint import restraint
-from holdfast.failover_decider.messages import FenceAsked, GroupAsked, LeadAsked, StandingAsked
+from holdfast.failover_decider.core.messages import FenceAsked, GroupAsked, LeadAsked, StandingAsked
+from holdfast.failover_decider.core.nodes.fencing import wanted_off
+from holdfast.failover_decider.core.nodes.restraint import restraint
 from holdfast.wire import FenceRequest, GroupRequest, LeadRequest
 from tests.simulation.simulator.aftermath import stays_wrong
 from tests.simulation.simulator.failed_stops import FailedStops

@@ -7,9 +7,9 @@ One that says `off` of what is on is no part of ordinary runs, unless that is he
 from random import Random
 from typing import TYPE_CHECKING, Literal
 
-from holdfast.failover_decider.fencing import fence_agent
-from holdfast.failover_decider.fencing.fencing import stands
-from holdfast.failover_decider.messages import FenceDone, RunFence
+from holdfast.failover_decider.core.messages import FenceDone, RunFence
+from holdfast.failover_decider.core.nodes.fencing import stands
+from holdfast.failover_decider.shell import fence_agent
 from holdfast.fence_agents import program
 
 if TYPE_CHECKING:

@@ -10,9 +10,8 @@ from holdfast.events.audit import verify_causes
 from holdfast.events.envelope import Envelope
 from holdfast.events.ownership import LeaseRevoked
 from holdfast.events.registry import event_name, event_type
-from holdfast.failover_decider import core as decider_core
-from holdfast.failover_decider.fencing.restraint import limit
-from holdfast.failover_decider.messages import (
+from holdfast.failover_decider.core import decide
+from holdfast.failover_decider.core.messages import (
     Effect,
     FenceDone,
     Input,
@@ -26,6 +25,7 @@ from holdfast.failover_decider.messages import (
     VoteReceived,
     Write,
 )
+from holdfast.failover_decider.core.nodes.restraint import limit
 from holdfast.lease import LEADER_LEASE, Answer, node_lease
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.recovery.core import decide
@@ -115,7 +115,7 @@ class Invariants:
                     pass
         if type(happened) in MESSAGES and self._world.chance.random() < REPEAT:
             now = decider.clock()
-            again, more = decider_core.decide(state, happened, now, self._world.mint)
+            again, more = decide.decide(state, happened, now, self._world.mint)
             more = [effect for effect in more if not isinstance(effect, Reject)]
             if again != state or more:
                 kind = type(happened).__name__

@@ -8,7 +8,7 @@ from typing import TYPE_CHECKING
 
 from holdfast.events import Draft
 from holdfast.events.ownership import DecisionMade
-from holdfast.failover_decider.state import State
+from holdfast.failover_decider.core.state import State
 from holdfast.ownership import OwnershipRecord, Phase
 
 if TYPE_CHECKING:

@@ -8,7 +8,7 @@ from holdfast.events import Draft, EventData, Health, Layer
 from holdfast.events.fields import node_entity
 from holdfast.events.hands import LeaseAcquired, LeaseLost
 from holdfast.events.health import HealthSignal
-from holdfast.failover_decider.messages import HandsLooked
+from holdfast.failover_decider.core.messages import HandsLooked
 from holdfast.lease import HolderState, electorate, node_lease
 from holdfast.recovery.core import decide
 from holdfast.recovery.core.messages import (

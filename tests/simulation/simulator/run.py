@@ -6,8 +6,8 @@ from itertools import count
 from typing import TYPE_CHECKING
 
 from holdfast.events.ownership import DecisionRefused
-from holdfast.failover_decider import core
-from holdfast.failover_decider.messages import Emit, Tick
+from holdfast.failover_decider.core import decide
+from holdfast.failover_decider.core.messages import Emit, Tick
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.structs import replace
 from tests.simulation.simulator.decider import DeciderService
@@ -170,7 +170,7 @@ def _refused_now(decider: DeciderService, group: str) -> DecisionRefused | None:
     view = replace(decider.state.groups[group], refused=("", ""))
     state = replace(decider.state, groups={**decider.state.groups, group: view})
     ids = (f"00000000-0000-7000-9000-{number:012d}" for number in count())
-    _, effects = core.decide(state, Tick(), decider.clock(), lambda: next(ids))
+    _, effects = decide.decide(state, Tick(), decider.clock(), lambda: next(ids))
     for effect in effects:
         said = effect.draft.data if isinstance(effect, Emit) else None
         if isinstance(said, DecisionRefused) and said.group == group:

@@ -8,9 +8,9 @@ from typing import TYPE_CHECKING
 
 from holdfast.events.hands import RecoveryExhausted, ResourceFailed
 from holdfast.events.ownership import MoveFailed
-from holdfast.failover_decider.liveness import twins
-from holdfast.failover_decider.placement import constraints
-from holdfast.failover_decider.state import State
+from holdfast.failover_decider.core.nodes import duplicates
+from holdfast.failover_decider.core.placement import constraints
+from holdfast.failover_decider.core.state import State
 from holdfast.ownership import OwnershipRecord, Phase
 from tests.simulation.simulator.storage.rest import complete
 
@@ -46,7 +46,9 @@ def unused(world: "World", state: State, record: OwnershipRecord, rule: str) -> 
 
 def _waits_for_a_word(state: State, node: str) -> bool:
     """A copy was taken for the node: the original stays out until that is confirmed to be off."""
-    return any("holdfast fence confirm" in one.reason for one in twins.shown(state.nodes[node]))
+    return any(
+        "holdfast fence confirm" in one.reason for one in duplicates.shown(state.nodes[node])
+    )
 
 
 def _whole(world: "World", node: str) -> bool:

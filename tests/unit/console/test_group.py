@@ -1,7 +1,7 @@
 """`holdfast stop`: it is done when the group is stopped, and nothing less."""
 
 from holdfast.console.client.groups import Outcome, Progress, ended
-from holdfast.failover_decider.operators.status import status
+from holdfast.failover_decider.status.reply import status
 from holdfast.wire import Begun, GroupRequest, GroupStatus, StatusReply
 from tests.support.decider_world import World, cluster
 

@@ -7,7 +7,7 @@ import pytest
 from holdfast.console.client.findings import findings
 from holdfast.console.commands.drain import Drained, next_group, outcome_of
 from holdfast.events.ownership import FenceStarted
-from holdfast.failover_decider.operators.status import status
+from holdfast.failover_decider.status.reply import status
 from holdfast.ownership import Phase
 from holdfast.wire import Begun, Refused, StatusReply
 from tests.support.decider_world import World, cluster

@@ -3,8 +3,8 @@
 import msgspec
 
 from holdfast.console.client.findings import degradations
-from holdfast.failover_decider.messages import VoteReceived
-from holdfast.failover_decider.operators.status import status
+from holdfast.failover_decider.core.messages import VoteReceived
+from holdfast.failover_decider.status.reply import status
 from holdfast.lease import LEADER_LEASE
 from holdfast.lease.voter import forgotten
 from holdfast.wire import LeaseTerm, Vote

@@ -11,9 +11,9 @@ from holdfast.events.ownership import (
     MoveKind,
     OrderSent,
 )
-from holdfast.failover_decider.core import decide
-from holdfast.failover_decider.messages import Tick, Write
-from holdfast.failover_decider.operators.status import status
+from holdfast.failover_decider.core.decide import decide
+from holdfast.failover_decider.core.messages import Tick, Write
+from holdfast.failover_decider.status.reply import status
 from holdfast.ownership import Intent, Phase
 from holdfast.structs import replace
 from holdfast.wire import Begun, Refused

@@ -6,8 +6,8 @@ import pytest
 
 from holdfast.events.ownership import DecisionMade, FenceStarted, GroupHeld
 from holdfast.events.policies import QuarantineBegan
-from holdfast.failover_decider.messages import HandsLooked
-from holdfast.failover_decider.operators.status import status
+from holdfast.failover_decider.core.messages import HandsLooked
+from holdfast.failover_decider.status.reply import status
 from holdfast.ownership import Phase
 from holdfast.wire import Begun, GroupReport, PreflightReply, Refused
 from tests.support.decider_world import World, cluster

@@ -3,8 +3,8 @@
 import pytest
 
 from holdfast.events.ownership import DecisionMade
-from holdfast.failover_decider.liveness.boots import in_step
-from holdfast.failover_decider.messages import PulseHeard
+from holdfast.failover_decider.core.messages import PulseHeard
+from holdfast.failover_decider.core.nodes.boots import in_step
 from holdfast.wire import GroupReport, RecoveryPulse
 from tests.support.decider_world import World, cluster
 

@@ -3,7 +3,7 @@
 import pytest
 
 from holdfast.events.ownership import DecisionMade, DecisionRefused, OwnershipChanged
-from holdfast.failover_decider.messages import PulseHeard
+from holdfast.failover_decider.core.messages import PulseHeard
 from holdfast.ownership import Phase
 from holdfast.wire import Begun, GroupReport, RecoveryPulse, WatchdogReport
 from tests.support.decider_world import TIMING, World, cluster, replace_report

@@ -3,9 +3,9 @@
 from holdfast.events.fields import Health
 from holdfast.events.health import HealthSignal
 from holdfast.events.ownership import DecisionMade, FenceStarted, LeaseRevoked
-from holdfast.failover_decider.fencing.checkups import AGAIN, APART, FIRST
-from holdfast.failover_decider.messages import Configured
-from holdfast.failover_decider.operators.status import status
+from holdfast.failover_decider.core.messages import Configured
+from holdfast.failover_decider.core.nodes.device_checks import AGAIN, APART, FIRST
+from holdfast.failover_decider.status.reply import status
 from holdfast.ownership import Phase
 from tests.support.decider_world import World, cluster
 

@@ -6,7 +6,7 @@ from holdfast.events.fields import Health
 from holdfast.events.health import HealthSignal
 from holdfast.events.ownership import DecisionMade, FenceStarted, OrderSent
 from holdfast.events.severity import severity
-from holdfast.failover_decider.operators.status import status
+from holdfast.failover_decider.status.reply import status
 from holdfast.ownership import Phase
 from tests.support.decider_world import TIMING, World, cluster
 

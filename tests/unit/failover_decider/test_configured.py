@@ -8,7 +8,7 @@ import pytest
 
 from holdfast.config.model import ClusterFile
 from holdfast.events.ownership import DecisionMade
-from holdfast.failover_decider.operators.applying import objection
+from holdfast.failover_decider.core.requests.configuration import objection
 from holdfast.ownership import Phase
 from holdfast.wire import Begun
 from tests.support import decider_world

@@ -6,10 +6,10 @@ import msgspec
 import pytest
 
 from holdfast.config.model import ClusterFile
-from holdfast.failover_decider.operators.status import status
-from holdfast.failover_decider.placement.placement import choose
-from holdfast.failover_decider.standings.seen import SeenVolume, seen
-from holdfast.failover_decider.state import NodeView, State, initial
+from holdfast.failover_decider.core.placement.placement import choose
+from holdfast.failover_decider.core.state import NodeView, State, initial
+from holdfast.failover_decider.status.reply import status
+from holdfast.failover_decider.status.summary import SeenVolume, seen
 from holdfast.timing import PROFILES
 from holdfast.wire import RecoveryPulse
 from holdfast.wire.volumes import MemberPulse, VolumePulse

@@ -10,10 +10,10 @@ from holdfast.events import EventData
 from holdfast.events.ownership import DecisionRefused
 from holdfast.events.sentences import sentence
 from holdfast.events.severity import command, severity
-from holdfast.failover_decider.operators.status import status
-from holdfast.failover_decider.operators.trying import _tried
-from holdfast.failover_decider.rules import cures
-from holdfast.failover_decider.state import GroupView, NodeView
+from holdfast.failover_decider.core import cures
+from holdfast.failover_decider.core.state import GroupView, NodeView
+from holdfast.failover_decider.shell.admin import _tried
+from holdfast.failover_decider.status.reply import status
 from holdfast.notifier.core.notifications import notable
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.structs import replace

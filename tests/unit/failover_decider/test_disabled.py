@@ -1,7 +1,7 @@
 """`enabled = false` in the cluster file, on virtual time."""
 
 from holdfast.events.ownership import DecisionMade, DecisionRefused
-from holdfast.failover_decider.operators.status import status
+from holdfast.failover_decider.status.reply import status
 from holdfast.ownership import Phase
 from holdfast.wire import Begun, Refused
 from tests.support.decider_world import World, cluster

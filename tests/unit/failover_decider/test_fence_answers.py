@@ -5,7 +5,7 @@ import pytest
 from holdfast.events.fields import Health
 from holdfast.events.health import HealthSignal, NodeCleared
 from holdfast.events.ownership import DecisionRefused, FenceFinished, LeaseRevoked
-from holdfast.failover_decider.messages import PulseHeard
+from holdfast.failover_decider.core.messages import PulseHeard
 from holdfast.ownership import Phase
 from holdfast.wire import MonitorPulse, Refused
 from tests.support.decider_world import TIMING, World, cluster

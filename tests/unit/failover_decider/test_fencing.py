@@ -12,16 +12,16 @@ from holdfast.events.ownership import (
     MoveKind,
 )
 from holdfast.events.system import OperatorRequest
-from holdfast.failover_decider.fencing.fencing import stands
-from holdfast.failover_decider.liveness.patience import POLL_AGAIN_AT_MOST
-from holdfast.failover_decider.messages import (
+from holdfast.failover_decider.core.messages import (
     FenceDone,
     GroupAsked,
     PulseHeard,
     RecordSeen,
     RunFence,
 )
-from holdfast.failover_decider.state import Fencing, Suspicion, Trail
+from holdfast.failover_decider.core.nodes.fencing import stands
+from holdfast.failover_decider.core.nodes.silence import POLL_AGAIN_AT_MOST
+from holdfast.failover_decider.core.state import Fencing, Suspicion, Trail
 from holdfast.ownership import Intent, Phase
 from holdfast.structs import replace
 from holdfast.wire import (

@@ -4,7 +4,7 @@ import pytest
 
 from holdfast.events.health import NodeSuspected
 from holdfast.events.ownership import DecisionMade, FenceStarted
-from holdfast.failover_decider.operators.status import status
+from holdfast.failover_decider.status.reply import status
 from holdfast.ownership import Phase
 from tests.support.decider_world import World, cluster
 

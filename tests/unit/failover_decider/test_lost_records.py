@@ -6,8 +6,8 @@ from holdfast.config.model import VolumeResource
 from holdfast.events import Health
 from holdfast.events.health import HealthSignal
 from holdfast.events.ownership import DecisionMade, DecisionRefused, FenceStarted
-from holdfast.failover_decider.messages import BucketsChecked
-from holdfast.failover_decider.rules.claims import next_epoch
+from holdfast.failover_decider.core.messages import BucketsChecked
+from holdfast.failover_decider.core.rules.reports import next_epoch
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.structs import replace
 from holdfast.wire import Begun, GroupReport, Refused

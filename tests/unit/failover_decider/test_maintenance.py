@@ -23,10 +23,10 @@ from holdfast.events.policies import (
     QuarantineEnded,
 )
 from holdfast.events.system import OperatorRequest
-from holdfast.failover_decider.messages import LeadAsked, StandingSeen, Windows
-from holdfast.failover_decider.operators.calendar import open_windows
-from holdfast.failover_decider.operators.status import status
-from holdfast.failover_decider.operators.suspending import CATCHES_UP
+from holdfast.failover_decider.core.messages import LeadAsked, StandingSeen, Windows
+from holdfast.failover_decider.core.overrides import CATCHES_UP
+from holdfast.failover_decider.core.rules.planned import open_windows
+from holdfast.failover_decider.status.reply import status
 from holdfast.ownership import Phase
 from holdfast.wire import Begun, LeadRequest, MarkStatus, Refused
 from tests.support.decider_world import World, cluster

@@ -3,7 +3,7 @@
 import pytest
 
 from holdfast.events.ownership import DecisionRefused, FenceStarted
-from holdfast.failover_decider.messages import LeadAsked
+from holdfast.failover_decider.core.messages import LeadAsked
 from holdfast.ownership import Phase
 from holdfast.wire import LeadRequest
 from tests.support.decider_world import TIMING, World, cluster

@@ -3,7 +3,7 @@
 from holdfast.events import Health
 from holdfast.events.health import HealthSignal
 from holdfast.events.ownership import DecisionMade
-from holdfast.failover_decider.operators.status import status
+from holdfast.failover_decider.status.reply import status
 from holdfast.notifier.core.notifications import notable
 from tests.support.decider_world import Host, World, cluster
 

@@ -17,8 +17,8 @@ from holdfast.events.ownership import (
     MoveCompleted,
     MoveFailed,
 )
-from holdfast.failover_decider.core import decide
-from holdfast.failover_decider.messages import OrderAnswered, Recording, Write
+from holdfast.failover_decider.core.decide import decide
+from holdfast.failover_decider.core.messages import OrderAnswered, Recording, Write
 from holdfast.ownership import Phase
 from holdfast.wire import Order, OrderReply
 from tests.support.decider_world import TIMING, World, cluster

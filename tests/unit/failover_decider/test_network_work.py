@@ -7,8 +7,8 @@ import pytest
 from holdfast.console.client.findings import findings
 from holdfast.events.ownership import FenceStarted
 from holdfast.events.policies import MaintenanceBegan
-from holdfast.failover_decider.messages import StandingAsked
-from holdfast.failover_decider.operators.status import status
+from holdfast.failover_decider.core.messages import StandingAsked
+from holdfast.failover_decider.status.reply import status
 from holdfast.ownership import Phase
 from holdfast.wire import Begun, MaintenanceRequest, NodeStatus, Refused, StatusReply
 from tests.support.decider_world import TIMING, World, cluster

@@ -5,12 +5,11 @@ import msgspec
 from holdfast.config.model import ClusterFile
 from holdfast.config.volumes import SanVolume
 from holdfast.events import Health, Layer
-from holdfast.failover_decider.placement.placement import choose
-from holdfast.failover_decider.rules.reached import TOLD
-from holdfast.failover_decider.rules.rules import failed_at_owner
-from holdfast.failover_decider.rules.unserved import volume_unserved
-from holdfast.failover_decider.rules.verdicts import Decision, Refusal
-from holdfast.failover_decider.state import GroupView, State, Trail
+from holdfast.failover_decider.core.placement.placement import choose
+from holdfast.failover_decider.core.rules.failures import failed_at_owner
+from holdfast.failover_decider.core.rules.verdicts import Decision, Refusal
+from holdfast.failover_decider.core.rules.volumes import REPORTED_WITHIN, volume_unserved
+from holdfast.failover_decider.core.state import GroupView, State, Trail
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.wire import GroupReport, SignalSummary
 from holdfast.wire.volumes import VolumePulse
@@ -18,7 +17,7 @@ from tests.unit.failover_decider.test_copies import NOW, cluster, state
 
 GONE = "no answer from its storage within 10 s"
 DISK = SanVolume(device="/dev/disk/by-id/wwn-1")
-LOOKED = DISK.probe_interval + DISK.probe_deadline + TOLD
+LOOKED = DISK.probe_interval + DISK.probe_deadline + REPORTED_WITHIN
 RECORD = OwnershipRecord(group="g", epoch=4, owner="alpha", boot="b", phase=Phase.ACTIVE)
 
 

@@ -3,8 +3,8 @@
 import pytest
 
 from holdfast.events.system import OperatorRequest
-from holdfast.failover_decider.messages import GroupAsked
-from holdfast.failover_decider.operators.status import status
+from holdfast.failover_decider.core.messages import GroupAsked
+from holdfast.failover_decider.status.reply import status
 from holdfast.wire import GroupRequest
 from tests.support.decider_world import World, cluster
 

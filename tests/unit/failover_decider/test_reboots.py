@@ -11,8 +11,8 @@ from holdfast.events.ownership import (
     MoveKind,
     OwnershipChanged,
 )
-from holdfast.failover_decider.messages import PulseHeard, RecordSeen
-from holdfast.failover_decider.rules.reboots import HANDS_START
+from holdfast.failover_decider.core.messages import PulseHeard, RecordSeen
+from holdfast.failover_decider.core.rules.reboots import HANDS_START
 from holdfast.lease import answer, node_lease
 from holdfast.ownership import Intent, OwnershipRecord, Phase
 from holdfast.structs import replace

@@ -12,6 +12,8 @@ import pytest
 from holdfast.events import Envelope
 from holdfast.events.chain import ChainHead, seal
 from holdfast.events.ownership import DecisionMade
+from holdfast.failover_decider.core.messages import Tick
+from holdfast.failover_decider.core.rules import failures, verdicts
 from holdfast.failover_decider.inputs import files
 from holdfast.failover_decider.inputs import recorder as recording
 from holdfast.failover_decider.inputs.codec import UnknownShape, decode_state, encode_state
@@ -21,10 +23,8 @@ from holdfast.failover_decider.inputs.journal import (
     SegmentWriter,
     segments_of,
 )
-from holdfast.failover_decider.messages import Tick
 from holdfast.failover_decider.replay.public_record import compare
 from holdfast.failover_decider.replay.run import Replay
-from holdfast.failover_decider.rules import rules, verdicts
 from tests.simulation.simulator import decider as simulated
 from tests.simulation.simulator.run import run
 from tests.support import decider_world
@@ -83,7 +83,7 @@ async def test_segments_continue_each_other_and_the_oldest_make_room(tmp_path: P
 
 async def test_a_changed_rule_is_a_difference(tmp_path: Path) -> None:
     await a_failover(tmp_path)
-    real = rules.owner_lost
+    real = failures.owner_lost
 
     def hesitant(*arguments: Any) -> Any:
         verdict = real(*arguments)
@@ -91,7 +91,7 @@ async def test_a_changed_rule_is_a_difference(tmp_path: Path) -> None:
             return verdicts.Refusal("hesitates", "it may come back", verdict.after)
         return verdict
 
-    with patch.object(rules, "owner_lost", hesitant):
+    with patch.object(failures, "owner_lost", hesitant):
         replay = replayed(tmp_path / "beta.1")
     assert not replay.same
     (first,) = [segment.first for segment in replay.segments if segment.first]
@@ -103,7 +103,7 @@ async def test_a_changed_rule_is_a_difference(tmp_path: Path) -> None:
 
 async def test_a_core_that_fails_now_is_a_difference(tmp_path: Path) -> None:
     await a_failover(tmp_path)
-    with patch.object(rules, "owner_lost", lambda *_: 1 / 0):
+    with patch.object(failures, "owner_lost", lambda *_: 1 / 0):
         replay = replayed(tmp_path / "beta.1")
     assert not replay.same
     (first,) = [segment.first for segment in replay.segments if segment.first]

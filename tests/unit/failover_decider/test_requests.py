@@ -6,7 +6,7 @@ import pytest
 
 from holdfast.events.ownership import DecisionMade, DecisionRefused, GroupHeld, MoveCompleted
 from holdfast.events.system import OperatorRequest
-from holdfast.failover_decider.messages import GroupAsked
+from holdfast.failover_decider.core.messages import GroupAsked
 from holdfast.ownership import Phase
 from holdfast.wire import Begun, GroupRequest, Refused
 from tests.support.decider_world import World, cluster

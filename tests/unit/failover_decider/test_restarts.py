@@ -11,7 +11,7 @@ from holdfast.events.ownership import (
     LeaderLost,
     MoveCompleted,
 )
-from holdfast.failover_decider.messages import RecordSeen, VoteReceived
+from holdfast.failover_decider.core.messages import RecordSeen, VoteReceived
 from holdfast.lease import LEADER_LEASE
 from holdfast.ownership import Phase
 from holdfast.wire import LeaseTerm, Vote

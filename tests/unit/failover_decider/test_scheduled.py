@@ -9,9 +9,9 @@ from holdfast.console.client.groups import due_time
 from holdfast.errors import HoldfastError
 from holdfast.events.ownership import DecisionMade, DecisionRefused, MoveCompleted
 from holdfast.events.policies import SwitchoverUnscheduled
-from holdfast.failover_decider.messages import ScheduleAsked, WallTime
-from holdfast.failover_decider.operators.scheduled import GRACE, RULE
-from holdfast.failover_decider.operators.status import status
+from holdfast.failover_decider.core.messages import ScheduleAsked, WallTime
+from holdfast.failover_decider.core.requests.scheduled import GRACE, RULE
+from holdfast.failover_decider.status.reply import status
 from holdfast.parsing.times import coming
 from holdfast.wire import ScheduleRequest
 from tests.support.decider_world import World, cluster

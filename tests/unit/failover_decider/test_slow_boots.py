@@ -5,7 +5,7 @@ import itertools
 import pytest
 
 from holdfast.events.ownership import DecisionRefused, FenceStarted
-from holdfast.failover_decider.liveness.patience import BOOT_WITHIN
+from holdfast.failover_decider.core.nodes.silence import BOOT_WITHIN
 from holdfast.ownership import Phase
 from holdfast.recovery.shell.lifecycle import awaited_units
 from holdfast.structs import replace

@@ -5,8 +5,8 @@ from typing import Any
 import msgspec
 import pytest
 
-from holdfast.failover_decider import core
-from holdfast.failover_decider.messages import (
+from holdfast.failover_decider.core import decide
+from holdfast.failover_decider.core.messages import (
     LeadAsked,
     PulseHeard,
     RecordSeen,
@@ -109,7 +109,7 @@ def _rejected(world: World, name: str, happened: Any) -> list[Reject]:
     """What a decider would reject about an input; its state stays as it is."""
     state = world.deciders[name]
     assert state is not None
-    _, effects = core.decide(state, happened, world.now, uuid7)
+    _, effects = decide.decide(state, happened, world.now, uuid7)
     return [effect for effect in effects if isinstance(effect, Reject)]
 
 

@@ -8,9 +8,8 @@ from holdfast.events.incidents import IncidentOpened, IncidentResolved, Incident
 from holdfast.events.ownership import DecisionMade, GroupHeld, MoveCompleted
 from holdfast.events.severity import severity
 from holdfast.events.standings import GroupFailed, GroupState, NodeState
-from holdfast.failover_decider.standings.noticed import BLOCKED_AFTER, STEADY, Noticed
-from holdfast.failover_decider.standings.seen import SeenVolume
-from holdfast.failover_decider.standings.told import tell
+from holdfast.failover_decider.status.events import tell
+from holdfast.failover_decider.status.summary import BLOCKED_AFTER, STEADY, Noticed, SeenVolume
 from holdfast.structs import replace
 from tests.support.decider_world import TIMING
 from tests.support.telling_world import Telling

@@ -2,7 +2,7 @@
 
 from datetime import UTC, datetime, timedelta
 
-from holdfast.failover_decider.operators.status import status
+from holdfast.failover_decider.status.reply import status
 from holdfast.ids import moment, uuid7
 from holdfast.structs import replace
 from holdfast.wire import StatusReply

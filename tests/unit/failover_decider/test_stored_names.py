@@ -2,8 +2,8 @@
 
 from typing import get_args
 
+from holdfast.failover_decider.core.messages import Effect, Input
 from holdfast.failover_decider.inputs.codec import EFFECTS, INPUTS
-from holdfast.failover_decider.messages import Effect, Input
 
 RELEASED_INPUTS = """
 Tick FenceAsked GroupAsked StandingAsked StandingSeen StandingWritten Windows ScheduleAsked

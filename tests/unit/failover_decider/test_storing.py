@@ -15,7 +15,7 @@ from holdfast.applied.stored import Home
 from holdfast.bus.bus import BusTimeout
 from holdfast.confirmation import REGISTER
 from holdfast.events.system import ConfigurationApplied, ConfigurationRefused
-from holdfast.failover_decider.operators import configurations
+from holdfast.failover_decider.shell import configurations
 from holdfast.wire import Refused
 from holdfast.wire.configurations import (
     AppliedReply,

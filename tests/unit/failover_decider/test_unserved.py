@@ -5,9 +5,9 @@ from typing import Any
 import msgspec
 
 from holdfast.events import Health, Layer
-from holdfast.failover_decider.rules.unserved import UNSERVED_FOR, volume_unserved
-from holdfast.failover_decider.rules.verdicts import Decision, Refusal, Verdict
-from holdfast.failover_decider.state import GroupView, State, Trail
+from holdfast.failover_decider.core.rules.verdicts import Decision, Refusal, Verdict
+from holdfast.failover_decider.core.rules.volumes import UNSERVED_FOR, volume_unserved
+from holdfast.failover_decider.core.state import GroupView, State, Trail
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.wire import GroupReport, SignalSummary
 from holdfast.wire.volumes import VolumePulse

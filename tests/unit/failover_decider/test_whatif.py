@@ -5,6 +5,7 @@ import pytest
 
 from holdfast.config.model import ClusterFile, Group, ProcessResource
 from holdfast.events.ownership import DecisionMade, DecisionRefused
+from holdfast.failover_decider.core.messages import GroupAsked
 from holdfast.failover_decider.inputs.codec import (
     Snapshot,
     decode_snapshot,
@@ -12,7 +13,6 @@ from holdfast.failover_decider.inputs.codec import (
     pack,
     unpack,
 )
-from holdfast.failover_decider.messages import GroupAsked
 from holdfast.failover_decider.whatif.hosts import Host
 from holdfast.failover_decider.whatif.prediction import NoAnswer, Prediction, predict
 from holdfast.failover_decider.whatif.question import BadQuestion, Question, parse

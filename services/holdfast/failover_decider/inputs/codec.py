@@ -12,9 +12,9 @@ import msgspec
 from holdfast.config.model import ClusterFile
 from holdfast.errors import HoldfastError
 from holdfast.events import event_name
-from holdfast.failover_decider import messages
-from holdfast.failover_decider.messages import Effect, Emit, Input
-from holdfast.failover_decider.state import State
+from holdfast.failover_decider.core import messages
+from holdfast.failover_decider.core.messages import Effect, Emit, Input
+from holdfast.failover_decider.core.state import State
 from holdfast.lease import VoterState
 from holdfast.wire import MAX_SNAPSHOT_BYTES, Refused, SnapshotReply
 

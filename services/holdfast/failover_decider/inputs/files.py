@@ -10,6 +10,8 @@ from pathlib import Path
 import msgspec
 
 from holdfast import clock
+from holdfast.failover_decider.core.messages import Effect, Input
+from holdfast.failover_decider.core.state import State
 from holdfast.failover_decider.inputs.codec import (
     encode_effects,
     encode_input,
@@ -23,8 +25,6 @@ from holdfast.failover_decider.inputs.journal import (
     SegmentWriter,
     segments_of,
 )
-from holdfast.failover_decider.messages import Effect, Input
-from holdfast.failover_decider.state import State
 
 TRY_AGAIN = 30.0
 """Seconds after the disk refused."""

@@ -13,10 +13,10 @@ from pathlib import Path
 from holdfast import ids
 from holdfast.events import Health, Layer
 from holdfast.events.health import HealthSignal
-from holdfast.failover_decider import core
+from holdfast.failover_decider.core import decide
+from holdfast.failover_decider.core.messages import Effect, Input
+from holdfast.failover_decider.core.state import State
 from holdfast.failover_decider.inputs.files import InputFiles, Step
-from holdfast.failover_decider.messages import Effect, Input
-from holdfast.failover_decider.state import State
 
 WRITE_EVERY = 1.0
 """Seconds; what a crash of the decider can cost."""
@@ -64,7 +64,7 @@ class Recorder:
             minted.append(ids.uuid7())
             return minted[-1]
 
-        after, effects = core.decide(state, happened, now, mint)
+        after, effects = decide.decide(state, happened, now, mint)
         self.note(state, happened, now, minted, effects)
         return after, effects
 

@@ -10,7 +10,8 @@ from typing import Any
 
 import msgspec
 
-from holdfast.failover_decider import core
+from holdfast.failover_decider.core import decide
+from holdfast.failover_decider.core.state import State
 from holdfast.failover_decider.inputs.codec import (
     UnknownShape,
     decode_effects,
@@ -19,7 +20,6 @@ from holdfast.failover_decider.inputs.codec import (
     encode_effects,
 )
 from holdfast.failover_decider.inputs.journal import Entry, Segment
-from holdfast.failover_decider.state import State
 
 LOST = "what it continues is missing: the segment before, or the end of that"
 
@@ -172,7 +172,7 @@ class _Run:
             return next(ids, f"beyond the recorded ids: {minted}")
 
         try:
-            state, effects = core.decide(state, happened, entry.now, mint)
+            state, effects = decide.decide(state, happened, entry.now, mint)
         except Exception as error:
             # Whatever a changed core raises where the recorded one decided is a difference.
             raised = f"{type(error).__name__}: {error}"

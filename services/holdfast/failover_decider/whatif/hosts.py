@@ -1,4 +1,4 @@
-"""A host in the model: its hands hold a lease, do as they are told, and report it. Pure.
+"""A modelled host: its recovery holds a lease, obeys orders and reports. Pure.
 
 What the model assumes is in `ASSUMPTIONS`, which every prediction repeats.
 """
@@ -6,7 +6,7 @@ What the model assumes is in `ASSUMPTIONS`, which every prediction repeats.
 from typing import Literal
 
 from holdfast.config.model import ClusterFile
-from holdfast.failover_decider.state import NodeView
+from holdfast.failover_decider.core.state import NodeView
 from holdfast.lease import HolderState, VoterState, node_lease
 from holdfast.structs import replace
 from holdfast.timing import Timing

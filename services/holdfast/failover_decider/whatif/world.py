@@ -11,9 +11,8 @@ from typing import Any, Literal
 from holdfast.config.model import ClusterFile
 from holdfast.events import Draft
 from holdfast.events.ownership import FenceFinished, FenceStarted
-from holdfast.failover_decider.core import decide
-from holdfast.failover_decider.inputs.codec import Snapshot
-from holdfast.failover_decider.messages import (
+from holdfast.failover_decider.core.decide import decide
+from holdfast.failover_decider.core.messages import (
     Answer,
     AskVoters,
     BucketsChecked,
@@ -37,17 +36,46 @@ from holdfast.failover_decider.messages import (
     WriteDone,
     WriteStanding,
 )
+from holdfast.failover_decider.core.state import State
+from holdfast.failover_decider.inputs.codec import Snapshot
 from holdfast.failover_decider.whatif.hosts import FENCE_TAKES, Host
-from holdfast.failover_decider.whatif.place import Place
 from holdfast.lease import LEADER_LEASE, answer
 from holdfast.overrides import Overrides
 from holdfast.ownership import OwnershipRecord
+from holdfast.structs import replace
 from holdfast.wire import Begun, GroupRequest, Refused, Release, Vote
 
 TICK = 0.1
 DELAY = 0.002
 """Seconds that a message takes."""
 _REPEATED = (FenceStarted, FenceFinished)
+
+
+class Place:
+    """A place with a decider and a voter."""
+
+    def __init__(self, snapshot: Snapshot) -> None:
+        self.state, self.voter = _unfinished_again(snapshot.state), snapshot.voter
+        self._clock_at_start = snapshot.now
+
+    def clock(self, now: float) -> float:
+        """This place's own monotonic seconds."""
+        return self._clock_at_start + now
+
+
+def _unfinished_again(state: State) -> State:
+    """What was under way when the state was taken is begun again: its end is not known here."""
+    groups = {
+        name: replace(view, in_flight=False, retry_at=0.0) for name, view in state.groups.items()
+    }
+    nodes = {
+        name: replace(view, suspicion=replace(view.suspicion, fencing=None))
+        if view.suspicion
+        else view
+        for name, view in state.nodes.items()
+    }
+    standing = replace(state.standing, in_flight=False, retry_at=0.0)
+    return replace(state, groups=groups, nodes=nodes, standing=standing)
 
 
 class World:

@@ -8,7 +8,7 @@ from random import Random
 from typing import TYPE_CHECKING
 
 from holdfast.events.policies import Scope
-from holdfast.failover_decider.messages import StandingAsked
+from holdfast.failover_decider.core.messages import StandingAsked
 from holdfast.wire import MaintenanceRequest
 from tests.simulation.simulator.people.clones import has_clones
 from tests.simulation.simulator.people.programs import has_programs

@@ -10,7 +10,7 @@ from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 from holdfast.config.model import ClusterFile, CommandResource, Resource
-from holdfast.failover_decider.messages import GroupAsked, HandsLooked
+from holdfast.failover_decider.core.messages import GroupAsked, HandsLooked
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.structs import replace
 from holdfast.wire import GroupRequest, PreflightReply

@@ -8,7 +8,7 @@ from functools import partial
 from random import Random
 from typing import TYPE_CHECKING
 
-from holdfast.failover_decider.state import State
+from holdfast.failover_decider.core.state import State
 from holdfast.ownership import OwnershipRecord, Phase
 from tests.simulation.simulator.places import Place
 

@@ -17,10 +17,10 @@ from holdfast.console.provision.permissions import grant
 from holdfast.console.sandbox.preflight import LaunchError, check_ports, find_nats_server
 from holdfast.events.fields import Health, Layer
 from holdfast.events.health import HealthSignal
-from holdfast.failover_decider.core import decide
-from holdfast.failover_decider.messages import PulseHeard
-from holdfast.failover_decider.operators.status import status
-from holdfast.failover_decider.state import initial
+from holdfast.failover_decider.core.decide import decide
+from holdfast.failover_decider.core.messages import PulseHeard
+from holdfast.failover_decider.core.state import initial
+from holdfast.failover_decider.status.reply import status
 from holdfast.ids import uuid7
 from holdfast.monitor.shell.probes.peers import BACK_AFTER, LostPaths
 from holdfast.notifier.core.notifications import notable

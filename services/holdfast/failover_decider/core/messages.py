@@ -1,0 +1,346 @@
+"""What goes into the core (inputs) and what comes out of it (effects)."""
+
+from typing import Literal
+
+import msgspec
+
+from holdfast.config import ClusterFile
+from holdfast.events import Draft
+from holdfast.failover_decider.core.state import DeviceAnswer
+from holdfast.overrides import Overrides
+from holdfast.ownership import OwnershipRecord
+from holdfast.wire import (
+    Begun,
+    Claim,
+    FenceRequest,
+    GroupRequest,
+    LeadRequest,
+    LeaseTerm,
+    MonitorPulse,
+    Order,
+    OrderReply,
+    OverrideRequest,
+    PreflightReply,
+    RecoveryPulse,
+    Refused,
+    Release,
+    Renew,
+    ScheduleRequest,
+    Suspend,
+    Vote,
+)
+
+# --- inputs ----------------------------------------------------------------------------------
+
+
+class Tick(msgspec.Struct, frozen=True):
+    """Time has passed."""
+
+
+class PulseHeard(msgspec.Struct, frozen=True):
+    """A node's monitor, storage or hands beat."""
+
+    pulse: MonitorPulse | RecoveryPulse
+
+
+class LeaderSeen(msgspec.Struct, frozen=True):
+    """This place's own voter changed what it knows of the leadership lease."""
+
+    term: LeaseTerm
+    promised_until: float
+    successor: str = ""
+
+
+class VoteReceived(msgspec.Struct, frozen=True):
+    """A voter answered a request of ours."""
+
+    vote: Vote
+
+
+class RecordSeen(msgspec.Struct, frozen=True):
+    """The ownership bucket shows a record; also how a compare-and-set of ours is confirmed."""
+
+    record: OwnershipRecord
+    revision: int
+
+
+class RecordSpoiled(msgspec.Struct, frozen=True):
+    """The ownership bucket holds something that is no record of this group."""
+
+    group: str
+    revision: int
+
+
+class RecordsLoaded(msgspec.Struct, frozen=True):
+    """Every record that existed when we began to watch has been shown."""
+
+
+class BucketsChecked(msgspec.Struct, frozen=True):
+    """The leader looked at the buckets of the records: they are those that this cluster had, or
+    `problem` says what is wrong."""
+
+    problem: str = ""
+
+
+class WriteDone(msgspec.Struct, frozen=True):
+    """A compare-and-set ended. `unknown`: it may or may not have happened; the watch will tell."""
+
+    record: OwnershipRecord
+    outcome: Literal["written", "conflict", "unknown"]
+    revision: int = 0
+
+
+class StandingSeen(msgspec.Struct, frozen=True):
+    """The ownership bucket shows the standing orders; None: something that is none."""
+
+    standing: Overrides | None
+    revision: int
+
+
+class StandingWritten(msgspec.Struct, frozen=True):
+    """A compare-and-set of the standing orders ended, as WriteDone."""
+
+    standing: Overrides
+    outcome: Literal["written", "conflict", "unknown"]
+    revision: int = 0
+
+
+class Windows(msgspec.Struct, frozen=True):
+    """The calendar: which groups' failback windows are open. Wall time ends in the shell."""
+
+    open: frozenset[str]
+
+
+class Configured(msgspec.Struct, frozen=True):
+    """The cluster has a new configuration, of which only what is live counts. `records`: what the
+    bucket holds of groups that are new in it."""
+
+    cluster: ClusterFile
+    number: int
+    records: list[RecordSeen]
+    new_devices: list[str] = []
+    """Nodes whose fence devices have changed, if only in options, which `cluster` lacks."""
+
+
+class FenceDone(msgspec.Struct, frozen=True):
+    """A fence run against one boot of a node ended."""
+
+    node: str
+    boot: str
+    action: Literal["status", "off"]
+    outcome: Literal["off", "on", "failed"]
+    agent: str
+    detail: str
+    took: float
+    devices: tuple[str, ...] = ()
+
+
+class DevicesChecked(msgspec.Struct, frozen=True):
+    """A living node's fence devices were asked for its status, each for itself."""
+
+    node: str
+    boot: str
+    answers: tuple[DeviceAnswer, ...]
+
+
+class OrderAnswered(msgspec.Struct, frozen=True):
+    """The hands answered an order."""
+
+    order: Order
+    reply: OrderReply
+
+
+class HandsLooked(msgspec.Struct, frozen=True):
+    """Hands were asked whether they could run a group, or stop it; None: they did not answer."""
+
+    group: str
+    node: str
+    boot: str
+    looked: PreflightReply | None
+
+
+class LeadAsked(msgspec.Struct, frozen=True):
+    """An operator wants the leadership elsewhere."""
+
+    request: LeadRequest
+
+
+class Recording(msgspec.Struct, frozen=True):
+    """Events cannot be recorded here, or can again. Who cannot record does not decide."""
+
+    possible: bool
+
+
+class GroupAsked(msgspec.Struct, frozen=True):
+    """An operator wants something of a group; ends in one Answer with the same number."""
+
+    number: int
+    request: GroupRequest
+
+
+class StandingAsked(msgspec.Struct, frozen=True):
+    """An operator wants maintenance, or failures forgotten; ends in one Answer, as GroupAsked."""
+
+    number: int
+    request: OverrideRequest
+
+
+class ScheduleAsked(msgspec.Struct, frozen=True):
+    """An operator schedules a switchover, or calls it off, at the Unix time `wall`; one Answer."""
+
+    number: int
+    request: ScheduleRequest
+    wall: float
+
+
+class WallTime(msgspec.Struct, frozen=True):
+    """The Unix time, told while a scheduled switchover is due. No lease or proof rests on it."""
+
+    seconds: float
+
+
+class FenceAsked(msgspec.Struct, frozen=True):
+    """An operator's word about a node, its signature verified; ends in one Answer."""
+
+    number: int
+    request: FenceRequest
+
+
+Input = (
+    Tick
+    | FenceAsked
+    | GroupAsked
+    | StandingAsked
+    | StandingSeen
+    | StandingWritten
+    | Windows
+    | ScheduleAsked
+    | WallTime
+    | Configured
+    | Recording
+    | PulseHeard
+    | LeaderSeen
+    | VoteReceived
+    | RecordSeen
+    | RecordSpoiled
+    | RecordsLoaded
+    | BucketsChecked
+    | WriteDone
+    | FenceDone
+    | DevicesChecked
+    | OrderAnswered
+    | LeadAsked
+    | HandsLooked
+)
+
+# --- effects ---------------------------------------------------------------------------------
+
+
+class Emit(msgspec.Struct, frozen=True):
+    """Put an event on the record."""
+
+    draft: Draft
+
+
+class AskVoters(msgspec.Struct, frozen=True):
+    """Send a lease request to every voter; each answer comes back as VoteReceived."""
+
+    request: Renew | Claim | Release
+
+
+class Write(msgspec.Struct, frozen=True):
+    """Compare-and-set an ownership record; ends in WriteDone."""
+
+    record: OwnershipRecord
+    revision: int
+
+
+class WriteStanding(msgspec.Struct, frozen=True):
+    """Compare-and-set the standing orders; ends in StandingWritten."""
+
+    standing: Overrides
+    revision: int
+
+
+class TellHands(msgspec.Struct, frozen=True):
+    """Tell a node's hands which groups are in maintenance. Repeated, so it may be lost."""
+
+    suspend: Suspend
+
+
+class RunFence(msgspec.Struct, frozen=True):
+    """Run a node's fence devices; ends in FenceDone. `off` includes the check by status.
+
+    The order is for this boot and no other, and ends at `not_after` in this place's seconds; of
+    `off`, no step is begun that does not stand any more (`fencing.stands`).
+    """
+
+    node: str
+    boot: str
+    action: Literal["status", "off"]
+    not_after: float
+
+
+class CheckDevices(msgspec.Struct, frozen=True):
+    """Ask each fence device of a living node for its status; ends in DevicesChecked, or in nothing
+    when a real run needs the devices, or at `not_after`."""
+
+    node: str
+    boot: str
+    not_after: float
+
+
+class SendOrder(msgspec.Struct, frozen=True):
+    """Send an order to a node's hands; an answer comes back as OrderAnswered."""
+
+    order: Order
+
+
+class AskHands(msgspec.Struct, frozen=True):
+    """Ask a node's hands whether they could run a group, or stop it; ends in HandsLooked."""
+
+    group: str
+    node: str
+    boot: str
+
+
+class PrepareStreams(msgspec.Struct, frozen=True):
+    """We lead: make sure the record's stream and the buckets exist."""
+
+
+class MoveStreamLeaders(msgspec.Struct, frozen=True):
+    """Keep the bus's stream leaders away from nodes that own groups."""
+
+    away_from: frozenset[str]
+
+
+class Reject(msgspec.Struct, frozen=True):
+    """Count a message that changed nothing."""
+
+    subject: str
+    kind: str
+    reason: str
+
+
+class Answer(msgspec.Struct, frozen=True):
+    """The answer to an operator."""
+
+    number: int
+    reply: Begun | Refused
+
+
+Effect = (
+    Answer
+    | Emit
+    | AskVoters
+    | Write
+    | WriteStanding
+    | TellHands
+    | RunFence
+    | CheckDevices
+    | SendOrder
+    | AskHands
+    | PrepareStreams
+    | MoveStreamLeaders
+    | Reject
+)

@@ -1,0 +1,1 @@
+"""Nodes and voters: which are alive, which decider leads, and the proof that a node is off."""

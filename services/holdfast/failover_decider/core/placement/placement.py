@@ -1,0 +1,206 @@
+"""Chooses the node for a group, and gives the reason against every other node."""
+
+from itertools import chain
+
+import msgspec
+
+from holdfast.config.model import VolumeResource
+from holdfast.config.volume_check import copied
+from holdfast.events.fields import Health, Layer, volume_entity
+from holdfast.events.ownership import Alternative
+from holdfast.events.policies import Scope
+from holdfast.failover_decider.core.placement import constraints, copies
+from holdfast.failover_decider.core.state import GroupView, NodeView, State
+from holdfast.overrides import Mark
+from holdfast.ownership import Phase
+
+
+class Choice(msgspec.Struct, frozen=True):
+    """The best node, if there is one, and the reasons against the others."""
+
+    target: str | None
+    alternatives: list[Alternative]
+
+    def reasons(self, node: str | None = None) -> str:
+        """Why not, in words: of one node, or of all that were passed over."""
+        said = [a for a in self.alternatives if node in (None, a.choice)] or self.alternatives
+        return "; ".join(f"{a.choice}: {a.rejected_because}" for a in said)
+
+    def nobody(self) -> str:
+        """That no node may run it, and why each may not."""
+        return f"no node may run it: {self.reasons()}"[:1000]
+
+
+def choose(
+    state: State,
+    group: str,
+    now: float,
+    tried: list[str],
+    wanted: str | None = None,
+    home: str | None = None,
+    orderly: bool = False,
+) -> Choice:
+    """The wanted node if it may run the group, else the first of the group's preference that may.
+
+    Nodes whose copy of a volume lacks something come last, before them those that are not ready,
+    those in quarantine, degraded ones, then those that leave a wish open.
+    `tried` are boots on which the group already failed in this move. `home` is where it ran before
+    the move: it may go back there although somebody works on that node. `orderly`: it is stopped
+    where it runs before it starts elsewhere.
+    """
+    rejected: list[Alternative] = []
+    eligible: list[tuple[NodeView, list[list[str]]]] = []
+    for name in state.cluster.groups[group].nodes:
+        view = state.nodes[name]
+        reason = _unfit(state, group, view, now, tried, home, orderly)
+        if reason is None:
+            eligible.append((view, _drawbacks(state, group, view)))
+        else:
+            rejected.append(Alternative(choice=name, rejected_because=reason))
+    if not eligible:
+        return Choice(None, rejected)
+    best, _ = min(eligible, key=lambda one: (one[0].node != wanted, *map(bool, one[1])))
+    for view, drawbacks in eligible:
+        if view is not best:
+            said = [*chain(*drawbacks), f"{best.node} comes before it"]
+            rejected.append(Alternative(choice=view.node, rejected_because=said[0]))
+    return Choice(best.node, rejected)
+
+
+def alive(state: State, view: NodeView, now: float) -> bool:
+    """Whether the node beats and nothing has been begun against it."""
+    return (
+        view.boot is not None
+        and view.suspicion is None
+        and view.revoked is None
+        and view.clock > 0
+        and now - view.heard < state.timing.suspect_after
+    )
+
+
+def well(state: State, view: NodeView, now: float) -> bool:
+    """Whether nothing at all speaks against the node."""
+    holds = view.hands is not None and view.hands.lease_valid and not view.hands.leaving
+    return alive(state, view, now) and holds and not _complaints(view)
+
+
+def marked(state: State, kind: str, scope: Scope, name: str | None) -> Mark | None:
+    """The maintenance or quarantine on that thing, if it is stored."""
+    for mark in state.standing.stored.marks:
+        if (mark.kind, mark.scope, mark.name) == (kind, scope, name):
+            return mark
+    return None
+
+
+def failed_start(state: State, group: str, node: str) -> str:
+    """That the group's last start failed on the node's present boot, and why; else empty."""
+    why = state.groups[group].record.failed_starts.get(state.nodes[node].boot or "")
+    return "" if why is None else f"its last start on {node} failed: {why}"
+
+
+def only_failed_standbys(state: State, view: GroupView, now: float) -> str:
+    """Why the active group's start failed on every other node that may run it; else empty."""
+    record = view.record
+    if record.phase != Phase.ACTIVE or not record.failed_starts:
+        return ""
+    others = [name for name in state.cluster.groups[view.group].nodes if name != record.owner]
+    standbys = [name for name in others if not why_not(state, view.group, name, now)]
+    failed = [failed_start(state, view.group, name) for name in standbys]
+    return "; ".join(failed) if all(failed) else ""
+
+
+def why_not(state: State, group: str, node: str, now: float) -> str:
+    """Why a node may not run a group now; empty if it may."""
+    return _unfit(state, group, state.nodes[node], now, [], None, orderly=False) or ""
+
+
+def _unfit(
+    state: State,
+    group: str,
+    view: NodeView,
+    now: float,
+    tried: list[str],
+    home: str | None,
+    orderly: bool,
+) -> str | None:
+    if view.boot is None:
+        return "it has not been heard"
+    if not alive(state, view, now):
+        return "its pulse is no longer heard"
+    if view.hands is None or not view.hands.lease_valid:
+        return "its recovery holds no valid lease"
+    if view.hands.leaving:
+        return view.hands.leaving
+    if view.hands.booting:
+        return f"it is booting: {view.hands.booting}"
+    if view.hands.watchdog is not None and view.hands.watchdog.problem:
+        return f"its watchdog cannot be armed: {view.hands.watchdog.problem}"
+    if view.boot in tried:
+        record = state.groups[group].record
+        runs = orderly and record.phase == Phase.ACTIVE and record.owner == view.node
+        return "it runs there now" if runs else "the group already failed there"
+    if unable := _unable(state, group, view, now):
+        return f"it cannot run there: {unable}"
+    work = marked(state, "maintenance", Scope.NODE, view.node)
+    if work is not None and view.node != home:
+        return f"it is in maintenance: {work.reason}"
+    return (
+        _without_storage(state, group, view)
+        or copies.forbid(state, group, view, orderly=orderly)
+        or constraints.forbids(state, group, view.node)
+    )
+
+
+def _unable(state: State, group: str, view: NodeView, now: float) -> str:
+    """What its hands say against it, by themselves or because they were asked just now."""
+    report, known = view.report(group), state.groups[group]
+    glance = known.glance(view, now)
+    if known.record.owner == view.node and known.record.phase == Phase.ACTIVE:
+        return ""  # what was said there is about stopping it
+    return (report.unable if report else "") or (glance.unable if glance else "")
+
+
+def _without_storage(state: State, group: str, view: NodeView) -> str | None:
+    complaints = [
+        signal
+        for signals in view.signals.values()
+        for signal in signals
+        if signal.layer == Layer.STORAGE
+    ]
+    if not complaints:
+        return None
+    volumes = {
+        volume_entity(resource.volume)
+        for resource in state.cluster.groups[group].resources.values()
+        if isinstance(resource, VolumeResource)
+    } - {volume_entity(name) for name in copied(state.cluster)}
+    for signal in complaints:
+        if signal.entity in volumes:
+            return f"its {signal.entity} is {signal.state}: {signal.reason}"
+    return None
+
+
+def _drawbacks(state: State, group: str, view: NodeView) -> list[list[str]]:
+    """What speaks against a node that may run the group, the weightiest first."""
+    mark = marked(state, "quarantine", Scope.NODE, view.node)
+    quarantine = [f"it is in quarantine: {mark.reason}"] if mark else []
+    report = view.report(group)
+    return [
+        copies.misgivings(state, group, view),
+        [f"it is not ready: {report.obstacle}"] if report and report.obstacle else [],
+        quarantine,
+        _complaints(view),
+        constraints.misgivings(state, group, view.node),
+    ]
+
+
+def _complaints(view: NodeView) -> list[str]:
+    """What the layers below the applications have to say against a node."""
+    return [
+        f"{signal.layer}: {signal.reason}"
+        for signals in view.signals.values()
+        for signal in signals
+        if signal.node == view.node
+        and signal.layer != Layer.APPLICATION
+        and signal.state in (Health.DEGRADED, Health.FAILED)
+    ]

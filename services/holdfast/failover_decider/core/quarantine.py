@@ -1,0 +1,138 @@
+"""Counts moves and failures, and quarantines a group or node that has too many.
+
+Every decider counts from the records it sees, on its own clock, so a change of leader forgets
+nothing. Only the quarantine itself is stored.
+"""
+
+from holdfast.events.fields import Health, Layer, node_entity
+from holdfast.events.health import HealthSignal
+from holdfast.events.ownership import MoveKind
+from holdfast.events.policies import Scope
+from holdfast.failover_decider.core import overrides
+from holdfast.failover_decider.core.placement.placement import alive, marked
+from holdfast.failover_decider.core.rules.verdicts import Refusal
+from holdfast.failover_decider.core.state import Failure, GroupView, NodeView, Trail
+from holdfast.failover_decider.core.step import Turn
+from holdfast.overrides import Mark
+from holdfast.ownership import OwnershipRecord, Phase
+from holdfast.structs import replace
+
+COUNTED = (MoveKind.START, MoveKind.RELOCATE, MoveKind.FAILBACK)
+"""Moves that the group's own trouble, or its way back, caused; not those of operators or losses."""
+KEPT = 100
+SAME_WITHIN = 30.0
+"""Seconds within which one loss of a node may show in the records of several groups."""
+
+
+def quarantine_group(turn: Turn, view: GroupView, refusal: Refusal) -> None:
+    """Store what a refusal says; it is called again until that is done."""
+    lasts = turn.state.cluster.groups[view.group].quarantine
+    _quarantine(turn, Scope.GROUP, view.group, refusal.reason, refusal.after, lasts)
+
+
+def note(turn: Turn, before: OwnershipRecord, after: OwnershipRecord) -> None:
+    """Count what a change of a record tells: a move that ended, a failure at the owner."""
+    kind = before.intent.kind if before.intent else None
+    if after.phase == Phase.ACTIVE and before.phase == Phase.STARTING and kind in COUNTED:
+        view = turn.group(after.group)
+        turn.set_group(replace(view, moved_at=(*view.moved_at, turn.now)[-KEPT:]))
+    what, group = _failure(before, after)
+    if what and before.owner in turn.state.nodes:
+        node = turn.node(before.owner)
+        same = [f for f in node.failures if f.what == what and turn.now - f.at < SAME_WITHIN]
+        if not same:
+            failures = (*node.failures, Failure(turn.now, what, group))[-KEPT:]
+            turn.set_node(replace(node, failures=failures))
+
+
+def on_tick(turn: Turn) -> None:
+    """Quarantine a node on which too much failed. Leaders only, and never the last good node."""
+    if not turn.state.records_loaded:
+        return
+    for view in turn.state.nodes.values():
+        policy = turn.state.cluster.nodes[view.node]
+        recent = _held_against(turn, view)
+        if len(recent) < policy.max_failures:
+            continue
+        if marked(turn.state, "quarantine", Scope.NODE, view.node) or not overrides.ready(turn):
+            continue
+        if any(_good(turn, other) for other in turn.state.nodes.values() if other is not view):
+            told = ", ".join(dict.fromkeys(f.what for f in recent))
+            reason = f"{len(recent)} failures within {policy.failures_window:.0f} s: {told}"[:1000]
+            signal = _signal(turn, view, reason)
+            _quarantine(turn, Scope.NODE, view.node, reason, signal, policy.quarantine)
+
+
+def _held_against(turn: Turn, view: NodeView) -> list[Failure]:
+    """What speaks against the node itself. A group that fails counts once, for its scripts may be
+    broken; and not at all if it failed on another node, too."""
+    found: dict[object, Failure] = {}
+    for failure in _recent(turn, view):
+        others = (_recent(turn, other) for other in turn.state.nodes.values() if other is not view)
+        if not failure.group:
+            found[failure] = failure
+        elif not any(one.group == failure.group for failures in others for one in failures):
+            found[failure.group] = failure
+    return list(found.values())
+
+
+def _recent(turn: Turn, view: NodeView) -> list[Failure]:
+    window = turn.state.cluster.nodes[view.node].failures_window
+    return [failure for failure in view.failures if turn.now - failure.at < window]
+
+
+def _failure(before: OwnershipRecord, after: OwnershipRecord) -> tuple[str, str]:
+    """What went wrong, if anything, and with which group, if it was not the node."""
+    group = after.group
+    match before.phase, after.phase:
+        case Phase.ACTIVE, Phase.STARTING if after.intent and after.intent.kind == "switchover":
+            return "", ""  # the node was shut down in order
+        case Phase.ACTIVE, Phase.FENCING | Phase.STARTING:
+            return "the node was lost", ""
+        case Phase.ACTIVE, Phase.STOPPING if after.boot != before.boot:
+            return "the node was lost", ""
+        case Phase.ACTIVE, Phase.STOPPING if after.intent and after.intent.kind == "relocate":
+            return f"{group} failed", group
+        case Phase.STARTING, Phase.STOPPING if not after.ordered_down:
+            return f"{group} did not start", group
+        case Phase.STOPPING, Phase.FENCING | Phase.HELD if after.owner is not None:
+            return f"{group} did not stop", group
+    return "", ""
+
+
+def _good(turn: Turn, view: NodeView) -> bool:
+    free = marked(turn.state, "quarantine", Scope.NODE, view.node) is None
+    return free and alive(turn.state, view, turn.now)
+
+
+def _signal(turn: Turn, view: NodeView, reason: str) -> Trail:
+    return turn.emit(
+        HealthSignal(
+            layer=Layer.HOST_OS,
+            node=view.node,
+            observer=turn.state.place,
+            probe="failures",
+            state=Health.DEGRADED,
+            previous=Health.OK,
+            reason=reason,
+        ),
+        node_entity(view.node),
+    )
+
+
+def _quarantine(
+    turn: Turn, scope: Scope, name: str, reason: str, after: Trail, lasts: float | None
+) -> None:
+    if overrides.ready(turn):
+        overrides.put(
+            turn,
+            Mark(
+                kind="quarantine",
+                scope=scope,
+                name=name,
+                reason=reason,
+                id=after.cause,
+                incident=after.incident,
+                left=lasts,
+            ),
+        )

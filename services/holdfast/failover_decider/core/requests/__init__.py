@@ -1,0 +1,1 @@
+"""Operators' requests: each is checked, logged and answered."""

@@ -1,0 +1,99 @@
+"""An operator's signed requests about a node: `holdfast fence confirm` and `fence allow`.
+
+The event holds the signed text and the signature, so the event log proves the request. Only the
+leader that received it knows it: after a change of leader the operator checks and asks again.
+
+`confirm` is a fence proof. It counts only for a boot that has been silent for a ttl, and a majority
+must still revoke its lease: an operator who is wrong about a live node is refused.
+"""
+
+from holdfast.confirmation import text
+from holdfast.events.fields import node_entity
+from holdfast.events.ownership import DecisionRefused
+from holdfast.events.system import OperatorRequest
+from holdfast.failover_decider.core.messages import Answer, FenceAsked
+from holdfast.failover_decider.core.nodes import fencing
+from holdfast.failover_decider.core.nodes.restraint import restraint
+from holdfast.failover_decider.core.state import NodeView
+from holdfast.failover_decider.core.step import Turn
+from holdfast.structs import replace
+from holdfast.wire import Begun, FenceRequest, LeaseExpired, OperatorConfirmation, Refused
+
+
+def on_fence_asked(turn: Turn, asked: FenceAsked) -> None:
+    """Take an operator's word, or say why it is not taken."""
+    request = asked.request
+    view = turn.state.nodes.get(request.node)
+    if not turn.state.leading or view is None:
+        unknown = f"there is no node {request.node} in the cluster file"
+        reason = (
+            unknown if turn.state.leading else "this decider is no longer the leader: try again"
+        )
+        turn.do(Answer(asked.number, Refused(reason=reason)))
+        return
+    root = turn.emit(
+        OperatorRequest(
+            operator=request.operator,
+            request=f"fence {request.action}",
+            arguments={"node": request.node, "boot": request.boot, "key": request.key},
+            signed=text(request, turn.state.cluster.cluster.name),
+            signature=request.signature,
+        ),
+        node_entity(request.node),
+    )
+    if _frees_its_lease(view, request):
+        turn.set_node(replace(view, off=request.boot))
+        turn.do(Answer(asked.number, Begun(incident=root.incident, target=None)))
+        return
+    reason = _against(turn, view, request)
+    if reason:
+        rule = f"operator_{request.action}"
+        refused = DecisionRefused(group=None, node=view.node, rule=rule, reason=reason)
+        turn.emit(refused, node_entity(view.node), root)
+        turn.do(Answer(asked.number, Refused(reason=reason)))
+        return
+    assert view.suspicion is not None
+    if request.action == "allow":
+        turn.set_suspicion(view.node, replace(view.suspicion, allowed=True))
+    else:
+        proof = OperatorConfirmation(
+            node=view.node,
+            boot=request.boot,
+            operator=request.operator,
+            key=request.key,
+            event=root.cause,
+        )
+        turn.set_suspicion(view.node, replace(view.suspicion, proof=proof, proof_trail=root))
+    turn.do(Answer(asked.number, Begun(incident=root.incident, target=None)))
+    fencing.on_tick(turn)
+
+
+def _frees_its_lease(view: NodeView, request: FenceRequest) -> bool:
+    """Whether the word is about the earlier boot for which voters keep a living node's lease."""
+    hands = view.hands
+    kept_for = hands.lease_kept_for if hands is not None and not hands.lease_valid else ""
+    return request.action == "confirm" and bool(kept_for) and kept_for == request.boot
+
+
+def _against(turn: Turn, view: NodeView, request: FenceRequest) -> str:
+    """Why the word does not count; empty if it does."""
+    suspicion = view.suspicion
+    if request.boot != view.boot:
+        return (
+            f"the confirmation is for boot {request.boot}, but the last known boot is "
+            f"{view.boot or 'none'}"
+        )
+    if suspicion is None:
+        return "it is alive, and no fencing is pending"
+    if suspicion.proof is not None and not isinstance(suspicion.proof, LeaseExpired):
+        return "it is proven off already"
+    if request.action == "allow":
+        held = fencing.wanted_off(turn.state, view.node) and restraint(turn.state, view, turn.now)
+        return "" if held else "no order to switch it off is held back"
+    silent = turn.now - view.heard
+    if suspicion.hands_only or silent < turn.state.timing.ttl:
+        return (
+            f"its last pulse came {silent:.1f} s ago: switch it off first, and confirm when it has "
+            f"been silent for {turn.state.timing.ttl:g} s"
+        )
+    return ""

@@ -1,0 +1,163 @@
+"""Operators' requests to begin or end maintenance, and to clear a quarantine.
+
+The reply says that the change is being stored. It counts once it is stored, which `status` shows.
+"""
+
+import msgspec
+
+from holdfast.events.policies import Scope
+from holdfast.events.system import OperatorRequest
+from holdfast.failover_decider.core import overrides
+from holdfast.failover_decider.core.messages import Answer, StandingAsked
+from holdfast.failover_decider.core.moves.writing import write
+from holdfast.failover_decider.core.overrides import CATCHES_UP
+from holdfast.failover_decider.core.placement.placement import marked
+from holdfast.failover_decider.core.state import GroupView, State, Trail
+from holdfast.failover_decider.core.step import Turn
+from holdfast.overrides import Mark
+from holdfast.ownership import OwnershipRecord, Phase
+from holdfast.structs import replace
+from holdfast.wire import Begun, ClearRequest, MaintenanceRequest, Refused
+from holdfast.wire.leases import LONGEST_WORK
+
+
+def on_standing_asked(turn: Turn, asked: StandingAsked) -> None:
+    """Begin what is asked, or refuse it."""
+    request = asked.request
+    early = _too_early(turn, request)
+    reason = early or _impossible(turn, request)
+    if reason is not None:
+        turn.do(Answer(asked.number, Refused(reason=reason, transient=early is not None)))
+        return
+    root = turn.emit(_said(request), overrides.entity(Scope(request.scope), request.name))
+    match request:
+        case MaintenanceRequest():
+            _maintain(turn, request, root)
+        case ClearRequest():
+            _clear(turn, request, root)
+    turn.do(Answer(asked.number, Begun(incident=root.incident, target=None)))
+
+
+def _too_early(turn: Turn, request: MaintenanceRequest | ClearRequest) -> str | None:
+    state = turn.state
+    if not state.leading:
+        return "this decider is no longer the leader: try again"
+    if not overrides.ready(turn):
+        return "another change of maintenance or quarantine is being stored: try again"
+    if (
+        isinstance(request, MaintenanceRequest)
+        and request.action == "off"
+        and not marked(state, "maintenance", request.scope, request.name)
+        and turn.now - state.leading_since < CATCHES_UP
+    ):
+        # Most often right after work on the network, which has held up the watch of the bucket.
+        return "the leader is new, and may not know of this maintenance yet: try again"
+    return None
+
+
+def _impossible(turn: Turn, request: MaintenanceRequest | ClearRequest) -> str | None:
+    state = turn.state
+    match request:
+        case MaintenanceRequest(drain=True, scope=scope) if scope != Scope.NODE:
+            return f"only a node can be drained, not a {scope}"
+        case MaintenanceRequest(action="on", network=True, scope=scope, seconds=seconds) if (
+            scope != Scope.CLUSTER or not seconds or seconds > LONGEST_WORK
+        ):
+            return (
+                f"network maintenance applies to the whole cluster, for {LONGEST_WORK / 3600:g} h "
+                "at most"
+            )
+        case MaintenanceRequest(action="on", scope=scope, name=name):
+            if name not in _names(state, scope):
+                return f"there is no {scope} {name}"
+            return _in_the_way(turn, request)
+        case MaintenanceRequest(scope=scope, name=name):
+            known = marked(state, "maintenance", scope, name)
+            return None if known else f"{scope} {name} is not in maintenance"
+        case ClearRequest(scope=scope, name=name):
+            if marked(state, "quarantine", Scope(scope), name):
+                return None
+            view = state.groups.get(name) if scope == "group" else None
+            return None if view and _forgiven(view) else f"{scope} {name} has no failures to clear"
+
+
+def _in_the_way(turn: Turn, request: MaintenanceRequest) -> str | None:
+    """Work on the network and a maintenance of the cluster are one mark, and each would end the
+    other: the leases that last without the network, or the peace of what is worked on for longer.
+    """
+    known = marked(turn.state, "maintenance", request.scope, request.name)
+    if known is None or known.network == request.network:
+        return None
+    ends = overrides.left(turn.state.standing, known, turn.now)
+    lasts = "until it is ended" if ends is None else f"for {ends / 60:.0f} min more"
+    what = "the network is in maintenance" if known.network else "the cluster is in maintenance"
+    return (
+        f"{what} {lasts} ({known.reason[:200]}), and this would end that: wait, or end it first "
+        "with `holdfast maintenance off`"
+    )
+
+
+def _names(state: State, scope: Scope) -> set[str]:
+    return {
+        Scope.CLUSTER: {state.cluster.cluster.name},
+        Scope.NODE: set(state.nodes),
+        Scope.GROUP: set(state.groups),
+    }[scope]
+
+
+def _said(request: MaintenanceRequest | ClearRequest) -> OperatorRequest:
+    given = {"scope": str(request.scope), "name": request.name}
+    if isinstance(request, ClearRequest):
+        return OperatorRequest(operator=request.operator, request="clear", arguments=given)
+    if request.action == "on":
+        given |= {"for": f"{request.seconds:.0f} s"} if request.seconds else {}
+        given |= {"network": "yes"} if request.network else {}
+        given |= {"reason": request.reason}
+        given |= {"drain": "yes"} if request.drain else {}
+    said = f"maintenance {request.action}"
+    return OperatorRequest(operator=request.operator, request=said, arguments=given)
+
+
+def _maintain(turn: Turn, request: MaintenanceRequest, root: Trail) -> None:
+    if request.action == "off":
+        known = marked(turn.state, "maintenance", request.scope, request.name)
+        assert known is not None, "it was looked for"
+        overrides.drop(turn, known, root, f"{request.operator} ended it")
+        return
+    overrides.put(
+        turn,
+        Mark(
+            kind="maintenance",
+            scope=request.scope,
+            name=request.name,
+            reason=request.reason,
+            operator=request.operator,
+            id=root.cause,
+            incident=root.incident,
+            left=request.seconds,
+            drained=request.drain,
+            network=request.network,
+        ),
+    )
+
+
+def _clear(turn: Turn, request: ClearRequest, root: Trail) -> None:
+    known = marked(turn.state, "quarantine", Scope(request.scope), request.name)
+    if known is not None:
+        overrides.drop(turn, known, root, f"{request.operator} cleared it")
+    view = turn.state.groups.get(request.name) if request.scope == "group" else None
+    forgiven = _forgiven(view) if view else None
+    if view is not None and forgiven is not None:
+        write(turn, replace(view, done=root), forgiven)
+
+
+def _forgiven(view: GroupView) -> OwnershipRecord | None:
+    """The record without what failed before; None when it holds nothing of that, or changes now."""
+    record, intent = view.record, view.record.intent
+    if view.writing is not None or record.phase not in (Phase.ACTIVE, Phase.HELD):
+        return None
+    if intent is not None and intent.tried:
+        intent = msgspec.structs.replace(intent, tried=[])
+    if intent == record.intent and not record.avoid and not record.failed_starts:
+        return None
+    return msgspec.structs.replace(record, intent=intent, avoid=[], failed_starts={})

@@ -1,0 +1,174 @@
+"""Switchovers at a set time: rule `scheduled_switchover`. Pure; the shell tells the wall time.
+
+One is stored with the standing orders, so every leader has it. When it is due, the group's epoch is
+stored in it first. That compare-and-set loses against a cancellation which this leader has not seen
+yet, and tells the next leader whether the group has moved since. It is removed once the group's
+own record holds the move.
+"""
+
+from holdfast.events.fields import group_entity
+from holdfast.events.ownership import DecisionRefused
+from holdfast.events.system import OperatorRequest
+from holdfast.failover_decider.core import overrides
+from holdfast.failover_decider.core.messages import Answer, ScheduleAsked
+from holdfast.failover_decider.core.moves.preflight import asked_first
+from holdfast.failover_decider.core.moves.writing import carry_out
+from holdfast.failover_decider.core.requests import groups
+from holdfast.failover_decider.core.rules import maintenance
+from holdfast.failover_decider.core.rules.verdicts import Decision, Refusal
+from holdfast.failover_decider.core.state import State, Trail
+from holdfast.failover_decider.core.step import Turn
+from holdfast.overrides import MAX_SWITCHOVERS, Switchover, utc
+from holdfast.ownership import OwnershipRecord, Phase
+from holdfast.structs import replace
+from holdfast.wire import Begun, GroupRequest, Refused, ScheduleRequest
+
+RULE = "scheduled_switchover"
+GRACE = 600.0
+"""Seconds by which it may begin late: what was meant for the night must not happen at noon."""
+
+
+def on_asked(turn: Turn, asked: ScheduleAsked) -> None:
+    """Schedule one, or call it off. It counts once it is stored, which `status` shows."""
+    if not overrides.ready(turn):
+        reason = "another change is being stored, or the leader has changed: try again"
+        turn.do(Answer(asked.number, Refused(reason=reason, transient=True)))
+        return
+    request = asked.request
+    stored = turn.state.standing.stored.switchovers
+    known = next((one for one in stored if one.group == request.group), None)
+    if reason := _impossible(turn, request, known, asked.wall):
+        turn.do(Answer(asked.number, Refused(reason=reason)))
+        return
+    root = turn.emit(_said(request), group_entity(request.group))
+    if request.at is None:
+        assert known is not None, "it was looked for"
+        why = ": ".join(filter(None, [f"{request.operator} called it off", request.reason]))
+        overrides.unschedule(turn, known, root, why)
+    else:
+        wanted = Switchover(
+            id=root.cause,
+            group=request.group,
+            source=turn.group(request.group).record.owner,
+            target=request.target,
+            at=request.at,
+            operator=request.operator,
+            reason=request.reason,
+        )
+        overrides.schedule(turn, wanted)
+    turn.do(Answer(asked.number, Begun(incident=root.incident, target=request.target)))
+
+
+def on_wall_time(turn: Turn, wall: float) -> None:
+    """Begin those that are due and can be begun; give up those that are too late."""
+    for one in turn.state.standing.stored.switchovers:
+        if wall >= one.at and overrides.ready(turn) and not _decided(turn.state, one):
+            _due(turn, one, late=wall - one.at > GRACE)
+
+
+def remove_begun(turn: Turn) -> None:
+    """After every step: a move that is rolled back must not be begun a second time."""
+    for one in turn.state.standing.stored.switchovers:
+        view = turn.state.groups.get(one.group)
+        if view is None or one.epoch is None or not overrides.ready(turn):
+            continue
+        if _holds(view.record, one):
+            overrides.unschedule(turn, one, _trail(one), "it has begun")
+        elif view.record.epoch > one.epoch:
+            overrides.unschedule(turn, one, _trail(one), "the group has moved since it was due")
+
+
+def obstacle(state: State, one: Switchover, now: float) -> str:
+    """What would keep it from beginning, were it due now."""
+    verdict = _judge(state, one, now)
+    return verdict.reason if isinstance(verdict, Refusal) else ""
+
+
+def _due(turn: Turn, one: Switchover, *, late: bool) -> None:
+    verdict = _judge(turn.state, one, turn.now)
+    if needless := _needless(turn.state, one):
+        overrides.unschedule(turn, one, _trail(one), needless)
+    elif late:
+        why = verdict.reason if isinstance(verdict, Refusal) else "no decider could act in time"
+        reason = f"not begun within {GRACE / 60:.0f} min of {utc(one.at)}: {why}"[:1000]
+        missed = DecisionRefused(group=one.group, node=None, rule=RULE, reason=reason, evidence=[])
+        said = turn.emit(missed, group_entity(one.group), _trail(one))
+        overrides.unschedule(turn, one, said, reason)
+    elif isinstance(verdict, Decision):
+        view = turn.group(one.group)
+        if one.epoch is None:
+            overrides.schedule(turn, replace(one, epoch=view.record.epoch))
+        elif one.epoch == view.record.epoch:
+            answered = asked_first(turn, view, replace(verdict, rule=RULE))
+            carry_out(turn, turn.group(one.group), answered)
+
+
+def _judge(state: State, one: Switchover, now: float) -> Decision | Refusal:
+    view = state.groups.get(one.group)
+    if view is None:
+        return Refusal(RULE, "the group is no longer in the cluster file", _trail(one))
+    if needless := _needless(state, one):
+        return Refusal(RULE, needless, _trail(one))
+    # Unlike a switchover that is typed now, this one knows nothing of work that began since.
+    if (mark := maintenance.over(state, view)) is not None:
+        return Refusal(RULE, f"{mark.scope} {mark.name} is in maintenance", _trail(one))
+    request = GroupRequest(
+        action="switchover",
+        group=one.group,
+        target=one.target,
+        operator=one.operator,
+        reason=one.reason,
+    )
+    return groups.judge(state, view, request, _trail(one), now)
+
+
+def _needless(state: State, one: Switchover) -> str:
+    """Without a target it was to leave a node, and must not be moved back there."""
+    view = state.groups.get(one.group)
+    if view is None or view.record.phase != Phase.ACTIVE:
+        return ""
+    owner = view.record.owner
+    there = owner == one.target if one.target else owner != one.source
+    return f"it runs on {owner} already" if there else ""
+
+
+def _impossible(turn: Turn, request: ScheduleRequest, known: Switchover | None, wall: float) -> str:
+    state, name = turn.state, request.group
+    if known is not None and _decided(state, known):
+        return f"the scheduled switchover of {name} has just begun"
+    if request.at is None:
+        return "" if known else f"no switchover of {name} is scheduled"
+    if name not in state.groups:
+        return f"there is no group {name} in the cluster file"
+    if request.at <= wall:
+        return f"that time has passed: it is {utc(wall)} on {state.place}"
+    if request.target not in (None, *state.cluster.groups[name].nodes):
+        return f"{request.target} is not among the nodes of {name}"
+    if request.target is None and state.groups[name].record.phase != Phase.ACTIVE:
+        return f"{name} does not run now: say where it shall move to, with --to"
+    if known is None and len(state.standing.stored.switchovers) >= MAX_SWITCHOVERS:
+        return f"{MAX_SWITCHOVERS} switchovers are scheduled already: cancel one"
+    return ""
+
+
+def _said(request: ScheduleRequest) -> OperatorRequest:
+    at = None if request.at is None else utc(request.at)
+    given = {"at": at, "target": request.target, "reason": request.reason}
+    return OperatorRequest(
+        operator=request.operator,
+        request="switchover" if at else "switchover cancel",
+        arguments={name: value for name, value in given.items() if value},
+    )
+
+
+def _decided(state: State, one: Switchover) -> bool:
+    view = state.groups.get(one.group)
+    return view is not None and _holds(view.writing or view.record, one)
+
+
+def _holds(record: OwnershipRecord, one: Switchover) -> bool:
+    return record.intent is not None and record.intent.incident == one.id
+
+
+def _trail(one: Switchover) -> Trail:
+    return Trail(one.id, one.id)

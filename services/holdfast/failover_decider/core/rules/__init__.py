@@ -1,0 +1,1 @@
+"""The rules: pure functions from the state to a verdict. `holdfast.rules` lists their names."""

@@ -1,0 +1,145 @@
+"""Rules for a group whose owner has shut down or rebooted.
+
+After a reboot the boot that the record names is over (`nodes/boots.py`), with all that it ran. The
+new boot was never ordered to start the group, or the record would say so. But the machine may have
+started something by itself, and only its recovery can tell: the report `stopped` is the proof.
+Without that report in time, the new boot is ordered to stop the group. From there it is an ordinary
+stop, which is confirmed, fails, or ends in fencing.
+"""
+
+from holdfast.events.ownership import MoveKind
+from holdfast.failover_decider.core.nodes.silence import booting, stopped_with_it
+from holdfast.failover_decider.core.placement import constraints
+from holdfast.failover_decider.core.placement.placement import Choice, alive, choose
+from holdfast.failover_decider.core.rules import maintenance, reports
+from holdfast.failover_decider.core.rules.verdicts import (
+    Decision,
+    Refusal,
+    Verdict,
+    chosen,
+    onward,
+    owner_of,
+    why_down,
+)
+from holdfast.failover_decider.core.state import GroupView, NodeView, State, Trail
+from holdfast.ownership import OwnershipRecord, Phase
+from holdfast.structs import replace
+
+HANDS_START = 20.0
+"""Seconds that hands may come up later than their monitor when a machine boots. What runs then is
+nothing of ours; to wait costs less than to switch off a machine that is about to answer."""
+
+
+def rebooted(owner: NodeView, record: OwnershipRecord) -> bool:
+    """Whether the boot that the record names is over, since the node runs another one."""
+    return owner.boot not in (None, record.boot)
+
+
+def confirmed(owner: NodeView, group: str) -> bool:
+    """Whether the hands of the boot that is known say that the group is stopped."""
+    report = owner.report(group)
+    return report is not None and report.state == "stopped"
+
+
+def reboot_unconfirmed(state: State, view: GroupView, now: float) -> Verdict:
+    """The owner runs a new boot, of which nobody confirms that the group is stopped there."""
+    owner = owner_of(state, view)
+    reason = unconfirmed(state, view, now)
+    suspicion = owner.suspicion
+    after = suspicion.trail if suspicion is not None else owner.seen
+    if after is None:
+        return None
+    if not reason:
+        return owner_booting(state, view, now, after)
+    kind, choice = onward(state, view, now)
+    return Decision(
+        rule="reboot_unconfirmed",
+        kind=kind,
+        phase=Phase.STOPPING,
+        target=choice.target,
+        boot=owner.boot,
+        after=after,
+        evidence=[after.cause],
+        alternatives=choice.alternatives,
+    )
+
+
+def owner_booting(state: State, view: GroupView, now: float, after: Trail) -> Refusal | None:
+    """The owner's new boot is slow, and cannot confirm yet that the group is stopped there."""
+    owner = owner_of(state, view)
+    waits = booting(owner, now)
+    if not (waits and rebooted(owner, view.record)) or now - owner.boot_since < state.timing.ttl:
+        return None
+    return Refusal("owner_booting", f"{owner.node} is booting: {waits}"[:1000], after)
+
+
+def unconfirmed(state: State, view: GroupView, now: float) -> str:
+    """Why the hands of the new boot are waited for no longer; empty while they are."""
+    owner = owner_of(state, view)
+    if not rebooted(owner, view.record) or confirmed(owner, view.group) or booting(owner, now):
+        return ""
+    ttl = state.timing.ttl
+    patience = ttl if owner.hands_heard else max(ttl, HANDS_START)
+    if owner.suspicion is None and now - owner.boot_since < patience:
+        return ""
+    report = owner.report(view.group)
+    said = f"recovery reports it as {report.state}" if report else "recovery does not report it"
+    silent = ", and it is silent" if owner.suspicion is not None else ""
+    return (
+        f"{owner.node} runs boot {owner.boot}, {said}{silent}: "
+        "it is to be stopped there before it starts anywhere"
+    )
+
+
+def owner_leaves(state: State, view: GroupView, now: float) -> Verdict:
+    """The owner's machine shuts down, and the group was stopped there: start it elsewhere, at once.
+
+    If nobody may run it, it is held without an owner: then no silence of that machine is asked
+    about, whoever leads by then, and the group starts as soon as it can.
+    """
+    owner, record = owner_of(state, view), view.record
+    after = _trail(state, view)
+    if not stopped_with_it(owner, record) or after is None:
+        return None
+    nobody, kind = Choice(target=None, alternatives=[]), MoveKind.SWITCHOVER
+    if record.ordered_down:
+        down = chosen("owner_leaves", MoveKind.STOP, Phase.HELD, nobody, after)
+        return replace(down, reason=why_down(view))
+    missing = constraints.missing(state, view.group)
+    waits = constraints.waits_for(missing) if missing else reports.runs_somewhere(state, view, now)
+    choice = choose(state, view.group, now, [], orderly=alive(state, owner, now))
+    if waits or choice.target is None:
+        why = f"{owner.node} was shut down; {waits or choice.nobody()}"[:1000]
+        return replace(chosen("owner_leaves", kind, Phase.HELD, nobody, after), reason=why)
+    return chosen("owner_leaves", kind, Phase.STARTING, choice, after)
+
+
+def resumed_in_maintenance(state: State, view: GroupView, now: float) -> Verdict:
+    """Somebody works on it, and the end of a lease, or a reboot, stopped it: it starts again there.
+
+    To work on a network or a host is no reason to leave it down; to run it elsewhere would be a
+    decision about it, and what somebody stopped by hand is his.
+    """
+    owner, record = owner_of(state, view), view.record
+    report, after = owner.report(view.group), _trail(state, view)
+    if maintenance.over(state, view) is None or record.ordered_down or after is None:
+        return None
+    if report is None or not report.resumable or owner.seen is None:
+        return None
+    if not rebooted(owner, record) and report.epoch != record.epoch:
+        return None
+    if constraints.missing(state, view.group) or reports.runs_somewhere(state, view, now):
+        return None
+    choice = choose(state, view.group, now, [], wanted=owner.node, home=owner.node)
+    if choice.target != owner.node:
+        return None
+    return chosen("resumed_in_maintenance", MoveKind.START, Phase.STARTING, choice, after)
+
+
+def _trail(state: State, view: GroupView) -> Trail | None:
+    """The event behind the owner's report; failing that, the one that greeted it."""
+    owner = owner_of(state, view)
+    report = owner.report(view.group)
+    if report is not None and report.event and report.incident:
+        return Trail(report.incident, report.event)
+    return owner.seen or state.election

@@ -1,0 +1,68 @@
+"""Rules for a group that its owner does not manage, because a cluster file no longer has it there.
+
+If recovery on the owner does not report the group, it neither restarts it nor stops it with the
+lease, so that node's silence is no proof. If the owner is not in the cluster file at all, nobody
+can observe, stop or fence it. In both cases the group is left as it is, and an operator is called.
+"""
+
+from holdfast.failover_decider.core.nodes import proofs, watchdog
+from holdfast.failover_decider.core.placement.placement import alive
+from holdfast.failover_decider.core.rules.verdicts import Refusal, Verdict, owner_of
+from holdfast.failover_decider.core.state import GroupView, NodeView, State
+
+SETTLE = 10.0
+"""Seconds for which a pulse without the group may be of hands that are just coming up."""
+
+
+def managed(owner: NodeView, group: str) -> bool:
+    """Whether the hands of this boot told of the group, or were not heard at all."""
+    return owner.hands is None or owner.report(group) is not None
+
+
+def unmanaged_at_owner(state: State, view: GroupView, now: float) -> Verdict:
+    """The living owner's hands say nothing of the group."""
+    owner = owner_of(state, view)
+    if owner.seen is None or owner.boot != view.record.boot or managed(owner, view.group):
+        return None
+    if not alive(state, owner, now) or owner.hands_heard < view.phase_since + SETTLE:
+        return None
+    return Refusal("unmanaged_at_owner", because(owner), owner.seen, [owner.seen.cause])
+
+
+def silent(state: State, view: GroupView) -> str:
+    """Why the silence of such an owner does not let the group start elsewhere; empty if it does."""
+    owner = owner_of(state, view)
+    if managed(owner, view.group) or watchdog.endable(state, owner):
+        return ""
+    return "" if proofs.suffices(owner.proof, view.record, managed=False) else because(owner)
+
+
+def because(owner: NodeView) -> str:
+    """What is wrong, and the way out."""
+    return (
+        f"recovery on {owner.node} does not report it, so it would not stop it: put {owner.node} "
+        "back into its `nodes` and restart recovery there, or make sure that it is off and run "
+        f"`holdfast fence confirm {owner.node}`"
+    )
+
+
+def unknown_owner(state: State, view: GroupView, _now: float) -> Verdict:
+    """The record's owner is not in the cluster file: nothing is done with the group."""
+    after = view.changed or state.election
+    if not owner_unknown(state, view) or after is None:
+        return None
+    return Refusal("unknown_owner", unknown_because(view), after, [after.cause])
+
+
+def owner_unknown(state: State, view: GroupView) -> bool:
+    """Whether the record names an owner that is no node of the cluster file."""
+    return view.record.owner is not None and view.record.owner not in state.nodes
+
+
+def unknown_because(view: GroupView) -> str:
+    """What is wrong, and the way out."""
+    owner = view.record.owner
+    return (
+        f"its record names {owner}, which is not in the cluster file: put {owner} back, free it as "
+        "`Remove a node` in docs/operate.md says, and only then take it out"
+    )

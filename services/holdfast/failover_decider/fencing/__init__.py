@@ -1,1 +1,0 @@
-"""From a suspicion to the proof that a node is off."""

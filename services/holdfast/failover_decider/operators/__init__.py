@@ -1,1 +1,0 @@
-"""What operators ask and are told; maintenance and quarantine."""

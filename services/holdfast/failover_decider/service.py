@@ -1,0 +1,306 @@
+"""The decider service: gives every input to the core, and starts the effects that follow."""
+
+import asyncio
+import contextlib
+import logging
+from datetime import UTC, datetime
+from typing import Any
+
+from holdfast import clock
+from holdfast.applied.cluster_file import Watched
+from holdfast.bus import relay, subjects
+from holdfast.bus.credentials import bus_of
+from holdfast.bus.store import OwnershipStore
+from holdfast.events import Health, Layer
+from holdfast.events.fields import service_entity
+from holdfast.events.health import HealthSignal
+from holdfast.failover_decider.core.messages import (
+    Configured,
+    Input,
+    PulseHeard,
+    Recording,
+    RecordSeen,
+    RecordsLoaded,
+    RecordSpoiled,
+    StandingSeen,
+    Tick,
+    WallTime,
+    Windows,
+)
+from holdfast.failover_decider.core.nodes import duplicates
+from holdfast.failover_decider.core.nodes.leadership import votes
+from holdfast.failover_decider.core.rules.planned import open_windows, stopped_by_operator
+from holdfast.failover_decider.core.state import initial
+from holdfast.failover_decider.inputs.codec import without_options
+from holdfast.failover_decider.inputs.recorder import Recorder, inputs_signal
+from holdfast.failover_decider.shell import publisher
+from holdfast.failover_decider.shell.admin import Admin
+from holdfast.failover_decider.shell.buckets import BucketMemory, Buckets, keep_to_voters
+from holdfast.failover_decider.shell.configurations import Configurations
+from holdfast.failover_decider.shell.duplicate_voter import Sitting
+from holdfast.failover_decider.shell.effects import Effects
+from holdfast.failover_decider.shell.fence_runs import FenceRuns
+from holdfast.failover_decider.shell.publisher import Teller
+from holdfast.failover_decider.shell.voter import Voter
+from holdfast.lease import electorate
+from holdfast.outbox.spool import SpoolError
+from holdfast.overrides import Overrides
+from holdfast.service import Runtime
+from holdfast.timing import PROFILES
+from holdfast.wire import (
+    AdminRequest,
+    Pulse,
+)
+
+TICK = 0.1
+RECORD_AGAIN = 2.0
+LOOK_AT_FILE_EVERY = 1.0
+MEGABYTE = 1024 * 1024
+_log = logging.getLogger("holdfast.decider")
+
+
+class Decider:
+    """One decider on one place."""
+
+    def __init__(self, runtime: Runtime) -> None:
+        self._rt = runtime
+        self._state = initial(
+            runtime.cluster,
+            runtime.timing,
+            runtime.place,
+            runtime.boot,
+            clock.monotonic(),
+            runtime.configuration,
+        )
+        self._records: dict[str, RecordSeen] = {}
+        """The newest of each group, also of those that the cluster file does not have."""
+        self._record_again_at = 0.0
+        self._fences = FenceRuns(runtime.cluster, lambda: self._state, self.feed)
+        self._store = OwnershipStore(runtime.bus)
+        self._teller = Teller(runtime, lambda: self._state)
+        if runtime.telemetry is not None:
+            publisher.register_gauges(runtime.telemetry, lambda: self._state)
+        self._configurations = Configurations(
+            runtime, self._store, lambda: self._state, self._stopped
+        )
+        runtime.reconfigured = self._reconfigured
+        self._recorder = Recorder(
+            runtime.state / "inputs",
+            max_bytes=runtime.cluster.audit.inputs_megabytes * MEGABYTE,
+            say=self._say_of_inputs,
+        )
+        memory = BucketMemory(runtime.state)
+        self._voter = Voter(
+            runtime.bus,
+            runtime.place,
+            runtime.state,
+            runtime.timing,
+            electorate(*runtime.cluster.cluster.voter_lists()),
+            self.feed,
+            runtime.rejects.reject,
+            lambda: memory.known,
+            Sitting(
+                runtime.bus,
+                runtime.place,
+                runtime.boot,
+                runtime.timing.ttl,
+                self._say_who_else_votes,
+            ),
+        )
+        voters = len(runtime.cluster.cluster.voters)
+        self._buckets = Buckets(runtime.bus, memory, self._voter.ask_others, voters)
+        self._effects = Effects(
+            runtime, self._store, self._fences, self._buckets, lambda: self._state, self.feed
+        )
+        self._admin = Admin(
+            runtime,
+            self._voter,
+            lambda: self._state,
+            self.feed,
+            self._effects.answers,
+            self._effects.look,
+            self._configurations,
+        )
+
+    async def run(self) -> None:
+        """Vote, listen and decide until the service is stopped."""
+        recording = self._rt.spawn(self._recorder.run(), "inputs")
+        try:
+            await self._serve()
+        finally:
+            recording.cancel()
+            await self._recorder.close()
+
+    async def _serve(self) -> None:
+        bus = self._rt.bus
+        await self._voter.serve()
+        self._say_whose_votes()
+        if not votes(self._state):
+            _log.info("this place has no vote: it never leads, and only receives configurations")
+        self._rt.paths.start(self._rt.spawn)
+        await self._rt.paths.hear(self._on_pulse)
+        await bus.serve(subjects.admin("decider"), AdminRequest, self._admin.asked)
+        self._rt.spawn(self._fences.check_devices(), "check fence devices")
+        self._rt.spawn(self._voter.sit(), "vote")
+        self._rt.spawn(self._voter.change(list(self._rt.cluster.nodes)), "change of voters")
+        self._rt.spawn(self._buckets.remember(), "buckets")
+        self._rt.spawn(self._teller.run(), "standings")
+        rt = self._rt
+        rt.spawn(relay.keep(lambda: bus_of(rt.cluster, rt.place, rt.service, rt.secrets)), "relay")
+        self._rt.spawn(self._watch_cluster_file(), "cluster file")
+        self._rt.spawn(self._configurations.keep(), "configurations")
+        keeping = keep_to_voters(self._rt, self._buckets, lambda: self._state.leading)
+        self._rt.spawn(keeping, "keepers of the streams")
+        self._rt.spawn(
+            self._store.watch(
+                self._on_record,
+                self._on_loaded,
+                self._on_spoiled,
+                self._on_standing,
+                self._configurations.seen,
+            ),
+            "watch",
+        )
+        while not self._rt.stopping.is_set():
+            self._look_at_the_calendar()
+            self.feed(Tick())
+            self._fences.end_overtaken()
+            self._try_to_record()
+            await asyncio.sleep(TICK)
+
+    async def _watch_cluster_file(self) -> None:
+        """On a witness nobody else says what is wrong with it; on hosts their monitor does."""
+        rt = self._rt
+        file = Watched(rt.config_file, rt.place, home=rt.home)
+        while True:
+            problem = "" if rt.place in rt.cluster.nodes else await asyncio.to_thread(file.problem)
+            problem = self._configurations.problem or rt.following.problem or problem
+            problem = problem or self._configurations.stranger
+            self._voter.notice = problem[:1000]
+            await self._voter.allow(PROFILES[rt.cluster.cluster.profile].ttl)
+            await asyncio.sleep(LOOK_AT_FILE_EVERY)
+
+    def _look_at_the_calendar(self) -> None:
+        """The only use of wall time: failback windows, and scheduled switchovers."""
+        wall = datetime.now(UTC)
+        if any(one.at <= wall.timestamp() for one in self._state.standing.stored.switchovers):
+            self.feed(WallTime(wall.timestamp()))
+        open_now = open_windows(self._rt.cluster, wall)
+        if open_now != self._state.windows:
+            self.feed(Windows(open_now))
+
+    def feed(self, happened: Input) -> None:
+        """One step of the core, and the start of whatever follows from it."""
+        self._state, effects = self._recorder.decide(self._state, happened, clock.monotonic())
+        try:
+            for effect in effects:
+                self._effects.start(effect)
+        except SpoolError as error:
+            self._cannot_record(error)
+        self._teller.look(clock.monotonic())
+
+    def _say_who_else_votes(self, problem: str) -> None:
+        """Another machine answers under this place's name, or does so no more."""
+        signal = HealthSignal(
+            layer=Layer.HARDWARE,
+            node=self._rt.place,
+            observer=self._rt.place,
+            probe=duplicates.PROBE,
+            state=Health.FAILED if problem else Health.OK,
+            previous=Health.OK if problem else Health.FAILED,
+            reason=problem or "one machine votes under this name",
+            instance=self._rt.boot,
+        )
+        with contextlib.suppress(SpoolError):
+            self._rt.emit(signal, entity=service_entity(self._rt.place, self._rt.service))
+
+    def _say_whose_votes(self) -> None:
+        """A cluster file with other voters than those among whom this one votes is a signal."""
+        if not self._voter.misled:
+            return
+        _log.error("%s", self._voter.misled)
+        signal = HealthSignal(
+            layer=Layer.NETWORK,
+            node=self._rt.place,
+            observer=self._rt.place,
+            probe="voters",
+            state=Health.FAILED,
+            previous=Health.UNKNOWN,
+            reason=self._voter.misled[:1000],
+        )
+        with contextlib.suppress(SpoolError):
+            self._rt.emit(signal, entity=service_entity(self._rt.place, self._rt.service))
+
+    def _say_of_inputs(self, problem: str) -> None:
+        """Put on the record that inputs are recorded no more, or again. No reason to fail."""
+        entity = service_entity(self._rt.place, self._rt.service)
+        with contextlib.suppress(SpoolError):
+            self._rt.emit(inputs_signal(self._rt.place, problem), entity=entity)
+
+    def _cannot_record(self, error: SpoolError) -> None:
+        """What cannot be recorded is not done: the rest of the step is dropped, we step down."""
+        if self._state.recording:
+            _log.critical("this decider leaves the lead to others, and only votes: %s", error)
+        self._record_again_at = clock.monotonic() + RECORD_AGAIN
+        if self._state.recording:
+            self.feed(Recording(possible=False))
+
+    def _try_to_record(self) -> None:
+        """Whether events can be recorded again is found out by recording that they can."""
+        if self._state.recording or clock.monotonic() < self._record_again_at:
+            return
+        entity = service_entity(self._rt.place, self._rt.service)
+        try:
+            self._rt.emit(
+                HealthSignal(
+                    layer=Layer.STORAGE,
+                    node=self._rt.place,
+                    observer=self._rt.place,
+                    probe="spool",
+                    state=Health.OK,
+                    previous=Health.FAILED,
+                    reason="events can be recorded again; this decider may lead again",
+                ),
+                entity=entity,
+            )
+        except SpoolError as error:
+            self._cannot_record(error)
+        else:
+            self.feed(Recording(possible=True))
+
+    def _on_pulse(self, pulse: Pulse) -> None:
+        self.feed(PulseHeard(pulse))
+
+    def _reconfigured(self) -> None:
+        """The cluster has a new configuration. Its groups may have had a record before."""
+        cluster = without_options(self._rt.cluster)
+        new = [name for name in cluster.groups if name not in self._state.groups]
+        records = [self._records[name] for name in new if name in self._records]
+        changed = self._fences.use(self._rt.cluster)
+        self.feed(Configured(cluster, self._rt.configuration, records, changed))
+
+    def _stopped(self) -> list[str]:
+        """The removed groups whose record holds an operator's stop."""
+        return [
+            name
+            for name, seen in self._records.items()
+            if name not in self._state.groups and stopped_by_operator(seen.record)
+        ]
+
+    def _on_record(self, record: Any, revision: int) -> None:
+        seen = self._records[record.group] = RecordSeen(record, revision)
+        self.feed(seen)
+
+    def _on_spoiled(self, group: str, revision: int) -> None:
+        self.feed(RecordSpoiled(group, revision))
+
+    def _on_standing(self, standing: Overrides | None, revision: int) -> None:
+        self.feed(StandingSeen(standing, revision))
+
+    def _on_loaded(self) -> None:
+        self.feed(RecordsLoaded())
+
+
+async def main(runtime: Runtime) -> None:
+    """The service's main function."""
+    await Decider(runtime).run()

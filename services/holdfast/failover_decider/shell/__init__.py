@@ -1,0 +1,1 @@
+"""The decider's input and output: bus, disk, clock and fence agents."""

@@ -1,0 +1,272 @@
+"""Serves operators' requests on `ha.admin.decider`.
+
+Requests that change something go to the core. `try`, the survey and the questions to one place are
+answered here, by asking recovery or by inspecting this place.
+"""
+
+import asyncio
+import itertools
+from collections.abc import Awaitable, Callable
+from datetime import UTC, datetime
+from functools import partial
+from pathlib import Path
+from typing import Protocol
+
+from holdfast import clock
+from holdfast.applied import restarts
+from holdfast.applied.cluster_file import in_words
+from holdfast.bus import subjects
+from holdfast.bus.bus import Bus, BusError
+from holdfast.config import ClusterFile
+from holdfast.confirmation import ConfirmationError, verify
+from holdfast.errors import HoldfastError
+from holdfast.failover_decider.core.messages import (
+    FenceAsked,
+    GroupAsked,
+    Input,
+    LeadAsked,
+    ScheduleAsked,
+    StandingAsked,
+)
+from holdfast.failover_decider.core.placement.placement import alive, failed_start, why_not
+from holdfast.failover_decider.core.state import NodeView, State
+from holdfast.failover_decider.inputs.codec import Snapshot, pack
+from holdfast.failover_decider.shell.configurations import Configurations
+from holdfast.failover_decider.shell.voter import Voter
+from holdfast.failover_decider.status.reply import status
+from holdfast.fence_agents.check import check_devices
+from holdfast.ownership import Phase
+from holdfast.service import Runtime
+from holdfast.structs import replace
+from holdfast.wire import (
+    AdminRequest,
+    Begun,
+    ClearRequest,
+    FenceRequest,
+    GroupRequest,
+    LeadRequest,
+    MaintenanceRequest,
+    PreflightReply,
+    Refused,
+    ScheduleRequest,
+    SnapshotReply,
+    SnapshotRequest,
+    StatusReply,
+    StatusRequest,
+    Tried,
+    TryReply,
+    TryRequest,
+)
+from holdfast.wire.configurations import (
+    AppliedReply,
+    ApplyRequest,
+    ConfigurationReply,
+    ConfigurationRequest,
+    PlaceReply,
+    PlaceRequest,
+)
+from holdfast.wire.surveys import Proposal, Survey, Surveyed, SurveyReply, SurveyRequest
+
+SURVEY_WITHIN = 45.0
+SILENT = "its recovery does not answer: is it up, and of this version? See `holdfast status`"
+UNANSWERED = PreflightReply(obstacles=["nothing was checked: recovery there did not answer"])
+Ask = Callable[[str, str, str], Awaitable[PreflightReply | None]]
+"""The hands of a node, thoroughly: group, node, boot."""
+MOST_PROBLEMS = 10
+Applying = AppliedReply | ConfigurationReply | PlaceReply
+Reply = StatusReply | Begun | Refused | SnapshotReply | TryReply | SurveyReply | Applying
+
+
+async def survey(bus: Bus, state: State, request: SurveyRequest) -> SurveyReply:
+    """A node that does not answer counts as unable: the service may run there."""
+    found = await asyncio.gather(
+        *(_survey_node(bus, state, n, request.proposal) for n in request.nodes)
+    )
+    return SurveyReply(nodes=dict(zip(request.nodes, found, strict=True)))
+
+
+async def _survey_node(bus: Bus, state: State, node: str, proposal: Proposal) -> Surveyed:
+    view = state.nodes.get(node)
+    if view is None or view.boot is None:
+        return Surveyed(unable=SILENT)
+    subject, asked = subjects.command(node, "recovery"), Survey(proposal=proposal, boot=view.boot)
+    try:
+        return await bus.request(subject, asked, Surveyed, timeout=SURVEY_WITHIN)
+    except BusError:
+        return Surveyed(unable=SILENT)
+
+
+async def try_group(
+    state: Callable[[], State], request: TryRequest, ask: Ask
+) -> TryReply | Refused:
+    """What every node of the group says, and what else speaks against it there."""
+    group = state().cluster.groups.get(request.group)
+    if group is None:
+        return Refused(reason=f"there is no group {request.group} in the cluster file")
+    nodes = [state().nodes[name] for name in group.nodes]
+    looked = await asyncio.gather(
+        *(_preflight(state(), request.group, node, ask) for node in nodes)
+    )
+    found = zip(group.nodes, looked, strict=True)
+    tried = [_tried(state(), request.group, name, said or UNANSWERED) for name, said in found]
+    return TryReply(group=request.group, nodes=tried)
+
+
+async def _preflight(state: State, group: str, node: NodeView, ask: Ask) -> PreflightReply | None:
+    hears = node.boot is not None and node.hands is not None and node.hands.looks
+    if not hears or not alive(state, node, clock.monotonic()):
+        return None
+    assert node.boot is not None
+    return await ask(group, node.node, node.boot)
+
+
+def _tried(state: State, group: str, node: str, said: PreflightReply) -> Tried:
+    record = state.groups[group].record
+    runs = record.owner == node and record.phase == Phase.ACTIVE
+    unable = said.unable if runs else why_not(state, group, node, clock.monotonic())
+    obstacles = [*filter(None, [failed_start(state, group, node)]), *said.obstacles]
+    return Tried(node=node, unable=unable, runs=runs, obstacles=obstacles, versions=said.versions)
+
+
+async def answer_place(rt: Runtime, request: PlaceRequest) -> PlaceReply:
+    """Carry the request out. A configuration is checked only if an operator has signed it."""
+    services = await asyncio.to_thread(restarts.reports, rt.home.state)
+    problems = []
+    try:
+        if request.check is not None:
+            new = await asyncio.to_thread(rt.home.judged, request.check)
+            problems += await _unusable(rt.cluster, new, rt.place)
+        if instances := [services[name].instance for name in request.restart if name in services]:
+            await asyncio.to_thread(restarts.request, rt.home.state, instances)
+    except HoldfastError as error:
+        problems.append(in_words(error))
+    except OSError as error:
+        problems.append(f"{rt.home.state} cannot be written: {error.strerror}; free space there")
+    return PlaceReply(services=services, problems=[one[:900] for one in problems[:MOST_PROBLEMS]])
+
+
+async def _unusable(old: ClusterFile, new: ClusterFile, place: str) -> list[str]:
+    """The changed fence devices and watchdog that this place could not use."""
+    found = []
+    changed = {
+        name: node
+        for name, node in new.nodes.items()
+        if name not in old.nodes or node.fence != old.nodes[name].fence
+    }
+    if changed and place in new.cluster.all_voters():
+        checked = await check_devices(replace(new, nodes=changed))
+        found += [f"{one.key}: {one.problem}; {one.cure}" for one in checked.problems]
+        cure = "install it on every voter (Debian: fence-agents)"
+        found += [f"{agent} is missing; {cure}" for agent in checked.unchecked]
+    node = new.nodes.get(place)
+    if node is not None and node.watchdog not in (None, old.nodes[place].watchdog):
+        assert node.watchdog is not None
+        if not await asyncio.to_thread(Path(node.watchdog.device).exists):
+            found.append(f"there is no {node.watchdog.device}; load its driver, at every boot too")
+    return found
+
+
+class Observer(Protocol):
+    """Has the hands of a node look at a group: what they say, and the core is told."""
+
+    def __call__(
+        self, group: str, node: str, boot: str, *, thorough: bool = False
+    ) -> Awaitable[PreflightReply | None]: ...
+
+
+class Admin:
+    """Requests of `ha.admin.decider`. `answers`: where the core's effects leave its replies."""
+
+    def __init__(
+        self,
+        runtime: Runtime,
+        voter: Voter,
+        state: Callable[[], State],
+        feed: Callable[[Input], None],
+        answers: dict[int, Begun | Refused],
+        look: Observer,
+        configurations: Configurations,
+    ) -> None:
+        self._rt, self._voter = runtime, voter
+        self._state, self._feed, self._answers = state, feed, answers
+        self._look, self._configurations = look, configurations
+        self._numbers = itertools.count(1)
+
+    async def asked(self, request: AdminRequest) -> Reply | None:
+        """The reply; None where another decider is to answer."""
+        if isinstance(request, SnapshotRequest):
+            if request.place != self._rt.place:
+                return None  # the decider meant answers
+            now = clock.monotonic()
+            return pack(Snapshot(state=self._state(), voter=self._voter.state, now=now))
+        if isinstance(request, PlaceRequest):
+            return (
+                await answer_place(self._rt, request) if request.place == self._rt.place else None
+            )
+        if not self._state().leading:
+            return None  # whoever leads answers
+        match request:
+            case StatusRequest():
+                reply = status(self._state(), clock.monotonic())
+                return replace(reply, overridden=list(self._rt.overridden))
+            case GroupRequest():
+                await self._ask_first(request)
+                number = next(self._numbers)
+                return self._answer(number, GroupAsked(number, request))
+            case ScheduleRequest():
+                number, wall = next(self._numbers), datetime.now(UTC).timestamp()
+                return self._answer(number, ScheduleAsked(number, request, wall))
+            case TryRequest():
+                return await try_group(self._state, request, partial(self._look, thorough=True))
+            case SurveyRequest():
+                return await survey(self._rt.bus, self._state(), request)
+            case MaintenanceRequest() | ClearRequest():
+                number = next(self._numbers)
+                return self._answer(number, StandingAsked(number, request))
+            case FenceRequest():
+                return self._fence(request)
+            case ApplyRequest():
+                return await self._configurations.apply(request)
+            case ConfigurationRequest():
+                return await self._configurations.tell(request)
+            case LeadRequest(place=place) if place not in self._rt.cluster.cluster.all_voters():
+                return Refused(reason=f"{place} is not a voter of this cluster")
+            case LeadRequest():
+                reply = status(self._state(), clock.monotonic())
+                self._feed(LeadAsked(request))
+                return reply
+
+    async def _ask_first(self, request: GroupRequest) -> None:
+        """Have the hands of the group's nodes look now, if they know how: whether each could run
+        it, or stop it. What was repaired a moment ago counts, and who must refuse stops nothing."""
+        state = self._state()
+        group = state.cluster.groups.get(request.group)
+        if group is None or request.action == "stop":
+            return
+        nodes = [state.nodes[name] for name in group.nodes]
+        asked = [
+            self._look(request.group, node.node, node.boot)
+            for node in nodes
+            if node.boot is not None and node.hands is not None and node.hands.looks
+            if alive(state, node, clock.monotonic())
+        ]
+        await asyncio.gather(*asked)
+
+    def _fence(self, request: FenceRequest) -> Begun | Refused:
+        """An operator's word about a fence counts only with his signature."""
+        try:
+            verify(
+                request,
+                cluster=self._rt.cluster.cluster.name,
+                secrets=self._rt.secrets,
+                now=datetime.now(UTC),
+            )
+        except ConfirmationError as error:
+            self._rt.rejects.reject(subjects.admin("decider"), "forged", str(error)[:900])
+            return Refused(reason=f"{error.problem}: {error.cure}")
+        number = next(self._numbers)
+        return self._answer(number, FenceAsked(number, request))
+
+    def _answer(self, number: int, asked: Input) -> Begun | Refused:
+        self._feed(asked)
+        return self._answers.pop(number, Refused(reason="it cannot be recorded here"))

@@ -1,0 +1,126 @@
+"""Runs of fence agents as the shell holds them: one per target, and none that does not stand."""
+
+import asyncio
+import logging
+from collections.abc import Callable
+
+from holdfast import clock
+from holdfast.config import ClusterFile
+from holdfast.failover_decider.core.messages import (
+    CheckDevices,
+    DevicesChecked,
+    FenceDone,
+    RunFence,
+)
+from holdfast.failover_decider.core.nodes.fencing import stands
+from holdfast.failover_decider.core.state import DeviceAnswer, State
+from holdfast.failover_decider.shell.fence_agent import FenceResult, fence, label, look
+from holdfast.fence_agents.check import check_devices
+
+END_WITHIN = 10.0
+"""Seconds for a killed agent to be gone."""
+_log = logging.getLogger("holdfast.decider")
+
+
+class FenceRuns:
+    """`state` gives the core's newest state, `done` takes the end of each run."""
+
+    def __init__(
+        self,
+        cluster: ClusterFile,
+        state: Callable[[], State],
+        done: Callable[[FenceDone | DevicesChecked], None],
+    ) -> None:
+        self._cluster, self._state, self._done = cluster, state, done
+        self._running: dict[str, tuple[RunFence, asyncio.Task[FenceResult]]] = {}
+        self._checking: asyncio.Task[tuple[DeviceAnswer, ...]] | None = None
+
+    def use(self, cluster: ClusterFile) -> list[str]:
+        """Later runs use these devices. Returns the nodes whose devices have changed."""
+        before, self._cluster = self._cluster.nodes, cluster
+        return [name for name, node in cluster.nodes.items() if node.fence != before[name].fence]
+
+    async def check_devices(self) -> None:
+        """Say at once what would fail in need. It also spares the first fencing the metadata."""
+        checked = await check_devices(self._cluster)
+        for agent in checked.unchecked:
+            _log.error("fence agent %s is not installed here; this place cannot use it", agent)
+        for found in checked.problems:
+            _log.error("%s: %s; cure: %s", found.key, found.problem, found.cure)
+
+    def end_overtaken(self) -> None:
+        """Kill the agents whose order has expired, or was overtaken by a new boot or leader."""
+        for run, task in self._running.values():
+            if not self._stands(run):
+                task.cancel()
+
+    async def carry_out(self, run: RunFence) -> None:
+        """One run, to its end. A run before it against the same node is ended first."""
+        before = self._running.get(run.node)
+        config = self._cluster.nodes[run.node]
+        task = asyncio.create_task(
+            self._one(run, before[1] if before else None), name=f"agents {run.node}"
+        )
+        self._running[run.node] = (run, task)
+        began = clock.monotonic()
+        try:
+            await asyncio.wait([task])
+        finally:
+            if not task.done():  # it is we who are cancelled: the service ends
+                task.cancel()
+                await asyncio.wait([task], timeout=END_WITHIN)
+        if self._running[run.node] != (run, task):
+            return  # a later run has taken its place, and the core waits for that one
+        del self._running[run.node]
+        agents = ", ".join(device.agent for device in config.fence)
+        over = FenceResult("failed", agents, "the order expired before the agent finished")
+        result = over if task.cancelled() else task.result()
+        self._done(
+            FenceDone(
+                node=run.node,
+                boot=run.boot,
+                action=run.action,
+                outcome=result.outcome,
+                agent=result.agent[:200],
+                detail=result.detail,
+                took=clock.monotonic() - began,
+                devices=result.devices,
+            )
+        )
+
+    async def check_up(self, check: CheckDevices) -> None:
+        """Ask each device about a node that lives, unless a real run begins: that comes first."""
+        task = asyncio.create_task(self._looks(check), name=f"look at devices of {check.node}")
+        self._checking = task
+        try:
+            async with asyncio.timeout(max(0.0, check.not_after - clock.monotonic())):
+                answers = await asyncio.shield(task)
+        except (TimeoutError, asyncio.CancelledError):
+            task.cancel()
+            await asyncio.wait([task], timeout=END_WITHIN)
+            return
+        self._done(DevicesChecked(node=check.node, boot=check.boot, answers=answers))
+
+    async def _looks(self, check: CheckDevices) -> tuple[DeviceAnswer, ...]:
+        answers = []
+        for device in self._cluster.nodes[check.node].fence:
+            seen = await look(check.node, check.boot, device, lambda: True)
+            name = label(device, check.node)
+            answers.append(DeviceAnswer(name, seen.outcome, seen.detail[:300]))
+        return tuple(answers)
+
+    async def _end_checkup(self) -> None:
+        if self._checking is not None and not self._checking.done():
+            self._checking.cancel()
+            await asyncio.wait([self._checking], timeout=END_WITHIN)
+
+    async def _one(self, run: RunFence, before: asyncio.Task[FenceResult] | None) -> FenceResult:
+        if before is not None:
+            before.cancel()
+            await asyncio.wait([before], timeout=END_WITHIN)
+        await self._end_checkup()
+        config = self._cluster.nodes[run.node]
+        return await fence(run.node, run.boot, config, run.action, lambda: self._stands(run))
+
+    def _stands(self, run: RunFence) -> bool:
+        return stands(self._state(), run, clock.monotonic())

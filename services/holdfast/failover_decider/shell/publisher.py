@@ -1,0 +1,232 @@
+"""Publishes the leader's status: an event for each change, the last values, and the gauges.
+
+Nothing waits for the publisher. Changes are queued, because a new leader must first read what was
+published last, which is slow just after a host was lost. The gauges are read from another thread;
+that is safe because the state is immutable.
+"""
+
+import asyncio
+import logging
+from collections import deque
+from collections.abc import Callable, Iterable
+from typing import TYPE_CHECKING
+
+from holdfast import clock, ids
+from holdfast.bus import readers
+from holdfast.bus.bus import BusError
+from holdfast.bus.errors import Conflict
+from holdfast.clock import monotonic
+from holdfast.events import (
+    Draft,
+    EventData,
+    MalformedEvent,
+    decode_data,
+    decode_envelope,
+    encode_envelope,
+)
+from holdfast.events.fields import group_entity
+from holdfast.failover_decider.core.state import State
+from holdfast.failover_decider.status.events import Told, tell
+from holdfast.failover_decider.status.summary import Noticed, Seen, SeenGroup, SeenNode, seen
+from holdfast.outbox.spool import SpoolError
+from holdfast.service import Runtime
+from holdfast.telemetry.metrics import GROUP, NODE
+
+MAX_WAITING = 4096
+AGAIN_AFTER = 1.0
+READ_WITHIN = 20.0
+"""Seconds for which a new leader tries to learn what was told last: streams may lack a leader."""
+REFRESH_EVERY = 60.0
+UNKEPT = (
+    "the last values of groups and nodes cannot be kept for readers: %s. Cure, if it lasts: "
+    "regenerate the configuration of every nats-server with `holdfast bus-config`, and reload it"
+)
+_log = logging.getLogger("holdfast.decider")
+
+
+class Teller:
+    """Of one decider. Only a leader tells anything."""
+
+    def __init__(self, rt: Runtime, state: Callable[[], State]) -> None:
+        self._rt, self._state = rt, state
+        self._noticed = Noticed()
+        self._waiting: deque[tuple[Seen, str]] = deque(maxlen=MAX_WAITING)
+        self._work = asyncio.Event()
+        self._last: dict[str, EventData | None] = {}
+        """What was told last, by the name of the value."""
+        self._values: dict[str, bytes] = {}
+        self._revisions: dict[str, int] = {}
+        self._unwritten: set[str] = set()
+        self._complained = self._broken = False
+        self._ensured = False
+
+    def look(self, now: float) -> None:
+        """Notice what has changed. Called after each step of the core; takes microseconds."""
+        state = self._state()
+        if not state.leading:
+            if self._noticed:
+                self._forget()
+            return
+        if not state.records_loaded or self._broken:
+            return
+        try:
+            self._notice(state, now)
+        except Exception:
+            # Whoever decides goes on deciding, whatever is wrong with the telling.
+            _log.exception(
+                "defect: this decider no longer publishes the states of groups and nodes"
+            )
+            self._broken = True
+
+    def _notice(self, state: State, now: float) -> None:
+        for one in self._noticed.changes(state, now):
+            self._waiting.append((one, clock.wall_time()))
+            self._work.set()
+
+    async def run(self) -> None:
+        """Tell what was seen, until cancelled."""
+        refresh_at = 0.0
+        while True:
+            self._work.clear()
+            while self._waiting:
+                await self._tell(*self._waiting.popleft())
+            now = clock.monotonic()
+            if now >= refresh_at:
+                self._unwritten |= self._values.keys()
+                refresh_at = now + REFRESH_EVERY
+            await self._write_all()
+            pause = AGAIN_AFTER if self._unwritten else refresh_at - now
+            try:
+                async with asyncio.timeout(pause):
+                    await self._work.wait()
+            except TimeoutError:
+                continue
+
+    def _forget(self) -> None:
+        """Whoever leads next tells it."""
+        self._noticed = Noticed()
+        for memory in (self._last, self._values, self._revisions):
+            memory.clear()
+        self._waiting.clear()
+        self._unwritten.clear()
+
+    async def _tell(self, one: Seen, when: str) -> None:
+        incident = f"incident/{one.group}" if isinstance(one, SeenGroup) else ""
+        for name in filter(None, (one.entity, incident)):
+            if name not in self._last:
+                await self._read(name)
+        if not self._state().leading:
+            return
+        told = tell(one, self._last.get(one.entity), self._last.get(incident), when, ids.uuid7())
+        for each in told:
+            self._record(each, one)
+
+    def _record(self, told: Told, about: Seen) -> None:
+        entity = group_entity(about.group) if isinstance(about, SeenGroup) else about.entity
+        draft = Draft(
+            id=ids.uuid7(),
+            data=told.data,
+            entity=entity,
+            incident=told.after.incident if told.after else None,
+            cause=told.after.cause if told.after else None,
+        )
+        try:
+            envelope = self._rt.outbox.emit(draft)
+        except SpoolError as error:
+            _log.error("%s is not told: %s", entity, error)
+            self._noticed.forget(about.entity)  # so it is seen, and told, again
+            return
+        if not told.keep:
+            return
+        self._last[told.keep] = told.data
+        self._values[told.keep] = encode_envelope(envelope)
+        self._unwritten.add(told.keep)
+
+    async def _read(self, name: str) -> None:
+        """Learn what was told last, by whoever led then."""
+        until = clock.monotonic() + (0.0 if self._complained else READ_WITHIN)
+        self._last[name] = None
+        while self._state().leading:
+            try:
+                if not self._ensured:
+                    await readers.ensure(self._rt.bus, len(self._rt.cluster.cluster.voters))
+                    self._ensured = True
+                raw, self._revisions[name] = await readers.read_last_value(self._rt.bus, name)
+            except BusError as error:
+                self._ensured = False
+                if clock.monotonic() >= until:
+                    self._complain(error)
+                    return
+                await asyncio.sleep(AGAIN_AFTER)
+                continue
+            self._complained = False
+            if raw is not None:
+                self._values[name] = raw
+                self._last[name] = _data(raw, name)
+            return
+
+    async def _write_all(self) -> None:
+        """Keep what is not kept yet; what fails is tried again a second later."""
+        for name in sorted(self._unwritten):
+            value = self._values.get(name)
+            if value is None or self._waiting or not self._state().leading:
+                return
+            try:
+                if name not in self._revisions:
+                    _, self._revisions[name] = await readers.read_last_value(self._rt.bus, name)
+                written = await readers.write_last_value(
+                    self._rt.bus, name, value, self._revisions[name]
+                )
+            except Conflict:
+                self._revisions.pop(name, None)
+            except BusError as error:
+                self._revisions.pop(name, None)
+                self._ensured = False
+                self._complain(error)
+                return
+            else:
+                self._revisions[name] = written
+                self._complained = False
+                self._unwritten.discard(name)
+
+    def _complain(self, error: BusError) -> None:
+        if not self._complained:
+            _log.error(UNKEPT, error.problem)
+        self._complained = True
+
+
+def _data(raw: bytes, name: str) -> EventData | None:
+    try:
+        return decode_data(decode_envelope(raw, place=name))
+    except MalformedEvent as error:
+        _log.warning("the last value of %s is unreadable, and is published again: %s", name, error)
+        return None
+
+
+if TYPE_CHECKING:
+    from holdfast.telemetry.otlp import Telemetry
+
+Values = Iterable[tuple[float, dict[str, str]]]
+
+
+def register_gauges(telemetry: "Telemetry", state: Callable[[], State]) -> None:
+    """Report them from now on."""
+
+    def groups() -> Values:
+        for one in _seen(state()):
+            if isinstance(one, SeenGroup):
+                node = one.node if one.state == "active" else None
+                yield int(node is not None), {GROUP: one.group} | ({NODE: node} if node else {})
+
+    def nodes() -> Values:
+        for one in _seen(state()):
+            if isinstance(one, SeenNode):
+                yield int(one.state == "alive"), {NODE: one.node}
+
+    telemetry.gauges("holdfast.group.active", "{group}", groups)
+    telemetry.gauges("holdfast.node.up", "{node}", nodes)
+    telemetry.gauge("holdfast.leader", "{leader}", lambda: int(state().leading))
+
+
+def _seen(state: State) -> Iterable[SeenGroup | SeenNode | object]:
+    return seen(state, monotonic()) if state.leading else ()

@@ -1,1 +1,0 @@
-"""What the leader tells everybody of groups, nodes and volumes, beside its decisions."""

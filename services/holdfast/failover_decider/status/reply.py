@@ -1,0 +1,244 @@
+"""The reply to `holdfast status`, built from the leader's state."""
+
+from typing import Literal
+
+from holdfast.events.fields import path_probe
+from holdfast.failover_decider.core import cures
+from holdfast.failover_decider.core.nodes import device_checks, duplicates, monitors, silence
+from holdfast.failover_decider.core.nodes.boots import awaited
+from holdfast.failover_decider.core.overrides import left
+from holdfast.failover_decider.core.placement import constraints
+from holdfast.failover_decider.core.placement.placement import alive, choose, failed_start
+from holdfast.failover_decider.core.placement.redundancy import losses
+from holdfast.failover_decider.core.requests.scheduled import obstacle
+from holdfast.failover_decider.core.rules import planned, retry
+from holdfast.failover_decider.core.rules.verdicts import DISABLED
+from holdfast.failover_decider.core.state import GroupView, NodeView, State
+from holdfast.ids import moment
+from holdfast.overrides import Mark, Switchover, utc
+from holdfast.ownership import OwnershipRecord, Phase
+from holdfast.structs import replace
+from holdfast.wire import (
+    GroupStatus,
+    LossStatus,
+    MarkStatus,
+    NodeStatus,
+    PathStatus,
+    ScheduledStatus,
+    StatusReply,
+)
+from holdfast.wire.volumes import VolumePulse, VolumeStatus
+
+
+def status(state: State, now: float) -> StatusReply:
+    """The whole cluster; pure."""
+    return StatusReply(
+        cluster=state.cluster.cluster.name,
+        configuration=state.configuration,
+        leader=state.place,
+        leader_term=state.leadership.term,
+        silent_voters=sorted(state.silent_voters),
+        notices=state.notices,
+        paths=_paths(state),
+        nodes=[_node(state, view, now) for view in state.nodes.values()],
+        groups=[_group(state, view, now) for view in state.groups.values()],
+        marks=[_mark(state, mark, now) for mark in state.standing.stored.marks],
+        scheduled=[_scheduled(state, one, now) for one in state.standing.stored.switchovers],
+        volumes=[
+            _copy(state, view.node, pulse, heard=alive(state, view, now))
+            for view in state.nodes.values()
+            for pulse in view.volumes
+        ],
+        unbearable=[_loss(state, node, why, now) for node, why in losses(state, now).items()],
+    )
+
+
+def _loss(state: State, node: str, reason: str, now: float) -> LossStatus:
+    cure = cures.of_loss(state, node, now)
+    return LossStatus(node=node, reason=cures.explained(reason, cure), command=cures.command(cure))
+
+
+def _mark(state: State, mark: Mark, now: float) -> MarkStatus:
+    cure = cures.of_mark(mark)
+    return MarkStatus(
+        kind=mark.kind,
+        scope=mark.scope,
+        name=mark.name,
+        reason=cures.explained(mark.reason, cure),
+        operator=mark.operator,
+        incident=mark.incident,
+        left=left(state.standing, mark, now),
+        drained=mark.drained,
+        network=mark.network,
+        command=cures.command(cure),
+    )
+
+
+def _scheduled(state: State, one: Switchover, now: float) -> ScheduledStatus:
+    return ScheduledStatus(
+        group=one.group,
+        target=one.target,
+        at=utc(one.at),
+        operator=one.operator,
+        reason=one.reason,
+        incident=one.id,
+        obstacle=obstacle(state, one, now)[:200],
+    )
+
+
+def _copy(state: State, node: str, pulse: VolumePulse, *, heard: bool) -> VolumeStatus:
+    """What a node that is silent said of its copy is over: it misses what is written since."""
+    if not heard and pulse.standing in ("in_sync", "following"):
+        problem = pulse.problem or "not heard: what it lacks is not known"
+        pulse = replace(pulse, standing="behind", problem=problem)
+    elif pulse.standing in ("in_sync", "following") and _taken_out(state, node, pulse):
+        pulse = replace(pulse, standing="behind")
+    return VolumeStatus(node=node, heard=heard, pulse=pulse)
+
+
+def _taken_out(state: State, node: str, copy: VolumePulse) -> bool:
+    """A node that was cut off is heard again before it has read that it counts no more."""
+    return any(
+        node not in (*other.in_sync, *other.following)
+        for view in state.nodes.values()
+        if view.node != node and view.suspicion is None and (other := view.copy(copy.volume))
+        if other.role == "primary" and other.in_sync and other.record >= copy.record
+    )
+
+
+def _node(state: State, view: NodeView, now: float) -> NodeStatus:
+    speaks = view.boot is not None and now - view.heard < state.timing.suspect_after
+    return NodeStatus(
+        node=view.node,
+        state=life(state, view, now),
+        boot=view.boot or "",
+        silent_for=max(0.0, now - view.heard) if view.boot else 0.0,
+        lease_valid=_holds_lease(state, view, now),
+        term=view.hands.term if view.hands else 0,
+        watchdog=view.hands.watchdog if view.hands else None,
+        recovery_silent_for=max(0.0, now - view.hands_heard) if view.hands else 0.0,
+        leaving=view.hands.leaving if view.hands else "",
+        configuration=view.hands.configuration if view.hands else 0,
+        configuration_problem=view.hands.configuration_problem if view.hands else "",
+        command=cures.command(cures.of_node(state, view, now)),
+        lease_kept_for=_kept_for(state, view, now),
+        lease_lasts=max(0.0, view.hands.lease_until - view.hands.now) if view.hands else 0.0,
+        # What a silent node last said of itself is over.
+        signals=[
+            *(signal for signals in view.signals.values() for signal in signals if speaks),
+            *monitors.shown(state, view, now),
+            *duplicates.shown(view),
+            *device_checks.shown(state, view),
+        ],
+    )
+
+
+def _kept_for(state: State, view: NodeView, now: float) -> str:
+    """The boot for which voters keep the lease, though another one beats and waits for it.
+
+    Said by that one, or, while it is not taken for the node yet, by voters who were asked to take
+    the lease away.
+    """
+    if awaited(state, view, now):
+        return view.revocation.kept_for if view.revocation is not None else ""
+    return view.hands.lease_kept_for if view.hands is not None else ""
+
+
+def _holds_lease(state: State, view: NodeView, now: float) -> bool:
+    """What its hands said last, as long as it can be true."""
+    if view.hands is None or view.revoked is not None or (view.suspicion and view.suspicion.proof):
+        return False
+    return view.hands.lease_valid and now - view.hands_heard < state.timing.ttl
+
+
+def life(
+    state: State, view: NodeView, now: float
+) -> Literal["alive", "suspected", "dead", "unseen"]:
+    """Whether a node lives, as people are told."""
+    if view.boot is None:
+        return "unseen"
+    if view.revoked is not None or (view.suspicion and view.suspicion.proof):
+        return "dead"
+    if alive(state, view, now):
+        return "alive"
+    return "unseen" if silence.explains_silence(state, view) else "suspected"
+
+
+def _paths(state: State) -> list[PathStatus]:
+    networks = state.cluster.network_names()
+    return [
+        PathStatus(network=network, node=view.node, lost=_lost(view, path_probe(network)))
+        for network in networks
+        for view in state.nodes.values()
+        if len(networks) > 1
+    ]
+
+
+def _lost(view: NodeView, probe: str) -> list[str]:
+    """The places at the other ends of the paths that this node's monitor says are lost."""
+    signals = view.signals.get("monitor", ())
+    return sorted(signal.node for signal in signals if signal.probe == probe)
+
+
+def _group(state: State, view: GroupView, now: float) -> GroupStatus:
+    # What is being stored now is already decided, and what an operator wants to see: all of it, for
+    # a phase with the owner of the one before would be what never was.
+    record = view.writing or view.record
+    owner = state.nodes.get(record.owner) if record.owner else None
+    report = owner.report(view.group) if owner else None
+    cure = cures.of_group(state, view, now)
+    # A refusal that has the cure is newer than the record's reason.
+    refused = view.refused[1]
+    first = refused if cure is not None and f"`{cure.command}`" in refused else record.reason
+    reason = _held_by(state, view, now) or first or refused or (report.reason if report else "")
+    nodes = state.cluster.groups[view.group].nodes
+    return GroupStatus(
+        group=view.group,
+        owner=record.owner,
+        epoch=record.epoch,
+        phase=record.phase,
+        reported=report.state if report else "",
+        reason=cures.explained(reason, cure),
+        command=cures.command(cure),
+        failed_starts={n: why for n in nodes if (why := failed_start(state, view.group, n))},
+        since=_since(record),
+        stopped_by_operator=planned.stays_down(state, view),
+        unmanaged=report.unmanaged if report else [],
+        unready=_unready(state, view.group, now),
+        kills={
+            name: there.kill
+            for name, node in state.nodes.items()
+            if (there := node.report(view.group)) is not None and there.kill is not None
+        },
+    )
+
+
+def _unready(state: State, group: str, now: float) -> dict[str, str]:
+    reports = {n: view.report(group) for n, view in state.nodes.items() if alive(state, view, now)}
+    said = {name: one.unable or one.obstacle for name, one in reports.items() if one is not None}
+    return {name: why[:300] for name, why in said.items() if why}
+
+
+def _since(record: OwnershipRecord) -> str:
+    when = moment(record.since) if record.phase == Phase.ACTIVE else None
+    return when.isoformat(timespec="seconds").replace("+00:00", "Z") if when else ""
+
+
+def _held_by(state: State, view: GroupView, now: float) -> str:
+    """Why a group that waits for a node is held by now; its record says what it was at first."""
+    record = view.record
+    if record.owner is None and not state.cluster.groups[view.group].enabled:
+        return DISABLED
+    if view.writing is not None or record.phase != Phase.HELD or record.owner is not None:
+        return ""
+    if record.ordered_down:
+        return ""
+    if missing := constraints.missing(state, view.group):
+        return constraints.waits_for(missing)
+    intent = record.intent
+    choice = choose(state, view.group, now, intent.tried if intent else [])
+    if choice.target is not None:
+        return ""
+    last = f"last it failed on {intent.failure}" if intent and intent.failure else ""
+    said = [choice.nobody()[:500], retry.outlook(state, view, now), last]
+    return "; ".join(filter(None, said))[:1000]

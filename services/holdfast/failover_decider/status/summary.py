@@ -1,0 +1,289 @@
+"""Summarises each group, node and volume in the terms of the public events, and finds changes."""
+
+from collections.abc import Iterator
+from typing import Literal
+
+import msgspec
+
+from holdfast.config.volume_check import copied
+from holdfast.events.fields import group_entity, node_entity, volume_entity
+from holdfast.events.ownership import MoveKind
+from holdfast.events.standings import GroupStanding
+from holdfast.failover_decider.core import cures
+from holdfast.failover_decider.core.nodes.silence import leaves
+from holdfast.failover_decider.core.placement.placement import alive
+from holdfast.failover_decider.core.rules import maintenance
+from holdfast.failover_decider.core.state import GroupView, NodeView, State, Trail
+from holdfast.failover_decider.status.reply import life
+from holdfast.ownership import Intent, Phase
+from holdfast.structs import replace
+from holdfast.wire.volumes import VolumePulse
+
+FORCED = (MoveKind.FAILOVER, MoveKind.RELOCATE)
+_PHASES: dict[Phase, GroupStanding] = {
+    Phase.STOPPED: "stopped",
+    Phase.FENCING: "fencing",
+    Phase.STOPPING: "stopping",
+    Phase.STARTING: "starting",
+    Phase.HELD: "down",
+}
+STEADY = 5.0
+"""Seconds for which a group must serve before its incident is over: a program that ends again at
+once after each start is one outage, not several."""
+BLOCKED_AFTER = 10.0
+"""Seconds for which a volume may be frozen: a promotion, or the removal of a lost copy, takes less.
+"""
+
+
+class SeenGroup(msgspec.Struct, frozen=True):
+    """One group."""
+
+    group: str
+    state: GroupStanding
+    node: str | None
+    epoch: int
+    reason: str = ""
+    unwanted: bool = False
+    """It does not serve, and neither an operator nor an orderly move is why."""
+    command: str = ""
+    """What a person has to type for it."""
+    steady: bool = False
+    """It has served for a while."""
+    silent_for: float = 0.0
+    """Seconds between its node's last sign of life and the signal that began `after`."""
+    serves_by: str = ""
+    """The event with which it became active, if known; its id tells the time."""
+    after: Trail | None = None
+
+    @property
+    def entity(self) -> str:
+        """The subject of events about it."""
+        return group_entity(self.group)
+
+
+class SeenNode(msgspec.Struct, frozen=True):
+    """One host."""
+
+    node: str
+    state: Literal["alive", "suspected", "dead", "off"]
+    reason: str = ""
+    after: Trail | None = None
+
+    @property
+    def entity(self) -> str:
+        """The subject of events about it."""
+        return node_entity(self.node)
+
+
+class SeenVolume(msgspec.Struct, frozen=True):
+    """One replicated volume."""
+
+    volume: str
+    state: Literal["redundant", "degraded", "frozen", "unknown"]
+    primary: str | None
+    epoch: int
+    in_sync: list[str]
+    behind: list[str]
+    blocked: bool = False
+    """It has been frozen for a while."""
+    after: Trail | None = None
+
+    @property
+    def entity(self) -> str:
+        """The subject of events about it."""
+        return volume_entity(self.volume)
+
+
+Seen = SeenGroup | SeenNode | SeenVolume
+
+
+def same(one: Seen, other: Seen | None) -> bool:
+    """Whether there is nothing new to tell, whatever it follows from."""
+    return other is not None and replace(one, after=None) == replace(other, after=None)
+
+
+def seen(state: State, now: float) -> Iterator[Seen]:
+    """Everything of which something is known."""
+    for group in state.groups.values():
+        if (one := _group(state, group)) is not None:
+            yield _with_cure(state, group, one, now)
+    young = now - state.started < state.timing.ttl
+    for node in state.nodes.values():
+        known = life(state, node, now)
+        if known != "unseen" or not young:
+            yield _node(node, "off" if known == "unseen" else known)
+    for volume, described in copied(state.cluster).items():
+        copies = {
+            node.node: copy
+            for node in state.nodes.values()
+            if alive(state, node, now) and (copy := node.copy(volume)) is not None
+        }
+        if copies or not young:
+            yield _volume(volume, list(described.members), copies)
+
+
+def _with_cure(state: State, view: GroupView, one: SeenGroup, now: float) -> SeenGroup:
+    """What waits for a person is an incident unless it serves; announced work is none."""
+    cure = cures.of_group(state, view, now)
+    if cure is None:
+        if cures.passing(state, view, now):
+            return replace(one, state="starting", unwanted=_forced(view.record.intent))
+        planned = view.record.phase == Phase.ACTIVE and maintenance.over(state, view) is not None
+        return replace(one, unwanted=False) if planned else one
+    refused = view.refused[1]
+    reason = refused if f"`{cure.command}`" in refused and one.state != "down" else one.reason
+    return replace(
+        one,
+        reason=cures.explained(reason, cure),
+        command=cure.command,
+        unwanted=one.state not in ("active", "stopped"),
+    )
+
+
+def _group(state: State, view: GroupView) -> SeenGroup | None:
+    """None: nobody has said yet how it is."""
+    record, intent = view.record, view.record.intent
+    if record.phase == Phase.ACTIVE:
+        return _owned(state, view)
+    if record.epoch == 0 and record.phase == Phase.STOPPED:
+        return None
+    if record.phase == Phase.HELD and view.writing is not None:
+        return None  # why it is held is outdated, and what follows is being stored
+    after = view.changed or (Trail(intent.incident, intent.cause) if intent else None)
+    standing = _PHASES[record.phase]
+    if record.ordered_down and record.phase == Phase.HELD:
+        standing = "stopped"
+    return SeenGroup(
+        group=view.group,
+        state=standing,
+        node=record.owner,
+        epoch=record.epoch,
+        reason=record.reason or (intent.failure if intent else ""),
+        unwanted=not record.ordered_down and (record.phase == Phase.HELD or _forced(intent)),
+        silent_for=intent.spent.get("suspect", 0.0) if intent else 0.0,
+        after=after,
+    )
+
+
+def _forced(intent: Intent | None) -> bool:
+    """Whether a failure is the reason for the move, or for its going on."""
+    return intent is not None and (intent.kind in FORCED or intent.unplanned or bool(intent.tried))
+
+
+def _owned(state: State, view: GroupView) -> SeenGroup | None:
+    """The record says that it runs; its owner says how."""
+    record = view.record
+    assert record.owner is not None
+    owner = state.nodes.get(record.owner)
+    report = owner.report(view.group) if owner is not None else None
+    if owner is None or report is None or report.epoch != record.epoch:
+        return None
+    if owner.suspicion is not None:
+        silent = f"{owner.node} is silent"
+        unknown = _of_owner(view, "unknown", silent, unwanted=False, after=owner.suspicion.trail)
+        return replace(unknown, silent_for=owner.suspicion.raised - owner.suspicion.since)
+    after = Trail(report.incident, report.event) if report.incident and report.event else None
+    match report.state:
+        case "active":
+            active = _of_owner(view, "active", "", unwanted=False, after=view.changed or after)
+            # UUIDv7s sort by time: the later of the move's end and a local restart's.
+            ends = [view.changed.cause if view.changed else "", report.event or ""]
+            return replace(active, serves_by=max(ends))
+        case "starting":  # the confirmation of the start has overtaken the owner's next pulse
+            return _of_owner(view, "starting", "", unwanted=False, after=after)
+        case "unknown":
+            return _of_owner(view, "unknown", report.reason, unwanted=False, after=after)
+        case "stopped" | "stopping" if leaves(owner):
+            return _of_owner(view, "stopping", owner_leaves(owner), unwanted=False, after=after)
+        case "stopped" | "failed" if cures.refuses(view):  # what can be done is decided: nothing
+            reason = "; ".join(filter(None, [report.reason, view.refused[1]]))
+            return _of_owner(view, "down", reason, unwanted=True, after=after)
+        case "stopped" | "failed":
+            return _of_owner(view, "failed", report.reason, unwanted=True, after=after)
+        case _:
+            return _of_owner(view, report.state, report.reason, unwanted=True, after=after)
+
+
+def owner_leaves(owner: NodeView) -> str:
+    """Why a group stops although nobody asked for that."""
+    return f"{owner.node} shuts down"
+
+
+def _of_owner(
+    view: GroupView, state: GroupStanding, reason: str, *, unwanted: bool, after: Trail | None
+) -> SeenGroup:
+    record = view.record
+    return SeenGroup(
+        group=view.group,
+        state=state,
+        node=record.owner,
+        epoch=record.epoch,
+        reason=reason,
+        unwanted=unwanted,
+        after=after,
+    )
+
+
+def _node(view: NodeView, state: Literal["alive", "suspected", "dead", "off"]) -> SeenNode:
+    after = view.revoked or (view.suspicion.trail if view.suspicion else view.seen)
+    reason = view.hands.leaving if view.hands and state != "alive" else ""
+    return SeenNode(node=view.node, state=state, reason=reason, after=after)
+
+
+def _volume(volume: str, members: list[str], copies: dict[str, VolumePulse]) -> SeenVolume:
+    """`copies`: what the nodes that are heard say. The newest record counts."""
+    if not copies:
+        return SeenVolume(volume, "unknown", None, 0, [], members)
+    # A deposed primary that was cut off is heard again before it learns of its successor.
+    speaker, told = max(
+        copies.items(), key=lambda one: (one[1].record, one[1].role == "primary", one[1].epoch)
+    )
+    primary = speaker if told.role == "primary" else None
+    whole = {*told.in_sync, *told.following}
+    in_sync = [node for node in members if node in whole and node in copies]
+    behind = [node for node in members if node not in in_sync]
+    state: Literal["redundant", "degraded", "frozen"] = "degraded" if behind else "redundant"
+    if told.frozen:
+        state = "frozen"
+    return SeenVolume(volume, state, primary, told.record, in_sync, behind)
+
+
+class Noticed:
+    """What one leader has seen so far."""
+
+    def __init__(self) -> None:
+        self._seen: dict[str, Seen] = {}
+        self._serves_since: dict[str, float] = {}
+        self._frozen_since: dict[str, float] = {}
+
+    def __bool__(self) -> bool:
+        return bool(self._seen)
+
+    def changes(self, state: State, now: float) -> Iterator[Seen]:
+        """What is otherwise than when it was last looked at."""
+        for one in seen(state, now):
+            if isinstance(one, SeenGroup):
+                one = self._steady(one, now)
+            elif isinstance(one, SeenVolume):
+                one = self._blocked(one, now)
+            if not same(one, self._seen.get(one.entity)):
+                self._seen[one.entity] = one
+                yield one
+
+    def forget(self, entity: str) -> None:
+        """It is a change the next time, whatever it is then."""
+        self._seen.pop(entity, None)
+
+    def _blocked(self, one: SeenVolume, now: float) -> SeenVolume:
+        if one.state != "frozen":
+            self._frozen_since.pop(one.volume, None)
+            return one
+        since = self._frozen_since.setdefault(one.volume, now)
+        return replace(one, blocked=now - since >= BLOCKED_AFTER)
+
+    def _steady(self, one: SeenGroup, now: float) -> SeenGroup:
+        if one.state != "active":
+            self._serves_since.pop(one.group, None)
+            return one
+        since = self._serves_since.setdefault(one.group, now)
+        return replace(one, steady=now - since >= STEADY)
