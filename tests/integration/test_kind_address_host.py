@@ -76,14 +76,14 @@ def kind(address=SERVICE, *more, interface=None):
 
 async def looked(monkeypatch):
     """Until the keeper has made a whole round that began after this call."""
-    rounds, mend = [], maintainer.Keeper._mend
+    rounds, mend = [], maintainer.Maintainer._mend
 
     async def counted(self, network):
         rounds.append(await mend(self, network))
         return rounds[-1]
 
     with monkeypatch.context() as patch:
-        patch.setattr(maintainer.Keeper, "_mend", counted)
+        patch.setattr(maintainer.Maintainer, "_mend", counted)
         await until(lambda: bool(rounds))
 
 

@@ -98,7 +98,7 @@ def test_a_mount_is_known_whatever_becomes_of_its_link(task, tmp_path, by, link)
         os.unlink(task.device)
         if link == "leads elsewhere":
             os.symlink(other.device, task.device)
-        assert probe.look(task)[0] is Answer.THERE
+        assert probe.inspect(task)[0] is Answer.THERE
         assert probe.probe(task)[0] is Answer.THERE
         stopped(task, tmp_path)
 
@@ -107,7 +107,7 @@ def test_a_covered_mount_is_unmounted_with_its_cover(any_task, tmp_path):
     with user(any_task.mountpoint) as below:
         run("mount", "-t", "tmpfs", "cover", any_task.mountpoint)
         assert probe.probe(any_task)[0] is Answer.FAILED
-        assert "covered by cover" in probe.look(any_task)[1]
+        assert "covered by cover" in probe.inspect(any_task)[1]
         stopped(any_task, tmp_path)
         assert below.wait(10) == -signal.SIGTERM
 
@@ -179,20 +179,20 @@ def test_a_file_system_that_the_kernel_has_shut_down_has_failed(tmp_path, type, 
         task = replace(task, options=options)
         mounting.start(task)
         before = os.listdir(task.mountpoint), os.stat(task.mountpoint).st_mtime_ns
-        assert probe.look(task)[0] is Answer.THERE
+        assert probe.inspect(task)[0] is Answer.THERE
         assert (os.listdir(task.mountpoint), os.stat(task.mountpoint).st_mtime_ns) == before
         shut_down(task)
         if not options:  # as on kernels whose mount table does not tell
             assert probe._unwritable(mounts.at(mounts.read(), task.mountpoint))
         if not options or type == "xfs":
-            assert probe.look(task)[0] is Answer.FAILED
+            assert probe.inspect(task)[0] is Answer.FAILED
         stopped(task, tmp_path)
 
 
 def test_a_full_file_system_is_reported_and_has_not_failed(task):
     with pytest.raises(OSError, match=os.strerror(errno.ENOSPC)):
         Path(task.mountpoint, "all").write_bytes(bytes(16 << 20))
-    assert probe.look(task)[0] is Answer.FULL
+    assert probe.inspect(task)[0] is Answer.FULL
 
 
 def test_without_nameless_files_only_the_access_time_is_written(task):

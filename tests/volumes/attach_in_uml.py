@@ -32,7 +32,7 @@ def main() -> None:
     with running(path):
         assert device.possible()
         wanted = Attachment(
-            volume="v1", uri=path.uri, how="device", path=str(device.free()), door=""
+            volume="v1", uri=path.uri, how="device", path=str(device.free()), identity=""
         )
         done = device.attach(wanted, str(path.socket))
         assert device.alive(done)

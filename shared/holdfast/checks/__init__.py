@@ -1,4 +1,4 @@
-"""Active checks: one question put to a running resource, with a deadline.
+"""Active checks: one request to a running resource, with a deadline.
 
 The monitor asks them again and again, recovery after a start and before a restart: both must mean
 the same by "it answers". A check never raises for what it finds: a refused connection is a result.

@@ -92,10 +92,10 @@ def judged(result: CheckResult) -> CheckResult:
 def _result(program: "_Program", took: float) -> CheckResult:
     code = program.returncode
     how = f"exit {code}" if code >= 0 else f"killed by signal {-code}"
-    said = program.last_line()
+    last_line = program.last_line()
     return CheckResult(
         ok=code == 0,
-        reason=printable(f"{how}: {said}" if said else how),
+        reason=printable(f"{how}: {last_line}" if last_line else how),
         measurements={"exit_code": float(code), "run_seconds": took},
     )
 

@@ -1,4 +1,4 @@
-"""The addresses of the hosts that checks name, also while the name server does not answer.
+"""Resolves the host names of checks, and keeps their addresses while the name server is down.
 
 The last answer for each name is kept, so a dead server is still found during such an outage.
 """

@@ -1,7 +1,7 @@
-"""What the exit code of a resource's own `probe` says: of the hands and the monitor alike.
+"""Interprets the exit code of a resource's `probe` command, for recovery and the monitor.
 
 "Not running" is 7, as OCF agents say, or 3, as `systemctl` and init scripts do. What cannot be
-executed, or says that its program is not installed, tells nothing about a program that was started;
+executed, or says that its program is not installed, proves nothing about a started program;
 but where nothing was started, nothing runs.
 """
 
@@ -40,11 +40,11 @@ class Answer(StrEnum):
     UNCLEAR = "unclear"
 
 
-def read(code: int | None, said: str) -> Answer:
-    """`said`: the last line of its output. Without a code it took too long, or was ended."""
+def read(code: int | None, output: str) -> Answer:
+    """`output`: the last line of its output. Without a code it took too long, or was ended."""
     if code == 0:
         return Answer.RUNNING
-    if code == 7 or (code == 3 and said not in _ON_ITS_WAY):
+    if code == 7 or (code == 3 and output not in _ON_ITS_WAY):
         return Answer.STOPPED
     return Answer.ABSENT if code in _ABSENT else Answer.UNCLEAR
 

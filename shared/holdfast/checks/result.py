@@ -1,4 +1,4 @@
-"""What a check found: it passed, it failed, or it could not tell."""
+"""The result of a check: passed, failed or inconclusive."""
 
 import errno
 import os
@@ -42,8 +42,8 @@ class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
 
 def inconclusive(reason: str, *, answered: bool = False) -> CheckResult:
     """The result of a check that could not tell."""
-    said = printable(f"{INCONCLUSIVE}: {reason}")
-    return CheckResult(ok=False, unknown=True, answered=answered, reason=said)
+    text = printable(f"{INCONCLUSIVE}: {reason}")
+    return CheckResult(ok=False, unknown=True, answered=answered, reason=text)
 
 
 def despite(doubts: Sequence[str], result: CheckResult) -> CheckResult:

@@ -1,4 +1,4 @@
-"""What every kind of resource can do: the one interface that recovery and the monitor know.
+"""The interface of a kind of resource, through which recovery and the monitor use every kind.
 
 A kind is a package. Its modules:
 

@@ -1,4 +1,4 @@
-"""Claims in normal form, from names as people write them. Pure.
+"""Normalises the claims of resources, so that two spellings of one thing are equal. Pure.
 
 A text that cannot name such a thing claims nothing; the section's `faults` report it.
 """

@@ -1,4 +1,4 @@
-"""As whom, and within which limits, the programs of a resource run: `user`, `umask`, `limits`.
+"""The keys that set the user and limits of a resource's programs: `user`, `umask`, `limits`.
 
 A shell, `prlimit` and `setpriv` set that and become the program, one after the other: it keeps its
 process id, and what is asked of a directory of users that hangs stalls only itself.

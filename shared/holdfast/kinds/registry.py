@@ -1,4 +1,4 @@
-"""Which kinds there are: the folders beside this file, and packages that name themselves.
+"""Finds and loads the kinds: the folders beside this file, and installed packages.
 
 A package of somebody else's adds a kind by an entry point of the group `holdfast.kinds`; its value
 is a package that is laid out as the folders here are.
@@ -122,10 +122,10 @@ async def missing(config: ResourceSection) -> str:
     """Why this node could not run a resource, as far as is certain; "" if nothing is."""
     try:
         ask = _offered(config, "missing")
-        said: str = await ask(config) if ask else ""
+        problem: str = await ask(config) if ask else ""
     except ImportError as error:
         return explain_absent(error)
-    return said
+    return problem
 
 
 async def obstacle(config: ResourceSection, trial: Trial) -> str:
@@ -134,8 +134,8 @@ async def obstacle(config: ResourceSection, trial: Trial) -> str:
         ask = _offered(config, "obstacle")
     except ImportError:
         return ""  # `missing` says so
-    said: str = await ask(config, trial) if ask else ""
-    return said
+    problem: str = await ask(config, trial) if ask else ""
+    return problem
 
 
 def watcher(config: ResourceSection, known: ResourceState) -> Watcher:

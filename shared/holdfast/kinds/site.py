@@ -1,4 +1,4 @@
-"""What recovery lends to a kind that runs programs, or needs another service of its node."""
+"""The facilities that recovery gives a kind that runs programs or needs another service."""
 
 from collections.abc import Callable, Mapping
 from dataclasses import dataclass

@@ -8,7 +8,7 @@ import pytest
 
 from holdfast.console.commands import volume_attach
 from holdfast.kinds.volume.attaching import file
-from holdfast.kinds.volume.attaching.attachments import AttachError, Attachment, Shelf
+from holdfast.kinds.volume.attaching.attachments import AttachError, Attachment, AttachmentStore
 from holdfast.kinds.volume.attaching.in_use import users
 from holdfast.wire.volumes import VolumePulse, VolumeStatus
 
@@ -16,26 +16,26 @@ NOTE = Attachment(volume="v", uri="nbd+unix:///v?socket=/s", how="file", path="/
 
 
 def test_what_is_noted_is_read_back_and_forgotten(tmp_path: Path) -> None:
-    shelf = Shelf(tmp_path / "shelf")
-    with shelf.locked("v"), pytest.raises(AttachError, match="another command"), shelf.locked("v"):
+    store = AttachmentStore(tmp_path / "shelf")
+    with store.locked("v"), pytest.raises(AttachError, match="another command"), store.locked("v"):
         pass
-    assert shelf.read("v") is None
-    shelf.keep(NOTE)
-    assert shelf.read("v") == NOTE
-    (shelf.folder / ".v.json").write_text("{")
+    assert store.read("v") is None
+    store.keep(NOTE)
+    assert store.read("v") == NOTE
+    (store.folder / ".v.json").write_text("{")
     with pytest.raises(AttachError, match="cannot be read"):
-        shelf.read("v")
-    shelf.forget("v")
-    assert shelf.read("v") is None
+        store.read("v")
+    store.forget("v")
+    assert store.read("v") is None
 
 
 def test_a_user_without_a_place_is_told_to_name_one(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(os, "geteuid", lambda: 1000)
     monkeypatch.setenv("XDG_RUNTIME_DIR", "/run/user/1000")
-    assert Shelf().folder == Path("/run/user/1000/holdfast/volumes")
+    assert AttachmentStore().folder == Path("/run/user/1000/holdfast/volumes")
     monkeypatch.delenv("XDG_RUNTIME_DIR")
     with pytest.raises(AttachError, match="name a folder"):
-        Shelf()
+        AttachmentStore()
 
 
 def test_who_has_it_open_is_named(tmp_path: Path) -> None:

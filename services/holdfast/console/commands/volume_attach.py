@@ -9,7 +9,7 @@ from rich.markup import escape
 from holdfast.console.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.console.client.volumes import serving
 from holdfast.kinds.volume.attaching import attach as attaching
-from holdfast.kinds.volume.attaching.attachments import AttachError, Shelf
+from holdfast.kinds.volume.attaching.attachments import AttachError, AttachmentStore
 from holdfast.wire.volumes import VolumeStatus
 
 
@@ -45,14 +45,14 @@ async def attach(
         found = await serving(bus, volume)
     finally:
         await bus.close()
-    door = socket_of(found)
+    identity = socket_of(found)
     address = uri_of(found)
     if uri:
         return _print(Outcome(volume=volume, how="uri", uri=address), json=json)
-    shelf = Shelf(at)
-    with shelf.locked(volume):
+    store = AttachmentStore(at)
+    with store.locked(volume):
         pulse = found.pulse
-        done = attaching.attach(shelf, volume, pulse.export, pulse.socket, door)
+        done = attaching.attach(store, volume, pulse.export, pulse.socket, identity)
     if done is not None:
         return _print(Outcome(volume=volume, how=done.how, path=done.path, uri=address), json=json)
     _print(Outcome(volume=volume, how="uri", uri=address), json=json)
@@ -75,11 +75,11 @@ async def detach(volume: str, /, *, at: Path | None = None, json: bool = False) 
     json
         Print the outcome as JSON: volume, how and path. The path is empty if nothing was attached.
     """
-    shelf = Shelf(at)
-    with shelf.locked(volume):
-        known = shelf.read(volume)
+    store = AttachmentStore(at)
+    with store.locked(volume):
+        known = store.read(volume)
         if known is not None:
-            attaching.detach(shelf, known)
+            attaching.detach(store, known)
     if json:
         told = Outcome(volume=volume, how=known.how, path=known.path) if known else None
         Console().out(msgspec.json.encode(told or Outcome(volume=volume)).decode())
@@ -119,7 +119,7 @@ def socket_of(found: VolumeStatus) -> str:
             cure=f"update storage_replication on {node}: it is older than this command",
         )
     try:
-        return attaching.door(Path(path))
+        return attaching.identity(Path(path))
     except PermissionError as error:
         raise AttachError(
             "only the user of its data path may use it",

@@ -78,7 +78,7 @@ def _found(title: str, name: str, service: ContainerResource, members: list[Cont
     for one in running:
         if one.state.paused or one.state.restarting or one.stopping or one.unhealthy:
             cure = "repair it first: Holdfast takes over only what works"
-            raise HoldfastError(f"it is {one.said()}", place=one.called, cure=cure)
+            raise HoldfastError(f"it is {one.describe()}", place=one.called, cure=cure)
     written, read = data(members)
     patience = max(service.stop_timeout, *(one.config.stop_timeout or 0 for one in members))
     return Found(

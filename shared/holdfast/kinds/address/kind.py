@@ -1,4 +1,4 @@
-"""Putting an address where its group runs, keeping it there, and taking it away.
+"""The `address` kind: adds a service address on the group's node, and removes it at a stop.
 
 What Holdfast adds is marked. An address without the mark is the host's own, with two exceptions:
 the resource runs here (an earlier version set no mark); or the host did not have the address when
@@ -12,11 +12,11 @@ from ipaddress import ip_interface
 from pathlib import Path
 
 from holdfast.kinds.address import neighbours
-from holdfast.kinds.address.maintainer import Keeper
+from holdfast.kinds.address.maintainer import Maintainer
 from holdfast.kinds.address.network import (
     DAD_FAILED,
     TENTATIVE,
-    Held,
+    Assigned,
     Interface,
     Interrupted,
     Link,
@@ -45,16 +45,16 @@ _HOST, _SERVICE = "host", "service"
 
 
 class Ownership:
-    """Of one address. `record` keeps over a reboot whose it was found to be; without that file
+    """Of one address. `path` keeps over a reboot whose it was found to be; without that file
     the address is judged as it is found now."""
 
-    def __init__(self, wanted: str, record: Path | None) -> None:
-        self._ip, self._record = ip_interface(wanted).ip, record
+    def __init__(self, wanted: str, path: Path | None) -> None:
+        self._ip, self._path = ip_interface(wanted).ip, path
         self.taken = False
         """Whether the resource was started here, and not stopped since."""
         self._owner = ""
         with contextlib.suppress(OSError, ValueError):
-            self._owner = record.read_text().strip() if record else ""
+            self._owner = path.read_text().strip() if path else ""
         self._first_sight = not self._owner
         if self._first_sight:
             with contextlib.suppress(OSError):
@@ -72,40 +72,42 @@ class Ownership:
             self.take()
         self._first_sight = False
 
-    def of_the_service(self, held: Sequence[Held]) -> list[Held]:
+    def of_the_service(self, assigned: Sequence[Assigned]) -> list[Assigned]:
         """Where the address may be removed."""
-        return [one for one in held if one.address.ip == self._ip and self._ours(one, held)]
+        return [one for one in assigned if one.address.ip == self._ip and self._ours(one, assigned)]
 
-    def of_the_host(self, held: Sequence[Held]) -> list[Held]:
+    def of_the_host(self, assigned: Sequence[Assigned]) -> list[Assigned]:
         """Where the address must be left alone."""
-        return [one for one in held if one.address.ip == self._ip and not self._ours(one, held)]
+        return [
+            one for one in assigned if one.address.ip == self._ip and not self._ours(one, assigned)
+        ]
 
-    def _ours(self, one: Held, held: Sequence[Held]) -> bool:
+    def _ours(self, one: Assigned, assigned: Sequence[Assigned]) -> bool:
         beside = any(
-            home.link == one.link and not home.secondary for home in homes(held, one.address)
+            home.link == one.link and not home.secondary for home in homes(assigned, one.address)
         )
         return one.marked or self.taken or (self._owner == _SERVICE and beside)
 
     def _note(self, owner: str) -> None:
-        if self._record is not None and owner != self._owner:
+        if self._path is not None and owner != self._owner:
             with contextlib.suppress(OSError):
-                self._record.parent.mkdir(parents=True, exist_ok=True)
-                self._record.write_text(f"{owner}\n")
+                self._path.parent.mkdir(parents=True, exist_ok=True)
+                self._path.write_text(f"{owner}\n")
         self._owner = owner
 
 
 def make(config: AddressResource, site: Site) -> "AddressKind":
     """For recovery."""
-    record = site.log.with_suffix(f".{config.ending()}.owner")
-    return AddressKind(config, record, site.in_maintenance)
+    path = site.log.with_suffix(f".{config.ending()}.owner")
+    return AddressKind(config, path, site.in_maintenance)
 
 
 async def missing(config: AddressResource) -> str:
     """Why this node could not have it."""
     try:
         async with Network() as network:
-            links, held = await network.links(), await network.held(config.address)
-        choose(links, held, config.address, config.interface)
+            links, assigned = await network.links(), await network.assigned(config.address)
+        choose(links, assigned, config.address, config.interface)
     except Unable as error:
         return str(error)
     except Interrupted:
@@ -126,23 +128,23 @@ async def in_use(config: AddressResource) -> str:
     async with Network() as network:
         if await network.where(config.address):
             return "this node has it"
-        links, held = await network.links(), await network.held(config.address)
-    other = await neighbours.duplicate(*choose(links, held, config.address, config.interface))
+        links, assigned = await network.links(), await network.assigned(config.address)
+    other = await neighbours.duplicate(*choose(links, assigned, config.address, config.interface))
     return other and f"the machine with {other} has it"
 
 
 class AddressKind:
-    """One service address. `record`: the file of its `Ownership`."""
+    """One service address. `path`: the file of its `Ownership`."""
 
     def __init__(
         self,
         config: AddressResource,
-        record: Path | None = None,
+        path: Path | None = None,
         in_maintenance: Callable[[], bool] = lambda: False,
     ) -> None:
         self._config, self._in_maintenance = config, in_maintenance
-        self._ownership = Ownership(config.address, record)
-        self._keeper: Keeper | None = None
+        self._ownership = Ownership(config.address, path)
+        self._maintainer: Maintainer | None = None
         self._keeping: asyncio.Task[None] | None = None
         self._severed = False
 
@@ -152,36 +154,38 @@ class AddressKind:
         self._severed = False
         wanted = self._config.address
         async with Network() as network:
-            links, held = await network.links(), await network.held(wanted)
-            if own := self._ownership.of_the_host(held):
+            links, assigned = await network.links(), await network.assigned(wanted)
+            if own := self._ownership.of_the_host(assigned):
                 raise Unable(
                     f"{own[0].address} is an address of this node itself: choose another, or take "
                     "it out of the node's network configuration"
                 )
-            link, address = choose(links, held, wanted, self._config.interface)
+            link, address = choose(links, assigned, wanted, self._config.interface)
             if not (link.up and link.carrier):
                 raise ActionFailed(f"{link.name} is down: check its cable or its switch")
-            here = [one for one in self._ownership.of_the_service(held) if one.link == link.index]
+            here = [
+                one for one in self._ownership.of_the_service(assigned) if one.link == link.index
+            ]
             if not here and (other := await neighbours.duplicate(link, address)):
                 raise ActionFailed(_taken(address, link, f"the machine with {other}"))
             address = here[0].address if here else address
             self._ownership.take()
-            async with changes() as news:
+            async with changes() as events:
                 await network.add(link, address)
                 while not await _usable(network, link, address):
-                    await news.next(timeout=1.0)
+                    await events.next(timeout=1.0)
         neighbours.announce(link, address)
-        self._keep().note(link, address, held)
+        self._keep().note(link, address, assigned)
         return Running(epoch_instance(action))
 
     async def stop(self, action: RunAction) -> Stopped:
         """Take the service address away from every interface, and look."""
         await self._let_go()
         async with Network() as network:
-            there = self._ownership.of_the_service(await network.held(self._config.address))
-            for held in there:
-                await network.remove(held)
-            if left := self._ownership.of_the_service(await network.held(self._config.address)):
+            there = self._ownership.of_the_service(await network.assigned(self._config.address))
+            for assigned in there:
+                await network.remove(assigned)
+            if left := self._ownership.of_the_service(await network.assigned(self._config.address)):
                 raise ActionFailed(f"{left[0].address} was put back as soon as it was removed")
         self._ownership.taken = False
         return Stopped(found=bool(there))
@@ -196,7 +200,7 @@ class AddressKind:
     def hold(self, known: ResourceState) -> None:
         """Keep what an earlier run of recovery put there."""
         self._ownership.inherit(known)
-        if known.state == "running" and self._keeper is None:
+        if known.state == "running" and self._maintainer is None:
             self._keep()
 
     def announce(self) -> None:
@@ -213,17 +217,19 @@ class AddressKind:
     @property
     def kept(self) -> tuple[Link, Interface] | None:
         """Where its keeper has it."""
-        return self._keeper.place if self._keeper is not None else None
+        return self._maintainer.position if self._maintainer is not None else None
 
-    def _keep(self) -> Keeper:
-        self._keeper = Keeper(self._config, lambda: self._severed or self._in_maintenance())
-        self._keeping = asyncio.create_task(self._keeper.run(), name=f"keep {self._config.address}")
-        return self._keeper
+    def _keep(self) -> Maintainer:
+        self._maintainer = Maintainer(self._config, lambda: self._severed or self._in_maintenance())
+        self._keeping = asyncio.create_task(
+            self._maintainer.run(), name=f"keep {self._config.address}"
+        )
+        return self._maintainer
 
     async def _let_go(self) -> None:
         if self._keeping is not None:
             await end(self._keeping)
-            self._keeper = self._keeping = None
+            self._maintainer = self._keeping = None
 
 
 async def _usable(network: Network, link: Link, address: Interface) -> bool:

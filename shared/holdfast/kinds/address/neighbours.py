@@ -1,4 +1,4 @@
-"""What the neighbours are told of an address, and asked: ARP (RFC 826, 5227), ICMPv6 (RFC 4861)."""
+"""Announces an address and detects duplicates: ARP (RFC 826, 5227), ICMPv6 (RFC 4861)."""
 
 import asyncio
 import ctypes

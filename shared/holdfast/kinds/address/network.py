@@ -66,7 +66,7 @@ class Link:
 
 
 @dataclass(frozen=True, slots=True)
-class Held:
+class Assigned:
     """An address on an interface."""
 
     link: int
@@ -81,22 +81,22 @@ class Held:
         return self.address.version == 4 and bool(self.flags & _SECONDARY)
 
 
-def homes(held: Iterable[Held], address: Interface) -> list[Held]:
+def homes(assigned: Iterable[Assigned], address: Interface) -> list[Assigned]:
     """The host's own addresses in whose subnet a service address lies. Pure."""
     return [
         one
-        for one in held
+        for one in assigned
         if not one.marked and one.address.ip != address.ip and address.ip in one.address.network
     ]
 
 
 def choose(
-    links: Iterable[Link], held: Iterable[Held], wanted: str, name: str | None
+    links: Iterable[Link], assigned: Iterable[Assigned], wanted: str, name: str | None
 ) -> tuple[Link, Interface]:
     """Where an address belongs, and with which prefix. Pure. Raises Unable with what to do."""
     links = list(links)
     ip = ip_interface(wanted)
-    mine = [one for one in held if one.address.ip != ip.ip]
+    mine = [one for one in assigned if one.address.ip != ip.ip]
     near = sorted(
         (one for one in mine if ip.version == one.address.version and ip.ip in one.address.network),
         key=lambda one: -one.address.network.prefixlen,
@@ -138,22 +138,22 @@ class Network:
         """Every interface. Raises Interrupted."""
         return [link_of(one) for one in await _dump(lambda netlink: netlink.get_links())]
 
-    async def held(self, wanted: str) -> list[Held]:
+    async def assigned(self, wanted: str) -> list[Assigned]:
         """Every address of the family of `wanted`, in the kernel's order. Raises Interrupted."""
         family = _FAMILIES[ip_interface(wanted).version]
         found = await _dump(lambda netlink: netlink.get_addr(family=family))
-        return [held_of(one) for one in found if one["family"] == family]
+        return [assigned_of(one) for one in found if one["family"] == family]
 
-    async def where(self, wanted: str) -> list[Held]:
+    async def where(self, wanted: str) -> list[Assigned]:
         """On which interfaces an address is, whatever its prefix and whoever added it."""
         ip = ip_interface(wanted).ip
-        return [one for one in await self.held(wanted) if one.address.ip == ip]
+        return [one for one in await self.assigned(wanted) if one.address.ip == ip]
 
     async def add(self, link: Link, address: Interface) -> None:
         """Put a service address on an interface; one that is there already is marked."""
         routed = any(
             one.link == link.index and one.address.network.prefixlen <= address.network.prefixlen
-            for one in homes(await self.held(str(address)), address)
+            for one in homes(await self.assigned(str(address)), address)
         )
         # A route of its own would make the address the source of the host's connections, and its
         # removal could take the host's route along. So would an IPv6 address that is preferred.
@@ -173,23 +173,23 @@ class Network:
         except NetlinkError as error:
             raise _refused(f"{address} cannot be put on {link.name}", error) from error
 
-    async def remove(self, held: Held) -> None:
+    async def remove(self, assigned: Assigned) -> None:
         """Take an address off, and no other with it; one that is gone is gone."""
         try:
-            if held.address.version == 4 and not held.secondary:
-                _promote_secondaries(held.link)
+            if assigned.address.version == 4 and not assigned.secondary:
+                _promote_secondaries(assigned.link)
             await self._netlink.addr(
                 "del",
-                index=held.link,
-                address=str(held.address.ip),
-                prefixlen=held.address.network.prefixlen,
+                index=assigned.link,
+                address=str(assigned.address.ip),
+                prefixlen=assigned.address.network.prefixlen,
             )
         except NetlinkError as error:
             if error.code not in (errno.EADDRNOTAVAIL, errno.ENODEV):
-                raise _refused(f"{held.address} cannot be removed", error) from error
+                raise _refused(f"{assigned.address} cannot be removed", error) from error
 
 
-def anywhere(wanted: str) -> list[Held]:
+def anywhere(wanted: str) -> list[Assigned]:
     """`Network.where` for any thread. Takes some milliseconds. Raises OSError."""
     return _in_thread(lambda network: network.where(wanted))
 
@@ -269,10 +269,10 @@ def link_of(message: Any) -> Link:
     )
 
 
-def held_of(message: Any) -> Held:
+def assigned_of(message: Any) -> Assigned:
     """An address as netlink tells it."""
     text = message.get("local") or message.get("address")
-    return Held(
+    return Assigned(
         link=message["index"],
         address=ip_interface(f"{text}/{message['prefixlen']}"),
         flags=message.get("flags") or 0,
@@ -301,7 +301,7 @@ class Changes:
     def __init__(self, netlink: AsyncIPRoute) -> None:
         self._netlink = netlink
 
-    async def next(self, timeout: float = FALLBACK_POLL) -> Held | Link | None:
+    async def next(self, timeout: float = FALLBACK_POLL) -> Assigned | Link | None:
         """What changed next, as it is now, or was if it is gone; None after `timeout` seconds."""
         try:
             async with asyncio.timeout(timeout):
@@ -309,7 +309,7 @@ class Changes:
                     async for message in self._netlink.get():
                         kind = message["header"]["type"]  # `event` may be an attribute of the link
                         if kind in (RTM_NEWADDR, RTM_DELADDR):
-                            return held_of(message)
+                            return assigned_of(message)
                         if kind in (RTM_NEWLINK, RTM_DELLINK):
                             return link_of(message)
         except TimeoutError:

@@ -1,4 +1,4 @@
-"""Whether clients can reach the address, as far as this node can tell."""
+"""Watches whether clients can reach a service address, as far as this node can know."""
 
 import asyncio
 
@@ -29,10 +29,10 @@ class AddressWatcher:
         """Failed when it stays away, or its interface has no carrier."""
         loop = asyncio.get_running_loop()
         fails_at: dict[float, float] = {}  # for each grace that has begun
-        async with changes() as news, Network() as network:
+        async with changes() as events, Network() as network:
             while True:
                 try:
-                    grace, reason = await self._look(network)
+                    grace, reason = await self._poll(network)
                 except Interrupted as error:
                     report(Health.UNKNOWN, str(error))
                     await asyncio.sleep(POLL_AGAIN)
@@ -40,17 +40,17 @@ class AddressWatcher:
                 if grace is None:
                     fails_at.clear()
                     report(Health.OK, reason)
-                    await news.next()
+                    await events.next()
                     continue
                 fails_at.setdefault(grace, loop.time() + grace)
                 if (left := fails_at[grace] - loop.time()) > 0:
                     report(Health.DEGRADED, reason)
-                    await news.next(timeout=left)
+                    await events.next(timeout=left)
                 else:
                     report(Health.FAILED, reason)
-                    await news.next()
+                    await events.next()
 
-    async def _look(self, network: Network) -> tuple[float | None, str]:
+    async def _poll(self, network: Network) -> tuple[float | None, str]:
         """For how long what is wrong may last, None if nothing is; and what is seen."""
         there = await network.where(self._config.address)
         links = await network.links() if there else []

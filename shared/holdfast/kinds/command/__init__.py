@@ -1,1 +1,1 @@
-"""Whatever commands start, stop and probe."""
+"""A resource that commands start, stop and probe."""

@@ -1,4 +1,4 @@
-"""`command`: commands start, stop and probe it. Only the probe says whether it runs."""
+"""The `command` kind: runs the start, stop and probe commands. Only the probe decides the state."""
 
 import asyncio
 import errno
@@ -37,7 +37,7 @@ from holdfast.workloads.launcher import HANGS, Child, Launcher
 from holdfast.workloads.processes import Process, Workload
 
 KILL_GRACE = 2.0
-LAST_LOOK = 1.5
+LAST_PROBE = 1.5
 """Seconds for the probe when a stop has used up its time: with the grace, within OVERTIME."""
 ASK_AGAIN = 0.1
 ASK_AT_LEAST = 1.0
@@ -83,9 +83,9 @@ class CommandKind:
         Where the probe says that it cannot run, nothing is executed. The caller limits the time.
         """
         await self._end_earlier(action)
-        answer, said = await self._ask(action, action.timeout)
+        answer, output = await self._ask(action, action.timeout)
         if answer is Answer.ABSENT:
-            raise Unable(f"it cannot run here, nothing was executed: the probe {said}")
+            raise Unable(f"it cannot run here, nothing was executed: the probe {output}")
         token = action.known.token
 
         group = cgroup.of_log(self._log)
@@ -94,7 +94,7 @@ class CommandKind:
             self._dead_man.hold(token, process, group)
             self._spawned(Spawned(action.resource, token, process.instance, 0))
 
-        code, said = await self._run(
+        code, output = await self._run(
             self._config.start,
             action,
             action.timeout + action.patience,
@@ -105,7 +105,7 @@ class CommandKind:
         if code is not None and not group.populated():
             self._dead_man.drop(token)
         if code != 0:
-            raise ActionFailed(f"the start command {said}")
+            raise ActionFailed(f"the start command {output}")
         await self._until_it_runs(action)
         return Running(epoch_instance(action), lives=lambda: self._lives(action))
 
@@ -114,7 +114,7 @@ class CommandKind:
         asked = clock.monotonic()
         pause = ASK_AGAIN
         while True:
-            answer, said = await self._ask(action, action.timeout)
+            answer, output = await self._ask(action, action.timeout)
             if answer is Answer.RUNNING:
                 return
             # What says neither yes nor no, as a database in its recovery, lives.
@@ -122,8 +122,8 @@ class CommandKind:
             if clock.monotonic() + pause > asked + 0.9 * action.timeout + more:
                 waited = clock.monotonic() - asked
                 raise ActionFailed(
-                    f"after the start command, the probe {said}, even {waited:.0f} s later; if it "
-                    "needs longer, raise `start_timeout`"
+                    f"after the start command, the probe {output}, even {waited:.0f} s later; "
+                    "if it needs longer, raise `start_timeout`"
                 )
             await asyncio.sleep(pause)
             pause = backoff(pause, ASK_AT_LEAST)
@@ -153,11 +153,11 @@ class CommandKind:
         await self._end_earlier(action)
         # A probe that hangs with the resource must leave the stop command its time.
         first = action.timeout / 4 if action.known.may_run else action.timeout
-        answer, said = await self._ask(action, first)
+        answer, output = await self._ask(action, first)
         known = action.known
         # What was begun and never seen to run may come up yet: it is told to stop in any case.
-        coming = known.may_run and (known.state != "running" or self.may_be_half_up)
-        if answer is Answer.STOPPED and not coming:
+        starting = known.may_run and (known.state != "running" or self.may_be_half_up)
+        if answer is Answer.STOPPED and not starting:
             return Stopped(found=False)
         if answer is Answer.ABSENT and not known.may_run:
             return Stopped(found=False)
@@ -170,19 +170,19 @@ class CommandKind:
         pause = ASK_AGAIN
         while True:
             left = deadline - clock.monotonic()
-            answer, said = await self._ask(action, max(left, LAST_LOOK))
+            answer, output = await self._ask(action, max(left, LAST_PROBE))
             if answer is Answer.STOPPED and not doubted:
                 return Stopped(found=found, killed=killed)
             if code is not None and code != 0:
                 # It said that it did not do it.
                 failed = RunsOn if answer is Answer.RUNNING else ActionFailed
-                raise failed(f"the stop command {how}; the probe {said}")
+                raise failed(f"the stop command {how}; the probe {output}")
             if code is None:
-                raise ActionFailed(f"the stop command {how}; the probe {said}")
+                raise ActionFailed(f"the stop command {how}; the probe {output}")
             if left <= pause:
                 raise ActionFailed(
-                    f"after the stop command, the probe {said}, {action.timeout:g} s after it was "
-                    "told to stop; if it needs longer, raise `stop_timeout`"
+                    f"after the stop command, the probe {output}, {action.timeout:g} s after it "
+                    "was told to stop; if it needs longer, raise `stop_timeout`"
                 )
             await asyncio.sleep(pause)
             pause = backoff(pause, ASK_AT_LEAST)
@@ -216,11 +216,11 @@ class CommandKind:
 
     async def _ask(self, action: RunAction, timeout: float) -> tuple[Answer, str]:
         """What the probe says, and how, with the cure if that is neither yes nor no."""
-        code, said = await self._run(self._config.probe, action, timeout)
+        code, output = await self._run(self._config.probe, action, timeout)
         answer = probe.read(code, last_line(self._log, self._before))
         if answer in (Answer.ABSENT, Answer.UNCLEAR):
-            said = f"{said} ({probe.explain(code)})"
-        return answer, said
+            output = f"{output} ({probe.explain(code)})"
+        return answer, output
 
     async def _run(
         self,
@@ -270,8 +270,8 @@ class CommandKind:
                 for process in begun:
                     processes.kill(Workload(process, "", cgroup=group))
         if child is not None and child.code is not None:
-            said = last_line(self._log, self._before)
-            how = f"exited with {child.code}: {said}" if said else f"exited {child.code}"
+            output = last_line(self._log, self._before)
+            how = f"exited with {child.code}: {output}" if output else f"exited {child.code}"
             return child.code, how
         for process in begun:
             if not await processes.wait_gone(Workload(process, "", cgroup=group), KILL_GRACE):

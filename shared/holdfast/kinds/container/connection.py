@@ -32,9 +32,9 @@ class Unsure(ActionFailed):
 class Refused(ActionFailed):
     """The engine said no."""
 
-    def __init__(self, status: int, said: str) -> None:
-        super().__init__(f"the container engine said: {said or status}")
-        self.status, self.said = status, said
+    def __init__(self, status: int, body: str) -> None:
+        super().__init__(f"the container engine said: {body or status}")
+        self.status, self.body = status, body
 
 
 async def call(socket: str, method: str, target: str, body: object = None) -> bytes:

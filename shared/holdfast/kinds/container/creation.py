@@ -1,4 +1,4 @@
-"""What a container of ours is made with, as the Engine API wants it."""
+"""Builds the Engine API request that creates a container from its section."""
 
 import math
 import re
@@ -87,10 +87,10 @@ def parse_environment(text: str, file: str) -> dict[str, str]:
         line = line.removesuffix("\r")
         if not line.strip() or line.lstrip().startswith("#"):
             continue
-        said = _LINE.fullmatch(line.lstrip())
-        if said is None:
+        matched = _LINE.fullmatch(line.lstrip())
+        if matched is None:
             raise Unable(f"env_file {file}, line {number}: write `NAME=value`")
-        found[said[1]] = said[2]
+        found[matched[1]] = matched[2]
     return found
 
 

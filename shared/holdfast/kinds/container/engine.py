@@ -1,4 +1,4 @@
-"""The few calls of the Engine API that are needed; docker and podman both speak it."""
+"""A client for the calls of the Engine API that Holdfast needs, on docker and podman."""
 
 import asyncio
 import contextlib
@@ -39,12 +39,12 @@ class Engine:
     async def container(self, name: str) -> Container | None:
         """The one of that id, or that the engine takes a name for; None if it has none."""
         try:
-            said = await self._call("GET", f"/containers/{quote(name)}/json")
+            body = await self._call("GET", f"/containers/{quote(name)}/json")
         except Refused as error:
             if error.status == NOT_FOUND:
                 return None
             raise
-        found: Container = _read(said, Container)
+        found: Container = _read(body, Container)
         return found
 
     async def of_project(self, project: str) -> list[Container]:
@@ -111,10 +111,10 @@ class Engine:
 
     async def stop(self, one: str, seconds: float) -> None:
         """Ask it to end, kill it after `seconds`; return when the engine says that it has ended."""
-        patience = max(1, int(seconds))
-        async with _in_time(self.socket, patience + STOPPING_TAKES):
+        grace = max(1, int(seconds))
+        async with _in_time(self.socket, grace + STOPPING_TAKES):
             with contextlib.suppress(Refused):  # it has ended, or is gone: the caller looks
-                await call(self.socket, "POST", f"/containers/{quote(one)}/stop?t={patience}")
+                await call(self.socket, "POST", f"/containers/{quote(one)}/stop?t={grace}")
 
     async def kill(self, one: str) -> None:
         """SIGKILL."""
@@ -132,9 +132,9 @@ class Engine:
 
     async def changes_policies(self) -> bool:
         """Whether `never_restart` has an effect: podman has learned it with 5.1."""
-        said = _read(await self._call("GET", "/version"), dict[str, Any])
-        podman = any("Podman" in one.get("Name", "") for one in said.get("Components") or [])
-        version = [int(part) for part in re.findall(r"[0-9]+", said.get("Version", ""))]
+        body = _read(await self._call("GET", "/version"), dict[str, Any])
+        podman = any("Podman" in one.get("Name", "") for one in body.get("Components") or [])
+        version = [int(part) for part in re.findall(r"[0-9]+", body.get("Version", ""))]
         return not podman or version >= [5, 1]
 
     async def execute(self, one: str, command: list[str]) -> int | None:
@@ -150,27 +150,27 @@ class Engine:
         code: int | None = _read(await self._call("GET", f"{at}/json"), dict[str, Any])["ExitCode"]
         return code
 
-    async def last_words(self, one: str) -> str:
+    async def last_output(self, one: str) -> str:
         """The last line that it wrote; "" if its log cannot be read."""
         try:
-            said = await self._call(
+            body = await self._call(
                 "GET", f"/containers/{quote(one)}/logs", stdout=1, stderr=1, tail=5
             )
         except (Refused, Unsure):
             return ""
-        return last_line(said)
+        return last_line(body)
 
     @asynccontextmanager
-    async def news(self, filters: dict[str, list[str]]) -> AsyncIterator["News"]:
+    async def events(self, filters: dict[str, list[str]]) -> AsyncIterator["EventStream"]:
         """From here on nothing that happens to these containers is missed."""
         wanted = msgspec.json.encode({"type": ["container"], **filters}).decode()
         target = f"/events?{urlencode({'filters': wanted})}"
         async with contextlib.AsyncExitStack() as stack:
             async with _in_time(self.socket, ANSWER_WITHIN):
                 parts = await stack.enter_async_context(opened(self.socket, "GET", target))
-            news = News(parts)
-            stack.push_async_callback(news.close)
-            yield news
+            events = EventStream(parts)
+            stack.push_async_callback(events.close)
+            yield events
 
     async def _call(self, method: str, path: str, body: object = None, **query: object) -> bytes:
         target = f"{path}?{urlencode(query)}" if query else path
@@ -178,8 +178,8 @@ class Engine:
             return await call(self.socket, method, target, body)
 
 
-class News:
-    """The engine's events. It says them by itself; nobody asks."""
+class EventStream:
+    """The stream of events that the engine pushes."""
 
     def __init__(self, parts: AsyncIterator[bytes]) -> None:
         self._parts = parts
@@ -195,10 +195,10 @@ class News:
             await asyncio.wait({self._next}, timeout=left)
             if not self._next.done():
                 return
-            said, self._next = self._next.result(), None
-            if not said:
+            body, self._next = self._next.result(), None
+            if not body:
                 raise Unsure("the container engine ended, or is restarted")
-            if not all(map(_OF_A_CHECK.search, said.splitlines())):
+            if not all(map(_OF_A_CHECK.search, body.splitlines())):
                 return
 
     async def close(self) -> None:
@@ -240,8 +240,8 @@ def _names(listed: dict[str, Any]) -> list[str]:
     return [name.lstrip("/") for name in listed.get("Names") or []]
 
 
-def _read(said: bytes, kind: type[Any]) -> Any:
+def _read(body: bytes, kind: type[Any]) -> Any:
     try:
-        return msgspec.json.decode(said, type=kind)
+        return msgspec.json.decode(body, type=kind)
     except msgspec.DecodeError as error:
         raise Unsure(f"what the container engine says cannot be read: {error}") from error

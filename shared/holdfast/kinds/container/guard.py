@@ -1,4 +1,4 @@
-"""Keeping a container from running on a node whose turn it is not, and in reach where it runs.
+"""Stops a container on a node that does not own it, and keeps it under control on the owner.
 
 Whoever has the engine can start any container. So what is started by hand on the passive node is
 seen when it starts, told, and stopped.
@@ -36,7 +36,7 @@ class Guard:
     def __init__(self, members: Members, socket: str | None, stop_timeout: float) -> None:
         self._members, self._socket, self._stop_timeout = members, socket, stop_timeout
         self._task: asyncio.Task[None] | None = None
-        self._turn = asyncio.Lock()
+        self._lock = asyncio.Lock()
         self.footprint = Footprint()
         """Of what runs, for who must do without the engine."""
         self._whole: list[bool] = []
@@ -49,7 +49,7 @@ class Guard:
 
     async def allow(self) -> None:
         """It may run from now on; what is being stopped has stopped before."""
-        async with self._turn:
+        async with self._lock:
             self.trust()
 
     def trust(self) -> None:
@@ -74,7 +74,7 @@ class Guard:
     @asynccontextmanager
     async def stopping(self) -> AsyncIterator[None]:
         """The same; who uses this stops it in order, and nobody else does meanwhile."""
-        async with self._turn:  # whoever looks meanwhile would stop it himself
+        async with self._lock:  # whoever looks meanwhile would stop it himself
             self.stand()
             yield
 
@@ -100,16 +100,16 @@ class Guard:
         while True:
             with contextlib.suppress(ActionFailed):
                 engine = find(self._socket)
-                async with engine.news(self._members.filters) as news:
+                async with engine.events(self._members.filters) as events:
                     pause = ASK_AGAIN
                     while True:
-                        await self._look(engine)
-                        await news.next(FALLBACK_POLL)
+                        await self._poll(engine)
+                        await events.next(FALLBACK_POLL)
             await asyncio.sleep(pause)
             pause = backoff(pause, ASK_AT_LEAST)
 
-    async def _look(self, engine: Engine) -> None:
-        async with self._turn:
+    async def _poll(self, engine: Engine) -> None:
+        async with self._lock:
             found = await self._members.find(engine)
             with contextlib.suppress(ActionFailed):  # a start tells it
                 await calm(engine, found)

@@ -83,8 +83,8 @@ class ContainerKind:
         known, deadline = action.known, clock.monotonic() + action.timeout
         try:
             async with self._guard.stopping():
-                patience = 0.8 * action.timeout if known.may_run else 0.0
-                engine = await self._answering(patience, stopping=True)
+                grace = 0.8 * action.timeout if known.may_run else 0.0
+                engine = await self._answering(grace, stopping=True)
                 return await self._end(engine, deadline)
         except (Unable, NoEngine) as error:
             # Without an engine nothing is started. What it had started may run on.
@@ -161,7 +161,7 @@ class ContainerKind:
                     await asyncio.gather(*stops, return_exceptions=True)
         while left := [one for one in await self._members.find(engine) if one.up]:
             if clock.monotonic() > deadline + KILL_GRACE:
-                raise ActionFailed(f"{left[0].called} is {left[0].said()} after SIGKILL")
+                raise ActionFailed(f"{left[0].called} is {left[0].describe()} after SIGKILL")
             for one in left:
                 await engine.kill(one.id)
             await asyncio.sleep(POLL_AGAIN)
@@ -171,12 +171,12 @@ class ContainerKind:
 
     async def _refused(self, engine: Engine, error: Refused) -> ActionFailed:
         """Docker looks for some of what a container needs only when it starts it."""
-        told = explain_start_failure(error, self._config.image)
-        if isinstance(told, Unable) and any(one.up for one in await self._members.find(engine)):
-            return ActionFailed(str(told))
-        if isinstance(told, Unable):
+        reason = explain_start_failure(error, self._config.image)
+        if isinstance(reason, Unable) and any(one.up for one in await self._members.find(engine)):
+            return ActionFailed(str(reason))
+        if isinstance(reason, Unable):
             self._guard.stand()
-        return told
+        return reason
 
     async def _lives(self) -> bool:
         try:

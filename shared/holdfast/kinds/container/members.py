@@ -57,7 +57,7 @@ def explain_start_failure(refused: ActionFailed, image: str | None = None) -> Ac
         return refused
     for table, kind in ((_MISSING, Unable), (_FAILED, ActionFailed)):
         for pattern, words in table:
-            if found := re.search(pattern, refused.said, re.IGNORECASE | re.DOTALL):
+            if found := re.search(pattern, refused.body, re.IGNORECASE | re.DOTALL):
                 groups = found.groupdict()
                 what = groups["what"] or groups.get("else") or image or "it needs"
                 return kind(words.format(what=what.strip("\"'`")))
@@ -202,8 +202,8 @@ def ending(containers: list[Container]) -> set[str]:
 
 def _depends_on(one: Container) -> list[tuple[str, str]]:
     """`db:service_healthy:false,setup:service_completed_successfully:false`"""
-    said = one.labels.get(DEPENDS_ON, "")
-    parts = [part.split(":") for part in said.split(",") if part]
+    label = one.labels.get(DEPENDS_ON, "")
+    parts = [part.split(":") for part in label.split(",") if part]
     return [(part[0], part[1] if len(part) > 1 else "") for part in parts]
 
 

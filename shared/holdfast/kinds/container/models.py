@@ -1,4 +1,4 @@
-"""What an engine says of containers and images, as far as it is needed. Pure."""
+"""The Engine API's descriptions of containers and images, as far as they are needed. Pure."""
 
 import re
 import signal
@@ -13,18 +13,18 @@ KILLED = 128 + signal.SIGKILL
 """The exit code of what did not end when it was asked to."""
 
 
-class _Said(msgspec.Struct, rename="pascal"):
+class _Model(msgspec.Struct, rename="pascal"):
     """As the API writes it; what is not named here is not read."""
 
 
-class Health(_Said):
+class Health(_Model):
     """What the engine's own health check found."""
 
     status: str = ""
     failing_streak: int = 0
 
 
-class State(_Said):
+class State(_Model):
     """What a container does."""
 
     status: str = ""
@@ -39,7 +39,7 @@ class State(_Said):
     health: Health | None = None
 
 
-class Healthcheck(_Said):
+class Healthcheck(_Model):
     """`test` is `["CMD", ...]`, `["CMD-SHELL", "..."]`, `["NONE"]` or empty."""
 
     test: list[str] | None = None
@@ -48,7 +48,7 @@ class Healthcheck(_Said):
     retries: int = 0
 
 
-class Config(_Said):
+class Config(_Model):
     """What it was made with."""
 
     labels: dict[str, str] | None = None
@@ -59,27 +59,27 @@ class Config(_Said):
     cmd: list[str] | None = None
 
 
-class RestartPolicy(_Said):
+class RestartPolicy(_Model):
     """What the engine does by itself when it ends."""
 
     name: str = ""
 
 
-class Binding(_Said):
+class Binding(_Model):
     """Where on the node a port is published."""
 
     host_ip: str = ""
     host_port: str = ""
 
 
-class Mounted(_Said):
+class Mounted(_Model):
     """A volume, or a path of the node, that it sees."""
 
     source: str = ""
     writable: bool = msgspec.field(default=True, name="RW")
 
 
-class HostConfig(_Said):
+class HostConfig(_Model):
     """What it was given of the node."""
 
     restart_policy: RestartPolicy = msgspec.field(default_factory=RestartPolicy)
@@ -89,7 +89,7 @@ class HostConfig(_Said):
     port_bindings: dict[str, list[Binding] | None] | None = None
 
 
-class Container(_Said):
+class Container(_Model):
     """One container, as `docker inspect` shows it."""
 
     id: str
@@ -144,7 +144,7 @@ class Container(_Said):
         """Whether a label proves it: those of project and service may come from its image."""
         return any(f"{_COMPOSE}.{key}" in self.labels for key in ("oneoff", "container-number"))
 
-    def said(self) -> str:
+    def describe(self) -> str:
         """What it does, for people."""
         if self.up:
             if self.stopping or self.state.paused:
@@ -155,7 +155,7 @@ class Container(_Said):
         return f"{self.state.status or 'stopped'} with exit code {self.state.exit_code}{why}"
 
 
-class Image(_Said):
+class Image(_Model):
     """What an image brings along."""
 
     id: str = ""

@@ -1,4 +1,4 @@
-"""Volumes and ports as people know them from `docker run`, read. Pure."""
+"""Parses volumes and ports in the syntax of `docker run`. Pure."""
 
 import re
 from dataclasses import dataclass

@@ -1,4 +1,4 @@
-"""When a started container counts as up: when its own health check passes, if it has one."""
+"""Waits until a started container is up: until its own health check passes, if it has one."""
 
 import asyncio
 
@@ -10,7 +10,7 @@ from holdfast.kinds.container.members import ending, layers
 from holdfast.kinds.container.models import SERVICE, Container
 from holdfast.timing import backoff
 
-POLL_AGAIN, LOOK_AT_LEAST = 0.1, 2.0
+POLL_AGAIN, POLL_AT_LEAST = 0.1, 2.0
 CHECK_WITHIN = 30.0
 """Seconds, as engines give a health check that names no limit."""
 START_AGAIN = 1.0
@@ -52,13 +52,13 @@ async def _up(engine: Engine, one: Container, *, ends: bool, project: bool) -> b
         if not ends and await _works(engine, now):
             return True
         await asyncio.sleep(pause)
-        pause = backoff(pause, LOOK_AT_LEAST)
+        pause = backoff(pause, POLL_AT_LEAST)
 
 
 async def ended(engine: Engine, one: Container) -> ActionFailed:
     """How it did, with its last words."""
-    said = await engine.last_words(one.id)
-    return ActionFailed(f"{one.called} {one.said()}{said and ': '}{said}")
+    output = await engine.last_output(one.id)
+    return ActionFailed(f"{one.called} {one.describe()}{output and ': '}{output}")
 
 
 async def _works(engine: Engine, one: Container) -> bool:

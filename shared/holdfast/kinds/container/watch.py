@@ -1,4 +1,4 @@
-"""What the engine says of running containers, when it says it."""
+"""Watches running containers through the engine's events."""
 
 import asyncio
 
@@ -38,16 +38,16 @@ class ContainerWatcher:
         while True:
             try:
                 engine = find(self._config.engine)
-                async with engine.news(self._members.filters) as news:
+                async with engine.events(self._members.filters) as events:
                     while True:
-                        found, doubted = await self._look(engine)
+                        found, doubted = await self._poll(engine)
                         report(*judge(found, self._count))
-                        await news.next(DOUBT_AGAIN if doubted else FALLBACK_POLL)
+                        await events.next(DOUBT_AGAIN if doubted else FALLBACK_POLL)
             except ActionFailed as error:
                 report(Health.UNKNOWN, str(error))
                 await asyncio.sleep(ASK_AGAIN)
 
-    async def _look(self, engine: Engine) -> tuple[list[Container], bool]:
+    async def _poll(self, engine: Engine) -> tuple[list[Container], bool]:
         """The containers without an "unhealthy" that is not confirmed, and whether there is one."""
         found = await self._members.services(engine)
         suspects = [one for one in found if one.unhealthy]
@@ -80,8 +80,8 @@ def judge(containers: list[Container], count: int) -> tuple[Health, str]:
         ended = [one for one in containers if not one.up]
         # What failed says more than what had ended in order before.
         ended.sort(key=lambda one: one.state.exit_code == 0)
-        said = "; ".join(f"{one.called} {one.said()}" for one in ended)
-        return Health.FAILED, said[:400] or "it was removed"
+        states = "; ".join(f"{one.called} {one.describe()}" for one in ended)
+        return Health.FAILED, states[:400] or "it was removed"
     for one in running:
         if one.state.paused:  # the others' health checks may need it
             return Health.DEGRADED, f"{PAUSED}: {one.called} waits for `docker unpause`"
@@ -90,5 +90,5 @@ def judge(containers: list[Container], count: int) -> tuple[Health, str]:
             return Health.FAILED, f"{UNHEALTHY} {one.called} fails"
     for one in running:
         if one.state.restarting or one.stopping:
-            return Health.DEGRADED, f"{one.called} is {one.said()}"
-    return Health.OK, f"{running[0].called} is {running[0].said()}" if running else "it runs"
+            return Health.DEGRADED, f"{one.called} is {one.describe()}"
+    return Health.OK, f"{running[0].called} is {running[0].describe()}" if running else "it runs"

@@ -1,4 +1,4 @@
-"""Starts, stops and looks at a file system: `python -m holdfast.kinds.filesystem start`.
+"""Starts, stops and probes a file system: `python -m holdfast.kinds.filesystem start`.
 
 A process of its own, because the kernel may keep whoever mounts waiting for ever. Its last line is
 the reason that recovery and the monitor tell.
@@ -8,7 +8,7 @@ import os
 import sys
 
 from holdfast.kinds.filesystem import growing, mounting, namespace, probe, unmounting
-from holdfast.kinds.filesystem.programs import PATH, say
+from holdfast.kinds.filesystem.programs import PATH, log
 from holdfast.kinds.filesystem.task import Problem, given
 from holdfast.local import mounts
 from holdfast.structs import replace
@@ -32,14 +32,14 @@ def main(verb: str) -> int:
             case "try":
                 probe.check(task, sys.argv[2:])
             case _:
-                answer, why = (probe.look if verb == "look" else probe.probe)(task)
-                say(why)
+                answer, why = (probe.inspect if verb == "look" else probe.probe)(task)
+                log(why)
                 return answer
     except Problem as error:
-        say(str(error))
+        log(str(error))
     except OSError as error:
         where = f"{error.filename}: " if error.filename else f"{task.mountpoint}: "
-        say(f"{where}{error.strerror or error}")
+        log(f"{where}{error.strerror or error}")
     else:
         return probe.Answer.THERE
     return probe.Answer.FAILED if verb in ("start", "stop", "grow") else probe.Answer.UNCLEAR

@@ -1,4 +1,4 @@
-"""What a device holds, and the file system that a new volume gets: never over anything."""
+"""Identifies the content of a device, and makes a file system on a blank volume only."""
 
 import mmap
 import os
@@ -6,7 +6,7 @@ import shutil
 
 import orjson
 
-from holdfast.kinds.filesystem.programs import last, run, say
+from holdfast.kinds.filesystem.programs import last, log, run
 from holdfast.kinds.filesystem.task import Problem, Task
 
 _AT_ONCE = 4 << 20
@@ -20,10 +20,10 @@ _NOTHING, _SEVERAL = 2, 8
 
 def kind_of(device: str) -> str:
     """The type of its file system; "" if it holds nothing that is known. Raises Problem."""
-    code, said = run("blkid", "-p", "-o", "export", device)
+    code, output = run("blkid", "-p", "-o", "export", device)
     if code == _NOTHING:
         return ""
-    found = dict(line.split("=", 1) for line in said.splitlines() if "=" in line)
+    found = dict(line.split("=", 1) for line in output.splitlines() if "=" in line)
     if code == 0 and found.get("USAGE") == "filesystem":
         return found["TYPE"]
     if code == 0:
@@ -31,7 +31,7 @@ def kind_of(device: str) -> str:
         raise Problem(f"{device} holds no file system, but {held}: name what is to be mounted")
     if code == _SEVERAL:
         raise Problem(f"{device} holds traces of several file systems: see `wipefs {device}`")
-    raise Problem(f"the content of {device} cannot be identified: {last(said)}")
+    raise Problem(f"the content of {device} cannot be identified: {last(output)}")
 
 
 def make(task: Task, device: str, uri: str) -> None:
@@ -49,18 +49,18 @@ def make(task: Task, device: str, uri: str) -> None:
         )
     if shutil.which(f"mkfs.{task.type}") is None:
         raise Problem(f"mkfs.{task.type} is not installed: install it, or make the file system")
-    say(f"volume {task.volume} is blank: making {task.type} on it")
-    code, said = run(f"mkfs.{task.type}", *_MKFS_OPTIONS.get(task.type, ()), device)
+    log(f"volume {task.volume} is blank: making {task.type} on it")
+    code, output = run(f"mkfs.{task.type}", *_MKFS_OPTIONS.get(task.type, ()), device)
     if code:
-        raise Problem(f"mkfs.{task.type}: {last(said)}")
+        raise Problem(f"mkfs.{task.type}: {last(output)}")
 
 
 def written(uri: str) -> list[tuple[int, int]] | None:
     """Where a volume may hold something, by offset and length; None: nobody says. A new one is
     nothing but a hole, and need not be read."""
-    code, said = run("nbdinfo", "--map", "--json", uri)
+    code, output = run("nbdinfo", "--map", "--json", uri)
     try:
-        extents = orjson.loads(said) if code == 0 else None
+        extents = orjson.loads(output) if code == 0 else None
         return extents and [(e["offset"], e["length"]) for e in extents if not e["type"] & _ZERO]
     except (ValueError, TypeError, KeyError):
         return None
@@ -76,14 +76,14 @@ def first_byte(device: str, parts: list[tuple[int, int]] | None = None) -> int:
         with mmap.mmap(-1, _AT_ONCE) as room:
             for offset, length in [(0, end)] if parts is None else parts:
                 begin = offset - offset % _SECTOR
-                if found := _look(fd, room, begin, min(end, offset + length)):
+                if found := _scan(fd, room, begin, min(end, offset + length)):
                     return found
         return 0
     finally:
         os.close(fd)
 
 
-def _look(fd: int, room: mmap.mmap, offset: int, end: int) -> int:
+def _scan(fd: int, room: mmap.mmap, offset: int, end: int) -> int:
     zeroes = bytes(_AT_ONCE)
     while offset < end and (count := os.preadv(fd, [room], offset)):
         if room[:count] != zeroes[:count]:

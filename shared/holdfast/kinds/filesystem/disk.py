@@ -14,7 +14,7 @@ from holdfast.kinds.filesystem.programs import last, run
 from holdfast.kinds.filesystem.task import SOCKET, Problem, Task
 from holdfast.kinds.volume.attaching import attach as attaching
 from holdfast.kinds.volume.attaching import disk, sizing
-from holdfast.kinds.volume.attaching.attachments import AttachError, Attachment, Shelf
+from holdfast.kinds.volume.attaching.attachments import AttachError, Attachment, AttachmentStore
 from holdfast.kinds.volume.attaching.in_use import users
 from holdfast.local import mounts
 from holdfast.nbd_protocol import OPEN_ENDED
@@ -34,7 +34,7 @@ class Disk:
     def __init__(self, task: Task) -> None:
         self.volume = task.volume
         self.link = LINKS / task.volume
-        self._shelf = Shelf(notes.folder(task))
+        self._store = AttachmentStore(notes.folder(task))
 
     @property
     def uri(self) -> str:
@@ -50,11 +50,11 @@ class Disk:
         """The path of the device; the same if it is there. Raises Problem."""
         path = os.environ.get(SOCKET, "")
         try:
-            with self._shelf.locked(self.volume):
-                door, export = self._door(path), self.volume
+            with self._store.locked(self.volume):
+                identity, export = self._identity(path), self.volume
                 if self.replicated and sizing.grows_online(path, export):
                     export += OPEN_ENDED  # only nbdfuse uses this name
-                known = attaching.attach(self._shelf, self.volume, export, path, door)
+                known = attaching.attach(self._store, self.volume, export, path, identity)
         except AttachError as error:
             raise Problem(f"{error.place}: {error.problem}; {error.cure}") from error
         if known is None:
@@ -106,10 +106,12 @@ class Disk:
         if not attaching.alive(known):
             return f"its device {known.path} is dead"
         try:
-            door = attaching.door(Path(os.environ.get(SOCKET, "")))
+            identity = attaching.identity(Path(os.environ.get(SOCKET, "")))
         except OSError as error:
             return f"volume {self.volume} is not served here: {error.strerror}"
-        return "" if door == known.door else f"volume {self.volume} has been restarted since"
+        return (
+            "" if identity == known.identity else f"volume {self.volume} has been restarted since"
+        )
 
     def numbers(self) -> set[str]:
         """`major:minor` of the device, if it is attached. Raises Problem."""
@@ -137,22 +139,22 @@ class Disk:
         try:
             if known.how == "file":
                 self._release(known.path)
-            with self._shelf.locked(self.volume):
-                attaching.detach(self._shelf, known)
+            with self._store.locked(self.volume):
+                attaching.detach(self._store, known)
         except AttachError as error:
             raise Problem(f"{error.place}: {error.problem}; {error.cure}") from error
 
     def _known(self) -> Attachment | None:
         try:
-            return self._shelf.read(self.volume)
+            return self._store.read(self.volume)
         except AttachError as error:
             raise Problem(f"{error.place}: {error.problem}; {error.cure}") from error
 
-    def _door(self, path: str) -> str:
+    def _identity(self, path: str) -> str:
         deadline = time.monotonic() + SERVED_WITHIN
         while True:
             try:
-                return attaching.door(Path(path))
+                return attaching.identity(Path(path))
             except OSError as error:
                 if not path or time.monotonic() > deadline:
                     raise Problem(
@@ -176,10 +178,10 @@ class Disk:
         # Direct: what the kernel believes to be on the disk is then in the volume, and not in a
         # cache of its own.
         limit = f"--sizelimit={self._size()}"
-        code, said = run("losetup", "--find", "--show", "--direct-io=on", limit, file)
+        code, output = run("losetup", "--find", "--show", "--direct-io=on", limit, file)
         if code:
-            raise Problem(f"no loop device is available: {last(said)}")
-        return last(said)
+            raise Problem(f"no loop device is available: {last(output)}")
+        return last(output)
 
     def _release(self, file: str) -> None:
         deadline = time.monotonic() + RELEASED_WITHIN

@@ -7,7 +7,7 @@ import subprocess
 from holdfast.kinds.filesystem import notes, origin
 from holdfast.kinds.filesystem.disk import Disk
 from holdfast.kinds.filesystem.notes import Seen
-from holdfast.kinds.filesystem.programs import last, say
+from holdfast.kinds.filesystem.programs import last, log
 from holdfast.kinds.filesystem.task import GROWABLE, GROWN, Problem, Task
 from holdfast.local.mounts import Mount
 from holdfast.structs import replace
@@ -24,7 +24,7 @@ def at_start(task: Task) -> None:
     try:
         grow(task, AT_START)
     except (Problem, OSError) as error:
-        say(f"{task.mountpoint} is mounted, but not grown yet: {error}")
+        log(f"{task.mountpoint} is mounted, but not grown yet: {error}")
 
 
 def grow(task: Task, within: float | None = None) -> None:
@@ -49,7 +49,7 @@ def grow(task: Task, within: float | None = None) -> None:
         if (note := notes.read(task)) is not None and note.mount == Seen.of(mount):
             notes.keep(task, replace(note, filled=size))
     if grown:
-        say(f"{task.mountpoint} {GROWN}")
+        log(f"{task.mountpoint} {GROWN}")
 
 
 def _mount(task: Task) -> Mount:
@@ -88,11 +88,11 @@ def _resize(task: Task, type: str, device: str, within: float | None) -> None:
         raise Problem(f"{command[0]} is still running") from error
     if not process.returncode:
         return
-    said = output.decode(errors="replace").strip()
-    if "Permission denied to resize" in said:
+    text = output.decode(errors="replace").strip()
+    if "Permission denied to resize" in text:
         raise Problem(
             f"the kernel refuses to grow {type}: Holdfast lacks CAP_SYS_RESOURCE, or the file "
             "system has errors (see the kernel's log)"
         )
-    errors = [line for line in said.splitlines() if line.startswith((f"{command[0]}:", "ERROR"))]
-    raise Problem(errors[0] if errors else f"{command[0]}: {last(said)}")
+    errors = [line for line in text.splitlines() if line.startswith((f"{command[0]}:", "ERROR"))]
+    raise Problem(errors[0] if errors else f"{command[0]}: {last(text)}")

@@ -1,4 +1,4 @@
-"""A file system, for recovery; and whether this node could mount it."""
+"""The `filesystem` kind for recovery, and the preflight of a mount: programs, fstab, a trial."""
 
 import asyncio
 import os
@@ -43,8 +43,8 @@ class FstabEntry:
         """What would keep the host from mounting it unasked; "" if it does not."""
         if found := next((one for one in self.options if one.startswith(_IGNORE_NOAUTO)), ""):
             return f"replace `{found}` by `noauto`"
-        said = [one for one in self.options if one in ("auto", "noauto")]
-        return "" if said[-1:] == ["noauto"] else "add `noauto`"
+        automatic = [one for one in self.options if one in ("auto", "noauto")]
+        return "" if automatic[-1:] == ["noauto"] else "add `noauto`"
 
 
 def parse_fstab(text: str) -> list[FstabEntry]:
@@ -117,11 +117,13 @@ async def obstacle(config: FilesystemResource, trial: Trial) -> str:
     commands = config.commands()
     known = [word for word, holds in ((FIRST, trial.idle), (ALONE, trial.alone)) if holds]
     # The mount point keeps a run that hangs from being taken for another file system's.
-    look = CommandCheck(
+    trial_check = CommandCheck(
         command=[*commands.probe[:-1], "try", config.mountpoint, *known], deadline=60
     )
-    looked = await command.run(look, of_resource("", "", 0, trial.node) | commands.environment)
-    return "" if looked.ok else looked.reason.split(": ", 1)[-1]
+    result = await command.run(
+        trial_check, of_resource("", "", 0, trial.node) | commands.environment
+    )
+    return "" if result.ok else result.reason.split(": ", 1)[-1]
 
 
 def supported(type: str) -> bool:

@@ -1,4 +1,4 @@
-"""Mounting: everything that can be wrong is said before anything is covered or overwritten.
+"""Checks and mounts a file system. Problems are reported before anything is covered or written.
 
 Journals are replayed: by the check of ext4, and by the kernel at the mount of all others.
 """
@@ -10,7 +10,7 @@ from collections.abc import Callable
 
 from holdfast.kinds.filesystem import content, notes, origin
 from holdfast.kinds.filesystem.disk import Disk
-from holdfast.kinds.filesystem.programs import last, run, say
+from holdfast.kinds.filesystem.programs import last, log, run
 from holdfast.kinds.filesystem.task import BIND, Problem, Task
 from holdfast.local import block_device, mounts
 
@@ -44,10 +44,10 @@ def check_before_mount(task: Task, type: str, device: str, replay: Callable[[], 
         return
     if type == "btrfs":  # its repair would discard the log, and with that what was synced
         replay()
-    code, said = run(*command)
+    code, output = run(*command)
     if type == "xfs" and code == _DIRTY_LOG:
         replay()
-        code, said = run(*command)
+        code, output = run(*command)
         if code == _DIRTY_LOG:
             raise Problem(
                 f"the log of the xfs of {task.name} cannot be replayed, which needs a decision: "
@@ -56,21 +56,21 @@ def check_before_mount(task: Task, type: str, device: str, replay: Callable[[], 
     # The other programs named fsck exit with 1, too, when they have corrected something.
     good = _CORRECTED if type in _EXT else int(command[0].startswith("fsck."))
     if code == _NOT_INSTALLED:
-        say(f"not checked: {command[0]} is not installed")
+        log(f"not checked: {command[0]} is not installed")
     elif not 0 <= code <= good:
         if repair:
-            raise Problem(f"`{' '.join(command)}` failed: {last(said)}")
-        raise Problem(damaged(task, type, device, last(said)))
+            raise Problem(f"`{' '.join(command)}` failed: {last(output)}")
+        raise Problem(damaged(task, type, device, last(output)))
 
 
-def damaged(task: Task, type: str, device: str, said: str) -> str:
+def damaged(task: Task, type: str, device: str, output: str) -> str:
     """The finding: what an operator may do."""
     command = [f"fsck.{type}", "-f", "{device}"] if type in _EXT else _REPAIRS.get(type, ())
     by_hand = " ".join(command).format(device=device)
     cure = 'set `check = "repair"` for its next start, which may lose damaged files'
     if by_hand and not task.volume:
         cure = f"run `{by_hand}`, or {cure}"
-    return f"the {type} of {task.name} is damaged and needs a decision: {cure} ({said})"
+    return f"the {type} of {task.name} is damaged and needs a decision: {cure} ({output})"
 
 
 def start(task: Task) -> None:
@@ -91,7 +91,7 @@ def start(task: Task) -> None:
         type = _ready(task, device, hidden)
     _announce(task, device)
     if hidden:
-        say(f"{task.mountpoint} holds {hidden}, which the mount hides")
+        log(f"{task.mountpoint} holds {hidden}, which the mount hides")
     _mount(task, type, device)
     if there := mounts.at(mounts.read(), task.mountpoint):
         origin.remember(task, there)
@@ -161,11 +161,11 @@ def _ready(task: Task, device: str, hidden: str) -> str:
 def _replay(task: Task, type: str, device: str) -> None:
     """Have the kernel replay the log. If it cannot mount, the repair says what that means."""
     _announce(task, device)
-    say(f"mounting {task.name} once, so that its log is replayed before the repair")
+    log(f"mounting {task.name} once, so that its log is replayed before the repair")
     if not run("mount", "-t", type, "--", device, task.mountpoint)[0]:
-        code, said = run("umount", "--", task.mountpoint)
+        code, output = run("umount", "--", task.mountpoint)
         if code:
-            raise Problem(f"{task.name} cannot be unmounted for its repair: {last(said)}")
+            raise Problem(f"{task.name} cannot be unmounted for its repair: {last(output)}")
 
 
 def _mount(task: Task, type: str, device: str) -> None:
@@ -179,10 +179,10 @@ def _mount(task: Task, type: str, device: str) -> None:
         command += ["-t", type]
     if options:
         command += ["-o", ",".join(options)]
-    code, said = run(*command, "--", device, task.mountpoint)
+    code, output = run(*command, "--", device, task.mountpoint)
     if not code:
         return
-    reason = next((line for line in said.splitlines() if line.startswith("mount")), last(said))
+    reason = next((line for line in output.splitlines() if line.startswith("mount")), last(output))
     if type and _DAMAGED in reason.lower():
         raise Problem(damaged(task, type, device, reason))
     raise Problem(f"{task.name} cannot be mounted: {reason}")
@@ -200,4 +200,4 @@ def _unlock(task: Task) -> None:
         with contextlib.suppress(FileNotFoundError, NotADirectoryError):
             if not stat.S_ISDIR(os.lstat(path).st_mode):
                 os.unlink(path)
-                say(f"removed {path}, a lock left by the previous owner")
+                log(f"removed {path}, a lock left by the previous owner")

@@ -1,4 +1,4 @@
-"""The host's mount namespace: what a service mounts in one of its own is seen by nobody else."""
+"""Enters the host's mount namespace: a mount in a service's own namespace is invisible outside."""
 
 import ctypes
 import errno
@@ -24,9 +24,9 @@ def enter() -> None:
             return
         libc = ctypes.CDLL(None, use_errno=True)
         if libc.setns(host, _NEWNS):
-            said = os.strerror(ctypes.get_errno())
+            why = os.strerror(ctypes.get_errno())
             raise Problem(
-                f"the host's mounts cannot be changed from here ({said}): take ProtectSystem= and "
+                f"the host's mounts cannot be changed from here ({why}): take ProtectSystem= and "
                 "the like out of the unit holdfast@recovery"
             )
     finally:

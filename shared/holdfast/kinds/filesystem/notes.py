@@ -1,4 +1,4 @@
-"""What was mounted, as a small file in /run: the mount table forgets it too early.
+"""A small file in /run for each mount, because the mount table forgets a mount too early.
 
 An unmount takes it out of the table first, and then writes out what is not on the disk yet. While
 that lasts, or hangs, another node must not have the disk.

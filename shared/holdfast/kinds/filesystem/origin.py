@@ -1,4 +1,4 @@
-"""What a section names, and which mounts are of that.
+"""The source that a section names, and the mounts that come from that source.
 
 The name decides only when a mount is first seen. From then on the note does, since a path may
 vanish or lead to another disk while the mount lasts.

@@ -1,4 +1,4 @@
-"""How a file system is: whether it is mounted, for recovery, and whether it works."""
+"""Probes a file system: whether it is mounted, for recovery, and whether it works."""
 
 import contextlib
 import ctypes
@@ -29,7 +29,7 @@ class Answer(IntEnum):
     FAILED = 1
     UNCLEAR = 2
     FULL = 3
-    """Only of `look`: it works, but has no room left."""
+    """Only of `inspect`: it works, but has no room left."""
     GONE = 7
 
 
@@ -52,7 +52,7 @@ def _left(task: Task) -> str:
     return remains.busy(note)
 
 
-def look(task: Task) -> tuple[Answer, str]:
+def inspect(task: Task) -> tuple[Answer, str]:
     """Whether it works: it may hang for as long as its disk does. Raises Problem, OSError."""
     if not (found := origin.find(task)):
         return Answer.GONE, f"{task.mountpoint} was unmounted"

@@ -1,4 +1,4 @@
-"""The system's own programs, run to their end: who waits too long for us ends us all together."""
+"""Runs system programs such as mount and fsck. The caller's deadline ends the whole action."""
 
 import subprocess
 import sys
@@ -7,7 +7,7 @@ PATH = "/usr/local/sbin:/usr/local/bin:/usr/sbin:/usr/bin:/sbin:/bin"
 
 
 def run(*command: str) -> tuple[int, str]:
-    """Exit code, and what it said. 127: it is not installed."""
+    """Exit code, and output. 127: it is not installed."""
     try:
         ended = subprocess.run(
             command,
@@ -21,12 +21,12 @@ def run(*command: str) -> tuple[int, str]:
     return ended.returncode, ended.stdout.decode(errors="replace").strip()
 
 
-def say(text: str) -> None:
-    """To the log of the resource, whose last line is told as the reason."""
+def log(text: str) -> None:
+    """Write to the log of the resource, whose last line is reported as the reason."""
     sys.stdout.write(f"{text}\n")
     sys.stdout.flush()
 
 
-def last(said: str) -> str:
+def last(output: str) -> str:
     """Its last line, which has the reason."""
-    return said.splitlines()[-1].strip() if said else "no reason was given"
+    return output.splitlines()[-1].strip() if output else "no reason was given"

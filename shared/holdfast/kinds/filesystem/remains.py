@@ -1,4 +1,4 @@
-"""Everything through which a file system can still be written to on this host.
+"""Finds everything through which a file system can still be written to on this host.
 
 Its own mount is only the first: there may be bind mounts of it, copies in other mount namespaces,
 and users of a mount that was unmounted lazily.

@@ -1,4 +1,4 @@
-"""What the program of this kind is told, in its environment: options may hold secrets."""
+"""The input of this kind's program, passed in the environment because options may hold secrets."""
 
 import os
 from typing import Literal

@@ -1,4 +1,4 @@
-"""Unmounting: its users are named, asked to end, and killed; only what is gone is stopped."""
+"""Unmounts a file system: its users are logged, asked to end, and then killed."""
 
 import contextlib
 import os
@@ -9,7 +9,7 @@ import time
 from holdfast.kinds.filesystem import namespace, notes, origin, remains
 from holdfast.kinds.filesystem.disk import Disk
 from holdfast.kinds.filesystem.notes import Note
-from holdfast.kinds.filesystem.programs import last, run, say
+from holdfast.kinds.filesystem.programs import last, log, run
 from holdfast.kinds.filesystem.remains import Placed
 from holdfast.kinds.filesystem.task import Problem, Task
 from holdfast.kinds.filesystem.users import User, users
@@ -39,7 +39,7 @@ def stop(task: Task) -> None:
     if note is not None:
         notes.forget(task)
     if ending.killed:
-        say(f"{KILLED} pid {', '.join(map(str, sorted(ending.killed)))}")
+        log(f"{KILLED} pid {', '.join(map(str, sorted(ending.killed)))}")
 
 
 class _Ending:
@@ -58,13 +58,13 @@ class _Ending:
         left = remains.mounted(self._task)
         while left:
             first = left[0]
-            said = self._release(first)
+            output = self._release(first)
             left = remains.mounted(self._task)
             if first.mount.id not in (one.mount.id for one in left):
                 continue
             found = users(first.mount, alone=bool(self._task.volume))
             if time.monotonic() >= self._until:
-                raise Problem(f"{first} is in use: {_who(first, found) or last(said)}")
+                raise Problem(f"{first} is in use: {_who(first, found) or last(output)}")
             self._end(found)
             time.sleep(TRY_AGAIN)
 
@@ -97,9 +97,9 @@ class _Ending:
         for one in upon:
             # The users of a cover are not ours to end: they keep their files.
             lazy = one.point == there.point and time.monotonic() >= self._kill_at
-            code, said = run("umount", *(["--lazy"] if lazy else []), "--", one.point)
+            code, output = run("umount", *(["--lazy"] if lazy else []), "--", one.point)
             if code and one in mounts.read():
-                return said
+                return output
         return self._umount(there)
 
     def _end(self, found: list[User]) -> None:
@@ -107,7 +107,7 @@ class _Ending:
         kill = bool(self._asked) and time.monotonic() >= self._kill_at
         for one in found:
             if not one.spared and (kill or one.pid not in self._asked):
-                say(f"{'killing' if kill else 'ending'} {one}")
+                log(f"{'killing' if kill else 'ending'} {one}")
                 _send(one, signal.SIGKILL if kill else signal.SIGTERM)
                 (self.killed if kill else self._asked).add(one.pid)
 
@@ -121,14 +121,14 @@ class _Ending:
         with contextlib.suppress(FileNotFoundError, ProcessLookupError), notes.locked(self._task):
             note, ticks = notes.read(self._task) or Note(), proctable.start_ticks(process.pid)
             notes.keep(self._task, replace(note, pid=process.pid, ticks=ticks))
-        patience = max(1.0, self._kill_at - time.monotonic()) if there.type in NETWORK else None
+        timeout = max(1.0, self._kill_at - time.monotonic()) if there.type in NETWORK else None
         try:
-            said, _ = process.communicate(timeout=patience)
+            output, _ = process.communicate(timeout=timeout)
         except subprocess.TimeoutExpired:
-            say(f"{there.source} does not answer: its unwritten data is discarded")
+            log(f"{there.source} does not answer: its unwritten data is discarded")
             run("umount", "--force", "--", there.point)
-            said, _ = process.communicate()
-        return said.decode(errors="replace").strip()
+            output, _ = process.communicate()
+        return output.decode(errors="replace").strip()
 
 
 def _who(placed: Placed, found: list[User]) -> str:

@@ -1,4 +1,4 @@
-"""Who uses a mount: open files, working folders, programs and libraries. Nobody of its parent's.
+"""Finds the processes that use a mount: by open files, working folders, programs and libraries.
 
 A bind mount, or a folder where nothing is mounted, has the device number of what lies around it.
 So a user is known by the mount that the kernel names for what he has open, not by that number.
@@ -46,8 +46,8 @@ def users(mount: Mount, *, alone: bool) -> list[User]:
     mount of that device counts."""
     entries = list(filter(str.isdecimal, os.listdir(PROC)))
     namespaces = {
-        place: (table, {one.id for one in same(table, mount, alone=alone)})
-        for place, (_, table) in tables().items()
+        namespace: (table, {one.id for one in same(table, mount, alone=alone)})
+        for namespace, (_, table) in tables().items()
     }
     found = []
     above = _ancestors()
@@ -69,12 +69,12 @@ def tables() -> dict[str, tuple[str, list[Mount]]]:
     seen = set[tuple[str, str]]()
     for entry in ("self", *filter(str.isdecimal, os.listdir(PROC))):
         with contextlib.suppress(OSError, ValueError):
-            place = os.readlink(PROC / entry / "ns/mnt")
-            view = place, os.readlink(PROC / entry / "root")
+            namespace = os.readlink(PROC / entry / "ns/mnt")
+            view = namespace, os.readlink(PROC / entry / "root")
             if view not in seen and (table := mounts.read(PROC / entry / "mountinfo")):
                 seen.add(view)
-                if place not in found or len(table) > len(found[place][1]):
-                    found[place] = entry, table
+                if namespace not in found or len(table) > len(found[namespace][1]):
+                    found[namespace] = entry, table
     return found
 
 

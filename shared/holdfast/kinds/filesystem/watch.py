@@ -1,4 +1,4 @@
-"""How a mounted file system does: looked at when the mount table changes, and now and then.
+"""Watches a mounted file system: at each change of the mount table, and at an interval.
 
 Each look is a process of its own, since it hangs for as long as the disk does.
 """
@@ -45,8 +45,8 @@ class FilesystemWatcher:
     def __init__(self, config: FilesystemResource) -> None:
         self._point = os.path.normpath(config.mountpoint)
         commands = config.commands()
-        look = [*commands.probe[:-1], "look"]
-        self._check = CommandCheck(command=look, deadline=HANGS)
+        arguments = [*commands.probe[:-1], "look"]
+        self._check = CommandCheck(command=arguments, deadline=HANGS)
         self._environment = clean_environment() | commands.environment
 
     async def run(self, report: Report) -> None:
@@ -55,14 +55,14 @@ class FilesystemWatcher:
         with _changes() as changed:
             while True:
                 changed.clear()
-                result = await self._look(report)
+                result = await self._poll(report)
                 now = clock.monotonic()
                 if "exit_code" in result.measurements:
                     answered = now
                 report(*judge(result, now - answered))
-                await self._news(changed, now + POLL_INTERVAL)
+                await self._wait_for_change(changed, now + POLL_INTERVAL)
 
-    async def _look(self, report: Report) -> CheckResult:
+    async def _poll(self, report: Report) -> CheckResult:
         """A slow one goes on: if each were cut short, a busy host would never get an answer."""
         slow = f"its disk does not answer: a check takes more than {WITHIN:g} s"
         late = asyncio.get_running_loop().call_later(WITHIN, report, Health.UNKNOWN, slow)
@@ -71,7 +71,7 @@ class FilesystemWatcher:
         finally:
             late.cancel()
 
-    async def _news(self, changed: asyncio.Event, until: float) -> None:
+    async def _wait_for_change(self, changed: asyncio.Event, until: float) -> None:
         """Until something is mounted or unmounted, or this one has other options. The kernel tells
         nobody of those."""
         before = self._mounted()

@@ -1,4 +1,4 @@
-"""An agent, for recovery; and whether it could be used: it is there, and takes the parameters."""
+"""The `ocf` kind for recovery, and the preflight: the agent exists and takes the parameters."""
 
 import asyncio
 

@@ -1,4 +1,4 @@
-"""What an OCF agent says of itself: its parameters."""
+"""Reads the parameters of an OCF agent from its meta-data."""
 
 import asyncio
 import contextlib

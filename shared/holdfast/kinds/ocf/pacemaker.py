@@ -112,7 +112,7 @@ def main(tool: str, arguments: list[str]) -> int:
     store = Path(os.environ.get("HA_RSCTMP", "/run/resource-agents"), "holdfast-attributes")
     node, instance = os.environ["HOLDFAST_NODE"], os.environ["OCF_RESOURCE_INSTANCE"]
     try:
-        said = answer(tool, arguments, node=node, instance=instance, store=store)
+        output = answer(tool, arguments, node=node, instance=instance, store=store)
     except Unsupported as error:
         cure = "configure the agent for a single copy, without promotion"
         sys.stderr.write(f"{tool}: Holdfast does not support {error}: {cure}\n")
@@ -120,9 +120,9 @@ def main(tool: str, arguments: list[str]) -> int:
     except OSError as error:
         sys.stderr.write(f"{tool}: {store}: {error.strerror}: recovery must be able to write it\n")
         return ERROR
-    if said is None:
+    if output is None:
         return NOT_FOUND
-    sys.stdout.buffer.write(os.fsencode(said))
+    sys.stdout.buffer.write(os.fsencode(output))
     return 0
 
 

@@ -1,4 +1,4 @@
-"""Runs one action of an OCF agent, and says what came of it as a `command` resource does.
+"""Runs one action of an OCF agent, and reports the result as a `command` resource does.
 
 A program of its own, run without `site`: the standard library only, and little of it.
 """
@@ -61,9 +61,9 @@ def environment(action: str) -> dict[str, str]:
     }
 
 
-def reason(said: bytes) -> str:
+def reason(output: bytes) -> str:
     """The last reason that an agent gave."""
-    given = [line for line in said.splitlines() if line.startswith(REASON)]
+    given = [line for line in output.splitlines() if line.startswith(REASON)]
     return given[-1][len(REASON) :].decode(errors="replace").strip() if given else ""
 
 
@@ -88,15 +88,15 @@ def _piped(command: list[str], variables: dict[str, str]) -> tuple[int, bytes]:
         os.close(running)
 
     threading.Thread(target=wait, daemon=True).start()
-    said = b""
+    output = b""
     while True:
         code = agent.returncode
         ready, _, _ = select.select([ended, ours], [], [])
         if ours in ready:
-            said = (said + os.read(ours, MAX_READ))[-MAX_READ:]
+            output = (output + os.read(ours, MAX_READ))[-MAX_READ:]
         if code is not None:  # since before that read, so nothing is left
-            os.write(1, said[-4096:])
-            return code, said
+            os.write(1, output[-4096:])
+            return code, output
 
 
 def main(action: str) -> int:
@@ -105,13 +105,13 @@ def main(action: str) -> int:
     run = _logged if stat.S_ISREG(os.fstat(2).st_mode) else _piped
     command = [os.environ["HOLDFAST_OCF_AGENT"], action]
     try:
-        code, said = run(command, environment(action))
+        code, output = run(command, environment(action))
     except OSError as error:
         print(f"{command[0]}: {error.strerror}")  # noqa: T201
         return 127
-    if said and not said.endswith(b"\n"):
+    if output and not output.endswith(b"\n"):
         print()  # noqa: T201
-    why = reason(said)
+    why = reason(output)
     if why or code:
         print(f"{why or 'no reason was given'} (the agent's exit code is {code})")  # noqa: T201
     return _MONITOR.get(code, code) if action == "monitor" else code

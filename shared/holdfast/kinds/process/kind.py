@@ -1,4 +1,4 @@
-"""`process`: a program of our own, ended when nothing of what it started is left."""
+"""The `process` kind: runs a program, which counts as stopped once all its descendants are gone."""
 
 import asyncio
 from collections.abc import Callable
@@ -107,8 +107,8 @@ class ProcessKind:
         return cgroup.of_log(self._log)
 
     def _epitaph(self, child: launcher.Child, group: Cgroup) -> str:
-        said = last_line(self._log)
-        how = f"{child.how()}: {said}" if said else child.how()
+        output = last_line(self._log)
+        how = f"{child.how()}: {output}" if output else child.how()
         if child.code != 0:
             return how
         left = processes.related(Workload(child.process, "", cgroup=group), proctable.table())

@@ -1,1 +1,1 @@
-"""A unit of systemd, as its packagers meant it, on the node where its group runs."""
+"""A systemd unit, unmodified, on the node where its group runs."""

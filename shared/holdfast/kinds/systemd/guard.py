@@ -1,4 +1,4 @@
-"""Keeping systemd from starting a protected unit on a node whose turn it is not.
+"""Keeps systemd from starting a protected unit on a node that does not own it.
 
 A unit may be enabled at boot, wanted by another one, or started by hand on the passive node: then
 it would run twice. A drop-in lets it start only while a mark of recovery's lies in /run, which is

@@ -208,7 +208,7 @@ class SystemdKind:
                 return killed or any(one.name in running for one in timed_out)
             names = [unit.name for unit in left]
             if killed:
-                raise ActionFailed(f"{left[0].name} is {left[0].said()} after SIGKILL")
+                raise ActionFailed(f"{left[0].name} is {left[0].describe()} after SIGKILL")
             if clock.monotonic() >= deadline:
                 killed, deadline = True, clock.monotonic() + KILL_GRACE
                 for name in names:
@@ -243,10 +243,10 @@ async def _stop_containers(containers: list[tuple[Engine, Container]], deadline:
 def _explain(result: str, unit: Unit) -> str:
     if unit.active == "inactive" and result == "done":
         return (
-            f"{unit.name} was started and is {unit.said()}: a unit that ends at once needs "
+            f"{unit.name} was started and is {unit.describe()}: a unit that ends at once needs "
             "RemainAfterExit=yes to count as running"
         )
-    return f"{unit.name} is {unit.said()}: see `journalctl --unit {unit.name}`"
+    return f"{unit.name} is {unit.describe()}: see `journalctl --unit {unit.name}`"
 
 
 def _not_root(error: OSError) -> Unable:

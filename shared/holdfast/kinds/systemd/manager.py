@@ -1,4 +1,4 @@
-"""systemd's manager over D-Bus: jobs to their end, and what a unit is now."""
+"""A D-Bus client for systemd's manager: runs jobs to their end, and reads the state of units."""
 
 import asyncio
 import contextlib
@@ -76,7 +76,7 @@ class Unit:
         """Whether nothing of it runs, and nothing is about to."""
         return self.active in ("inactive", "failed") and not self.job
 
-    def said(self) -> str:
+    def describe(self) -> str:
         """As systemctl writes it."""
         result = f", result {self.result}" if self.result not in ("", "success") else ""
         return f"{self.active} ({self.sub}){result}"
@@ -191,13 +191,13 @@ class Manager:
 
     async def changed(self, timeout: float | None = None) -> None:
         """Wait until systemd has said since the last time that something changed; or `timeout`."""
-        news = asyncio.ensure_future(self._changed.wait())
+        changed = asyncio.ensure_future(self._changed.wait())
         try:
             await asyncio.wait(
-                {self._lost, news}, timeout=timeout, return_when=asyncio.FIRST_COMPLETED
+                {self._lost, changed}, timeout=timeout, return_when=asyncio.FIRST_COMPLETED
             )
         finally:
-            news.cancel()
+            changed.cancel()
         if self._lost.done():
             raise ConnectionError("it ended, or was restarted")
         self._changed.clear()

@@ -1,4 +1,4 @@
-"""What systemd says of a running unit, when it says it."""
+"""Watches a running unit through systemd's signals."""
 
 import asyncio
 from dataclasses import dataclass
@@ -81,10 +81,12 @@ class SystemdWatcher:
         before = self._streaks.get(unit.name, Streak())
         streak = self._streaks[unit.name] = before.after(crashes, up=unit.up, now=clock.monotonic())
         if unit.down:
-            return Health.FAILED, f"is {unit.said()}"
+            return Health.FAILED, f"is {unit.describe()}"
         if streak.crashes >= CRASHES:
             return Health.FAILED, f"is in a crash loop: see `journalctl --unit {unit.name}`"
-        return (Health.OK, unit.said()) if unit.up else (Health.DEGRADED, f"is {unit.said()}")
+        return (
+            (Health.OK, unit.describe()) if unit.up else (Health.DEGRADED, f"is {unit.describe()}")
+        )
 
 
 def _worst(units: list[Unit], seen: list[tuple[Health, str]]) -> tuple[Health, str]:
@@ -94,5 +96,5 @@ def _worst(units: list[Unit], seen: list[tuple[Health, str]]) -> tuple[Health, s
             if health is bad and (unit is units[0] or not units[0].job):
                 return health, f"{'it' if unit is units[0] else unit.name} {text}"
     if waiting := [unit for unit in units[1:] if not unit.up]:
-        return Health.DEGRADED, f"{waiting[0].name} is {waiting[0].said()}"
+        return Health.DEGRADED, f"{waiting[0].name} is {waiting[0].describe()}"
     return seen[0]

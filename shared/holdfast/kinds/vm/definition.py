@@ -1,4 +1,4 @@
-"""What a domain's XML asks of the node, and giving QEMU access to its volumes."""
+"""Reads what a domain's XML requires of the node, and gives QEMU access to its volumes."""
 
 import asyncio
 import contextlib
@@ -52,8 +52,8 @@ def disk_stamps(definition: Element) -> list[str]:
         source = disk.find("source")
         if source is None or disk.find("readonly") is not None:
             continue
-        place = [source.get(key) for key in ("file", "dev", "pool", "volume", "name")]
-        stamps.append(repr(place + [host.get("socket") for host in source.iterfind("host")]))
+        source_keys = [source.get(key) for key in ("file", "dev", "pool", "volume", "name")]
+        stamps.append(repr(source_keys + [host.get("socket") for host in source.iterfind("host")]))
         if path := source.get("file"):
             # Opened, so that NFS asks its server. If that is not possible, libvirt says why.
             with contextlib.suppress(FileNotFoundError, PermissionError), open(path, "rb") as file:

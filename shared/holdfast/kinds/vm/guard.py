@@ -1,4 +1,4 @@
-"""Keeping libvirt from starting a protected domain on a node whose turn it is not.
+"""Keeps libvirt from starting a protected domain on a node that does not own it.
 
 A hook refuses `virsh start`, autostart, restores and incoming migrations unless recovery has put a
 permit into /run, which is empty after a boot.

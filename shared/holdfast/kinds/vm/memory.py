@@ -1,4 +1,4 @@
-"""A guest's memory on its way to another node.
+"""Transfers a guest's memory to another node.
 
 Memory that is resumed over a disk that has changed corrupts the guest's file systems. So an image
 is named after the only start that may use it: the one at the next epoch, in the same move, with

@@ -53,12 +53,12 @@ async def virsh(*arguments: str, within: float | None = ANSWER_WITHIN) -> str:
     if process.returncode == 0:
         return output.decode(errors="replace")
     lines = errors.decode(errors="replace").splitlines()
-    said = "; ".join(line.removeprefix("error: ") for line in lines if line)[-600:]
-    if "failed to connect to the hypervisor" not in said:
-        raise ActionFailed(f"virsh {arguments[0]}: {said or f'exit {process.returncode}'}")
-    if "No such file" in said or "Connection refused" in said:
+    message = "; ".join(line.removeprefix("error: ") for line in lines if line)[-600:]
+    if "failed to connect to the hypervisor" not in message:
+        raise ActionFailed(f"virsh {arguments[0]}: {message or f'exit {process.returncode}'}")
+    if "No such file" in message or "Connection refused" in message:
         raise NotRunning("libvirt does not run on this node: `systemctl start libvirtd`")
-    raise NoAnswer(said)
+    raise NoAnswer(message)
 
 
 class Domain:

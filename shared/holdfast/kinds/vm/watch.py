@@ -37,14 +37,14 @@ class VmWatcher:
             if self._qemu is not None and not self._qemu.ended:
                 changes.append(asyncio.create_task(self._qemu.ends(FALLBACK_POLL)))
             try:
-                health, reason = await self._look()
+                health, reason = await self._poll()
                 report(health, reason)
                 pause = ASK_AGAIN if health is Health.DEGRADED else FALLBACK_POLL
                 await asyncio.wait(changes, timeout=pause, return_when=asyncio.FIRST_COMPLETED)
             finally:
                 await end(*changes)
 
-    async def _look(self) -> tuple[Health, str]:
+    async def _poll(self) -> tuple[Health, str]:
         ended = self._qemu is not None and self._qemu.ended
         try:
             state = await self._domain.state()

@@ -8,7 +8,7 @@ from hypothesis import strategies as st
 
 from holdfast.kinds.address.maintainer import in_front
 from holdfast.kinds.address.neighbours import advertisement, advertiser, question
-from holdfast.kinds.address.network import Held
+from holdfast.kinds.address.network import Assigned
 
 macs = st.binary(min_size=6, max_size=6)
 
@@ -34,5 +34,5 @@ def test_only_another_machines_advertisement_names_it(address, own, other, noise
     ],
 )
 def test_whether_the_service_address_would_be_the_source(order, expected):
-    held = [Held(1, ip_interface(one.lstrip("*")), marked="*" in one) for one in order.split()]
+    held = [Assigned(1, ip_interface(one.lstrip("*")), marked="*" in one) for one in order.split()]
     assert in_front(next(one for one in held if one.marked), held) == expected

@@ -1,4 +1,4 @@
-"""Making a volume that is served on this host a disk, and undoing just that."""
+"""Attaches a volume that is served on this host as a disk, and detaches it."""
 
 import os
 import socket
@@ -8,7 +8,7 @@ from urllib.parse import quote
 from msgspec.structs import replace
 
 from holdfast.kinds.volume.attaching import device, disk, file
-from holdfast.kinds.volume.attaching.attachments import AttachError, Attachment, Shelf
+from holdfast.kinds.volume.attaching.attachments import AttachError, Attachment, AttachmentStore
 from holdfast.local import unix_path
 
 ANSWER = 5.0
@@ -22,14 +22,14 @@ def uri_of(export: str, path: str) -> str:
     return path if disk.is_one(path) else f"nbd+unix:///{quote(export, '')}?socket={quote(path)}"
 
 
-def door(path: Path) -> str:
+def identity(path: Path) -> str:
     """Which socket there is at `path`: a data path that was started anew has another one, as a disk
     has that was connected anew.
 
     Raises OSError: nobody serves there, or not for this user.
     """
     if disk.is_one(path):
-        return disk.door(path)
+        return disk.identity(path)
     with socket.socket(socket.AF_UNIX) as probe, unix_path.address(path) as short:
         probe.settimeout(ANSWER)
         probe.connect(short)
@@ -37,36 +37,38 @@ def door(path: Path) -> str:
     return f"{about.st_ino}.{about.st_ctime_ns}"
 
 
-def attach(shelf: Shelf, volume: str, export: str, path: str, which: str) -> Attachment | None:
-    """The disk, made anew if it is of another door than `which`. Raises AttachError.
+def attach(
+    store: AttachmentStore, volume: str, export: str, path: str, which: str
+) -> Attachment | None:
+    """The disk, made anew if it has another identity than `which`. Raises AttachError.
 
     None: this host has nothing to attach it with.
     """
     uri = uri_of(export, path)
-    known = shelf.read(volume)
+    known = store.read(volume)
     if known is not None:
-        if (known.uri, known.door) == (uri, which) and alive(known):
+        if (known.uri, known.identity) == (uri, which) and alive(known):
             return known
-        detach(shelf, known)
+        detach(store, known)
     if disk.is_one(path):
         done = Attachment(
-            volume=volume, uri=uri, how="disk", path=os.path.realpath(path), door=which
+            volume=volume, uri=uri, how="disk", path=os.path.realpath(path), identity=which
         )
-        shelf.keep(done)
+        store.keep(done)
         return done
     if device.possible():
-        wanted = Attachment(volume=volume, uri=uri, how="device", path="", door=which)
-        return _device(shelf, wanted, path)
+        wanted = Attachment(volume=volume, uri=uri, how="device", path="", identity=which)
+        return _device(store, wanted, path)
     if file.possible():
-        place = str(shelf.file_of(volume))
-        wanted = Attachment(volume=volume, uri=uri, how="file", path=place, door=which)
-        shelf.keep(wanted)
+        path_in_store = str(store.file_of(volume))
+        wanted = Attachment(volume=volume, uri=uri, how="file", path=path_in_store, identity=which)
+        store.keep(wanted)
         try:
             done = file.attach(wanted)
         except AttachError:
-            shelf.forget(volume)
+            store.forget(volume)
             raise
-        shelf.keep(done)
+        store.keep(done)
         return done
     return None
 
@@ -82,7 +84,7 @@ def alive(known: Attachment) -> bool:
             return disk.alive(known)
 
 
-def detach(shelf: Shelf, known: Attachment) -> None:
+def detach(store: AttachmentStore, known: Attachment) -> None:
     """Raises AttachError: it is in use, and stays."""
     match known.how:
         case "device":
@@ -91,21 +93,21 @@ def detach(shelf: Shelf, known: Attachment) -> None:
             file.detach(known)
         case "disk":
             disk.detach(known)
-    shelf.forget(known.volume)
+    store.forget(known.volume)
 
 
-def _device(shelf: Shelf, wanted: Attachment, path: str) -> Attachment:
+def _device(store: AttachmentStore, wanted: Attachment, path: str) -> Attachment:
     for tried in range(1, TRIES + 1):
         free = device.free()
         begun = replace(wanted, path=str(free))
-        shelf.keep(begun)
+        store.keep(begun)
         try:
             done = device.attach(begun, path)
         except AttachError:
-            shelf.forget(wanted.volume)
+            store.forget(wanted.volume)
             if tried == TRIES or not device.taken(free):
                 raise
             continue
-        shelf.keep(done)
+        store.keep(done)
         return done
     raise AssertionError

@@ -1,4 +1,4 @@
-"""What is attached on this host, as one small file a volume, so that `detach` undoes just that."""
+"""Stores each attachment of this host in a small file, so that `detach` undoes exactly that."""
 
 import fcntl
 import os
@@ -29,7 +29,7 @@ class Attachment(msgspec.Struct, frozen=True, kw_only=True):
     """`disk`: the volume is one of this host; there was nothing to make."""
     path: str
     """Of the block device or file."""
-    door: str = ""
+    identity: str = msgspec.field(default="", name="door")
     """Which socket it was: after a restart of its data path, or a move, there is another one."""
     pid: int = 0
     """Whom the kernel names for the device; of nbdfuse. 0: it was not finished."""
@@ -37,7 +37,7 @@ class Attachment(msgspec.Struct, frozen=True, kw_only=True):
     """Of nbdfuse: its start, which with the pid names the process."""
 
 
-class Shelf:
+class AttachmentStore:
     """The attachments of this host, or of a user, in one folder."""
 
     def __init__(self, folder: Path | None = None) -> None:
@@ -72,32 +72,32 @@ class Shelf:
     def read(self, volume: str) -> Attachment | None:
         """None: it is not attached. Raises AttachError."""
         try:
-            return msgspec.json.decode(self._record(volume).read_bytes(), type=Attachment)
+            return msgspec.json.decode(self._path(volume).read_bytes(), type=Attachment)
         except FileNotFoundError:
             return None
         except (OSError, msgspec.DecodeError) as error:
             raise AttachError(
                 f"what was attached cannot be read: {error}",
-                place=str(self._record(volume)),
+                place=str(self._path(volume)),
                 cure="look at `mount` and `nbd-client -c`, end it by hand, remove this file",
             ) from error
 
     def keep(self, attachment: Attachment) -> None:
         """Raises AttachError."""
-        record = self._record(attachment.volume)
+        path = self._path(attachment.volume)
         try:
-            replace_atomically(record, msgspec.json.encode(attachment), mode=0o600)
+            replace_atomically(path, msgspec.json.encode(attachment), mode=0o600)
         except OSError as error:
-            raise _unwritable(record, error) from error
+            raise _unwritable(path, error) from error
 
     def forget(self, volume: str) -> None:
         """It is not attached any more. Raises AttachError."""
         try:
-            self._record(volume).unlink(missing_ok=True)
+            self._path(volume).unlink(missing_ok=True)
         except OSError as error:
-            raise _unwritable(self._record(volume), error) from error
+            raise _unwritable(self._path(volume), error) from error
 
-    def _record(self, volume: str) -> Path:
+    def _path(self, volume: str) -> Path:
         return self.folder / f".{volume}.json"
 
 

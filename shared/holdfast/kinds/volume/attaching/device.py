@@ -119,12 +119,12 @@ def _run(command: list[str], path: Path) -> None:
             timeout=WITHIN,
             stdin=subprocess.DEVNULL,
         )
-        code, said = ended.returncode, (ended.stderr or ended.stdout).strip()
+        code, output = ended.returncode, (ended.stderr or ended.stdout).strip()
     except subprocess.TimeoutExpired:
-        code, said = -1, f"it does not end within {WITHIN:g} s"
+        code, output = -1, f"it does not end within {WITHIN:g} s"
     if code:
         raise AttachError(
-            f"nbd-client: {said.splitlines()[-1] if said else f'exit code {code}'}",
+            f"nbd-client: {output.splitlines()[-1] if output else f'exit code {code}'}",
             place=str(path),
             cure="see the kernel's log; the URI that `--uri` prints works without the driver",
         )

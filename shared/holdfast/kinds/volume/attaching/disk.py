@@ -14,7 +14,7 @@ def is_one(path: str | Path) -> bool:
     return str(path).startswith("/dev/")
 
 
-def door(path: Path) -> str:
+def identity(path: Path) -> str:
     """Its number: another one after it was connected anew. Raises OSError: it is not there."""
     about = os.stat(path)
     if not stat.S_ISBLK(about.st_mode):
@@ -25,7 +25,7 @@ def door(path: Path) -> str:
 def alive(attachment: Attachment) -> bool:
     """Whether it is the same disk still."""
     try:
-        return door(Path(attachment.path)) == attachment.door
+        return identity(Path(attachment.path)) == attachment.identity
     except OSError:
         return False
 

@@ -39,12 +39,12 @@ def attach(attachment: Attachment) -> Attachment:
     path = Path(attachment.path)
     path.touch(mode=0o600)
     log = _log(path)
-    with log.open("wb") as said, block_device.inherit_io_flusher():
+    with log.open("wb") as output, block_device.inherit_io_flusher():
         process = subprocess.Popen(
             ["nbdfuse", str(path), attachment.uri],
             stdin=subprocess.DEVNULL,
-            stdout=said,
-            stderr=said,
+            stdout=output,
+            stderr=output,
             process_group=0,
         )
     try:
@@ -87,9 +87,9 @@ def _until_mounted(path: Path, process: subprocess.Popen[bytes], log: Path) -> N
     deadline = monotonic() + WITHIN
     while not _mounted(path):
         if process.poll() is not None or monotonic() > deadline:
-            said = log.read_text(errors="replace").strip().splitlines()
+            output = log.read_text(errors="replace").strip().splitlines()
             raise AttachError(
-                f"nbdfuse does not start: {said[-1] if said else 'it says nothing'}",
+                f"nbdfuse does not start: {output[-1] if output else 'it says nothing'}",
                 place=str(path),
                 cure="may this user mount? else use the URI that `--uri` prints",
             )

@@ -1,4 +1,4 @@
-"""Who uses a file or block device of this host."""
+"""Finds the users of a file or block device of this host."""
 
 import os
 import stat

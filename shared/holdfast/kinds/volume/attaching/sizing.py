@@ -39,11 +39,11 @@ def served_size(path: str, export: str) -> int | None:
         size = None
         while True:
             _, _, kind, length = nbd.OPTION_REPLY.unpack(_receive(client, nbd.OPTION_REPLY.size))
-            told = _receive(client, length)
+            reply = _receive(client, length)
             if kind != nbd.OptionReply.INFO:
                 break
-            if int.from_bytes(told[:2], "big") == nbd.Info.EXPORT:
-                size = _EXPORT_INFO.unpack(told)[1]
+            if int.from_bytes(reply[:2], "big") == nbd.Info.EXPORT:
+                size = _EXPORT_INFO.unpack(reply)[1]
         client.sendall(nbd.OPTION.pack(nbd.OPTION_MAGIC, nbd.Option.ABORT, 0))
     return size
 
