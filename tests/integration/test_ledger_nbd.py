@@ -8,9 +8,9 @@ from pathlib import Path
 
 import pytest
 
-from holdfast.ledger import address, blocks, record
+from holdfast.ledger import blocks, record
 from holdfast.ledger.client import LedgerClient
-from holdfast.ledger.device import Device, DeviceError, RefusedError
+from holdfast.ledger.device import Device, DeviceError, RefusedError, parse_address
 from holdfast.ledger.device_log import DeviceLog
 from holdfast.ledger.errors import JournalLockedError, UnavailableError, UnfinishedError
 from holdfast.ledger.journal import Journal
@@ -38,7 +38,7 @@ def at(volume: DataPath) -> str:
 
 
 def opened(volume: DataPath, epoch: int | None = None, *, seconds: float = PATIENCE) -> Journal:
-    log = DeviceLog(address.parse(at(volume)), seconds=seconds)
+    log = DeviceLog(parse_address(at(volume)), seconds=seconds)
     return Journal(log, log.found, epoch)
 
 
@@ -159,7 +159,7 @@ async def test_a_write_without_an_answer_is_finished_before_any_other(
     volume = Holding(SIZE)
     server = Server(Export(name="v1", size=SIZE), volume)
     await server.listen_unix(tmp_path / "nbd.sock")
-    where = address.parse(f"unix:{tmp_path}/nbd.sock")
+    where = parse_address(f"unix:{tmp_path}/nbd.sock")
     log = await asyncio.to_thread(DeviceLog, where, seconds=1.0)
     journal = await asyncio.to_thread(Journal, log, log.found, 1)
     volume.holding = True
@@ -268,7 +268,7 @@ def test_one_journal_has_one_holder_in_a_process_too(volume: DataPath) -> None:
 
 
 def test_a_server_that_is_gone_is_an_error_after_the_deadline(volume: DataPath) -> None:
-    device = Device(address.parse(at(volume)), seconds=0.3)
+    device = Device(parse_address(at(volume)), seconds=0.3)
     volume.kill()
     with pytest.raises(DeviceError, match="no answer for"):
         device.read(0, 512)
@@ -288,7 +288,7 @@ async def test_without_fua_a_write_is_followed_by_a_flush(tmp_path: Path) -> Non
     export = Limited(name="v1", size=SIZE, without=Transmission.SEND_FUA)
     server = Server(export, volume)
     await server.listen_unix(tmp_path / "nbd.sock")
-    where = address.parse(f"unix:{tmp_path}/nbd.sock")
+    where = parse_address(f"unix:{tmp_path}/nbd.sock")
     device = await asyncio.to_thread(Device, where)
     await asyncio.to_thread(device.write, 4096, b"x" * 4096)
     assert volume.data[4096:8192] == b"x" * 4096
@@ -302,5 +302,5 @@ async def test_a_server_that_makes_nothing_durable_is_refused(tmp_path: Path) ->
     server = Server(Limited(name="v1", size=SIZE, without=durable), MemoryVolume(SIZE))
     await server.listen_unix(tmp_path / "nbd.sock")
     with pytest.raises(RefusedError, match="nothing durable"):
-        await asyncio.to_thread(Device, address.parse(f"unix:{tmp_path}/nbd.sock"))
+        await asyncio.to_thread(Device, parse_address(f"unix:{tmp_path}/nbd.sock"))
     await server.close(1.0)

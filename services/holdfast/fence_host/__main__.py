@@ -3,10 +3,8 @@
 import os
 import sys
 
-from holdfast.fence_host.errors import FenceError
-from holdfast.fence_host.host import RECORD, Host, kill, members, read_host
-from holdfast.fence_host.metadata import METADATA
-from holdfast.fence_host.order import MAX_INPUT_BYTES, Order, parse
+from holdfast.fence_host.api import MAX_INPUT_BYTES, METADATA, FenceError, Order, parse_order
+from holdfast.fence_host.host import HOST_FILE, Host, kill, members, read_host
 from holdfast.fence_host.processes import living_members
 
 DONE = STATUS_ON = 0
@@ -17,7 +15,7 @@ STATUS_OFF = 2
 def main() -> int:
     """Carries the order out; returns the exit code of the fence-agent API."""
     try:
-        return _carry_out(parse(_read_input()))
+        return _carry_out(parse_order(_read_input()))
     except FenceError as error:
         sys.stderr.write(f"fence_holdfast_host: {error}\n")
         return FAILED
@@ -80,7 +78,7 @@ def _check(order: Order) -> None:
     if order.action == "monitor" and order.plug:
         _host_of(order)
     if order.action == "list":
-        plugs = (name for name in names if (order.run_dir / name / RECORD).is_file())
+        plugs = (name for name in names if (order.run_dir / name / HOST_FILE).is_file())
         sys.stdout.writelines(f"{plug},\n" for plug in plugs)
 
 

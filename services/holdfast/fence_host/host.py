@@ -10,14 +10,14 @@ from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path
 
-from holdfast.fence_host.errors import FenceError
+from holdfast.fence_host.api import FenceError
 from holdfast.fence_host.processes import Process, living_family, process
 from holdfast.local import pidfds
 
-RECORD = "host.json"
+HOST_FILE = "host.json"
 MAX_PASSES = 50
 _MAX_BATCH = 256  # open descriptors at a time
-_MAX_RECORD_BYTES = 64 * 1024
+_MAX_HOST_FILE_BYTES = 64 * 1024
 
 
 @dataclass(frozen=True, slots=True)
@@ -31,11 +31,11 @@ class Host:
 
 def read_host(run_dir: Path, plug: str) -> Host:
     """Raises FenceError if the record is missing or does not make sense."""
-    path = run_dir / plug / RECORD
+    path = run_dir / plug / HOST_FILE
     cure = "start the host by its launcher, which writes this file; check run_dir and plug"
     try:
         with path.open("rb") as file:
-            fields = json.loads(file.read(_MAX_RECORD_BYTES))
+            fields = json.loads(file.read(_MAX_HOST_FILE_BYTES))
     except OSError as error:
         problem = f"cannot read: {error.strerror}"
         raise FenceError(problem, place=str(path), cure=cure) from error

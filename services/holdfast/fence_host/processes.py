@@ -5,7 +5,7 @@ from collections.abc import Collection
 from dataclasses import dataclass, field
 from pathlib import Path
 
-from holdfast.fence_host.errors import FenceError
+from holdfast.fence_host.api import FenceError
 
 _PROC = Path("/proc")
 

@@ -13,12 +13,12 @@ import sys
 import time
 from pathlib import Path
 
-from holdfast.fence_host.errors import FenceError
+from holdfast.fence_host.api import FenceError
 from holdfast.fence_host.host import Host, kill, read_host
 
 LONGEST_TIMEOUT = 60
 KILL_WITHIN = 10.0
-MAX_WORD = 16
+MAX_COMMAND = 16
 
 
 class Watchdog:
@@ -30,18 +30,18 @@ class Watchdog:
         self._timeout = 0
         self._fires_at: float | None = None
 
-    def hear(self, word: bytes) -> bool:
-        """Carry a word out; False if it means nothing here."""
-        kind, argument = word[:1], word[1:]
+    def execute(self, command: bytes) -> bool:
+        """Carry out a command; False if it means nothing here."""
+        kind, argument = command[:1], command[1:]
         if kind == b"T" and argument.isdigit() and 0 < int(argument) <= LONGEST_TIMEOUT:
             self._host = read_host(self._run_dir, self._name)
             self._timeout = int(argument)
-            self._say(f"armed for {self._timeout} s")
-        elif word == b"V" and self._fires_at is not None:
+            self._log(f"armed for {self._timeout} s")
+        elif command == b"V" and self._fires_at is not None:
             self._fires_at = None
-            self._say("disarmed")
+            self._log("disarmed")
             return True
-        elif word != b"K" or self._fires_at is None:
+        elif command != b"K" or self._fires_at is None:
             return False
         self._fires_at = time.monotonic() + self._timeout
         return True
@@ -54,11 +54,11 @@ class Watchdog:
         """Its time is up. Raises FenceError if a process of the host outlives it."""
         assert self._host is not None
         self._fires_at = None
-        self._say(f"resets boot {self._host.boot_id}")
+        self._log(f"resets boot {self._host.boot_id}")
         kill(self._host, self._name, KILL_WITHIN)
-        self._say("every process of it is gone")
+        self._log("every process of it is gone")
 
-    def _say(self, text: str) -> None:
+    def _log(self, text: str) -> None:
         sys.stdout.write(f"{self._name}: {text}\n")
         sys.stdout.flush()
 
@@ -84,14 +84,14 @@ def serve(listener: socket.socket, watchdog: Watchdog) -> None:
 
 
 def _obey(client: socket.socket, watchdog: Watchdog) -> bool:
-    """Hear one word; whether the client is still there. Without one the watchdog counts on."""
+    """Serve one command; whether the client is still there. Without one the watchdog counts on."""
     try:
-        word = client.recv(MAX_WORD)
-        if word:
-            client.send(b"ok" if watchdog.hear(word) else b"no")
+        command = client.recv(MAX_COMMAND)
+        if command:
+            client.send(b"ok" if watchdog.execute(command) else b"no")
     except ConnectionError:  # killed before it read an answer
         return False
-    return bool(word)
+    return bool(command)
 
 
 def main() -> int:

@@ -7,7 +7,7 @@ import socket
 import sys
 from pathlib import Path
 
-from holdfast.ledger import address
+from holdfast.ledger import device
 from holdfast.ledger.errors import LedgerError
 from holdfast.ledger.journal import Journal
 from holdfast.ledger.server import LedgerServer
@@ -61,11 +61,11 @@ def _parser() -> argparse.ArgumentParser:
     parser = argparse.ArgumentParser(prog="holdfast.ledger", epilog=_EPILOG)
     parser.add_argument("--listen", type=_address, required=True, metavar="HOST:PORT")
     where = parser.add_argument_group("where the journal is")
-    place = where.add_mutually_exclusive_group(required=True)
-    place.add_argument(
+    storage = where.add_mutually_exclusive_group(required=True)
+    storage.add_argument(
         "--data", type=Path, metavar="DIR", help="an existing folder for the journal"
     )
-    place.add_argument(
+    storage.add_argument(
         "--nbd",
         type=_device,
         metavar="ADDRESS",
@@ -84,9 +84,9 @@ def _address(text: str) -> tuple[str, int]:
     return host.removeprefix("[").removesuffix("]"), int(port)
 
 
-def _device(text: str) -> address.DeviceAddress:
+def _device(text: str) -> device.DeviceAddress:
     try:
-        return address.parse(text)
+        return device.parse_address(text)
     except ValueError as error:
         raise argparse.ArgumentTypeError(str(error)) from None
 

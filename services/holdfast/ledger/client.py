@@ -17,7 +17,7 @@ from collections.abc import Sequence
 from dataclasses import asdict
 
 from holdfast.ledger.exchange import ExchangeError, exchange, host_and_port
-from holdfast.ledger.report import Outages, Phase, Report, Seen, Verdict, judge
+from holdfast.ledger.report import ListedEntry, Outages, Phase, Report, Verdict, judge
 
 WRITE_INTERVAL_SECONDS = 0.05
 RETRY_PAUSE_SECONDS = 0.02
@@ -97,14 +97,14 @@ class LedgerClient:
         )
 
     def _run(self) -> None:
-        number, turn = 0, 0
+        number, url_index = 0, 0
         while not self._stop.is_set():
             began = time.monotonic()
-            if self._write(self._urls[turn % len(self._urls)], f"{self._prefix}-{number}"):
+            if self._write(self._urls[url_index % len(self._urls)], f"{self._prefix}-{number}"):
                 number += 1
                 self._stop.wait(max(0.0, began + WRITE_INTERVAL_SECONDS - time.monotonic()))
             else:
-                turn += 1
+                url_index += 1
                 self._stop.wait(RETRY_PAUSE_SECONDS)
 
     def _write(self, url: str, entry_id: str) -> bool:
@@ -130,22 +130,22 @@ class LedgerClient:
     def _verdict(self) -> Verdict | None:
         """None, with `_last_error`, if no URL gives the whole journal in time."""
         deadline = time.monotonic() + READ_BACK_SECONDS
-        turn = 0
+        url_index = 0
         pause = threading.Event()
         while (left := deadline - time.monotonic()) > 0:
-            url = self._urls[turn % len(self._urls)]
+            url = self._urls[url_index % len(self._urls)]
             try:
                 return judge(self._acknowledged, _read_back(url, deadline))
             except ExchangeError as error:
                 self._last_error = str(error)
-            turn += 1
+            url_index += 1
             pause.wait(min(left, RETRY_PAUSE_SECONDS))
         return None
 
 
-def _read_back(url: str, deadline: float) -> list[Seen]:
+def _read_back(url: str, deadline: float) -> list[ListedEntry]:
     """The whole journal of one ledger. Raises ExchangeError."""
-    journal: list[Seen] = []
+    journal: list[ListedEntry] = []
     after: object = 0
     while after is not None:
         left = deadline - time.monotonic()
@@ -162,13 +162,13 @@ def _read_back(url: str, deadline: float) -> list[Seen]:
     return journal
 
 
-def _page(answer: dict[str, object]) -> list[Seen]:
+def _page(answer: dict[str, object]) -> list[ListedEntry]:
     rows = answer.get("entries")
-    page: list[Seen] = []
+    page: list[ListedEntry] = []
     for row in rows if isinstance(rows, list) else [None]:
         match row:
             case {"index": int(index), "epoch": int(epoch), "id": str(entry_id)}:
-                page.append(Seen(index, epoch, entry_id))
+                page.append(ListedEntry(index, epoch, entry_id))
             case _:
                 raise ExchangeError("the list of entries is malformed")
     return page

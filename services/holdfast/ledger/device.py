@@ -7,13 +7,16 @@ anything else there in between.
 
 import contextlib
 import errno
+import hashlib
 import os
 import socket
 import struct
 import time
+from dataclasses import dataclass
+from pathlib import Path
 from typing import NamedTuple
 
-from holdfast.ledger.address import DeviceAddress
+from holdfast.local import unix_path
 from holdfast.nbd_protocol import (
     CLIENT_FLAGS,
     FLAG_FUA,
@@ -43,6 +46,65 @@ MAX_OPTION_REPLY = 64 * 1024
 MAX_OPTION_REPLIES = 64
 _EXPORT = struct.Struct(">HQH")
 _DURABLE = Transmission.SEND_FLUSH | Transmission.SEND_FUA
+
+
+@dataclass(frozen=True, slots=True)
+class DeviceAddress:
+    """An export of an NBD server. `where` is a path, or host and port; `export` may be empty."""
+
+    where: str | tuple[str, int]
+    export: str
+
+    def __str__(self) -> str:
+        if isinstance(self.where, str):
+            return f"unix:{self.where}?export={self.export}"
+        return f"tcp:{self.where[0]}:{self.where[1]}?export={self.export}"
+
+    def connect(self, timeout: float) -> socket.socket:
+        """A connected socket, after at most `timeout` seconds. Raises OSError."""
+        if not isinstance(self.where, str):
+            sock = socket.create_connection(self.where, timeout)
+            sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+            return sock
+        sock = socket.socket(socket.AF_UNIX)
+        try:
+            sock.settimeout(timeout)
+            with unix_path.address(Path(self.where)) as short:
+                sock.connect(short)
+        except BaseException:
+            sock.close()
+            raise
+        return sock
+
+    def claim(self) -> socket.socket:
+        """A claim on this device that one process of this machine can have, until it ends.
+
+        It is a name in the kernel, so it needs no folder and leaves nothing behind. Raises OSError.
+        """
+        where = self.where if not isinstance(self.where, str) else os.path.realpath(self.where)
+        name = hashlib.sha256(repr((where, self.export)).encode()).hexdigest()
+        sock = socket.socket(socket.AF_UNIX)
+        try:
+            sock.bind(f"\0holdfast-ledger-{name}")
+        except BaseException:
+            sock.close()
+            raise
+        return sock
+
+
+def parse_address(text: str) -> DeviceAddress:
+    """Raises ValueError which says what it should be."""
+    location, mark, query = text.partition("?")
+    kind, _, rest = location.partition(":")
+    name, _, export = query.partition("=")
+    if mark and name != "export":
+        raise ValueError(f"{text!r}: after the question mark comes export=NAME")
+    if kind == "unix" and rest.startswith("/"):
+        return DeviceAddress(rest, export)
+    host, _, port = rest.rpartition(":")
+    if kind == "tcp" and host and port.isascii() and port.isdigit() and int(port) <= 65535:
+        return DeviceAddress((host.removeprefix("[").removesuffix("]"), int(port)), export)
+    raise ValueError(f"{text!r} is not unix:/PATH?export=NAME or tcp:HOST:PORT?export=NAME")
 
 
 class DeviceError(Exception):
@@ -114,8 +176,8 @@ class Device:
                 self._drop()
                 left = deadline - time.monotonic()
                 if left <= 0:
-                    said = str(error) or type(error).__name__
-                    raise DeviceError(f"no answer for {self._seconds:.0f} s: {said}") from error
+                    reason = str(error) or type(error).__name__
+                    raise DeviceError(f"no answer for {self._seconds:.0f} s: {reason}") from error
                 time.sleep(min(left, RECONNECT_PAUSE_SECONDS))
 
     def _connect(self, deadline: float) -> socket.socket:
@@ -174,15 +236,15 @@ def _negotiate(sock: socket.socket, export: str, deadline: float) -> tuple[int, 
         + OPTION.pack(OPTION_MAGIC, Option.GO, len(request))
         + request
     )
-    told: tuple[int, Transmission] | None = None
+    export_info: tuple[int, Transmission] | None = None
     for _ in range(MAX_OPTION_REPLIES):
         kind, data = _option_reply(sock, deadline)
-        if kind == OptionReply.ACK and told is not None:
-            return told
+        if kind == OptionReply.ACK and export_info is not None:
+            return export_info
         if kind & 2**31:
             raise RefusedError(f"the server refuses {export!r}: {data.decode(errors='replace')}")
         if kind == OptionReply.INFO and data[:2] == Info.EXPORT.to_bytes(2, "big"):
-            told = _export(data)
+            export_info = _export(data)
     raise _LostError("the server did not say what it serves")
 
 

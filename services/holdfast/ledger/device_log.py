@@ -4,8 +4,7 @@ import socket
 import sys
 
 from holdfast.ledger import blocks
-from holdfast.ledger.address import DeviceAddress
-from holdfast.ledger.device import CALL_SECONDS, Device, DeviceError
+from holdfast.ledger.device import CALL_SECONDS, Device, DeviceAddress, DeviceError
 from holdfast.ledger.errors import (
     CorruptJournalError,
     JournalLockedError,
@@ -33,7 +32,7 @@ class DeviceLog:
         Raises a LedgerError. Writes nothing except the first block of a device that is all zeros,
         and zeros over a torn last record.
         """
-        self.place = str(address)
+        self.location = str(address)
         self._last_failure: str | None = None
         self._broken = False
         self._unfinished: bytes | None = None
@@ -48,7 +47,7 @@ class DeviceLog:
             self._settle()
         except DeviceError as error:
             self._claim.close()
-            raise StorageError(str(error), place=self.place, cure=self.cure) from error
+            raise StorageError(str(error), place=self.location, cure=self.cure) from error
         except BaseException:
             self._claim.close()
             raise
@@ -102,13 +101,13 @@ class DeviceLog:
         except blocks.ForeignError as error:
             raise StorageError(
                 f"this is not a ledger's device: {error}",
-                place=self.place,
+                place=self.location,
                 cure="give the right one, or an empty one (all zeros)",
             ) from error
         except DamagedRecordError as error:
             raise CorruptJournalError(
                 f"record {error.line} (byte {error.offset}) is corrupt: {error.reason}",
-                place=self.place,
+                place=self.location,
                 cure=f"restore the volume from a copy; or, to lose record {error.line} and all "
                 f"after it, keep a copy and zero the device from byte {error.offset} on",
             ) from error
@@ -121,14 +120,15 @@ class DeviceLog:
             self._device.write(0, blocks.MAGIC)
         elif torn := self.found.torn_bytes:
             sys.stderr.write(
-                f"{self.place}: zeroing {torn} bytes of an unfinished record at byte {self._end}; "
+                f"{self.location}: zeroing {torn} bytes of an unfinished record "
+                f"at byte {self._end}; "
                 "it was never acknowledged\n"
             )
             self._device.write(self._end, blocks.padded(bytes(torn)))
         self._device.flush()
 
     def _fail(self, reason: str) -> UnavailableError:
-        self._last_failure = f"{self.place}: {reason}"
+        self._last_failure = f"{self.location}: {reason}"
         return UnavailableError(self._last_failure)
 
 

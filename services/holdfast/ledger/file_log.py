@@ -30,7 +30,7 @@ class FileLog:
         Raises a LedgerError, having written nothing except that a torn last record is cut off.
         """
         self._path = folder / FILE_NAME
-        self.place = str(self._path)
+        self.location = str(self._path)
         self._last_failure: str | None = None
         self._broken = False
         try:

@@ -6,7 +6,7 @@ from pathlib import Path
 from typing import Protocol
 
 from holdfast.ledger import record
-from holdfast.ledger.address import DeviceAddress
+from holdfast.ledger.device import DeviceAddress
 from holdfast.ledger.device_log import DeviceLog
 from holdfast.ledger.errors import StaleEpochError, StorageError, UnavailableError, UnfinishedError
 from holdfast.ledger.file_log import FileLog
@@ -35,7 +35,7 @@ class Log(Protocol):
     `cure` is what helps when it cannot be written.
     """
 
-    place: str
+    location: str
     slow_seconds: float
     cure: str
 
@@ -95,7 +95,7 @@ class Journal:
         Raises UnavailableError if it is not known to be durable.
         """
         if not self._lock.acquire(timeout=LOCK_SECONDS):
-            raise UnavailableError(f"{self._log.place}: earlier writes do not end")
+            raise UnavailableError(f"{self._log.location}: earlier writes do not end")
         try:
             self._log.check()
             if entry_id not in self._by_id and self._unfinished is not None:
@@ -113,7 +113,7 @@ class Journal:
         """Why the journal cannot be relied on at this moment, or None. Never waits for a write."""
         since = self._writing_since
         if since is not None and (waited := time.monotonic() - since) > self._log.slow_seconds:
-            return f"{self._log.place}: a write has not ended for {waited:.1f} s"
+            return f"{self._log.location}: a write has not ended for {waited:.1f} s"
         return self._log.trouble()
 
     def close(self) -> None:
@@ -131,7 +131,7 @@ class Journal:
         if epoch < self.epoch:
             raise StaleEpochError(
                 f"the journal is at epoch {self.epoch}, this start is for epoch {epoch}",
-                place=self._log.place,
+                place=self._log.location,
                 cure="do not start here; a later owner has superseded this start",
             )
         # Recorded before the first entry, or an overtaken owner could still start meanwhile.
@@ -139,7 +139,9 @@ class Journal:
             self._write(EpochStart(len(self._entries), epoch))
         except UnavailableError as error:
             raise StorageError(
-                f"cannot record epoch {epoch}: {error}", place=self._log.place, cure=self._log.cure
+                f"cannot record epoch {epoch}: {error}",
+                place=self._log.location,
+                cure=self._log.cure,
             ) from error
         self.epoch = epoch
 

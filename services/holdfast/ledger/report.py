@@ -6,7 +6,7 @@ from dataclasses import dataclass
 
 
 @dataclass(frozen=True, slots=True)
-class Seen:
+class ListedEntry:
     """One entry as the ledger lists it."""
 
     index: int
@@ -51,7 +51,7 @@ class Report:
         return self.acknowledged > 0 and self.verdict == kept
 
 
-def judge(acknowledged: Mapping[str, int], journal: Sequence[Seen]) -> Verdict:
+def judge(acknowledged: Mapping[str, int], journal: Sequence[ListedEntry]) -> Verdict:
     """Compares the indexes that were acknowledged, by id, with the journal read back, in order."""
     counts = Counter(seen.id for seen in journal)
     found = {(seen.id, seen.index) for seen in journal}

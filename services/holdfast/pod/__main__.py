@@ -5,7 +5,7 @@ import asyncio
 import logging
 import sys
 
-from holdfast.pod import host, join, presence, protocol
+from holdfast.pod import host, join, protocol
 
 
 def main() -> int:
@@ -25,7 +25,7 @@ def main() -> int:
         case "join":
             return join.run(given.service)
         case _:
-            return presence.run()
+            return host.run_presence()
 
 
 if __name__ == "__main__":

@@ -23,20 +23,20 @@ _HOST_GONE = 1
 
 def run(service: str) -> int:
     """The service's exit code."""
-    heard, told = os.pipe()
-    os.set_blocking(told, False)
-    signal.set_wakeup_fd(told)
+    signals, wakeup = os.pipe()
+    os.set_blocking(wakeup, False)
+    signal.set_wakeup_fd(wakeup)
     for number in (signal.SIGTERM, signal.SIGINT):
         signal.signal(number, lambda *_: None)  # it is read from the pipe
     with socket.socket(socket.AF_UNIX) as connection:
-        if not _connect(connection, heard):
+        if not _connect(connection, signals):
             return _HOST_GONE
-        protocol.ask(connection, service, os.environ)
+        protocol.send_request(connection, service, os.environ)
         while True:
-            ready, _, _ = select.select([connection.fileno(), heard], [], [])
-            if heard in ready:
+            ready, _, _ = select.select([connection.fileno(), signals], [], [])
+            if signals in ready:
                 with contextlib.suppress(OSError):
-                    connection.sendall(os.read(heard, 64))
+                    connection.sendall(os.read(signals, 64))
             if connection.fileno() in ready:
                 try:
                     code = connection.recv(1)
@@ -45,14 +45,14 @@ def run(service: str) -> int:
                 return code[0] if code else _HOST_GONE
 
 
-def _connect(connection: socket.socket, heard: int) -> bool:
+def _connect(connection: socket.socket, signals: int) -> bool:
     """Once the host is there; False if it does not come, or if we are told to end."""
     path, deadline = str(protocol.socket_path(os.environ)), time.monotonic() + HOST_WITHIN
     while time.monotonic() < deadline:
         try:
             connection.connect(path)
         except (FileNotFoundError, ConnectionRefusedError):
-            if select.select([heard], [], [], POLL)[0]:
+            if select.select([signals], [], [], POLL)[0]:
                 return False
         else:
             return True

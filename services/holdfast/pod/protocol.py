@@ -27,7 +27,7 @@ def socket_path(environment: Mapping[str, str]) -> Path:
     return Path(environment["HOLDFAST_STATE"]) / SOCKET
 
 
-def ask(connection: socket.socket, service: str, environment: Mapping[str, str]) -> None:
+def send_request(connection: socket.socket, service: str, environment: Mapping[str, str]) -> None:
     """Begin: this service, with our output. Raises OSError."""
     request = json.dumps({"service": service, "environment": dict(environment)}).encode()
     length = len(request).to_bytes(4, "big")
@@ -35,7 +35,7 @@ def ask(connection: socket.socket, service: str, environment: Mapping[str, str])
     connection.sendall(request)
 
 
-def take(connection: socket.socket) -> tuple[str, dict[str, str], list[int]]:
+def receive_request(connection: socket.socket) -> tuple[str, dict[str, str], list[int]]:
     """The service, its environment and its output's two descriptors, which are the caller's to
     close. Raises BadRequest, OSError, TimeoutError."""
     length, descriptors, _, _ = socket.recv_fds(connection, 4, 2)
@@ -49,8 +49,8 @@ def take(connection: socket.socket) -> tuple[str, dict[str, str], list[int]]:
             if not more:
                 raise BadRequest("it ended early")
             request += more
-        said = json.loads(request)
-        service, environment = said["service"], said["environment"]
+        fields = json.loads(request)
+        service, environment = fields["service"], fields["environment"]
         if service not in SERVICES:
             raise BadRequest(f"{service} is none of {', '.join(SERVICES)}")
         return service, {str(key): str(value) for key, value in environment.items()}, descriptors

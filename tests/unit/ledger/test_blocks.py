@@ -5,8 +5,8 @@ from hypothesis import given
 from hypothesis import strategies as st
 
 from holdfast.ledger import blocks, record
-from holdfast.ledger.address import DeviceAddress, parse
 from holdfast.ledger.blocks import BLOCK, SECTOR
+from holdfast.ledger.device import DeviceAddress, parse_address
 from holdfast.ledger.record import DamagedRecordError, Entry, EpochStart, Record
 
 SIZE = 256 * 1024
@@ -142,7 +142,7 @@ def test_a_scan_reads_large_pieces() -> None:
     ],
 )
 def test_addresses(text: str, address: DeviceAddress) -> None:
-    assert parse(text) == address
+    assert parse_address(text) == address
 
 
 @pytest.mark.parametrize(
@@ -151,4 +151,4 @@ def test_addresses(text: str, address: DeviceAddress) -> None:
 )
 def test_wrong_addresses(text: str) -> None:
     with pytest.raises(ValueError, match="export=NAME"):
-        parse(text)
+        parse_address(text)

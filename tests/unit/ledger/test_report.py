@@ -2,7 +2,7 @@
 
 import pytest
 
-from holdfast.ledger.report import Outages, Phase, Report, Seen, Verdict, judge
+from holdfast.ledger.report import ListedEntry, Outages, Phase, Report, Verdict, judge
 
 
 def test_the_longest_wait_counts_in_total_and_per_phase() -> None:
@@ -32,15 +32,21 @@ def test_no_acknowledgement_at_all_is_one_long_outage() -> None:
 @pytest.mark.parametrize(
     ("journal", "verdict"),
     [
-        ([Seen(1, 1, "a"), Seen(2, 1, "b"), Seen(3, 2, "other")], Verdict(0, 0, True)),
-        ([Seen(1, 1, "a")], Verdict(1, 0, True)),
-        ([Seen(1, 1, "b"), Seen(2, 1, "a")], Verdict(2, 0, True)),
-        ([Seen(1, 1, "a"), Seen(2, 1, "b"), Seen(3, 1, "a")], Verdict(0, 1, True)),
-        ([Seen(1, 2, "a"), Seen(2, 1, "b")], Verdict(0, 0, False)),
+        (
+            [ListedEntry(1, 1, "a"), ListedEntry(2, 1, "b"), ListedEntry(3, 2, "other")],
+            Verdict(0, 0, True),
+        ),
+        ([ListedEntry(1, 1, "a")], Verdict(1, 0, True)),
+        ([ListedEntry(1, 1, "b"), ListedEntry(2, 1, "a")], Verdict(2, 0, True)),
+        (
+            [ListedEntry(1, 1, "a"), ListedEntry(2, 1, "b"), ListedEntry(3, 1, "a")],
+            Verdict(0, 1, True),
+        ),
+        ([ListedEntry(1, 2, "a"), ListedEntry(2, 1, "b")], Verdict(0, 0, False)),
     ],
 )
 def test_the_verdict_compares_promises_with_the_journal(
-    journal: list[Seen], verdict: Verdict
+    journal: list[ListedEntry], verdict: Verdict
 ) -> None:
     assert judge({"a": 1, "b": 2}, journal) == verdict
     report = Report(2, 0, 1.0, 0.1, (), verdict, None)

@@ -1,11 +1,65 @@
-"""The order on standard input: `key=value` lines to a checked Order. No I/O."""
+"""The fence-agent API, without I/O: the order's `key=value` lines, the metadata, and the error."""
 
 import re
 from dataclasses import dataclass
 from pathlib import Path
 
-from holdfast.fence_host.errors import FenceError
-
+METADATA = """<?xml version="1.0" ?>
+<resource-agent name="fence_holdfast_host" shortdesc="Fence agent for simulated Holdfast hosts">
+  <longdesc>Ends a host that is simulated as one Unix session of processes on this machine: kills
+every process of the session, and all that they started, and verifies that none is left. It cannot
+start a host.
+Stricter than other agents: a missing action and an unknown key are errors, on and reboot are
+refused, and parameters are read from standard input only. Exit codes of status: 0 on, 2 off,
+1 unknown.</longdesc>
+  <vendor-url></vendor-url>
+  <parameters>
+    <parameter name="action" unique="0" required="1">
+      <getopt mixed="action=[action]"/>
+      <content type="string"/>
+      <shortdesc lang="en">What to do; there is no default.</shortdesc>
+    </parameter>
+    <parameter name="plug" unique="0" required="1" obsoletes="port">
+      <getopt mixed="plug=[node]"/>
+      <content type="string"/>
+      <shortdesc lang="en">Name of the host, which is its folder in run_dir.</shortdesc>
+    </parameter>
+    <parameter name="port" unique="0" required="0" deprecated="1">
+      <getopt mixed="port=[node]"/>
+      <content type="string"/>
+      <shortdesc lang="en">Older name of plug.</shortdesc>
+    </parameter>
+    <parameter name="nodename" unique="0" required="0">
+      <getopt mixed="nodename=[node]"/>
+      <content type="string"/>
+      <shortdesc lang="en">Name of the host if neither plug nor port is given.</shortdesc>
+    </parameter>
+    <parameter name="run_dir" unique="0" required="1">
+      <getopt mixed="run_dir=[folder]"/>
+      <content type="string"/>
+      <shortdesc lang="en">Folder that holds NAME/host.json of each host.</shortdesc>
+    </parameter>
+    <parameter name="boot_id" unique="0" required="0">
+      <getopt mixed="boot_id=[id]"/>
+      <content type="string"/>
+      <shortdesc lang="en">The boot that is meant; any other is left alone.</shortdesc>
+    </parameter>
+    <parameter name="timeout" unique="0" required="0">
+      <getopt mixed="timeout=[seconds]"/>
+      <content type="second" default="10"/>
+      <shortdesc lang="en">Seconds within which off must be verified.</shortdesc>
+    </parameter>
+  </parameters>
+  <actions>
+    <action name="off"/>
+    <action name="status"/>
+    <action name="monitor"/>
+    <action name="list"/>
+    <action name="metadata"/>
+    <action name="validate-all"/>
+  </actions>
+</resource-agent>
+"""
 MAX_INPUT_BYTES = 64 * 1024
 DEFAULT_TIMEOUT_SECONDS = 10.0
 MAX_TIMEOUT_SECONDS = 300.0
@@ -16,6 +70,16 @@ _HOST_ACTIONS = ("off", "status")
 _PLUG_KEYS = ("plug", "port", "nodename")
 KEYS = ("action", *_PLUG_KEYS, "run_dir", "boot_id", "timeout")
 _PLUG = re.compile(r"[A-Za-z0-9_][A-Za-z0-9_.-]{0,63}")
+
+
+class FenceError(Exception):
+    """The order failed or was refused; nothing may be concluded about the host."""
+
+    def __init__(self, problem: str, *, place: str, cure: str) -> None:
+        super().__init__(f"{place}: {problem}\n  cure: {cure}")
+        self.problem = problem
+        self.place = place
+        self.cure = cure
 
 
 @dataclass(frozen=True, slots=True)
@@ -29,7 +93,7 @@ class Order:
     timeout: float
 
 
-def parse(text: str) -> Order:
+def parse_order(text: str) -> Order:
     """Raises FenceError. Stricter than usual: an unknown key or no action is an error."""
     values = _pairs(text)
     action = _action(values.get("action"))
