@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from docs.generate import commands, configuration, events, metrics
+from docs.generate import commands, configuration, events, metrics, rules
 
 DOCS = Path(__file__).parents[1]
 
@@ -10,3 +10,4 @@ events.write(DOCS)
 configuration.write(DOCS)
 (DOCS / "commands.md").write_text(commands.page(), encoding="utf-8")
 (DOCS / "metrics.md").write_text(metrics.page(), encoding="utf-8")
+(DOCS / "rules.md").write_text(rules.page(), encoding="utf-8")

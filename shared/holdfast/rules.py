@@ -122,3 +122,7 @@ class Rule(StrEnum):
     """The group is left alone, because its owner is no longer in the cluster file."""
     UNMANAGED_AT_OWNER = "unmanaged_at_owner"
     """Recovery on the owner does not know the group, so the end of its lease would not stop it."""
+
+
+OPERATOR_RULES = frozenset(rule for rule in Rule if rule.startswith("operator_"))
+"""The rules that answer an operator's request at once."""

@@ -41,7 +41,7 @@ def decided() -> DecisionMade:
     return DecisionMade(
         group="ledger",
         kind=MoveKind.FAILOVER,
-        rule="node_dead",
+        rule="owner_proven_dead",
         intent=ids.uuid7(),
         source="alpha",
         target="beta",
@@ -76,7 +76,7 @@ def test_a_failover_is_one_trace_across_services(collector: Collector) -> None:
     spans = collector.wait_for("failover ledger", "detect", "decide", "fence", "start")
     root = spans.pop("failover ledger")
     assert root.span.parent_span_id == b""
-    assert root.attributes["holdfast.rule"] == "node_dead"
+    assert root.attributes["holdfast.rule"] == "owner_proven_dead"
     assert [event.name for event in root.span.events] == ["decision_made", "move_completed"]
     began, ended = times(root)
     assert ended - began == pytest.approx(2.5e9, abs=2e3)

@@ -8,7 +8,8 @@ from unittest.mock import patch
 import msgspec
 
 from holdfast.failover_decider.core import state
-from holdfast.failover_decider.core.moves import ordering_phase, orders, transitions, writing
+from holdfast.failover_decider.core.moves import ordering_phase, transitions, writing
+from holdfast.failover_decider.core.moves.orders import action_of
 from holdfast.failover_decider.core.nodes import (
     fencing,
     leadership,
@@ -139,7 +140,7 @@ def overdue_stop_counts_as_stopped() -> Any:
     real = transitions.step_failed
 
     def failed(turn: Any, view: Any, reason: str, **more: Any) -> None:
-        if orders.action_of(view) == "stop":
+        if action_of(view) == "stop":
             transitions.start_or_hold(turn, view, "stop")
         else:
             real(turn, view, reason, **more)

@@ -45,7 +45,7 @@ def held_for_ever() -> Any:
 
 def slow_start_given_up() -> Any:
     """A start is killed at its time-out wherever it is, also where no other node is better."""
-    return patch.object(orders, "patience", lambda *_: 0.0)
+    return patch.object(orders, "extra_start_time", lambda *_: 0.0)
 
 
 def target_not_asked() -> Any:

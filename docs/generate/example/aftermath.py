@@ -36,6 +36,7 @@ from holdfast.events.system import (
     OperatorRequest,
     SpoolSetAside,
 )
+from holdfast.rules import Rule
 
 DECIDER = "failover_decider"
 AGENT = "fence_ipmilan"
@@ -169,7 +170,7 @@ def disk_breaks(record: Recorder, steps: Steps) -> None:
         DecisionMade(
             group="ledger",
             kind=MoveKind.RELOCATE,
-            rule="recovery_exhausted",
+            rule=Rule.FAILED_AT_OWNER,
             intent=intent(3),
             source="beta",
             target="alpha",

@@ -14,6 +14,7 @@ from holdfast.events.ownership import (
 from holdfast.events.system import (
     NotificationSent,
 )
+from holdfast.rules import Rule
 
 DECIDER = "failover_decider"
 AGENT = "fence_ipmilan"
@@ -101,7 +102,7 @@ def recovery(node: str, *, epoch: int) -> RecoveryStarted:
         resource="server",
         node=node,
         epoch=epoch,
-        rule="restart_within_attempts",
+        rule=Rule.RESTART_RESOURCE,
         attempt=1,
         attempts_allowed=3 if node == "alpha" else 1,
         delay=0.0,

@@ -41,6 +41,7 @@ from holdfast.events.system import (
     ServiceStarted,
     ServiceStopped,
 )
+from holdfast.rules import Rule
 
 DECIDER = "failover_decider"
 AGENT = "fence_ipmilan"
@@ -88,7 +89,7 @@ def _cluster_forms(record: Recorder, steps: Steps) -> None:
         DecisionMade(
             group="ledger",
             kind=MoveKind.START,
-            rule="start_on_preferred_node",
+            rule=Rule.START_STOPPED,
             intent=intent(1),
             source=None,
             target="alpha",
@@ -143,7 +144,7 @@ def _beta_stalls(record: Recorder) -> None:
         DecisionRefused(
             group=None,
             node="beta",
-            rule="suspicion_is_not_death",
+            rule=Rule.FENCE_UNPROVEN,
             reason="beta is on and its lease has not run out",
             evidence=[silence.id, asked.id],
         ),
@@ -186,7 +187,7 @@ def _alpha_loses_power(record: Recorder, steps: Steps) -> None:
         DecisionMade(
             group="ledger",
             kind=MoveKind.FAILOVER,
-            rule="owner_proven_dead",
+            rule=Rule.OWNER_PROVEN_DEAD,
             intent=intent(2),
             source="alpha",
             target="beta",

@@ -143,7 +143,7 @@ class RecoveryStarted(EventData, frozen=True, kw_only=True):
     resource: ResourceName
     node: NodeName
     epoch: Epoch
-    rule: Annotated[str, Meta(max_length=100, description="name of the rule in policy.py")]
+    rule: Annotated[str, Meta(max_length=100, description="the rule; docs/rules.md lists them")]
     attempt: Annotated[int, Meta(ge=1)]
     attempts_allowed: Annotated[int, Meta(ge=1)]
     delay: Seconds

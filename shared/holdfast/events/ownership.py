@@ -69,7 +69,7 @@ class DecisionMade(EventData, frozen=True, kw_only=True):
 
     group: GroupName
     kind: MoveKind
-    rule: Annotated[str, Meta(max_length=100, description="the rule, a function of that name")]
+    rule: Annotated[str, Meta(max_length=100, description="the rule; docs/rules.md lists them")]
     intent: IntentId
     source: NodeName | None
     target: NodeName | None
@@ -86,7 +86,7 @@ class DecisionRefused(EventData, frozen=True, kw_only=True):
 
     group: GroupName | None
     node: NodeName | None
-    rule: Annotated[str, Meta(max_length=100, description="the rule, a function of that name")]
+    rule: Annotated[str, Meta(max_length=100, description="the rule; docs/rules.md lists them")]
     reason: Reason
     evidence: Annotated[list[EventId], Meta(max_length=32)] = []
     command: Command = ""

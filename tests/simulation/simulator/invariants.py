@@ -10,7 +10,7 @@ from holdfast.events.audit import verify_causes
 from holdfast.events.envelope import Envelope
 from holdfast.events.ownership import LeaseRevoked
 from holdfast.events.registry import event_name, event_type
-from holdfast.failover_decider.core import decide
+from holdfast.failover_decider.core import decide as decider_core
 from holdfast.failover_decider.core.messages import (
     Effect,
     FenceDone,
@@ -115,7 +115,7 @@ class Invariants:
                     pass
         if type(happened) in MESSAGES and self._world.chance.random() < REPEAT:
             now = decider.clock()
-            again, more = decide.decide(state, happened, now, self._world.mint)
+            again, more = decider_core.decide(state, happened, now, self._world.mint)
             more = [effect for effect in more if not isinstance(effect, Reject)]
             if again != state or more:
                 kind = type(happened).__name__

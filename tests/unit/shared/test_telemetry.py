@@ -33,7 +33,7 @@ def decided(kind: MoveKind = MoveKind.FAILOVER) -> DecisionMade:
     return DecisionMade(
         group="web",
         kind=kind,
-        rule="node_dead",
+        rule="owner_proven_dead",
         intent=ids.uuid7(),
         source="one",
         target="two",
@@ -65,7 +65,7 @@ def test_a_failover_is_a_root_with_its_steps_in_order() -> None:
     root, *steps = spans_of(decided(), completed())
     assert (root.name, root.took, root.parent, root.error) == ("failover web", 2.5, None, "")
     told = {key: root.attributes[f"holdfast.{key}"] for key in ("from", "to", "rule", "kind")}
-    assert told == {"from": "one", "to": "two", "rule": "node_dead", "kind": "failover"}
+    assert told == {"from": "one", "to": "two", "rule": "owner_proven_dead", "kind": "failover"}
     assert [note.name for note in root.notes] == ["decision_made", "move_completed"]
     assert [step.name for step in steps] == ["detect", "decide", "fence"]
     began = [step.ended + step.took for step in steps]
@@ -108,7 +108,7 @@ def test_a_group_that_is_tried_again_has_one_root() -> None:
 
 def test_a_local_recovery_is_a_trace_of_its_own() -> None:
     began = hands.RecoveryStarted(
-        resource="http", rule="restart", attempt=1, attempts_allowed=3, delay=0.0, **WHERE
+        resource="http", rule="restart_resource", attempt=1, attempts_allowed=3, delay=0.0, **WHERE
     )
     done = hands.RecoverySucceeded(resource="http", attempt=1, took=0.6, **WHERE)
     start, root = spans_of(began, STARTED, done)

@@ -27,11 +27,12 @@ from holdfast.events.ownership import (
 from holdfast.events.registry import EventData
 from holdfast.events.sentences import describe, seconds
 from holdfast.events.system import OperatorRequest
+from holdfast.rules import OPERATOR_RULES, Rule
 
 DEFAULT_SINCE = timedelta(days=30)
 SHORT_ID = 18
 """Characters of an id: its time and a few random ones, enough for `why`."""
-_RESTARTS = ("owner_rebooted", "owner_stopped_it", "owner_lost_track", "tried_again")
+_RESTARTS = (Rule.OWNER_REBOOTED, Rule.OWNER_STOPPED_IT, Rule.OWNER_LOST_TRACK, Rule.TRIED_AGAIN)
 """Rules that start a group because it has ended unplanned."""
 _STYLES = {"cured": "green", "open": "bold red"}
 
@@ -161,7 +162,7 @@ def _summary(
                 outage, outcome = outage + data.took, "cured"
             case GroupHeld() if _was_stopped(own):
                 outcome = "ordered"
-            case DecisionRefused() if data.rule.startswith(("operator_", "in_maintenance")):
+            case DecisionRefused() if data.rule in (*OPERATOR_RULES, Rule.IN_MAINTENANCE):
                 outcome = outcome or "refused"
             case MoveFailed() | RecoveryExhausted() | GroupHeld() | DecisionRefused():
                 outcome = "open"

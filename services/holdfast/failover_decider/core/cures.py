@@ -24,20 +24,23 @@ from holdfast.failover_decider.core.rules.volumes import volume_unserved
 from holdfast.failover_decider.core.state import GroupView, NodeView, State
 from holdfast.overrides import Mark
 from holdfast.ownership import Phase
+from holdfast.rules import OPERATOR_RULES, Rule
 
 MAX_REASON = 1000
 FIRST_START_WITHIN = 60.0
 """Seconds that a new group may wait for its nodes, its volumes and the groups that it requires."""
-_NOT_WAITING = (
-    "operator_",
-    "scheduled_switchover",
-    "owner_booting",
-    "owner_came_back",
-    "owner_runs_it_still",
-    "reboot_unconfirmed",
-    "record_rebuilt",
+_NOT_WAITING = frozenset(
+    {
+        *OPERATOR_RULES,
+        Rule.SCHEDULED_SWITCHOVER,
+        Rule.OWNER_BOOTING,
+        Rule.OWNER_CAME_BACK,
+        Rule.OWNER_RUNS_IT_STILL,
+        Rule.REBOOT_UNCONFIRMED,
+        Rule.RECORD_REBUILT,
+    }
 )
-"""How the rules begin whose refusal answers a request, or only explains the next step."""
+"""The rules whose refusal answers a request, or only explains the next step."""
 
 
 class Cure(msgspec.Struct, frozen=True):
@@ -66,12 +69,12 @@ def explained(reason: str, cure: Cure | None) -> str:
 
 def refuses(view: GroupView) -> bool:
     """Whether the group's last refusal says that nothing can be done for it."""
-    return bool(view.refused[0]) and not view.refused[0].startswith(_NOT_WAITING)
+    return bool(view.refused[0]) and view.refused[0] not in _NOT_WAITING
 
 
 def of_refusal(state: State, view: GroupView, rule: str, now: float) -> Cure | None:
     """What a person has to do about a group for which `rule` refuses now."""
-    if rule.startswith(_NOT_WAITING):
+    if rule in _NOT_WAITING:
         return None
     return of_group(state, msgspec.structs.replace(view, refused=(rule, "")), now)
 
@@ -79,14 +82,14 @@ def of_refusal(state: State, view: GroupView, rule: str, now: float) -> Cure | N
 def of_group(state: State, view: GroupView, now: float) -> Cure | None:
     """What a person has to do for a group; None if it runs, is on its way, or is to be down."""
     record, rule = view.record, view.refused[0] if refuses(view) else ""
-    if state.buckets_lost or (rule == "record_not_stored" and view.writing is not None):
+    if state.buckets_lost or (rule == Rule.RECORD_NOT_STORED and view.writing is not None):
         return _RECORDS
     if view.writing is not None:
         return None
     if unmanaged.owner_unknown(state, view):
         return Cure(f"put {record.owner} back into the configuration with", "holdfast config edit")
     if reports.above(state, view):
-        return _record_lost(state, view) if rule == "record_lost" else None
+        return _record_lost(state, view) if rule == Rule.RECORD_LOST else None
     if record.owner is None:
         return _ownerless(state, view, rule, now)
     owner = owner_of(state, view)
@@ -165,14 +168,14 @@ def _owner_silent(
     if boots.awaited(state, owner, now):
         kept = owner.revocation is not None and owner.revocation.kept_for
         return _earlier_boot(owner.node) if kept else None
-    if rule in ("", "in_maintenance") or not silent_past_ttl(state, suspicion, now):
+    if rule in ("", Rule.IN_MAINTENANCE) or not silent_past_ttl(state, suspicion, now):
         return None
-    if rule in ("mass_fencing", "nothing_to_gain") and suspicion.allowed:
+    if rule in (Rule.MASS_FENCING, Rule.NOTHING_TO_GAIN) and suspicion.allowed:
         return None
     allow = Cure(f"to have {owner.node} switched off, run", f"holdfast fence allow {owner.node}")
-    if rule == "mass_fencing":
+    if rule == Rule.MASS_FENCING:
         return allow
-    if rule == "nothing_to_gain":
+    if rule == Rule.NOTHING_TO_GAIN:
         if choose(state, view.group, now, []).target is not None:
             return None
         # A loss can be accepted only when the owner is off.
@@ -189,7 +192,7 @@ def _at_owner(state: State, view: GroupView, owner: NodeView, rule: str, now: fl
     """The record has the group active on a living owner, and a rule has refused something."""
     if unmanaged.unmanaged_at_owner(state, view, now) is not None:
         return Cure(f"put {owner.node} back into its `nodes` with", "holdfast config edit")
-    if rule == "volume_unserved" and isinstance(volume_unserved(state, view, now), Refusal):
+    if rule == Rule.VOLUME_UNSERVED and isinstance(volume_unserved(state, view, now), Refusal):
         return _no_node(view.group)
     report = owner.report(view.group)
     if report is None or report.state not in ("stopped", "failed", "unknown"):
@@ -203,7 +206,7 @@ def _ownerless(state: State, view: GroupView, rule: str, now: float) -> Cure | N
     if view.record.phase == Phase.STOPPED:
         if not rule or now - max(state.configured_at, state.leading_since) < FIRST_START_WITHIN:
             return None
-        if rule in ("left_running", "not_admitted"):
+        if rule in (Rule.LEFT_RUNNING, Rule.NOT_ADMITTED):
             return Cure("to start it all the same, run", f"holdfast start {view.group}")
     return None if maintenance.over(state, view) else _down(state, view, now)
 

@@ -10,7 +10,7 @@ from typing import Any
 
 import msgspec
 
-from holdfast.failover_decider.core import decide
+from holdfast.failover_decider.core.decide import decide
 from holdfast.failover_decider.core.state import State
 from holdfast.failover_decider.inputs.codec import (
     UnknownShape,
@@ -172,7 +172,7 @@ class _Run:
             return next(ids, f"beyond the recorded ids: {minted}")
 
         try:
-            state, effects = decide.decide(state, happened, entry.now, mint)
+            state, effects = decide(state, happened, entry.now, mint)
         except Exception as error:
             # Whatever a changed core raises where the recorded one decided is a difference.
             raised = f"{type(error).__name__}: {error}"

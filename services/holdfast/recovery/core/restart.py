@@ -10,12 +10,8 @@ from holdfast.events.hands import RecoveryExhausted, RecoveryStarted
 from holdfast.recovery.core import jobs
 from holdfast.recovery.core.state import Job, Phase
 from holdfast.recovery.core.step import Step
+from holdfast.rules import Rule
 
-RESTART = "restart_resource"
-DISABLED = "recovery_disabled"
-USED_UP = "attempts_used_up"
-STOP_FAILED = "stop_failed"
-TOO_SLOW = "start_too_slow"
 RETIRED = "the cluster file no longer runs it here, so it is not started again"
 
 
@@ -23,7 +19,7 @@ RETIRED = "the cluster file no longer runs it here, so it is not started again"
 class Restart:
     """Restart it, as attempt number `attempt` of the window, after `delay` seconds."""
 
-    rule: str
+    rule: Rule
     attempt: int
     delay: float
 
@@ -32,22 +28,24 @@ class Restart:
 class Escalate:
     """Nothing more is to be done here: the decider must move the group."""
 
-    rule: str
+    rule: Rule
     reason: str
 
 
 def judge(policy: LocalRecovery, attempts: tuple[float, ...], now: float) -> Restart | Escalate:
     """The first restart is immediate, each further one of the window waits longer."""
     if policy.attempts == 0:
-        return Escalate(DISABLED, f"{DISABLED}: local recovery is off for this resource")
+        rule = Rule.RECOVERY_DISABLED
+        return Escalate(rule, f"{rule}: local recovery is off for this resource")
     recent = len(within(policy, attempts, now))
     if recent >= policy.attempts:
+        rule = Rule.ATTEMPTS_USED_UP
         return Escalate(
-            USED_UP,
-            f"{USED_UP}: {recent} of {policy.attempts} restarts within {policy.window:g} s",
+            rule,
+            f"{rule}: {recent} of {policy.attempts} restarts within {policy.window:g} s",
         )
     delay = policy.backoff * policy.backoff_factor ** (recent - 1) if recent else 0.0
-    return Restart(RESTART, recent + 1, min(delay, policy.window))
+    return Restart(Rule.RESTART_RESOURCE, recent + 1, min(delay, policy.window))
 
 
 def within(policy: LocalRecovery, attempts: tuple[float, ...], now: float) -> tuple[float, ...]:

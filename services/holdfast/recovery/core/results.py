@@ -15,6 +15,7 @@ from holdfast.recovery.core import jobs, restart
 from holdfast.recovery.core.messages import ActionDone
 from holdfast.recovery.core.state import Action, Job
 from holdfast.recovery.core.step import Step
+from holdfast.rules import Rule
 from holdfast.wire.pulses import Kill
 
 REPORTED_RETRIES = 6
@@ -83,13 +84,13 @@ def failed(step: Step, action: Action, done: ActionDone) -> None:
         step.set(incident=job.incident or event)
         step.set_order(done=True, error=message, event=event)
     elif action.verb == "stop":
-        rule = restart.STOP_FAILED
+        rule = Rule.STOP_FAILED
         restart.escalate(
             step, job, cause=event, reason=f"{rule}: {message}"[:1000], phase="unknown"
         )
     elif done.slow:
         # To begin anew takes as long again. Where no node is better, the decider gives it more.
-        rule = restart.TOO_SLOW
+        rule = Rule.START_TOO_SLOW
         restart.escalate(step, job, cause=event, reason=f"{rule}: {message}"[:1000], phase="failed")
     else:
         restart.recover(step, job.resource, event, job.incident, job.began, done.ended)

@@ -9,7 +9,7 @@ from holdfast.failover_decider.core.moves.transitions import (
 from holdfast.failover_decider.core.moves.writing import next_intent, refuse, trail_of, write
 from holdfast.failover_decider.core.nodes import fencing, proofs
 from holdfast.failover_decider.core.nodes.liveness import ending
-from holdfast.failover_decider.core.nodes.restraint import NOTHING_TO_GAIN, restraint
+from holdfast.failover_decider.core.nodes.restraint import restraint
 from holdfast.failover_decider.core.nodes.silence import stopped_with_it
 from holdfast.failover_decider.core.placement.placement import alive
 from holdfast.failover_decider.core.rules import failures, reboots, unmanaged
@@ -17,6 +17,7 @@ from holdfast.failover_decider.core.rules.verdicts import Refusal, owner_of
 from holdfast.failover_decider.core.state import GroupView, NodeView, Suspicion, Trail
 from holdfast.failover_decider.core.step import Turn
 from holdfast.ownership import Phase
+from holdfast.rules import Rule
 from holdfast.structs import replace
 
 
@@ -37,9 +38,9 @@ def await_proof(turn: Turn, view: GroupView) -> None:
         _wait(turn, view, owner, Refusal(*held, trail_of(view)))
     elif owner.suspicion is not None and owner.suspicion.failures:
         reason = f"{owner.node} may be alive: {owner.suspicion.last_answer}"
-        refuse(turn, view, Refusal("fence_unproven", reason, trail_of(view)))
+        refuse(turn, view, Refusal(Rule.FENCE_UNPROVEN, reason, trail_of(view)))
     elif unended := failures.hands_silent(turn.state, owner):
-        refuse(turn, view, Refusal("hands_silent", unended, trail_of(view)))
+        refuse(turn, view, Refusal(Rule.HANDS_SILENT, unended, trail_of(view)))
     elif view.record.reason and turn.state.cluster.nodes[owner.node].fence:
         _fence_although_heard(turn, view, owner)
     elif alive(turn.state, owner, turn.now):
@@ -58,7 +59,7 @@ def _call_off(turn: Turn, view: GroupView, owner: NodeView) -> None:
     there, in the same epoch, and the move goes on. Only what merely ran there is left to it.
     """
     reason = f"{owner.node} is heard again, in the same boot"
-    refuse(turn, view, Refusal("owner_came_back", reason, trail_of(view)))
+    refuse(turn, view, Refusal(Rule.OWNER_CAME_BACK, reason, trail_of(view)))
     view = turn.group(view.group)
     if proofs.stop_failed(view.record):
         intent = next_intent(turn, view, "fence")
@@ -70,7 +71,7 @@ def _call_off(turn: Turn, view: GroupView, owner: NodeView) -> None:
         write(turn, view, changed(view, phase=Phase.ACTIVE, intent=None))
 
 
-def _held_back(turn: Turn, owner: NodeView) -> tuple[str, str] | None:
+def _held_back(turn: Turn, owner: NodeView) -> tuple[Rule, str] | None:
     """Why the owner's fence devices are not told to switch it off; None if they are."""
     suspicion = owner.suspicion
     if suspicion is None or suspicion.proof is not None or ending(suspicion):
@@ -83,7 +84,7 @@ def _wait(turn: Turn, view: GroupView, owner: NodeView, refusal: Refusal) -> Non
     """Where only a stop failed, the group is held again, so that a later stop there counts."""
     refuse(turn, view, refusal)
     heard = turn.now - owner.hands_heard < turn.state.timing.suspect_after
-    if refusal.rule == NOTHING_TO_GAIN and heard and proofs.stop_failed(view.record):
+    if refusal.rule == Rule.NOTHING_TO_GAIN and heard and proofs.stop_failed(view.record):
         view = turn.group(view.group)
         write(turn, view, changed(view, phase=Phase.HELD, intent=next_intent(turn, view, "fence")))
 

@@ -18,6 +18,7 @@ from holdfast.failover_decider.core.rules.verdicts import Refusal
 from holdfast.failover_decider.core.state import GroupView, NodeView, State, Trail
 from holdfast.failover_decider.core.step import Turn
 from holdfast.ownership import OwnershipRecord, Phase
+from holdfast.rules import Rule
 from holdfast.structs import replace
 
 SETTLE = 2.0
@@ -57,7 +58,7 @@ def forbids(turn: Turn, view: GroupView) -> bool:
     """Whether the buckets are lost: what would be read or written there means nothing."""
     lost, signal = turn.state.buckets_lost, turn.state.buckets_signal
     if lost and signal is not None:
-        refuse(turn, view, Refusal("buckets_lost", lost[:1000], signal, [signal.cause]))
+        refuse(turn, view, Refusal(Rule.BUCKETS_LOST, lost[:1000], signal, [signal.cause]))
     return bool(lost)
 
 
@@ -71,8 +72,8 @@ def say_if_stuck(turn: Turn, view: GroupView) -> None:
         f"what is decided is not stored: no compare-and-set on revision {view.revision} has "
         f"succeeded for {STUCK:g} s, and no newer record is seen; {CURE}"
     )
-    if after is not None and view.refused[0] != "record_not_stored":
-        refuse(turn, view, Refusal("record_not_stored", reason, after))
+    if after is not None and view.refused[0] != Rule.RECORD_NOT_STORED:
+        refuse(turn, view, Refusal(Rule.RECORD_NOT_STORED, reason, after))
         turn.do(PrepareStreams())
 
 
@@ -89,11 +90,11 @@ def see_to(turn: Turn, view: GroupView) -> bool:
     told = reports.contradiction(state, view)
     if record is None:
         text = f"{told}: {obstacle}; {CURE}"[:1000]
-        refuse(turn, view, Refusal("record_lost", text, after, [after.cause]))
+        refuse(turn, view, Refusal(Rule.RECORD_LOST, text, after, [after.cause]))
         return True
     now = f"{record.owner} runs it" if record.owner else "no node runs it"
     text = f"{told}. All its nodes were heard, and {now}: the record is rebuilt from their reports"
-    refuse(turn, view, Refusal("record_rebuilt", text[:1000], after, [after.cause]))
+    refuse(turn, view, Refusal(Rule.RECORD_REBUILT, text[:1000], after, [after.cause]))
     write(turn, replace(turn.group(view.group), done=after), record)
     return True
 

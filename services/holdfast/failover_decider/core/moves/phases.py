@@ -24,6 +24,7 @@ from holdfast.failover_decider.core.rules.volumes import volume_unserved
 from holdfast.failover_decider.core.state import GroupView
 from holdfast.failover_decider.core.step import Turn
 from holdfast.ownership import Phase
+from holdfast.rules import Rule
 from holdfast.structs import replace
 
 
@@ -63,7 +64,7 @@ def _held(turn: Turn, view: GroupView) -> None:
         _first(turn, view, starting.start_stopped)
     elif failures.owner_runs_it_still(turn.state, view, turn.now):
         reason = f"it is still healthy on {view.record.owner}: the stop had no effect"
-        refuse(turn, view, Refusal("owner_runs_it_still", reason, trail_of(view)))
+        refuse(turn, view, Refusal(Rule.OWNER_RUNS_IT_STILL, reason, trail_of(view)))
         write(turn, turn.group(view.group), changed(view, phase=Phase.ACTIVE, intent=None))
     else:
         _first(turn, view, *_of_the_owner(), failures.stop_failed_there)

@@ -13,6 +13,7 @@ from holdfast.failover_decider.core.rules.verdicts import Refusal, why_down
 from holdfast.failover_decider.core.state import GroupView, NodeView, Trail
 from holdfast.failover_decider.core.step import Turn
 from holdfast.ownership import OwnershipRecord, Phase
+from holdfast.rules import Rule
 from holdfast.structs import replace
 
 
@@ -124,7 +125,7 @@ def owner_rebooted(turn: Turn, view: GroupView, owner: NodeView, finished: str) 
     if reboots.confirmed(owner, view.group):
         start_or_hold(turn, view, finished)
     elif reason := reboots.unconfirmed(turn.state, view, turn.now):
-        refuse(turn, view, Refusal("reboot_unconfirmed", reason, trail_of(view)))
+        refuse(turn, view, Refusal(Rule.REBOOT_UNCONFIRMED, reason, trail_of(view)))
         intent = next_intent(turn, view, finished)
         record = changed(view, phase=Phase.STOPPING, boot=owner.boot, intent=intent, reason="")
         write(turn, turn.group(view.group), record)

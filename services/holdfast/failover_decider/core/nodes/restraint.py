@@ -20,24 +20,23 @@ from holdfast.failover_decider.core.placement.redundancy import homeless
 from holdfast.failover_decider.core.state import NodeView, State
 from holdfast.failover_decider.core.step import Turn
 from holdfast.ownership import OwnershipRecord, Phase
+from holdfast.rules import Rule
 from holdfast.structs import replace
 
-NOTHING_TO_GAIN = "nothing_to_gain"
 
-
-def restraint(state: State, view: NodeView, now: float) -> tuple[str, str] | None:
+def restraint(state: State, view: NodeView, now: float) -> tuple[Rule, str] | None:
     """The rule by which this node may not be switched off now, and why; None if it may."""
     if view.suspicion is not None and view.suspicion.allowed:
         return None
     if many := _too_many(state, view, now):
-        return "mass_fencing", many
+        return Rule.MASS_FENCING, many
     if nowhere := _no_other_node(state, view, now):
-        return NOTHING_TO_GAIN, (
+        return Rule.NOTHING_TO_GAIN, (
             f"{view.node} is not switched off, because no other node can run its groups: "
             f"{nowhere[:700]}. Bring {view.node} back, or repair another node"
         )
     if may_be_booting(state, view, now):
-        return "owner_booting", (
+        return Rule.OWNER_BOOTING, (
             f"{view.node} may be booting, as the other hosts just have: it is waited for until "
             f"{BOOT_WITHIN:g} s after their boot; `holdfast fence allow {view.node}` ends that"
         )

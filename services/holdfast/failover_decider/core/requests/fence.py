@@ -16,8 +16,11 @@ from holdfast.failover_decider.core.nodes import fencing
 from holdfast.failover_decider.core.nodes.restraint import restraint
 from holdfast.failover_decider.core.state import NodeView
 from holdfast.failover_decider.core.step import Turn
+from holdfast.rules import Rule
 from holdfast.structs import replace
 from holdfast.wire import Begun, FenceRequest, LeaseExpired, OperatorConfirmation, Refused
+
+_RULES = {"confirm": Rule.OPERATOR_CONFIRM, "allow": Rule.OPERATOR_ALLOW}
 
 
 def on_fence_asked(turn: Turn, asked: FenceAsked) -> None:
@@ -47,7 +50,7 @@ def on_fence_asked(turn: Turn, asked: FenceAsked) -> None:
         return
     reason = _against(turn, view, request)
     if reason:
-        rule = f"operator_{request.action}"
+        rule = _RULES[request.action]
         refused = DecisionRefused(group=None, node=view.node, rule=rule, reason=reason)
         turn.emit(refused, node_entity(view.node), root)
         turn.do(Answer(asked.number, Refused(reason=reason)))

@@ -24,8 +24,15 @@ from holdfast.failover_decider.core.rules.verdicts import (
 from holdfast.failover_decider.core.state import GroupView, State, Trail
 from holdfast.failover_decider.core.step import Turn
 from holdfast.ownership import Phase
+from holdfast.rules import Rule
 from holdfast.structs import replace
 from holdfast.wire import Begun, GroupRequest, Refused
+
+_RULES = {
+    "start": Rule.OPERATOR_START,
+    "stop": Rule.OPERATOR_STOP,
+    "switchover": Rule.OPERATOR_SWITCHOVER,
+}
 
 
 def on_group_asked(turn: Turn, asked: GroupAsked) -> None:
@@ -82,7 +89,7 @@ def judge(
     state: State, view: GroupView, request: GroupRequest, root: Trail, now: float
 ) -> Decision | Refusal:
     """What follows from a request now; `root` is its event."""
-    rule = f"operator_{request.action}"
+    rule = _RULES[request.action]
     reason = _impossible(state, view, request, now)
     if reason is not None:
         return Refusal(rule, reason, root)
@@ -107,7 +114,7 @@ def judge(
     return replace(decision, by_operator=True, wish=request.reason)
 
 
-def _stop(rule: str, view: GroupView, request: GroupRequest, root: Trail) -> Decision:
+def _stop(rule: Rule, view: GroupView, request: GroupRequest, root: Trail) -> Decision:
     """Stop it where it runs, or may run still after a stop that failed; else it is to stay down."""
     record, nowhere = view.record, Choice(target=None, alternatives=[])
     if record.owner is None:

@@ -20,10 +20,10 @@ from holdfast.failover_decider.core.state import State, Trail
 from holdfast.failover_decider.core.step import Turn
 from holdfast.overrides import MAX_SWITCHOVERS, Switchover, utc
 from holdfast.ownership import OwnershipRecord, Phase
+from holdfast.rules import Rule
 from holdfast.structs import replace
 from holdfast.wire import Begun, GroupRequest, Refused, ScheduleRequest
 
-RULE = "scheduled_switchover"
 GRACE = 600.0
 """Seconds by which it may begin late: what was meant for the night must not happen at noon."""
 
@@ -91,7 +91,9 @@ def _due(turn: Turn, one: Switchover, *, late: bool) -> None:
     elif late:
         why = verdict.reason if isinstance(verdict, Refusal) else "no decider could act in time"
         reason = f"not begun within {GRACE / 60:.0f} min of {utc(one.at)}: {why}"[:1000]
-        missed = DecisionRefused(group=one.group, node=None, rule=RULE, reason=reason, evidence=[])
+        missed = DecisionRefused(
+            group=one.group, node=None, rule=Rule.SCHEDULED_SWITCHOVER, reason=reason, evidence=[]
+        )
         said = turn.emit(missed, group_entity(one.group), _trail(one))
         overrides.unschedule(turn, one, said, reason)
     elif isinstance(verdict, Decision):
@@ -99,19 +101,23 @@ def _due(turn: Turn, one: Switchover, *, late: bool) -> None:
         if one.epoch is None:
             overrides.schedule(turn, replace(one, epoch=view.record.epoch))
         elif one.epoch == view.record.epoch:
-            answered = asked_first(turn, view, replace(verdict, rule=RULE))
+            answered = asked_first(turn, view, replace(verdict, rule=Rule.SCHEDULED_SWITCHOVER))
             carry_out(turn, turn.group(one.group), answered)
 
 
 def _judge(state: State, one: Switchover, now: float) -> Decision | Refusal:
     view = state.groups.get(one.group)
     if view is None:
-        return Refusal(RULE, "the group is no longer in the cluster file", _trail(one))
+        return Refusal(
+            Rule.SCHEDULED_SWITCHOVER, "the group is no longer in the cluster file", _trail(one)
+        )
     if needless := _needless(state, one):
-        return Refusal(RULE, needless, _trail(one))
+        return Refusal(Rule.SCHEDULED_SWITCHOVER, needless, _trail(one))
     # Unlike a switchover that is typed now, this one knows nothing of work that began since.
     if (mark := maintenance.over(state, view)) is not None:
-        return Refusal(RULE, f"{mark.scope} {mark.name} is in maintenance", _trail(one))
+        return Refusal(
+            Rule.SCHEDULED_SWITCHOVER, f"{mark.scope} {mark.name} is in maintenance", _trail(one)
+        )
     request = GroupRequest(
         action="switchover",
         group=one.group,

@@ -33,6 +33,7 @@ from holdfast.failover_decider.core.rules.verdicts import (
 )
 from holdfast.failover_decider.core.state import GroupView, NodeView, State, Trail
 from holdfast.ownership import Phase
+from holdfast.rules import Rule
 from holdfast.structs import replace
 from holdfast.wire import GroupReport
 
@@ -90,17 +91,19 @@ def owner_lost(state: State, view: GroupView, now: float) -> Verdict:
     if unended:
         if watchdog.armed(state, owner) and now - suspicion.raised < state.timing.suspect_after:
             return None  # it ends the node about now
-        return Refusal("hands_silent", unended, suspicion.trail, [suspicion.signal])
+        return Refusal(Rule.HANDS_SILENT, unended, suspicion.trail, [suspicion.signal])
     unstopped = stop_failed(state, view)
     if unstopped:
-        return Refusal("stop_failed", unstopped, suspicion.trail, [suspicion.signal])
+        return Refusal(Rule.STOP_FAILED, unstopped, suspicion.trail, [suspicion.signal])
     unmanaged_there = unmanaged.silent(state, view)
     if unmanaged_there:
-        return Refusal("unmanaged_at_owner", unmanaged_there, suspicion.trail, [suspicion.signal])
+        return Refusal(
+            Rule.UNMANAGED_AT_OWNER, unmanaged_there, suspicion.trail, [suspicion.signal]
+        )
     proven = suspicion.proof_trail is not None
     kind, choice = onward(state, view, now)
     return Decision(
-        rule="owner_proven_dead" if proven else "owner_silent_past_ttl",
+        rule=Rule.OWNER_PROVEN_DEAD if proven else Rule.OWNER_SILENT_PAST_TTL,
         kind=kind,
         phase=Phase.FENCING,
         target=choice.target,
@@ -146,7 +149,7 @@ def owner_rebooted(state: State, view: GroupView, now: float) -> Verdict:
     if not rebooted(owner, view.record) or not confirmed(owner, view.group):
         return None
     after = owner.suspicion.trail if owner.seen is None and owner.suspicion else owner.seen
-    return _start_again(state, view, now, "owner_rebooted", after) if after else None
+    return _start_again(state, view, now, Rule.OWNER_REBOOTED, after) if after else None
 
 
 def owner_stopped_it(state: State, view: GroupView, now: float) -> Verdict:
@@ -154,7 +157,7 @@ def owner_stopped_it(state: State, view: GroupView, now: float) -> Verdict:
     report = current_report(state, view, now)
     if report is None or report.state != "stopped" or report.epoch != view.record.epoch:
         return None
-    return _start_again(state, view, now, "owner_stopped_it", _trail(state, view, report))
+    return _start_again(state, view, now, Rule.OWNER_STOPPED_IT, _trail(state, view, report))
 
 
 def owner_runs_it_still(state: State, view: GroupView, now: float) -> bool:
@@ -172,7 +175,7 @@ def failed_at_owner(state: State, view: GroupView, now: float) -> Verdict:
     if volumes.awaits_disk_probes(state, view, owner, retry.down_for(view, now)):
         return None
     there = [owner.boot] if owner.boot else []
-    verdict = _emptied(state, view, now, "failed_at_owner", MoveKind.RELOCATE, report, there)
+    verdict = _emptied(state, view, now, Rule.FAILED_AT_OWNER, MoveKind.RELOCATE, report, there)
     # Elsewhere in any case, but if nobody knows that it failed there, it may go back.
     if isinstance(verdict, Decision) and report.state == "failed" and not verdict.again:
         return replace(verdict, failed=there)
@@ -189,7 +192,7 @@ def stop_failed_there(state: State, view: GroupView, now: float) -> Verdict:
         return None
     after = _trail(state, view, report)
     kind, choice = onward(state, view, now)
-    decision = chosen("stop_failed_there", kind, Phase.FENCING, choice, after)
+    decision = chosen(Rule.STOP_FAILED_THERE, kind, Phase.FENCING, choice, after)
     return replace(decision, reason=f"stop failed: {report.reason}"[:1000])
 
 
@@ -201,7 +204,7 @@ def owner_lost_track(state: State, view: GroupView, now: float) -> Verdict:
     report = current_report(state, view, now)
     if report is None or report.epoch >= view.record.epoch or now - view.phase_since <= SETTLE:
         return None
-    return _emptied(state, view, now, "owner_lost_track", MoveKind.START, report, [])
+    return _emptied(state, view, now, Rule.OWNER_LOST_TRACK, MoveKind.START, report, [])
 
 
 def witnesses(state: State, node: str) -> list[str]:
@@ -216,14 +219,14 @@ def witnesses(state: State, node: str) -> list[str]:
     ][:8]
 
 
-def _start_again(state: State, view: GroupView, now: float, rule: str, after: Trail) -> Verdict:
+def _start_again(state: State, view: GroupView, now: float, rule: Rule, after: Trail) -> Verdict:
     """It surely stopped at its owner: on with it, unless that is what an operator wanted."""
     if view.record.ordered_down:
         kind, nobody = onward(state, view, now)
         return replace(chosen(rule, kind, Phase.HELD, nobody, after), reason=why_down(view))
     missing = constraints.missing(state, view.group)
     if missing:
-        return Refusal("requires", constraints.waits_for(missing), after, [after.cause])
+        return Refusal(Rule.REQUIRES, constraints.waits_for(missing), after, [after.cause])
     running = reports.runs_somewhere(state, view, now)
     if running:
         return runs_elsewhere(running, after)
@@ -237,7 +240,7 @@ def _emptied(
     state: State,
     view: GroupView,
     now: float,
-    rule: str,
+    rule: Rule,
     kind: MoveKind,
     report: GroupReport,
     failed: list[str],
@@ -246,11 +249,11 @@ def _emptied(
     after = _trail(state, view, report)
     missing = constraints.missing(state, view.group)
     if missing:
-        return Refusal("requires", constraints.waits_for(missing), after, [after.cause])
+        return Refusal(Rule.REQUIRES, constraints.waits_for(missing), after, [after.cause])
     choice = choose(state, view.group, now, failed)
     if choice.target is None:
         in_place = retry.tried_again(state, view, now, after, Phase.STOPPING) if failed else None
-        return in_place or nowhere("no_other_node" if failed else rule, choice, after)
+        return in_place or nowhere(Rule.NO_OTHER_NODE if failed else rule, choice, after)
     refusal = retry.held_back(state, view, now, after)
     decision = chosen(rule, kind, Phase.STOPPING, choice, after)
     return refusal or replace(decision, failure=f"{view.record.owner}: {report.reason}")

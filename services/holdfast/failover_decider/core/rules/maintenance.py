@@ -9,10 +9,11 @@ from holdfast.failover_decider.core.placement.placement import marked
 from holdfast.failover_decider.core.rules.verdicts import Decision, Refusal, Verdict
 from holdfast.failover_decider.core.state import GroupView, State
 from holdfast.overrides import Mark
+from holdfast.rules import Rule
 
-BORNE: dict[str, tuple[Scope, ...]] = {
-    "owner_leaves": (Scope.NODE,),
-    "resumed_in_maintenance": tuple(Scope),
+BORNE: dict[Rule, tuple[Scope, ...]] = {
+    Rule.OWNER_LEAVES: (Scope.NODE,),
+    Rule.RESUMED_IN_MAINTENANCE: tuple(Scope),
 }
 """Rules that apply although somebody works on that. Who shuts a host down wants it empty."""
 
@@ -23,14 +24,14 @@ def permitted(state: State, view: GroupView, verdict: Verdict) -> Verdict:
     Nor is the group put into quarantine: what fails meanwhile may be the work.
     """
     mark = over(state, view)
-    if mark is not None and mark.network and verdict and verdict.rule == "owner_proven_dead":
+    if mark is not None and mark.network and verdict and verdict.rule == Rule.OWNER_PROVEN_DEAD:
         mark = _narrower(state, view)  # silence means nothing now, but a proof does
     acts = isinstance(verdict, Decision) or (verdict is not None and verdict.quarantine)
     if mark is None or verdict is None or not acts or mark.scope in BORNE.get(verdict.rule, ()):
         return verdict
     reason = f"{mark.scope} {mark.name} is in maintenance: {mark.reason}"
     told = f"{verdict.rule} would apply, but {reason}"
-    return Refusal("in_maintenance", told[:1000], verdict.after, verdict.evidence)
+    return Refusal(Rule.IN_MAINTENANCE, told[:1000], verdict.after, verdict.evidence)
 
 
 def over(state: State, view: GroupView) -> Mark | None:

@@ -23,6 +23,7 @@ from holdfast.failover_decider.core.rules.verdicts import (
 )
 from holdfast.failover_decider.core.state import GroupView, NodeView, State
 from holdfast.ownership import OwnershipRecord, Phase
+from holdfast.rules import Rule
 from holdfast.structs import replace
 
 MISPLACED_FOR = 3.0
@@ -45,10 +46,10 @@ def misplaced(state: State, view: GroupView, now: float) -> Verdict:
     choice = choose(state, view.group, now, avoid, orderly=True)
     if choice.target is None:
         told = f"{reason}; no node may run it instead: {choice.reasons()}"
-        return Refusal("misplaced", told[:1000], owner.seen, [owner.seen.cause])
+        return Refusal(Rule.MISPLACED, told[:1000], owner.seen, [owner.seen.cause])
     refusal = retry.too_often(state, view, now, owner.seen, healthy=True)
     after = state.nodes[choice.target].seen or owner.seen
-    return refusal or chosen("misplaced", MoveKind.SWITCHOVER, Phase.STOPPING, choice, after)
+    return refusal or chosen(Rule.MISPLACED, MoveKind.SWITCHOVER, Phase.STOPPING, choice, after)
 
 
 def failback(state: State, view: GroupView, now: float) -> Verdict:
@@ -75,7 +76,7 @@ def failback(state: State, view: GroupView, now: float) -> Verdict:
     if target.seen is None:
         return None
     refusal = retry.too_often(state, view, now, target.seen, healthy=True)
-    return refusal or chosen("failback", MoveKind.FAILBACK, Phase.STOPPING, choice, target.seen)
+    return refusal or chosen(Rule.FAILBACK, MoveKind.FAILBACK, Phase.STOPPING, choice, target.seen)
 
 
 def _before(policy: Group, owner: str | None) -> list[str]:
@@ -110,9 +111,9 @@ def disabled(state: State, view: GroupView, now: float) -> Verdict:
         return None
     if above := constraints.dependents(state, view.group):
         told = f"{DISABLED}, but {', '.join(above)} requires it and runs"
-        return Refusal("disabled", told[:1000], owner.seen, [owner.seen.cause])
+        return Refusal(Rule.DISABLED, told[:1000], owner.seen, [owner.seen.cause])
     nowhere = Choice(target=None, alternatives=[])
-    stop = chosen("disabled", MoveKind.STOP, Phase.STOPPING, nowhere, owner.seen)
+    stop = chosen(Rule.DISABLED, MoveKind.STOP, Phase.STOPPING, nowhere, owner.seen)
     return replace(stop, by_file=True)
 
 

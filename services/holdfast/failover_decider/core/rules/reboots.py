@@ -23,6 +23,7 @@ from holdfast.failover_decider.core.rules.verdicts import (
 )
 from holdfast.failover_decider.core.state import GroupView, NodeView, State, Trail
 from holdfast.ownership import OwnershipRecord, Phase
+from holdfast.rules import Rule
 from holdfast.structs import replace
 
 HANDS_START = 20.0
@@ -53,7 +54,7 @@ def reboot_unconfirmed(state: State, view: GroupView, now: float) -> Verdict:
         return owner_booting(state, view, now, after)
     kind, choice = onward(state, view, now)
     return Decision(
-        rule="reboot_unconfirmed",
+        rule=Rule.REBOOT_UNCONFIRMED,
         kind=kind,
         phase=Phase.STOPPING,
         target=choice.target,
@@ -70,7 +71,7 @@ def owner_booting(state: State, view: GroupView, now: float, after: Trail) -> Re
     waits = booting(owner, now)
     if not (waits and rebooted(owner, view.record)) or now - owner.boot_since < state.timing.ttl:
         return None
-    return Refusal("owner_booting", f"{owner.node} is booting: {waits}"[:1000], after)
+    return Refusal(Rule.OWNER_BOOTING, f"{owner.node} is booting: {waits}"[:1000], after)
 
 
 def unconfirmed(state: State, view: GroupView, now: float) -> str:
@@ -103,15 +104,15 @@ def owner_leaves(state: State, view: GroupView, now: float) -> Verdict:
         return None
     nobody, kind = Choice(target=None, alternatives=[]), MoveKind.SWITCHOVER
     if record.ordered_down:
-        down = chosen("owner_leaves", MoveKind.STOP, Phase.HELD, nobody, after)
+        down = chosen(Rule.OWNER_LEAVES, MoveKind.STOP, Phase.HELD, nobody, after)
         return replace(down, reason=why_down(view))
     missing = constraints.missing(state, view.group)
     waits = constraints.waits_for(missing) if missing else reports.runs_somewhere(state, view, now)
     choice = choose(state, view.group, now, [], orderly=alive(state, owner, now))
     if waits or choice.target is None:
         why = f"{owner.node} was shut down; {waits or choice.nobody()}"[:1000]
-        return replace(chosen("owner_leaves", kind, Phase.HELD, nobody, after), reason=why)
-    return chosen("owner_leaves", kind, Phase.STARTING, choice, after)
+        return replace(chosen(Rule.OWNER_LEAVES, kind, Phase.HELD, nobody, after), reason=why)
+    return chosen(Rule.OWNER_LEAVES, kind, Phase.STARTING, choice, after)
 
 
 def resumed_in_maintenance(state: State, view: GroupView, now: float) -> Verdict:
@@ -133,7 +134,7 @@ def resumed_in_maintenance(state: State, view: GroupView, now: float) -> Verdict
     choice = choose(state, view.group, now, [], wanted=owner.node, home=owner.node)
     if choice.target != owner.node:
         return None
-    return chosen("resumed_in_maintenance", MoveKind.START, Phase.STARTING, choice, after)
+    return chosen(Rule.RESUMED_IN_MAINTENANCE, MoveKind.START, Phase.STARTING, choice, after)
 
 
 def _trail(state: State, view: GroupView) -> Trail | None:

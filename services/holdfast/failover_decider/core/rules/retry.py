@@ -11,6 +11,7 @@ from holdfast.failover_decider.core.placement.placement import Choice, choose, m
 from holdfast.failover_decider.core.rules.verdicts import Decision, Refusal, chosen
 from holdfast.failover_decider.core.state import GroupView, State, Trail
 from holdfast.ownership import OwnershipRecord, Phase
+from holdfast.rules import Rule
 from holdfast.structs import replace
 
 FIRST, LONGEST = 10.0, 300.0
@@ -34,12 +35,12 @@ def too_often(
     mark = marked(state, "quarantine", Scope.GROUP, view.group)
     if mark is not None:
         text = f"it is in quarantine: {mark.reason}"
-        return Refusal("in_quarantine", text[:1000], after, [after.cause])
+        return Refusal(Rule.IN_QUARANTINE, text[:1000], after, [after.cause])
     limits, recent = state.cluster.groups[view.group], _recent_moves(state, view, now)
     if recent < limits.max_moves:
         return None
     reason = f"it moved {recent} times within {limits.moves_window:.0f} s (`max_moves`)"
-    return Refusal("moved_too_often", reason, after, [after.cause], quarantine=not healthy)
+    return Refusal(Rule.MOVED_TOO_OFTEN, reason, after, [after.cause], quarantine=not healthy)
 
 
 def moves_used_up(state: State, view: GroupView, now: float) -> bool:
@@ -65,7 +66,7 @@ def tried_again(
     after = after or (state.nodes[choice.target].seen if choice.target else None)
     if choice.target is None or after is None:
         return None
-    return replace(chosen("tried_again", MoveKind.START, phase, choice, after), again=True)
+    return replace(chosen(Rule.TRIED_AGAIN, MoveKind.START, phase, choice, after), again=True)
 
 
 def pause(record: OwnershipRecord) -> float:

@@ -14,6 +14,7 @@ from holdfast.failover_decider.core.rules import planned, reports, retry
 from holdfast.failover_decider.core.rules.verdicts import Refusal, Verdict, chosen, nowhere
 from holdfast.failover_decider.core.state import GroupView, State, Trail
 from holdfast.ownership import Phase
+from holdfast.rules import Rule
 from holdfast.structs import replace
 
 TAKEN_WITHIN = 10.0
@@ -36,7 +37,7 @@ def left_running(state: State, view: GroupView, after: Trail) -> Refusal | None:
                     f"cluster file: stop {report.group} first, with that file if this one lacks "
                     f"it. If it is unrelated, run `holdfast start {view.group}`"
                 )
-                return Refusal("left_running", reason[:1000], after, [after.cause])
+                return Refusal(Rule.LEFT_RUNNING, reason[:1000], after, [after.cause])
     return None
 
 
@@ -71,7 +72,7 @@ def not_admitted(state: State, group: str, target: str, now: float, after: Trail
         )
         if told:
             reason = f"N+1: with it the cluster could not survive the loss of {node}: {told}"
-            return Refusal("not_admitted", reason[:1000], after, [after.cause])
+            return Refusal(Rule.NOT_ADMITTED, reason[:1000], after, [after.cause])
     return None
 
 
@@ -97,7 +98,7 @@ def start_stopped(state: State, view: GroupView, now: float) -> Verdict:
         if tried:
             return retry.tried_again(state, view, now, view.changed, Phase.STARTING)
         if overdue and record.phase == Phase.STOPPED and state.election is not None:
-            return nowhere("start_stopped", choice, state.election)
+            return nowhere(Rule.START_STOPPED, choice, state.election)
         return None
     if record.epoch == 0 and not waited and _may_find_better(state, view.group, choice.target):
         return None
@@ -112,7 +113,7 @@ def start_stopped(state: State, view: GroupView, now: float) -> Verdict:
         if refusal is not None:
             return refusal if waited else None
     refusal = retry.held_back(state, view, now, after)
-    return refusal or chosen("start_stopped", MoveKind.START, Phase.STARTING, choice, after)
+    return refusal or chosen(Rule.START_STOPPED, MoveKind.START, Phase.STARTING, choice, after)
 
 
 def _may_find_better(state: State, group: str, target: str) -> bool:
@@ -127,12 +128,12 @@ def _requires(state: State, phase: Phase, missing: list[str]) -> Verdict:
     """Said of a group that never ran; a held one has said it, in the reason of its record."""
     if phase != Phase.STOPPED or state.election is None:
         return None
-    return Refusal("requires", constraints.waits_for(missing), state.election)
+    return Refusal(Rule.REQUIRES, constraints.waits_for(missing), state.election)
 
 
 def runs_elsewhere(where: str, after: Trail) -> Refusal:
     """By the record nobody else runs it, and somebody else's hands do not say so."""
-    return Refusal("runs_somewhere", f"it is started nowhere: {where}", after, [after.cause])
+    return Refusal(Rule.RUNS_SOMEWHERE, f"it is started nowhere: {where}", after, [after.cause])
 
 
 def _what_it_waited_for(state: State, view: GroupView) -> Trail | None:

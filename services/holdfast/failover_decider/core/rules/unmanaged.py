@@ -9,6 +9,7 @@ from holdfast.failover_decider.core.nodes import proofs, watchdog
 from holdfast.failover_decider.core.placement.placement import alive
 from holdfast.failover_decider.core.rules.verdicts import Refusal, Verdict, owner_of
 from holdfast.failover_decider.core.state import GroupView, NodeView, State
+from holdfast.rules import Rule
 
 SETTLE = 10.0
 """Seconds for which a pulse without the group may be of hands that are just coming up."""
@@ -26,7 +27,7 @@ def unmanaged_at_owner(state: State, view: GroupView, now: float) -> Verdict:
         return None
     if not alive(state, owner, now) or owner.hands_heard < view.phase_since + SETTLE:
         return None
-    return Refusal("unmanaged_at_owner", because(owner), owner.seen, [owner.seen.cause])
+    return Refusal(Rule.UNMANAGED_AT_OWNER, because(owner), owner.seen, [owner.seen.cause])
 
 
 def silent(state: State, view: GroupView) -> str:
@@ -51,7 +52,7 @@ def unknown_owner(state: State, view: GroupView, _now: float) -> Verdict:
     after = view.changed or state.election
     if not owner_unknown(state, view) or after is None:
         return None
-    return Refusal("unknown_owner", unknown_because(view), after, [after.cause])
+    return Refusal(Rule.UNKNOWN_OWNER, unknown_because(view), after, [after.cause])
 
 
 def owner_unknown(state: State, view: GroupView) -> bool:

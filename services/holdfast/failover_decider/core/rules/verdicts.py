@@ -8,6 +8,7 @@ from holdfast.events.ownership import Alternative, MoveKind
 from holdfast.failover_decider.core.placement.placement import Choice, alive, choose
 from holdfast.failover_decider.core.state import GroupView, NodeView, State, Trail
 from holdfast.ownership import Phase
+from holdfast.rules import Rule
 from holdfast.wire import GroupReport
 
 ORDERED_DOWN = "an operator stopped it; `holdfast start` starts it again"
@@ -17,7 +18,7 @@ DISABLED = "the cluster file has it disabled: `enabled = false`"
 class Decision(msgspec.Struct, frozen=True):
     """What shall be done, and all that the event about it needs."""
 
-    rule: str
+    rule: Rule
     kind: MoveKind
     phase: Phase
     target: str | None
@@ -48,7 +49,7 @@ class Decision(msgspec.Struct, frozen=True):
 class Refusal(msgspec.Struct, frozen=True):
     """Something calls for action and will not get it; said once until the reason changes."""
 
-    rule: str
+    rule: Rule
     reason: str
     after: Trail
     evidence: list[str] = msgspec.field(default_factory=list)
@@ -62,7 +63,7 @@ Verdict = Decision | Refusal | None
 RuleCheck = Callable[[State, GroupView, float], Verdict]
 
 
-def chosen(rule: str, kind: MoveKind, phase: Phase, choice: Choice, after: Trail) -> Decision:
+def chosen(rule: Rule, kind: MoveKind, phase: Phase, choice: Choice, after: Trail) -> Decision:
     """The decision for a choice of node, resting on the one event that called for it."""
     return Decision(
         rule=rule,
@@ -95,7 +96,7 @@ def onward(state: State, view: GroupView, now: float) -> tuple[MoveKind, Choice]
     return MoveKind.FAILOVER, choose(state, view.group, now, [])
 
 
-def nowhere(rule: str, choice: Choice, after: Trail) -> Refusal:
+def nowhere(rule: Rule, choice: Choice, after: Trail) -> Refusal:
     """There is no node for it."""
     return Refusal(rule, choice.nobody(), after, [after.cause])
 

@@ -23,6 +23,7 @@ from holdfast.failover_decider.core.rules.verdicts import (
 )
 from holdfast.failover_decider.core.state import GroupView, NodeView, State, Trail
 from holdfast.ownership import Phase
+from holdfast.rules import Rule
 from holdfast.structs import replace
 from holdfast.wire import SignalSummary
 
@@ -86,10 +87,10 @@ def volume_unserved(state: State, view: GroupView, now: float) -> Verdict:
     found = choose(state, view.group, now, there)
     choice = Choice(found.target, [_why_not(owner, signal, one) for one in found.alternatives])
     if choice.target is None:
-        return nowhere("volume_unserved", choice, after)
+        return nowhere(Rule.VOLUME_UNSERVED, choice, after)
     if not _reached_throughout(state, view.group, choice.target):
         return None
-    move = chosen("volume_unserved", MoveKind.RELOCATE, Phase.STOPPING, choice, after)
+    move = chosen(Rule.VOLUME_UNSERVED, MoveKind.RELOCATE, Phase.STOPPING, choice, after)
     return retry.held_back(state, view, now, after) or replace(move, failed=there)
 
 
