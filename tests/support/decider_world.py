@@ -220,9 +220,10 @@ class World:
 
     # --- places ---------------------------------------------------------------------------
 
-    def start_decider(self, name: str) -> None:
+    def start_decider(self, name: str, boot: str = "") -> None:
         """Start, or restart, the decider of a place."""
-        self.deciders[name] = initial(self.file, TIMING, name, f"boot-{name}-1", self.now)
+        boot = boot or f"boot-{name}-1"
+        self.deciders[name] = initial(self.file, TIMING, name, boot, self.now)
         for record, revision in self.records.values():
             self.feed(name, RecordSeen(record, revision))
         if self.standing[1]:

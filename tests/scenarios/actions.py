@@ -1,0 +1,248 @@
+"""What a timed line of a scenario can do to the model of the cluster.
+
+Each function is registered under the form of its line. A word in capitals is an argument, whose
+valid values `scenario.py` checks.
+"""
+
+from collections.abc import Callable
+
+from holdfast.config.model import ClusterFile
+from holdfast.structs import replace
+from holdfast.wire import Begun, GroupReport, Refused
+from tests.scenarios.world import ScenarioWorld
+
+Reply = Begun | Refused
+Action = Callable[..., Reply | None]
+ACTIONS: dict[str, Action] = {}
+
+
+def action(form: str) -> Callable[[Action], Action]:
+    def register(function: Action) -> Action:
+        ACTIONS[form] = function
+        return function
+
+    return register
+
+
+# --- hosts and the network ------------------------------------------------------------------
+
+
+@action("power-off NODE")
+def power_off(world: ScenarioWorld, node: str) -> None:
+    world.kill(node)
+
+
+@action("shut-down NODE")
+def shut_down(world: ScenarioWorld, node: str) -> None:
+    world.shut_down(node)
+
+
+@action("power-on NODE")
+def power_on(world: ScenarioWorld, node: str) -> None:
+    world.boot(node)
+    if node in world.deciders:
+        world.start_decider(node, world.hosts[node].boot)
+
+
+@action("reboot NODE")
+def reboot(world: ScenarioWorld, node: str) -> None:
+    """A reset so short that no fence device sees the host off."""
+    power_off(world, node)
+    power_on(world, node)
+
+
+@action("booting NODE TEXT")
+def booting(world: ScenarioWorld, node: str, text: str) -> None:
+    """Recovery reports that its host has not finished booting, and what it waits for."""
+    world.hosts[node].booting = text
+
+
+@action("booted NODE")
+def booted(world: ScenarioWorld, node: str) -> None:
+    world.hosts[node].booting = ""
+
+
+@action("disconnect NODE")
+def disconnect(world: ScenarioWorld, node: str) -> None:
+    world.hosts[node].cut_off = True
+
+
+@action("reconnect NODE")
+def reconnect(world: ScenarioWorld, node: str) -> None:
+    world.hosts[node].cut_off = False
+
+
+@action("fence-device NODE fails")
+def fence_device_fails(world: ScenarioWorld, node: str) -> None:
+    world.fence_says[node] = lambda _: ("failed", "no route to the device")
+
+
+# --- recovery on a host ---------------------------------------------------------------------
+
+
+@action("recovery NODE freezes")
+def recovery_freezes(world: ScenarioWorld, node: str) -> None:
+    """The host and its monitor keep running."""
+    world.hosts[node].frozen = True
+
+
+@action("recovery NODE misses orders")
+def recovery_misses_orders(world: ScenarioWorld, node: str) -> None:
+    world.deaf.add(node)
+
+
+@action("recovery NODE reports GROUP STATE")
+def recovery_reports(world: ScenarioWorld, node: str, group: str, state: str) -> None:
+    world.report(node, state, group)
+    reason = {"failed": "its check fails", "unknown": "its probe gives no answer"}.get(state, "")
+    reports = world.hosts[node].groups
+    reports[group] = replace(reports[group], reason=reason)
+
+
+@action("recovery NODE loses its journal")
+def recovery_loses_its_journal(world: ScenarioWorld, node: str) -> None:
+    reports = world.hosts[node].groups
+    reports.update({name: GroupReport(group=name, epoch=0, state="stopped") for name in reports})
+
+
+@action("recovery NODE omits GROUP")
+def recovery_omits(world: ScenarioWorld, node: str, group: str) -> None:
+    """Recovery runs with a cluster file that lacks the group."""
+    world.forgotten.add((node, group))
+
+
+@action("recovery NODE runs GROUP as NAME")
+def recovery_runs_as(world: ScenarioWorld, node: str, group: str, name: str) -> None:
+    """The group's resources still run under the name that an earlier cluster file gave it."""
+    left = list(world.file.groups[group].resources)
+    world.hosts[node].groups[name] = GroupReport(group=name, epoch=1, state="active", left=left)
+
+
+@action("starts NODE OUTCOME")
+def starts(world: ScenarioWorld, node: str, outcome: str) -> None:
+    world.hosts[node].start_fails = outcome == "fail"
+
+
+@action("stops NODE OUTCOME")
+def stops(world: ScenarioWorld, node: str, outcome: str) -> None:
+    world.hosts[node].stop_fails = outcome == "fail"
+
+
+# --- storage --------------------------------------------------------------------------------
+
+
+@action("storage NODE reaches VOLUME")
+def storage_reaches(world: ScenarioWorld, node: str, volume: str) -> None:
+    """Until this line, the node's storage service has reported nothing."""
+    world.probe(node, volume, "")
+
+
+@action("storage NODE loses VOLUME")
+def storage_loses(world: ScenarioWorld, node: str, volume: str) -> None:
+    world.probe(node, volume, "no path to the disk")
+
+
+# --- the deciders and their store -----------------------------------------------------------
+
+
+@action("deciders restart")
+def deciders_restart(world: ScenarioWorld) -> None:
+    for place, state in world.deciders.items():
+        if state is not None:
+            world.start_decider(place)
+
+
+@action("deciders restart without NODE")
+def deciders_restart_without(world: ScenarioWorld, node: str) -> None:
+    """The node was deleted from the cluster file by hand, which `config apply` would refuse."""
+    file = world.file
+    nodes = {name: one for name, one in file.nodes.items() if name != node}
+    groups = {
+        name: replace(group, nodes=[one for one in group.nodes if one != node])
+        for name, group in file.groups.items()
+    }
+    world.file = replace(file, nodes=nodes, groups=groups)
+    deciders_restart(world)
+
+
+@action("store stalls for SECONDS")
+def store_stalls(world: ScenarioWorld, seconds: float) -> None:
+    world.store_stalled_until = world.now + seconds
+
+
+@action("store loses its records")
+def store_loses_its_records(world: ScenarioWorld) -> None:
+    world.records.clear()
+
+
+@action("store is recreated")
+def store_is_recreated(world: ScenarioWorld) -> None:
+    world.records.clear()
+    world.buckets_lost = "the bucket of the ownership records was recreated"
+
+
+# --- operators ------------------------------------------------------------------------------
+
+
+@action("operator apply SETTING")
+def operator_apply(world: ScenarioWorld, file: ClusterFile) -> None:
+    world.configure(file)
+
+
+@action("operator start GROUP")
+def operator_start(world: ScenarioWorld, group: str) -> Reply:
+    return world.ask("start", group=group)
+
+
+@action("operator stop GROUP")
+def operator_stop(world: ScenarioWorld, group: str) -> Reply:
+    return world.ask("stop", group=group)
+
+
+@action("operator switchover GROUP NODE")
+def operator_switchover(world: ScenarioWorld, group: str, node: str) -> Reply:
+    return world.ask("switchover", node, group)
+
+
+@action("operator switchover GROUP NODE at SECONDS")
+def operator_schedule(world: ScenarioWorld, group: str, node: str, at: float) -> Reply:
+    return world.schedule(group, node, at)
+
+
+@action("operator maintenance on TARGET")
+def operator_maintenance_on(world: ScenarioWorld, name: str) -> Reply:
+    return world.maintain(_scope(world, name), name)
+
+
+@action("operator maintenance off TARGET")
+def operator_maintenance_off(world: ScenarioWorld, name: str) -> Reply:
+    return world.maintain(_scope(world, name), name, on=False)
+
+
+@action("operator clear TARGET")
+def operator_clear(world: ScenarioWorld, name: str) -> Reply:
+    return world.clear(_scope(world, name), name)
+
+
+@action("operator fence confirm NODE")
+def operator_fence_confirm(world: ScenarioWorld, node: str) -> Reply:
+    return world.vouch("confirm", node)
+
+
+@action("operator fence allow NODE")
+def operator_fence_allow(world: ScenarioWorld, node: str) -> Reply:
+    return world.vouch("allow", node)
+
+
+@action("begin")
+def begin(world: ScenarioWorld) -> None:
+    """Changes nothing: the timeline shows what happens from the first timed line on."""
+
+
+@action("end")
+def end(world: ScenarioWorld) -> None:
+    """The last line of every scenario."""
+
+
+def _scope(world: ScenarioWorld, name: str) -> str:
+    return "node" if name in world.file.nodes else "group"

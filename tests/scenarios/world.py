@@ -1,0 +1,80 @@
+"""The model of the decider's unit tests, with the two inputs that only scenarios need: the wall
+time, and what the storage services report of shared disks."""
+
+from holdfast.config.model import ClusterFile
+from holdfast.events import Health, Layer
+from holdfast.events.fields import volume_entity
+from holdfast.failover_decider.core.messages import PulseHeard, ScheduleAsked, WallTime
+from holdfast.wire import Begun, MonitorPulse, Refused, ScheduleRequest, SignalSummary
+from holdfast.wire.volumes import VolumePulse
+from tests.support.decider_world import World
+
+MIDNIGHT = 1_798_761_600.0
+"""The wall time at which every scenario begins: 2027-01-01, 00:00 UTC."""
+EVERY = 0.5
+"""Seconds between two deliveries of these inputs."""
+
+
+class ScenarioWorld(World):
+    def __init__(self, file: ClusterFile) -> None:
+        super().__init__(file)
+        self.began = self.now
+        self._disks: dict[str, dict[str, SignalSummary]] = {}
+        """By node and volume, the last change that the node's probe found."""
+        self._deliver()
+
+    @property
+    def elapsed(self) -> float:
+        return self.now - self.began
+
+    def schedule(self, group: str, target: str, at: float) -> Begun | Refused:
+        """Ask the leader for a switchover at a time of the scenario."""
+        request = ScheduleRequest(group=group, at=MIDNIGHT + at, target=target, operator="ann")
+        return self._asked(ScheduleAsked(1, request, MIDNIGHT + self.elapsed))
+
+    def probe(self, node: str, volume: str, problem: str) -> None:
+        """From now on the node's probe of a disk finds this problem, or none."""
+        event = self.mint()
+        self._disks.setdefault(node, {})[volume] = SignalSummary(
+            entity=volume_entity(volume),
+            node=node,
+            layer=Layer.STORAGE,
+            probe="volume",
+            state=Health.FAILED if problem else Health.OK,
+            reason=problem,
+            event=event,
+            incident=event,
+            since=self.now,
+        )
+
+    def _deliver(self) -> None:
+        pulses = [self._storage_pulse(node) for node in self._disks if self.hosts[node].alive]
+        for place in self.deciders:
+            self.feed(place, WallTime(MIDNIGHT + self.elapsed))
+            for pulse in pulses:
+                if self.reachable(pulse.node, place):
+                    self.feed(place, PulseHeard(pulse))
+        self.after(EVERY, self._deliver)
+
+    def _storage_pulse(self, node: str) -> MonitorPulse:
+        disks = self._disks[node]
+        return MonitorPulse(
+            node=node,
+            boot=self.hosts[node].boot,
+            service="storage_replication",
+            now=self.now,
+            signals=[signal for signal in disks.values() if signal.reason],
+            volumes=[
+                VolumePulse(
+                    volume=volume,
+                    driver="san",
+                    standing="in_sync",
+                    role="off",
+                    epoch=0,
+                    size=0,
+                    problem=signal.reason,
+                    reached_for=0.0 if signal.reason else self.now - signal.since,
+                )
+                for volume, signal in disks.items()
+            ],
+        )
