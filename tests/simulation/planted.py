@@ -23,8 +23,9 @@ from holdfast.failover_decider.core.rules import failures, reboots
 from holdfast.failover_decider.shell import fence_agent
 from holdfast.lease import holder, voter
 from holdfast.overrides import Overrides
-from holdfast.recovery.core import decide as hands_core
-from holdfast.recovery.core import orders, results, resume
+from holdfast.recovery.core import decide as recovery_core
+from holdfast.recovery.core import orders as recovery_orders
+from holdfast.recovery.core import results, resume
 from holdfast.recovery.core.messages import Resumed
 from holdfast.recovery.shell.lease import watchdog
 from holdfast.structs import replace
@@ -234,7 +235,7 @@ def predecessors_order_repeated_unseen() -> Any:
 
 
 def _receiving_without(*checks: str) -> Any:
-    real = orders._refusal
+    real = recovery_orders._refusal
 
     def refusal(turn: Any, received: Any) -> Any:
         order, known = received.order, turn.state
@@ -247,12 +248,12 @@ def _receiving_without(*checks: str) -> Any:
         seen = replace(received, order=msgspec.structs.replace(order, **fine))
         return real(turn, replace(seen, act_until=1e9) if "act_until" in checks else seen)
 
-    return patch.object(orders, "_refusal", refusal)
+    return patch.object(recovery_orders, "_refusal", refusal)
 
 
-def hands_do_not_stop_with_the_lease() -> Any:
+def recovery_does_not_stop_with_the_lease() -> Any:
     """The end of the lease is nobody's business."""
-    return patch.object(hands_core, "_end_all", lambda *_: None)
+    return patch.object(recovery_core, "_end_all", lambda *_: None)
 
 
 def dead_man_disarmed() -> Any:
@@ -262,7 +263,7 @@ def dead_man_disarmed() -> Any:
 
 def neither_self_stop_nor_dead_man() -> Any:
     """Nothing ends with the lease: the two protect each other, so both are taken away."""
-    return _both(hands_do_not_stop_with_the_lease(), dead_man_disarmed())
+    return _both(recovery_does_not_stop_with_the_lease(), dead_man_disarmed())
 
 
 def adopts_after_the_lease_ended() -> Any:
@@ -276,7 +277,7 @@ def adopts_after_the_lease_ended() -> Any:
     return _both(patch.object(resume, "resume", resumed), executes_when_the_switch_is_due())
 
 
-def failed_stop_at_hands_counts_as_stopped() -> Any:
+def failed_stop_in_recovery_counts_as_stopped() -> Any:
     """The hands take a stop that did not work for one that did."""
     real = results.action_done
 
@@ -290,19 +291,19 @@ def failed_stop_at_hands_counts_as_stopped() -> Any:
 
 def journal_written_after_the_deed() -> Any:
     """The hands act first and remember later."""
-    real = hands_core.decide
+    real = recovery_core.decide
 
     def decide(*args: Any) -> Any:
         state, effects = real(*args)
         return state, sorted(effects, key=lambda effect: type(effect).__name__ == "Journal")
 
-    return patch.object(hands_core, "decide", decide)
+    return patch.object(recovery_core, "decide", decide)
 
 
 def repeated_order_acts_again() -> Any:
     """A repetition of an order is taken for a new one."""
     return _both(
-        patch.object(orders, "_same", lambda *_: False),
+        patch.object(recovery_orders, "_same", lambda *_: False),
         _receiving_without("epoch"),
     )
 
@@ -450,11 +451,11 @@ FOUND_AT: dict[str, tuple[int, ...]] = {
     "order_without_lease_obeyed": (57,),
     "executes_when_the_switch_is_due": (13310, 15937, 25258),
     "predecessors_order_repeated_unseen": (440,),
-    "hands_do_not_stop_with_the_lease": (157,),
+    "recovery_does_not_stop_with_the_lease": (157,),
     "dead_man_disarmed": (306,),
     "neither_self_stop_nor_dead_man": (24,),
     "adopts_after_the_lease_ended": (211,),
-    "failed_stop_at_hands_counts_as_stopped": (47,),
+    "failed_stop_in_recovery_counts_as_stopped": (47,),
     "journal_written_after_the_deed": (0,),
     "repeated_order_acts_again": (0,),
     "epoch_not_raised": (0,),
@@ -493,11 +494,11 @@ BUGS: list[Bug] = [
     order_without_lease_obeyed,
     executes_when_the_switch_is_due,
     predecessors_order_repeated_unseen,
-    hands_do_not_stop_with_the_lease,
+    recovery_does_not_stop_with_the_lease,
     dead_man_disarmed,
     neither_self_stop_nor_dead_man,
     adopts_after_the_lease_ended,
-    failed_stop_at_hands_counts_as_stopped,
+    failed_stop_in_recovery_counts_as_stopped,
     journal_written_after_the_deed,
     repeated_order_acts_again,
     epoch_not_raised,

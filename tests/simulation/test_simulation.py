@@ -56,7 +56,7 @@ def test_a_fence_device_that_lies_is_survived_by_no_software() -> None:
         if other != owner:
             # It still reaches the host's own voter, which is no majority.
             world.network.cut[other, owner] = world.network.cut[owner, other] = 1
-    world.hands(owner).freeze()  # type: ignore[union-attr]
+    world.recovery(owner).freeze()  # type: ignore[union-attr]
     with pytest.raises(Violation, match=r"I1|I3|I4"):
         world.engine.run_until(60.0)
 

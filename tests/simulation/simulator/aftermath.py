@@ -24,7 +24,7 @@ STALLS_AT_MOST = 20.0
 def stays_wrong(world: "World") -> None:
     """After the last fault: in some seeds one host never comes back whole."""
     chance, apart = Random(f"what stays of {world.seed}"), Random(f"and then {world.seed}")
-    (kind,) = chance.choices(["", "host off", "hands gone"], [6, 2, 2])
+    (kind,) = chance.choices(["", "host off", "recovery gone"], [6, 2, 2])
     place = world.places[chance.choice(list(world.file.nodes))]
     node = world.file.nodes[place.name]
     if kind == "host off" and _can_be_missed(world, place.name):
@@ -34,27 +34,27 @@ def stays_wrong(world: "World") -> None:
         if apart.random() < 0.6 and not world.lease_only:
             world.on_record = partial(_stall_at_a_start, world)
     # With the lease alone, hands that stay dead are not covered: DESIGN.md of recovery.
-    if kind == "hands gone" and (node.fence or node.watchdog):
+    if kind == "recovery gone" and (node.fence or node.watchdog):
         world.seen["a host stays without recovery"] += 1
-        world.without_hands.add(place.name)
+        world.without_recovery.add(place.name)
         if len(node.fence) == 1 and apart.random() < 0.5:
             world.rests_from = world.engine.now + CALM_AFTER + 1.0
             world.engine.after(CALM_AFTER, _gone_behind_a_wrong_plug, world, place)
         else:
-            _hands_gone(world, place)
+            _recovery_gone(world, place)
 
 
-def _hands_gone(world: "World", place: Place) -> None:
-    hands = world.hands(place.name)
-    if hands is not None:
-        world.crash(hands)
+def _recovery_gone(world: "World", place: Place) -> None:
+    recovery = world.recovery(place.name)
+    if recovery is not None:
+        world.crash(recovery)
 
 
 def _gone_behind_a_wrong_plug(world: "World", place: Place) -> None:
     world.seen["a plug of another outlet"] += 1
     world.note(place, "its fence device is set to another outlet, which is off", fault=True)
     world.fences.lies_off.add(place.name)
-    _hands_gone(world, place)
+    _recovery_gone(world, place)
 
 
 def _stall_at_a_start(world: "World", record: OwnershipRecord) -> None:
@@ -62,7 +62,7 @@ def _stall_at_a_start(world: "World", record: OwnershipRecord) -> None:
     if record.phase != Phase.STARTING or record.owner is None:
         return
     place = world.places[record.owner]
-    stalled = [s for s in map(place.service, ("hands", "monitor")) if s is not None]
+    stalled = [s for s in map(place.service, ("recovery", "monitor")) if s is not None]
     world.note(place, f"stalls before it takes the order to start {record.group}", fault=True)
     world.fences.mode.update(dict.fromkeys(world.fences.devices(place.name), "fails"))
     for service in stalled:

@@ -5,7 +5,7 @@ from typing import TYPE_CHECKING
 from tests.simulation.simulator.machine import Process
 
 if TYPE_CHECKING:
-    from tests.simulation.simulator.recovery import HandsService
+    from tests.simulation.simulator.recovery import RecoveryService
 
 LATEST = 0.02
 AGAIN = 0.1
@@ -14,8 +14,8 @@ AGAIN = 0.1
 class DeadMan:
     """Part of the hands' process: it dies and stands still with them."""
 
-    def __init__(self, hands: "HandsService") -> None:
-        self._hands = hands
+    def __init__(self, recovery: "RecoveryService") -> None:
+        self._recovery = recovery
         self._kill_at = 0.0
         self._held: dict[str, list[Process]] = {}
         self._killed: set[str] = set()
@@ -28,7 +28,7 @@ class DeadMan:
 
     def due(self) -> bool:
         """Whether its time has come."""
-        return self._hands.clock() >= self._kill_at
+        return self._recovery.clock() >= self._kill_at
 
     def hold(self, token: str, processes: list[Process]) -> None:
         """A workload lives, or may."""
@@ -44,25 +44,25 @@ class DeadMan:
         return killed
 
     def _wait(self) -> None:
-        now = self._hands.clock()
-        at = max(self._kill_at, now + LATEST * self._hands.world.chance.random())
+        now = self._recovery.clock()
+        at = max(self._kill_at, now + LATEST * self._recovery.world.chance.random())
         if self._held and at < self._waiting_until:
             self._waiting_until = at
-            self._hands.after(at - now, self._look)
+            self._recovery.after(at - now, self._look)
 
     def _look(self) -> None:
         self._waiting_until = float("inf")
-        if self._hands.clock() < self._kill_at:
+        if self._recovery.clock() < self._kill_at:
             self._wait()
             return
-        self._hands.world.invariants.on_dead_man(self._hands)
-        machine = self._hands.world.machines[self._hands.place.name]
+        self._recovery.world.invariants.on_dead_man(self._recovery)
+        machine = self._recovery.world.machines[self._recovery.place.name]
         for token in self._held:
             for process in [p for p in machine.processes if p.token == token]:
                 if token not in self._killed:
                     self._killed.add(token)
-                    self._hands.world.seen["killed by the dead man's switch"] += 1
+                    self._recovery.world.seen["killed by the dead man's switch"] += 1
                 machine.kill(process, "is killed by the dead man's switch")
         if self._held:
-            self._waiting_until = self._hands.clock() + AGAIN
-            self._hands.after(AGAIN, self._look)
+            self._waiting_until = self._recovery.clock() + AGAIN
+            self._recovery.after(AGAIN, self._look)

@@ -156,13 +156,13 @@ class DeciderService(Service):
             case WriteStanding(standing, revision):
                 self._write(standing, revision)
             case TellHands(suspend):
-                world.network.send(here, suspend.node, "hands", "suspend", suspend)
+                world.network.send(here, suspend.node, "recovery", "suspend", suspend)
             case RunFence():
                 world.fences.run(self, effect)
             case SendOrder(order):
-                world.network.send(here, order.node, "hands", "order", order, self)
+                world.network.send(here, order.node, "recovery", "order", order, self)
             case AskHands(group, node, _):
-                world.network.send(here, node, "hands", "look", group, self)
+                world.network.send(here, node, "recovery", "look", group, self)
             case PrepareStreams():
                 self.after(CHECK_TAKES, self.feed, BucketsChecked())
             case MoveStreamLeaders(away_from):

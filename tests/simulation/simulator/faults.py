@@ -55,9 +55,9 @@ class Faults:
             "store refuses": (2, self._store_refuses),
             "watch lags": (2, self._watch_lags),
             "decider killed": (4, self._kill_decider),
-            "recovery killed": (4, self._kill_hands),
+            "recovery killed": (4, self._kill_recovery),
             "monitor killed": (1, self._kill_monitor),
-            "recovery frozen": (3, self._freeze_hands),
+            "recovery frozen": (3, self._freeze_recovery),
             "fence device": (4, self._fence_device),
             "process dies": (5, self._process_dies),
             "workload misbehaves": (5, self._misbehave),
@@ -377,29 +377,29 @@ class Faults:
         place.lose_votes()
         self._kill(decider, self._chance.uniform(0.05, 1.0))
 
-    def _kill_hands(self) -> None:
-        hands = self._world.hands(self._host().name)
+    def _kill_recovery(self) -> None:
+        recovery = self._world.recovery(self._host().name)
         # With the lease alone, a hand that stays dead is not covered: DESIGN.md of recovery.
         longest = 0.1 if self._world.lease_only else self._chance.choice([0.2, 2.0, 8.0])
-        if hands is not None and self._world.lease_only:
-            self._world.crash(hands)
-        self._kill(hands, longest * self._chance.uniform(0.3, 1.5))
+        if recovery is not None and self._world.lease_only:
+            self._world.crash(recovery)
+        self._kill(recovery, longest * self._chance.uniform(0.3, 1.5))
 
     def _kill_monitor(self) -> None:
         self._kill(self._host().service("monitor"), self._chance.uniform(0.2, 5.0))
 
-    def _freeze_hands(self) -> None:
+    def _freeze_recovery(self) -> None:
         self._freeze(self._host().name)
 
     def _freeze(self, host: str) -> None:
-        hands = self._world.hands(host)
-        if hands is None or self._world.lease_only:
+        recovery = self._world.recovery(host)
+        if recovery is None or self._world.lease_only:
             return
-        self._say(hands.place, "its hands are frozen")
-        hands.freeze()
+        self._say(recovery.place, "its recovery is frozen")
+        recovery.freeze()
         self._later(
             self._chance.choice([1.0, 5.0, 9.0]) * self._chance.uniform(0.7, 1.4),
-            partial(self._thaw, hands),
+            partial(self._thaw, recovery),
         )
 
     def _thaw(self, service: Service) -> None:

@@ -28,9 +28,9 @@ from holdfast.failover_decider.core.messages import (
 from holdfast.failover_decider.core.nodes.restraint import limit
 from holdfast.lease import LEADER_LEASE, Answer, node_lease
 from holdfast.ownership import OwnershipRecord, Phase
-from holdfast.recovery.core import decide
-from holdfast.recovery.core.messages import Effect as HandsEffect
-from holdfast.recovery.core.messages import Input as HandsInput
+from holdfast.recovery.core import decide as recovery_core
+from holdfast.recovery.core.messages import Effect as RecoveryEffect
+from holdfast.recovery.core.messages import Input as RecoveryInput
 from holdfast.recovery.core.messages import OrderReceived, Refuse, Reply, RunAction, SignalReceived
 from holdfast.wire import Claim, Release, Renew
 from tests.simulation.simulator.machine import Process
@@ -42,7 +42,7 @@ from tests.simulation.simulator.violation import Violation
 
 if TYPE_CHECKING:
     from tests.simulation.simulator.decider import DeciderService
-    from tests.simulation.simulator.recovery import Actor, HandsService
+    from tests.simulation.simulator.recovery import Actor, RecoveryService
     from tests.simulation.simulator.world import World
 
 REPEAT = 0.02
@@ -226,10 +226,10 @@ class Invariants:
         if not isinstance(draft.data, LeaseRevoked):
             return
         self._true(draft.data)
-        hands = self._world.hands(draft.data.node)
-        if hands is None or hands.place.boot != draft.data.boot:
+        recovery = self._world.recovery(draft.data.node)
+        if recovery is None or recovery.place.boot != draft.data.boot:
             return
-        if hands.holder.valid(hands.clock()):
+        if recovery.holder.valid(recovery.clock()):
             raise Violation("I3", f"{draft.data.node} holds the lease that {place.name} took away")
 
     def _true(self, revoked: LeaseRevoked) -> None:
@@ -275,8 +275,8 @@ class Invariants:
         self._started[group] = (epoch, where)
         if self._starts.get((group, epoch)) != (process.host, process.boot):
             raise Violation("I9", f"no stored intent starts {group} at epoch {epoch} on {where}")
-        place, hands = self._world.places[process.host], self._world.hands(process.host)
-        if hands is not None and hands.leaving:
+        place, recovery = self._world.places[process.host], self._world.recovery(process.host)
+        if recovery is not None and recovery.leaving:
             raise Violation("goodbye", f"{group} is started on {place.name}, which shuts down")
         timer = self._world.machines[process.host].timer
         if timer is not None and not timer.armed:
@@ -286,12 +286,16 @@ class Invariants:
                 "I3", f"{place.name} starts {group} without a majority behind its lease"
             )
 
-    def on_hands(
-        self, hands: "HandsService", actor: "Actor", event: HandsInput, effects: list[HandsEffect]
+    def on_recovery(
+        self,
+        recovery: "RecoveryService",
+        actor: "Actor",
+        event: RecoveryInput,
+        effects: list[RecoveryEffect],
     ) -> None:
         """I4, I2, I8 and I10 of a group's core."""
-        state, place = actor.state, hands.place
-        self._workloads.on_turn(hands, actor, event)
+        state, place = actor.state, recovery.place
+        self._workloads.on_turn(recovery, actor, event)
         if effects:
             for process in self._world.machines[place.name].of(state.group):
                 known = state.resource(process.resource)
@@ -302,15 +306,15 @@ class Invariants:
                 raise Violation("I2", f"{place.name} forgot an epoch of {state.group}")
         if isinstance(event, OrderReceived) and any(isinstance(e, RunAction) for e in effects):
             order = event.order
-            if hands.clock() > order.not_after or order.boot != place.boot:
+            if recovery.clock() > order.not_after or order.boot != place.boot:
                 raise Violation("I6", f"{place.name} obeys an order that is over: {order}")
             if order.epoch < self._epochs.get((place.name, state.group), 0) + (
                 order.action == "start"
             ):
                 raise Violation("I2", f"{place.name} obeys an order of a past epoch: {order}")
         if isinstance(event, OrderReceived | SignalReceived) and self._world.chance.random() < 0.2:
-            now = hands.clock()
-            again, more = decide.decide(actor.plan, state, event, now, self._world.mint)
+            now = recovery.clock()
+            again, more = recovery_core.decide(actor.plan, state, event, now, self._world.mint)
             if again != state or any(not isinstance(e, Reply | Refuse) for e in more):
                 raise Violation("I8", f"{type(event).__name__} at {place.name} repeated: {more}")
 
@@ -323,18 +327,18 @@ class Invariants:
         """A lost disk takes the highest epochs with it."""
         self._epochs = {key: e for key, e in self._epochs.items() if key[0] != place.name}
 
-    def on_action(self, hands: "HandsService", actor: "Actor", action: RunAction) -> None:
+    def on_action(self, recovery: "RecoveryService", actor: "Actor", action: RunAction) -> None:
         """I9: what touches the machine is in the journal first. I10: it stops nothing unbidden."""
         if action.verb == "verify":
             return
-        if hands.place.journal.get(action.group) != msgspec.json.encode(actor.state):
+        if recovery.place.journal.get(action.group) != msgspec.json.encode(actor.state):
             raise Violation("I9", f"{action.verb} of {action.group} begins before it is stored")
         if action.verb == "stop":
-            self._workloads.on_stop(hands, actor, action)
+            self._workloads.on_stop(recovery, actor, action)
 
-    def on_dead_man(self, hands: "HandsService") -> None:
+    def on_dead_man(self, recovery: "RecoveryService") -> None:
         """I10 of the last resort."""
-        self._workloads.on_dead_man(hands)
+        self._workloads.on_dead_man(recovery)
 
     # --- the record -----------------------------------------------------------------------
 

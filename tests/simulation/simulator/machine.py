@@ -97,9 +97,9 @@ class Machine:
 
     def _hangs(self, group: str) -> bool:
         """Until its lease ends, and beyond if a stop is known to have failed."""
-        hands = self.world.hands(self.place.name)
-        lasts = hands is not None and hands.holder.valid(
-            hands.clock() + self.world.timing.stop_before
+        recovery = self.world.recovery(self.place.name)
+        lasts = recovery is not None and recovery.holder.valid(
+            recovery.clock() + self.world.timing.stop_before
         )
         return group in self.stuck and (lasts or self.held_for_its_stop(group))
 
@@ -196,4 +196,4 @@ class MonitorService(Service):
         for name in self.world.voters:
             self.world.network.send(place.name, name, "decider", "hear", pulse)
         if self._signals:
-            self.world.network.send(place.name, place.name, "hands", "heed", pulse)
+            self.world.network.send(place.name, place.name, "recovery", "heed", pulse)

@@ -1,4 +1,4 @@
-"""The hands of one node: the real cores of groups and lease in a modelled shell."""
+"""The recovery service of one node: the real cores of groups and lease in a modelled shell."""
 
 from typing import TYPE_CHECKING
 
@@ -73,10 +73,10 @@ class Actor:
         self.wake_at: float | None = None
 
 
-class HandsService(Service):
+class RecoveryService(Service):
     """One recovery process."""
 
-    slot, title = "hands", "recovery"
+    slot = title = "recovery"
 
     def __init__(self, world: "World", place: Place) -> None:
         super().__init__(world, place)
@@ -157,7 +157,7 @@ class HandsService(Service):
         actor.state, effects = decide.decide(
             actor.plan, before, event, now, self.world.mint, suspended
         )
-        self.world.invariants.on_hands(self, actor, event, effects)
+        self.world.invariants.on_recovery(self, actor, event, effects)
         for effect in effects:
             if self.blown():
                 return

@@ -132,8 +132,8 @@ def _standing(world: World, group: str) -> tuple[str, str]:
     if record.phase == Phase.ACTIVE:
         resources = world.file.groups[group].resources
         if len(where) == 1 and where[0].place.name == record.owner:
-            hands = world.hands(where[0].place.name)
-            phase = hands.actors[group].state.phase if hands else "no hands"
+            recovery = world.recovery(where[0].place.name)
+            phase = recovery.actors[group].state.phase if recovery else "no recovery"
             processes = len(resources) - len(world.volumes.of(group))
             whole = phase == "active" and len(where[0].of(group)) == processes
             if whole and not _astray(world, group, record.owner):

@@ -53,9 +53,9 @@ def _waits_for_a_word(state: State, node: str) -> bool:
 
 def _whole(world: "World", node: str) -> bool:
     """Whether its machine, its hands and its monitor are as they should be."""
-    place, hands = world.places[node], world.hands(node)
+    place, recovery = world.places[node], world.recovery(node)
     up = place.powered and not place.paused and place.service("monitor") is not None
-    return up and hands is not None and hands.holder.valid(hands.clock())
+    return up and recovery is not None and recovery.holder.valid(recovery.clock())
 
 
 def _failed(world: "World", group: str) -> set[str]:

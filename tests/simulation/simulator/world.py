@@ -34,7 +34,7 @@ from tests.simulation.simulator.people.programs import Programs, has_programs, w
 from tests.simulation.simulator.people.voters import with_next_voters
 from tests.simulation.simulator.places import Place, Service
 from tests.simulation.simulator.policies import has_policies, with_policies
-from tests.simulation.simulator.recovery import HandsService
+from tests.simulation.simulator.recovery import RecoveryService
 from tests.simulation.simulator.storage.drawn import with_volumes
 from tests.simulation.simulator.storage.service import StorageService
 from tests.simulation.simulator.storage.volumes import Volumes
@@ -61,7 +61,7 @@ BRISK = Timing(
 BRISK.check()
 FENCING_SEED = 1_000_000_007
 """Drawn apart, so that what else a seed draws does not depend on how its hosts are fenced."""
-SERVICES = {"decider": DeciderService, "hands": HandsService, "monitor": MonitorService}
+SERVICES = {"decider": DeciderService, "recovery": RecoveryService, "monitor": MonitorService}
 SERVICES |= {"storage": StorageService}
 
 
@@ -113,7 +113,7 @@ class World:
         """Before, something is still to come."""
         self.off_for_good: set[str] = set()
         """Hosts that nobody switches on again."""
-        self.without_hands: set[str] = set()
+        self.without_recovery: set[str] = set()
         """Hosts whose recovery does not start any more."""
         self.drafts: list[tuple[str, Draft]] = []
         self._ids = 0
@@ -175,7 +175,7 @@ class World:
         """Start a service, unless it runs or its machine is another boot by now."""
         if not place.powered or place.number != boot or place.service(slot) is not None:
             return
-        if place.shuts_down or (slot == "hands" and place.name in self.without_hands):
+        if place.shuts_down or (slot == "recovery" and place.name in self.without_recovery):
             return
         service = SERVICES[slot](self, place)
         place.services[slot] = service
@@ -195,16 +195,16 @@ class World:
         service = self.places[place].service("decider")
         return service if isinstance(service, DeciderService) else None
 
-    def hands(self, place: str) -> HandsService | None:
+    def recovery(self, place: str) -> RecoveryService | None:
         """The hands that run there."""
-        service = self.places[place].service("hands")
-        return service if isinstance(service, HandsService) else None
+        service = self.places[place].service("recovery")
+        return service if isinstance(service, RecoveryService) else None
 
     def slots(self, place: Place) -> list[str]:
         """The services that belong there."""
         slots = ["decider"] if place.name in self.voters else []
         storage = ["storage"] if self.volumes.configs else []
-        return [*slots, "hands", "monitor", *storage] if place.is_host else slots
+        return [*slots, "recovery", "monitor", *storage] if place.is_host else slots
 
     def supervise(self) -> None:
         """Start whatever does not run."""

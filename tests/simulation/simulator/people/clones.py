@@ -57,7 +57,7 @@ class Clones:
 
     def _boot_copy(self, name: str, tries: int) -> None:
         world, place = self._world, self._world.places[name]
-        well = place.powered and not place.paused and world.hands(name) is not None
+        well = place.powered and not place.paused and world.recovery(name) is not None
         if not well or world.network.cut or place.votes is None:
             if tries:
                 world.engine.after(TRY_AGAIN, self._boot_copy, name, tries - 1)
@@ -71,9 +71,11 @@ class Clones:
 
     def _stall(self, place: Place) -> None:
         """The original stands still for less than its lease: that moves nothing."""
-        timing, hands = self._world.timing, self._world.hands(place.name)
+        timing, recovery = self._world.timing, self._world.recovery(place.name)
         stall = self._chance.uniform(0.5, 0.8) * timing.stall
-        lasts = hands is None or hands.holder.valid(hands.clock() + stall + timing.stop_before)
+        lasts = recovery is None or recovery.holder.valid(
+            recovery.clock() + stall + timing.stop_before
+        )
         if self._world.lease_only and not lasts:
             return  # recovery frozen at the end of its lease: the risk that docs/fencing.md states
         services = [s for s in place.services.values() if s.alive]
@@ -107,7 +109,7 @@ class Copy:
         self.place = Place(original.name, original.rate, host=True)
         self.place.boot, self.place.powered = f"{original.boot}-copy", True
         self.place.booted_at = world.engine.now
-        self.hands = CopiedHands(world, self.place, original)
+        self.recovery = CopiedRecovery(world, self.place, original)
         self.voter = CopiedVoter(world, self.place, original)
         self._seats: dict[Service, Seat] = {}
 
@@ -115,13 +117,13 @@ class Copy:
         """Its services start."""
         self._world.network.beside[self.place.name] = self.voter
         self._world.sits = self.sits
-        self.hands.start()
+        self.recovery.start()
         self._look()
 
     def end(self) -> None:
         """Somebody switches it off."""
         self._world.note(self.place, "its copy is switched off")
-        self.hands.alive = self.voter.alive = False
+        self.recovery.alive = self.voter.alive = False
         del self._world.network.beside[self.place.name]
 
     def sits(self, service: Service) -> bool:
@@ -214,7 +216,7 @@ class CopiedVoter(Service):
             raise Violation("I3", f"{self.place.name} and its copy promise {lease} to two")
 
 
-class CopiedHands(Service):
+class CopiedRecovery(Service):
     """Beats under the original's name, and asks for its lease. No order is meant for it."""
 
     def __init__(self, world: "World", place: Place, original: Place) -> None:
@@ -238,10 +240,10 @@ class CopiedHands(Service):
     def voted(self, vote: Vote) -> None:
         """A voter's answer arrives."""
         self._holder = self._holder.on_vote(vote)
-        hands = self.world.hands(self.place.name)
-        if hands is None or not self._holder.valid(self.clock()):
+        recovery = self.world.recovery(self.place.name)
+        if recovery is None or not self._holder.valid(self.clock()):
             return
-        if hands.holder.valid(hands.clock()):
+        if recovery.holder.valid(recovery.clock()):
             raise Violation("I3", f"{self.place.name} and its copy hold one lease")
 
     def _renew(self) -> None:

@@ -17,7 +17,7 @@ from tests.simulation.simulator.storage.loop import VirtualLoop
 
 if TYPE_CHECKING:
     from tests.simulation.simulator.people.programs import Programs
-    from tests.simulation.simulator.recovery import Actor, HandsService
+    from tests.simulation.simulator.recovery import Actor, RecoveryService
 
 NO_LOG = Path("/nowhere")
 LOOKS_AGAIN = 0.25
@@ -27,16 +27,16 @@ class Commands(CommandKind):
     """The kind as it is, but for the processes."""
 
     def __init__(
-        self, config: CommandResource, hands: "HandsService", programs: "Programs"
+        self, config: CommandResource, recovery: "RecoveryService", programs: "Programs"
     ) -> None:
         idle: Any = SimpleNamespace(
             hold=lambda *_: None, drop=lambda _: False, due_at=lambda: float("inf")
         )
         super().__init__(
-            config, node=hands.place.name, log=NO_LOG, dead_man=idle, spawned=lambda _: None
+            config, node=recovery.place.name, log=NO_LOG, dead_man=idle, spawned=lambda _: None
         )
-        self._hands, self._programs = hands, programs
-        self._machine = hands.world.machines[hands.place.name]
+        self._recovery, self._programs = recovery, programs
+        self._machine = recovery.world.machines[recovery.place.name]
 
     async def stop(self, action: RunAction) -> Stopped:
         """There are no control groups here: what remains is told to end by the command alone."""
@@ -55,7 +55,7 @@ class Commands(CommandKind):
         if timeout <= 0:
             return None, "had no time left"
         await asyncio.sleep(self._programs.chance.uniform(0.002, 0.02))
-        if self._programs.is_missing(self._hands.place.name, action.group):
+        if self._programs.is_missing(self._recovery.place.name, action.group):
             return 127, "exited 127"
         match command[0]:
             case "probe":
@@ -82,17 +82,17 @@ class Commands(CommandKind):
 
     async def _begin(self, action: RunAction, timeout: float) -> tuple[int | None, str]:
         """The command returns when the program works, or a little before."""
-        hands, began = self._hands, self._hands.clock()
-        if hands.dead_man.due():
+        recovery, began = self._recovery, self._recovery.clock()
+        if recovery.dead_man.due():
             return 1, "the lease is about to end"
         if not self._present(action):
             token = action.known.token
             process = self._machine.spawn(action.group, action.resource, action.epoch, token)
             process.instance = epoch_instance(action)
-            hands.dead_man.hold(token, [process])
+            recovery.dead_man.hold(token, [process])
             self._programs.started(process)
         while not all(map(self._programs.is_nearly_up, self._present(action))):
-            if hands.clock() - began > timeout:
+            if recovery.clock() - began > timeout:
                 for process in self._present(action):
                     self._machine.kill(process, "is killed: its start took too long")
                 return None, f"took longer than {timeout:.1f} s and was killed"
@@ -115,49 +115,49 @@ class Commands(CommandKind):
 class CommandAction:
     """One action in flight. Given up, it does nothing more; what it did stays done."""
 
-    def __init__(self, hands: "HandsService", actor: "Actor", order: RunAction) -> None:
-        self._hands, self._actor, self._order = hands, actor, order
+    def __init__(self, recovery: "RecoveryService", actor: "Actor", order: RunAction) -> None:
+        self._recovery, self._actor, self._order = recovery, actor, order
         self._task: asyncio.Task[Any] | None = None
         self._ended = False
 
     def begin(self) -> None:
         """Let the executor carry it out."""
-        hands, order = self._hands, self._order
-        programs = hands.world.programs
+        recovery, order = self._recovery, self._order
+        programs = recovery.world.programs
         assert programs is not None
         config = self._actor.plan.resources[order.resource]
         assert isinstance(config, CommandResource)
-        if hands.volumes is None:
-            hands.volumes = VirtualLoop(hands, programs.loops)
-        kind = Commands(config, hands, programs)
+        if recovery.volumes is None:
+            recovery.volumes = VirtualLoop(recovery, programs.loops)
+        kind = Commands(config, recovery, programs)
         executor = Executor({order.resource: kind}, {order.resource: config})
-        hands.after(0.0005, hands.volumes.enter, self._run, executor)
+        recovery.after(0.0005, recovery.volumes.enter, self._run, executor)
 
     def _run(self, executor: Executor) -> None:
-        assert self._hands.volumes is not None
+        assert self._recovery.volumes is not None
         if not self._ended:
-            self._task = self._hands.volumes.work(self._carry_out(executor), self._order.verb)
+            self._task = self._recovery.volumes.work(self._carry_out(executor), self._order.verb)
 
     async def _carry_out(self, executor: Executor) -> None:
         done = await executor.run(self._order)
         if not self._ended:
-            self._hands.after(0.0, self._tell, replace(done, number=self._order.number))
+            self._recovery.after(0.0, self._tell, replace(done, number=self._order.number))
 
     def _tell(self, done: ActionDone) -> None:
         if self._ended:
             return
         self._ended = True
         if self._order.verb == "stop" and done.ok:
-            killed = self._hands.dead_man.drop(self._order.known.token)
+            killed = self._recovery.dead_man.drop(self._order.known.token)
             done = replace(done, found=done.found or killed)
-        self._hands.turn(self._actor, done)
+        self._recovery.turn(self._actor, done)
 
     def give_up(self) -> None:
         """Another action takes its place."""
         self._ended = True
         if self._task is not None:
-            self._hands.after(0.0, self._cancel)
+            self._recovery.after(0.0, self._cancel)
 
     def _cancel(self) -> None:
-        if self._task is not None and self._hands.volumes is not None:
-            self._hands.volumes.enter(self._task.cancel)
+        if self._task is not None and self._recovery.volumes is not None:
+            self._recovery.volumes.enter(self._task.cancel)

@@ -34,7 +34,7 @@ class LateKills:
     def _cut_off(self, tries: int) -> None:
         world = self._world
         owners = [r.owner for r, _ in world.store.current.values() if r.phase == Phase.ACTIVE]
-        fit = [o for o in owners if o is not None and world.hands(o) is not None]
+        fit = [o for o in owners if o is not None and world.recovery(o) is not None]
         if world.network.cut or not fit:
             if tries:
                 world.engine.after(1.0, self._cut_off, tries - 1)
@@ -45,14 +45,14 @@ class LateKills:
         world.engine.after(lasts * self._chance.uniform(0.9, 1.0), self._kill, host)
 
     def _kill(self, host: str) -> None:
-        world, hands = self._world, self._world.hands(host)
-        if hands is None:
+        world, recovery = self._world, self._world.recovery(host)
+        if recovery is None:
             return
         world.seen["recovery killed late in its lease"] += 1
-        world.without_hands.add(host)
-        world.crash(hands)
+        world.without_recovery.add(host)
+        world.crash(recovery)
         world.engine.after(BACK_AFTER, self._start, host, world.places[host].number)
 
     def _start(self, host: str, boot: int) -> None:
-        self._world.without_hands.discard(host)
-        self._world.begin(self._world.places[host], "hands", boot)
+        self._world.without_recovery.discard(host)
+        self._world.begin(self._world.places[host], "recovery", boot)

@@ -87,10 +87,13 @@ class NetworkWork:
         behind = one if early else self._chance.choice([set(world.places), one])
         links = [(a, b) for a in world.places for b in world.places if a != b and behind & {a, b}]
         for name in hosts:
-            hands = world.hands(name)
-            if hands is not None and hands.holder.valid_until > hands.clock() + world.timing.ttl:
-                until = hands.holder.valid_until - world.timing.stop_before
-                self._promised[name] = (hands.place.boot, hands.clock(), until)
+            recovery = world.recovery(name)
+            if (
+                recovery is not None
+                and recovery.holder.valid_until > recovery.clock() + world.timing.ttl
+            ):
+                until = recovery.holder.valid_until - world.timing.stop_before
+                self._promised[name] = (recovery.place.boot, recovery.clock(), until)
         world.seen["network away, announced"] += len(self._promised) == len(hosts)
         world.note("network", "is switched off, as announced", fault=True)
         for link in links:
@@ -116,10 +119,10 @@ class NetworkWork:
         announced = any(mark.network for mark in self._world.store.standing[0].marks)
         # Who hears that the work is over before its time counts on its promises no more.
         for name, (boot, began, until) in self._promised.items() if announced else ():
-            hands = self._world.hands(name)
-            if hands is None or hands.place.boot != boot or hands.clock() >= until:
+            recovery = self._world.recovery(name)
+            if recovery is None or recovery.place.boot != boot or recovery.clock() >= until:
                 continue
-            if not hands.tenure.held or hands.tenure.since > began:
+            if not recovery.tenure.held or recovery.tenure.since > began:
                 raise Violation("work", f"{name} lost the lease that it was promised until the end")
             self._world.seen["lease kept without the network"] += 1
         for link in links:

@@ -191,8 +191,8 @@ class Programs:
 
     def on_fence(self, node: str) -> None:
         """A host is to be switched off: not for what does not run there, or is about to end."""
-        place, hands = self._world.places[node], self._world.hands(node)
-        if not place.powered or place.paused or hands is None or hands.frozen:
+        place, recovery = self._world.places[node], self._world.recovery(node)
+        if not place.powered or place.paused or recovery is None or recovery.frozen:
             return
         for record, _ in self._world.store.current.values():
             if record.phase != Phase.FENCING or record.owner != node or not record.reason:

@@ -57,8 +57,8 @@ class Reboots:
             return
         world.note(place, "is told to reboot")
         place.shuts_down = True
-        hands = world.hands(place.name) if place.is_host else None
-        if hands is None:
+        recovery = world.recovery(place.name) if place.is_host else None
+        if recovery is None:
             self._off(place, place.number)
             return
         world.seen["orderly reboot"] += 1
@@ -67,16 +67,16 @@ class Reboots:
             for process in list(machine.processes):
                 machine.end(process, "is ended by the shutdown")
             world.seen["workload ended by the shutdown"] += 1
-        world.engine.after(chance.uniform(0.0, 0.1), hands.run, hands.leave, ())
+        world.engine.after(chance.uniform(0.0, 0.1), recovery.run, recovery.leave, ())
         if chance.random() < 0.3 and world.fences.devices(place.name):
             world.engine.after(chance.uniform(0.05, 1.0), self._hang, place, place.number)
         self._wait(place, place.number, world.engine.now + GIVEN_UP_AFTER)
 
     def _hang(self, place: Place, boot: int) -> None:
         """Something runs on, the hands are gone, and the machine is not: a fence must end it."""
-        hands, machine = self._world.hands(place.name), self._world.machines[place.name]
-        if hands is not None and place.number == boot and machine.processes:
-            self._world.crash(hands)
+        recovery, machine = self._world.recovery(place.name), self._world.machines[place.name]
+        if recovery is not None and place.number == boot and machine.processes:
+            self._world.crash(recovery)
             place.hangs = True
             self._world.seen["shutdown that hangs"] += 1
 
@@ -84,8 +84,8 @@ class Reboots:
         world = self._world
         if place.number != boot or not place.powered or place.hangs:
             return  # something else ends this boot, or has
-        hands = world.hands(place.name)
-        if hands is not None and hands.leaving and hands.empty:
+        recovery = world.recovery(place.name)
+        if recovery is not None and recovery.leaving and recovery.empty:
             said = SAID_FOR * world.timing.pulse_every
             world.engine.after(said, self._off, place, boot)
         elif world.engine.now < until:

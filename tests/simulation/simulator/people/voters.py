@@ -37,7 +37,7 @@ class VoterChange:
         if next(steps, "done") == "done":
             world.seen["voters changed"] += 1
             return
-        if not (world.off_for_good or world.without_hands):  # else it may have to stay halfway
+        if not (world.off_for_good or world.without_recovery):  # else it may have to stay halfway
             world.rests_from = max(world.rests_from, world.engine.now + 10.0)
         world.engine.after(self._chance.uniform(0.5, 3.0), self._go_on, steps)
 
@@ -62,7 +62,7 @@ class VoterChange:
                 yield
             world.note(place, f"gets a cluster file with {keys}")
             world.files[place.name] = file
-            for slot in ("decider", "hands"):
+            for slot in ("decider", "recovery"):
                 if service := place.service(slot):
                     world.crash(service)
                     world.begin(place, slot, place.number)

@@ -14,64 +14,64 @@ from tests.simulation.simulator.storage.loop import VirtualLoop
 from tests.simulation.simulator.storage.service import LocalBus
 
 if TYPE_CHECKING:
-    from tests.simulation.simulator.recovery import Actor, HandsService
+    from tests.simulation.simulator.recovery import Actor, RecoveryService
 
 
 class VolumeAction:
     """One action in flight. Given up, its answer is nobody's; what it did stays done."""
 
-    def __init__(self, hands: "HandsService", actor: "Actor", order: RunAction) -> None:
-        self._hands, self._actor, self._order = hands, actor, order
+    def __init__(self, recovery: "RecoveryService", actor: "Actor", order: RunAction) -> None:
+        self._recovery, self._actor, self._order = recovery, actor, order
         self._task: asyncio.Task[Any] | None = None
         self._ended = False
 
     def begin(self) -> None:
         """Ask the storage service."""
-        hands, order = self._hands, self._order
-        if hands.volumes is None:
-            hands.volumes = VirtualLoop(hands, hands.world.volumes.wires)
+        recovery, order = self._recovery, self._order
+        if recovery.volumes is None:
+            recovery.volumes = VirtualLoop(recovery, recovery.world.volumes.wires)
         config = self._actor.plan.resources[order.resource]
         assert isinstance(config, VolumeResource)
-        bus: Any = LocalBus(hands, hands.volumes)
-        kind = VolumeKind(config, node=hands.place.name, boot=hands.place.boot, bus=bus)
+        bus: Any = LocalBus(recovery, recovery.volumes)
+        kind = VolumeKind(config, node=recovery.place.name, boot=recovery.place.boot, bus=bus)
         executor = Executor({order.resource: kind}, {order.resource: config})
-        hands.after(0.0005, hands.volumes.enter, self._run, executor)
+        recovery.after(0.0005, recovery.volumes.enter, self._run, executor)
 
     def _run(self, executor: Executor) -> None:
-        assert self._hands.volumes is not None
+        assert self._recovery.volumes is not None
         if not self._ended:
-            self._task = self._hands.volumes.work(self._carry_out(executor), self._order.verb)
+            self._task = self._recovery.volumes.work(self._carry_out(executor), self._order.verb)
 
     async def _carry_out(self, executor: Executor) -> None:
         done = await executor.run(self._order)
         if not self._ended:
-            self._hands.after(0.0, self._tell, replace(done, number=self._order.number))
+            self._recovery.after(0.0, self._tell, replace(done, number=self._order.number))
 
     def _tell(self, done: ActionDone) -> None:
         if not self._ended:
             self._ended = True
-            self._hands.turn(self._actor, done)
+            self._recovery.turn(self._actor, done)
 
     def give_up(self) -> None:
         """Another action takes its place."""
         self._ended = True
         if self._task is not None:
-            self._hands.after(0.0, self._cancel)
+            self._recovery.after(0.0, self._cancel)
 
     def _cancel(self) -> None:
-        if self._task is not None and self._hands.volumes is not None:
-            self._hands.volumes.enter(self._task.cancel)
+        if self._task is not None and self._recovery.volumes is not None:
+            self._recovery.volumes.enter(self._task.cancel)
 
 
 def action(
-    hands: "HandsService", actor: "Actor", order: RunAction
+    recovery: "RecoveryService", actor: "Actor", order: RunAction
 ) -> Action | VolumeAction | CommandAction:
     """By the kind of the resource."""
     if isinstance(actor.plan.resources[order.resource], VolumeResource):
-        return VolumeAction(hands, actor, order)
-    if hands.world.programs is not None:
-        return CommandAction(hands, actor, order)
-    return Action(hands, actor, order)
+        return VolumeAction(recovery, actor, order)
+    if recovery.world.programs is not None:
+        return CommandAction(recovery, actor, order)
+    return Action(recovery, actor, order)
 
 
 def is_volume(actor: "Actor", resource: str) -> bool:

@@ -239,5 +239,5 @@ class VolumeFaults:
         record = self._volumes.bucket.record(volume)
         copy, world = self._volumes.copies[host, volume], self._world
         known = record.members.get(host) if record is not None else None
-        gone = host in world.off_for_good or host in world.without_hands
+        gone = host in world.off_for_good or host in world.without_recovery
         return known is not None and known.instance == copy.instance != "" and not gone

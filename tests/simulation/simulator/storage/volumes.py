@@ -21,7 +21,7 @@ from tests.simulation.simulator.storage.service import MemberHere, StorageServic
 from tests.simulation.simulator.storage.wires import Wires
 
 if TYPE_CHECKING:
-    from tests.simulation.simulator.recovery import HandsService
+    from tests.simulation.simulator.recovery import RecoveryService
     from tests.simulation.simulator.world import World
 
 CREATE_FIRST, CREATE_AGAIN = 2.5, 4.0
@@ -116,18 +116,20 @@ class Volumes:
         self._world.engine.after(0.02, path.run, path.start, ())
         return path
 
-    def renewed(self, hands: "HandsService") -> None:
+    def renewed(self, recovery: "RecoveryService") -> None:
         """Recovery tells the end of its lease."""
         if not self.configs:
             return
-        a_ttl = hands.clock() + self._world.timing.ttl - self._world.timing.margin
+        a_ttl = recovery.clock() + self._world.timing.ttl - self._world.timing.margin
         lease = NodeLease(
-            node=hands.place.name,
-            boot=hands.place.boot,
-            since=hands.tenure.since,
-            valid_until=min(hands.holder.valid_until, a_ttl),
+            node=recovery.place.name,
+            boot=recovery.place.boot,
+            since=recovery.tenure.since,
+            valid_until=min(recovery.holder.valid_until, a_ttl),
         )
-        self._world.network.send(hands.place.name, hands.place.name, "storage", "lease", lease)
+        self._world.network.send(
+            recovery.place.name, recovery.place.name, "storage", "lease", lease
+        )
 
     def power_off(self, place: Place) -> None:
         """What its disks had not synced may be gone."""
