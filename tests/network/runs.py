@@ -34,6 +34,11 @@ class Run(msgspec.Struct, kw_only=True):
         return lost and self.fencing == "lease-only"
 
     @property
+    def overlapped(self) -> bool:
+        """Whether two owners ran at once, also so briefly that `overlaps` leaves it out."""
+        return self.overlaps > 0 or self.awake > 0
+
+    @property
     def unneeded(self) -> int:
         """Moves beyond those that are right."""
         return max(0, self.moves - self.fault.most)
@@ -89,13 +94,15 @@ def summary(runs: list[Run]) -> Summary:
 
 
 def table(runs: list[Run], by: Callable[[Run], str]) -> Iterator[str]:
-    """Rows of the page: what, runs, moves, overlaps."""
+    """Rows of the page: what, runs, moves, runs with two owners at once, those that were wrong."""
     parts: defaultdict[str, list[Run]] = defaultdict(list)
     for run in runs:
         parts[by(run)].append(run)
     for name, part in sorted(parts.items()):
         figures = summary(part)
-        yield f"| {name} | {figures.runs} | {figures.moves} | {figures.overlaps} |"
+        overlapped = sum(run.overlapped for run in part)
+        wrong = sum(run.overlaps > 0 for run in part)
+        yield f"| {name} | {figures.runs} | {figures.moves} | {overlapped} | {wrong} |"
 
 
 def told(runs: list[Run]) -> Iterator[str]:

@@ -10,8 +10,8 @@ from pathlib import Path
 
 ROOT = Path(__file__).parents[2]
 DOCS = ROOT / "docs"
-PAGES = [ROOT / "README.md", ROOT / "CHANGELOG.md", *sorted(DOCS.glob("*.md"))]
-PAGES += sorted(DOCS.glob("evidence/*.md"))
+PAGES = [ROOT / "README.md", ROOT / "CHANGELOG.md", ROOT / "CONTRIBUTING.md"]
+PAGES += [*sorted(DOCS.glob("*.md")), *sorted(DOCS.glob("evidence/*.md"))]
 
 # A machine that runs tests may be busy, which `status` says with exit code 1.
 _PRELUDE = """
