@@ -2,12 +2,13 @@
 
 from pathlib import Path
 
-from docs.generate import commands, configuration, events, metrics, rules
+from docs.generate import commands, configuration, events, metrics, probes, rules
 
 DOCS = Path(__file__).parents[1]
 
 events.write(DOCS)
 configuration.write(DOCS)
 (DOCS / "commands.md").write_text(commands.page(), encoding="utf-8")
+(DOCS / "probes.md").write_text(probes.page(), encoding="utf-8")
 (DOCS / "metrics.md").write_text(metrics.page(), encoding="utf-8")
 (DOCS / "rules.md").write_text(rules.page(), encoding="utf-8")

@@ -27,7 +27,6 @@ from holdfast.failover_decider.core.messages import (
     WallTime,
     Windows,
 )
-from holdfast.failover_decider.core.nodes import duplicates
 from holdfast.failover_decider.core.nodes.leadership import votes
 from holdfast.failover_decider.core.rules.planned import open_windows, stopped_by_operator
 from holdfast.failover_decider.core.state import initial
@@ -45,6 +44,7 @@ from holdfast.failover_decider.shell.voter import Voter
 from holdfast.lease import electorate
 from holdfast.outbox.spool import SpoolError
 from holdfast.overrides import Overrides
+from holdfast.probes import ProbeName
 from holdfast.service import Runtime
 from holdfast.timing import PROFILES
 from holdfast.wire import (
@@ -205,7 +205,7 @@ class Decider:
             layer=Layer.HARDWARE,
             node=self._rt.place,
             observer=self._rt.place,
-            probe=duplicates.PROBE,
+            probe=ProbeName.BOOTS,
             state=Health.FAILED if problem else Health.OK,
             previous=Health.OK if problem else Health.FAILED,
             reason=problem or "one machine votes under this name",
@@ -223,7 +223,7 @@ class Decider:
             layer=Layer.NETWORK,
             node=self._rt.place,
             observer=self._rt.place,
-            probe="voters",
+            probe=ProbeName.VOTERS,
             state=Health.FAILED,
             previous=Health.UNKNOWN,
             reason=self._voter.misled[:1000],
@@ -256,7 +256,7 @@ class Decider:
                     layer=Layer.STORAGE,
                     node=self._rt.place,
                     observer=self._rt.place,
-                    probe="spool",
+                    probe=ProbeName.SPOOL,
                     state=Health.OK,
                     previous=Health.FAILED,
                     reason="events can be recorded again; this decider may lead again",

@@ -19,6 +19,7 @@ from holdfast.kinds.base import Host
 from holdfast.kinds.volume.served import sockets
 from holdfast.lease import electorate
 from holdfast.local.stopping import end
+from holdfast.probes import ProbeName
 from holdfast.recovery.core.messages import LeaseEnded, OrderReceived, ProbeNow
 from holdfast.recovery.core.orders import NOT_ARMED, begins, refuse
 from holdfast.recovery.shell.ancestry import AncestryTracker
@@ -318,7 +319,7 @@ class Recovery:
             layer=Layer.NETWORK,
             node=place,
             observer=place,
-            probe="lease",
+            probe=ProbeName.LEASE,
             state=Health.OK if held else Health.FAILED,
             previous=Health.FAILED if held else Health.OK,
             reason=reason,

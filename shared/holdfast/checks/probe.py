@@ -14,8 +14,6 @@ from holdfast.checks.result import CheckResult, inconclusive
 from holdfast.config.model import CommandCheck, CommandResource, Resource
 from holdfast.kinds import registry
 
-NAME = "probe"
-"""The probe name in its signals."""
 FAILURES = 2
 """How often in a row it must say that the resource is dead; as for a `command` check."""
 CURE = "it must exit with 0 when it runs, and with 7 or 3 when it does not"

@@ -5,16 +5,16 @@ from typing import Annotated
 
 from msgspec import Meta
 
-PATH_PROBE = "path-"
-CHECK_PROBES = ("tcp-", "http-", "command-")
+from holdfast.probes import ProbeName
+
+PATH_PROBE = ProbeName.PATH.prefix
+CHECK_PROBES = (ProbeName.TCP.prefix, ProbeName.HTTP.prefix, ProbeName.COMMAND.prefix)
 """How the probe names of a resource's configured checks begin."""
-READINESS_PROBE = "readiness"
-"""Whether a node could run a group that is stopped there."""
-CERTIFICATES_PROBE = "certificates"
-TWINS_PROBE = "boots"
-"""Whether two machines run under the name of one node."""
-REDUNDANCY_PROBE = "redundancy"
-"""Whether the cluster could survive the loss of a node."""
+# Released names of four members.
+READINESS_PROBE = ProbeName.READINESS.value
+CERTIFICATES_PROBE = ProbeName.CERTIFICATES.value
+TWINS_PROBE = ProbeName.BOOTS.value
+REDUNDANCY_PROBE = ProbeName.REDUNDANCY.value
 
 Name = Annotated[str, Meta(max_length=64, pattern=r"^[A-Za-z0-9][A-Za-z0-9_-]*$")]
 NodeName = Annotated[Name, Meta(description="name of a host, as in the configuration")]

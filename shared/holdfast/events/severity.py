@@ -2,7 +2,7 @@
 
 from typing import Literal
 
-from holdfast.events.fields import TWINS_PROBE, Health
+from holdfast.events.fields import Health
 from holdfast.events.hands import ResourceStopped
 from holdfast.events.health import HealthSignal
 from holdfast.events.incidents import IncidentOpened, IncidentUpdated
@@ -10,6 +10,7 @@ from holdfast.events.ownership import FenceFinished, GroupHeld
 from holdfast.events.registry import EventData, event_name
 from holdfast.events.standings import VolumeState
 from holdfast.events.system import ChannelState
+from holdfast.probes import ProbeName
 
 Severity = Literal["info", "warning", "critical"]
 
@@ -63,7 +64,7 @@ def severity(data: EventData) -> Severity:
     if command(data):
         return "critical"
     match data:
-        case HealthSignal(state=Health.FAILED) if data.probe == TWINS_PROBE:
+        case HealthSignal(state=Health.FAILED) if data.probe == ProbeName.BOOTS:
             return "critical"  # a person has to shut one of them down
         case HealthSignal():
             return "info" if data.state is Health.OK else "warning"

@@ -9,7 +9,8 @@ from collections.abc import Iterator
 import msgspec
 
 from holdfast.console.client import arguments, volume_view
-from holdfast.events.fields import CERTIFICATES_PROBE, Health, Layer
+from holdfast.events.fields import Health, Layer
+from holdfast.probes import ProbeName
 from holdfast.structs import replace
 from holdfast.wire import (
     GroupStatus,
@@ -20,7 +21,6 @@ from holdfast.wire import (
     StatusReply,
 )
 
-PULSE_PROBE = "pulse"
 BACK_WITHIN = 600.0
 """Seconds for which a machine that was shut down in order is taken to reboot."""
 LASTS = 0.97
@@ -152,7 +152,7 @@ def _node(node: NodeStatus, dead: set[str]) -> Iterator[Finding]:
         yield Finding(f"the watchdog of {node.node} cannot be armed: {node.watchdog.problem}")
     for signal in node.signals:
         # That another node is silent is said once, with the time until now.
-        if signal.probe != PULSE_PROBE or signal.node not in dead:
+        if signal.probe != ProbeName.PULSE or signal.node not in dead:
             probe = f"{signal.layer}, {signal.probe}"
             text = f"{signal.entity} is {signal.state} ({probe}): {signal.reason}"
             yield Finding(text, not _busy(signal) and not _early(signal))
@@ -193,13 +193,13 @@ def life(node: NodeStatus) -> str:
 
 def _early(signal: SignalSummary) -> bool:
     """Whether it tells of the end of certificates weeks before."""
-    return signal.probe == CERTIFICATES_PROBE and signal.state == Health.DEGRADED
+    return signal.probe == ProbeName.CERTIFICATES and signal.state == Health.DEGRADED
 
 
 def _busy(signal: SignalSummary) -> bool:
     """Whether it says no more than that the machine has much to do."""
     return signal.layer == Layer.HOST_OS and (
-        signal.probe == "load" or signal.probe.startswith("pressure-")
+        signal.probe == ProbeName.LOAD or signal.probe.startswith(ProbeName.PRESSURE.prefix)
     )
 
 

@@ -6,12 +6,13 @@ from holdfast.config.model import ClusterFile
 from holdfast.config.problem import Problem
 from holdfast.config.volumes import ReplicatedVolume
 from holdfast.console.client.findings import degradations
-from holdfast.events.fields import CERTIFICATES_PROBE, group_entity, volume_entity
+from holdfast.events.fields import group_entity, volume_entity
 from holdfast.lease.voter import NO_MEMORY
+from holdfast.probes import ProbeName
 from holdfast.structs import replace
 from holdfast.wire import SignalSummary, StatusReply
 
-_BEING_CURED = (CERTIFICATES_PROBE, "fence", "cluster-file")
+_BEING_CURED = (ProbeName.CERTIFICATES, ProbeName.FENCE, ProbeName.CLUSTER_FILE)
 """Probes whose complaints a deployment may be meant to end."""
 
 

@@ -3,7 +3,7 @@
 An alarm moves nothing. The leader signals it when it changes, with the command from `cures.py`.
 """
 
-from holdfast.events.fields import REDUNDANCY_PROBE, Health, Layer, node_entity
+from holdfast.events.fields import Health, Layer, node_entity
 from holdfast.events.health import HealthSignal
 from holdfast.failover_decider.core import cures
 from holdfast.failover_decider.core.nodes.duplicates import (
@@ -15,6 +15,7 @@ from holdfast.failover_decider.core.nodes.duplicates import (
 from holdfast.failover_decider.core.placement.redundancy import losses
 from holdfast.failover_decider.core.state import Newcomer, NodeView, Trail
 from holdfast.failover_decider.core.step import Turn
+from holdfast.probes import ProbeName
 from holdfast.structs import replace
 
 GONE_AFTER = 30.0
@@ -93,7 +94,7 @@ def _redundancy_signal(
             layer=Layer.HOST_OS,
             node=node,
             observer=turn.state.place,
-            probe=REDUNDANCY_PROBE,
+            probe=ProbeName.REDUNDANCY,
             state=state,
             previous=Health.OK if degraded else Health.DEGRADED,
             reason=cures.explained(reason, cure),

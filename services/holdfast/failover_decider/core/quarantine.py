@@ -15,6 +15,7 @@ from holdfast.failover_decider.core.state import Failure, GroupView, NodeView, T
 from holdfast.failover_decider.core.step import Turn
 from holdfast.overrides import Mark
 from holdfast.ownership import OwnershipRecord, Phase
+from holdfast.probes import ProbeName
 from holdfast.structs import replace
 
 COUNTED = (MoveKind.START, MoveKind.RELOCATE, MoveKind.FAILBACK)
@@ -111,7 +112,7 @@ def _signal(turn: Turn, view: NodeView, reason: str) -> Trail:
             layer=Layer.HOST_OS,
             node=view.node,
             observer=turn.state.place,
-            probe="failures",
+            probe=ProbeName.FAILURES,
             state=Health.DEGRADED,
             previous=Health.OK,
             reason=reason,

@@ -17,6 +17,7 @@ from holdfast.failover_decider.core import decide
 from holdfast.failover_decider.core.messages import Effect, Input
 from holdfast.failover_decider.core.state import State
 from holdfast.failover_decider.inputs.files import InputFiles, Step
+from holdfast.probes import ProbeName
 
 WRITE_EVERY = 1.0
 """Seconds; what a crash of the decider can cost."""
@@ -107,7 +108,7 @@ def inputs_signal(place: str, problem: str) -> HealthSignal:
         layer=Layer.STORAGE,
         node=place,
         observer=place,
-        probe="inputs",
+        probe=ProbeName.INPUTS,
         state=Health.DEGRADED if failing else Health.OK,
         previous=Health.OK if failing else Health.DEGRADED,
         reason=f"inputs are not recorded: {problem}"[:1000] if failing else "recorded again",

@@ -8,17 +8,15 @@ from holdfast.errors import HoldfastError
 from holdfast.events import Envelope, EventData, Health, Layer, event_name, event_types
 from holdfast.events.audit import read
 from holdfast.events.fields import (
-    CERTIFICATES_PROBE,
     CHECK_PROBES,
     PATH_PROBE,
-    READINESS_PROBE,
-    REDUNDANCY_PROBE,
 )
 from holdfast.events.health import HealthSignal
 from holdfast.events.ownership import FenceFinished
 from holdfast.events.sentences import describe
 from holdfast.events.severity import command, severity
 from holdfast.events.standings import GroupState
+from holdfast.probes import ProbeName
 
 NOTABLE = frozenset(
     {
@@ -58,10 +56,10 @@ LONG_AWAY = 60
 """Attempts after which a channel is asked less often: it was away for some ten minutes."""
 
 _BELOW = frozenset({Layer.HARDWARE, Layer.HYPERVISOR, Layer.STORAGE})
-_SERVICES = frozenset({"vote", "voters", "monitor"})
+_SERVICES = frozenset({ProbeName.VOTE, ProbeName.VOTERS, ProbeName.MONITOR})
 """A voter that is silent, a place that votes among others than its cluster file names, a node of
-which only the hands beat."""
-_SPACE = frozenset({"disk", "filesystem"})
+which only recovery sends pulses."""
+_SPACE = frozenset({ProbeName.DISK, ProbeName.FILESYSTEM})
 """Probes that say `degraded` of a file system that is nearly full."""
 _NAMES = frozenset(event_name(cls) for cls in event_types().values())
 
@@ -139,7 +137,7 @@ def _serious(data: EventData) -> bool:
     """Events that are notable for what they say."""
     match data:
         case HealthSignal():
-            if data.probe == REDUNDANCY_PROBE:
+            if data.probe == ProbeName.REDUNDANCY:
                 return True
             if data.probe in _SPACE and data.state is Health.DEGRADED:
                 return True
@@ -147,7 +145,7 @@ def _serious(data: EventData) -> bool:
                 return data.state is Health.DEGRADED
             if data.probe.startswith(CHECK_PROBES):  # no restart follows that would be notified
                 return data.state is Health.UNKNOWN
-            if data.probe in (CERTIFICATES_PROBE, READINESS_PROBE):
+            if data.probe in (ProbeName.CERTIFICATES, ProbeName.READINESS):
                 return data.state in (Health.DEGRADED, Health.FAILED)
             return data.state is Health.FAILED and (data.layer in _BELOW or data.probe in _SERVICES)
         case FenceFinished():

@@ -11,6 +11,7 @@ from holdfast.events.hands import (
     ResourceStopped,
 )
 from holdfast.events.health import HealthSignal
+from holdfast.probes import ProbeName
 from holdfast.recovery.core import jobs, restart
 from holdfast.recovery.core.messages import ActionDone
 from holdfast.recovery.core.state import Action, Job
@@ -238,7 +239,7 @@ def _found_unordered(step: Step, action: Action, instance: str) -> Job:
             layer=Layer.APPLICATION,
             node=step.plan.node,
             observer=step.plan.node,
-            probe="resource",
+            probe=ProbeName.RESOURCE,
             state=Health.FAILED,
             previous=Health.UNKNOWN,
             reason="it was running here without a recorded order; it was stopped",

@@ -20,6 +20,7 @@ from holdfast.events.fields import node_entity
 from holdfast.events.health import HealthSignal
 from holdfast.local import shutdown
 from holdfast.local.shutdown import systemctl
+from holdfast.probes import ProbeName
 from holdfast.recovery.core.messages import ShutdownBegan
 from holdfast.recovery.shell.groups.actor import Actor
 from holdfast.service import Runtime
@@ -132,7 +133,7 @@ class Leaving:
             layer=Layer.HOST_OS,
             node=place,
             observer=place,
-            probe="shutdown",
+            probe=ProbeName.SHUTDOWN,
             state=health,
             previous=Health.OK if health is Health.DEGRADED else Health.DEGRADED,
             reason=reason,

@@ -9,12 +9,13 @@ failure of the group, but a program that exits still is.
 """
 
 from holdfast.kinds.base import UNHEALTHY
+from holdfast.probes import ProbeName
 from holdfast.timing import LONGEST_TTL
 from holdfast.wire import SignalSummary, Suspend
 
 ANNOUNCED_WITHIN = 3.0
 """Seconds: the leader says it every two, while there is such a group."""
-ENDED = ("process", "systemd", "container", "vm")
+ENDED = (ProbeName.PROCESS, ProbeName.SYSTEMD, ProbeName.CONTAINER, ProbeName.VM)
 """The probes whose failure says that a program ended, unless the reason names its health check."""
 OVERTAKEN = 1.0
 """Seconds by which a word may seem older than one before it: the leader estimates this clock."""

@@ -13,10 +13,11 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import BusError
 from holdfast.config.volume_check import copied
 from holdfast.events import Draft, Health, Layer
-from holdfast.events.fields import READINESS_PROBE, group_entity, node_entity
+from holdfast.events.fields import group_entity, node_entity
 from holdfast.events.health import HealthSignal
 from holdfast.ids import uuid7
 from holdfast.local import machine
+from holdfast.probes import ProbeName
 from holdfast.recovery.shell.groups.actor import Actor
 from holdfast.recovery.shell.lease.holder import LeaseHolder
 from holdfast.recovery.shell.lease.watchdog import Watchdog
@@ -59,7 +60,7 @@ class ReadinessSignals:
             layer=Layer.APPLICATION,
             node=self._node,
             observer=self._node,
-            probe=READINESS_PROBE,
+            probe=ProbeName.READINESS,
             state=health,
             previous=previous,
             reason=f"{self._node} {ready}"[:1000],
@@ -95,7 +96,7 @@ class WatchdogSignals:
             layer=Layer.HARDWARE,
             node=self._place,
             observer=self._place,
-            probe="watchdog",
+            probe=ProbeName.WATCHDOG,
             state=Health.FAILED if problem else Health.OK,
             previous=Health.FAILED if before else Health.UNKNOWN,
             reason=problem or "it works again",

@@ -6,6 +6,7 @@ from holdfast.events import Draft, Health, Layer
 from holdfast.events.fields import volume_entity
 from holdfast.events.health import HealthSignal
 from holdfast.ids import Mint
+from holdfast.probes import ProbeName
 from holdfast.wire import SignalSummary
 
 
@@ -15,7 +16,7 @@ class Observation:
 
     volume: str
     epoch: int
-    probe: str = "volume"
+    probe: str = ProbeName.VOLUME
     state: Health = Health.FAILED
     about: str = ""
     """The node it speaks of, if not this one."""

@@ -11,6 +11,7 @@ from holdfast.events.fields import volume_entity
 from holdfast.events.storage import VolumeSetChanged
 from holdfast.events.system import OperatorRequest
 from holdfast.ids import uuid7
+from holdfast.probes import ProbeName
 from holdfast.storage_replication.core.signals import Observation, Signals
 from holdfast.volumes import VolumeRecord
 from holdfast.wire import SignalSummary
@@ -72,7 +73,7 @@ class Reports:
             Observation(
                 volume=volume,
                 epoch=epoch,
-                probe=f"replica-{member}",
+                probe=ProbeName.REPLICA.of(member),
                 state=Health.DEGRADED,
                 about=member,
                 well="it has everything again",
@@ -84,7 +85,7 @@ class Reports:
         """What is known of others ends: they were removed."""
         for known in self.signals.failing:
             gone = known.entity == volume_entity(volume) and known.node not in members
-            if gone and known.probe == f"replica-{known.node}":
+            if gone and known.probe == ProbeName.REPLICA.of(known.node):
                 seen = Observation(
                     volume=volume,
                     epoch=epoch,
@@ -136,7 +137,7 @@ class Reports:
 
     def forget_members(self, volume: str) -> None:
         """This node is not its primary: others look after its members."""
-        self.signals = self.signals.forget(volume, keep="volume")
+        self.signals = self.signals.forget(volume, keep=ProbeName.VOLUME)
 
     def _record(self, draft: Draft) -> None:
         try:

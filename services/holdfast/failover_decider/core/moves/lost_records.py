@@ -18,6 +18,7 @@ from holdfast.failover_decider.core.rules.verdicts import Refusal
 from holdfast.failover_decider.core.state import GroupView, NodeView, State, Trail
 from holdfast.failover_decider.core.step import Turn
 from holdfast.ownership import OwnershipRecord, Phase
+from holdfast.probes import ProbeName
 from holdfast.rules import Rule
 from holdfast.structs import replace
 
@@ -42,7 +43,7 @@ def on_buckets_checked(turn: Turn, problem: str) -> None:
             layer=Layer.STORAGE,
             node=state.place,
             observer=state.place,
-            probe="records",
+            probe=ProbeName.RECORDS,
             state=Health.FAILED if problem else Health.OK,
             previous=Health.OK if problem else Health.FAILED,
             reason=problem[:1000] or "the buckets of the records are intact",

@@ -11,6 +11,7 @@ from holdfast.failover_decider.core.messages import CheckDevices, DevicesChecked
 from holdfast.failover_decider.core.placement.placement import alive
 from holdfast.failover_decider.core.state import Checkup, NodeView, State, Trail
 from holdfast.failover_decider.core.step import Turn
+from holdfast.probes import ProbeName
 from holdfast.structs import replace
 from holdfast.wire import FencedOff, SignalSummary
 
@@ -21,7 +22,6 @@ APART = 5.0
 EVERY = 6 * 3600.0
 AGAIN = 600.0
 """Seconds to the next question: when all was well, and when it was not."""
-PROBE = "fence"
 
 
 def on_tick(turn: Turn) -> None:
@@ -85,7 +85,7 @@ def shown(state: State, view: NodeView) -> list[SignalSummary]:
             entity=node_entity(view.node),
             node=view.node,
             layer=Layer.HARDWARE,
-            probe=PROBE,
+            probe=ProbeName.FENCE,
             state=Health.FAILED,
             reason=known.problem,
             event=known.said.cause,
@@ -141,7 +141,7 @@ def _signal(turn: Turn, view: NodeView, problem: str, after: Trail | None) -> Tr
             layer=Layer.HARDWARE,
             node=view.node,
             observer=turn.state.place,
-            probe=PROBE,
+            probe=ProbeName.FENCE,
             state=Health.FAILED if problem else Health.OK,
             previous=Health.UNKNOWN if problem else Health.FAILED,
             reason=problem or "its fence devices answer, and say on",

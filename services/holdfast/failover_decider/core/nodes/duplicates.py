@@ -4,14 +4,13 @@ The cause is a copy, backup or snapshot of a host that was booted beside the ori
 keeps the newcomer out, and `core/alarms.py` raises the alarm.
 """
 
-from holdfast.events.fields import TWINS_PROBE, Health, Layer, node_entity
+from holdfast.events.fields import Health, Layer, node_entity
 from holdfast.events.health import HealthSignal
 from holdfast.failover_decider.core.state import Newcomer, NodeView, State, Trail
 from holdfast.failover_decider.core.step import Turn
+from holdfast.probes import ProbeName
 from holdfast.structs import replace
 from holdfast.wire import SignalSummary
-
-PROBE = TWINS_PROBE
 
 
 def over(turn: Turn, newcomer: Newcomer, node: str) -> None:
@@ -31,7 +30,7 @@ def shown(view: NodeView) -> list[SignalSummary]:
             entity=node_entity(view.node),
             node=view.node,
             layer=Layer.HARDWARE,
-            probe=PROBE,
+            probe=ProbeName.BOOTS,
             state=Health.FAILED,
             reason=(first_is_silent if view.suspicion else both_running)(view, newcomer),
             event=newcomer.said.cause,
@@ -90,7 +89,7 @@ def signal_duplicate(
             layer=Layer.HARDWARE,
             node=node,
             observer=turn.state.place,
-            probe=PROBE,
+            probe=ProbeName.BOOTS,
             state=health,
             previous=Health.OK if failed else Health.FAILED,
             reason=reason,

@@ -12,6 +12,7 @@ from holdfast.failover_decider.core.placement.placement import well
 from holdfast.failover_decider.core.state import NodeView, State, Suspicion
 from holdfast.failover_decider.core.step import Turn
 from holdfast.ownership import Phase
+from holdfast.probes import ProbeName
 from holdfast.structs import replace
 from holdfast.wire import MonitorPulse, RecoveryPulse
 
@@ -188,7 +189,7 @@ def _greet(turn: Turn, view: NodeView) -> None:
             layer=Layer.HOST_OS,
             node=view.node,
             observer=turn.state.place,
-            probe="pulse",
+            probe=ProbeName.PULSE,
             state=Health.OK,
             previous=Health.UNKNOWN,
             reason="its pulse is heard",
@@ -241,7 +242,7 @@ def _suspect(turn: Turn, view: NodeView, *, hands_only: bool = False) -> None:
             layer=Layer.HOST_OS,
             node=view.node,
             observer=turn.state.place,
-            probe="hands" if hands_only else "pulse",
+            probe=ProbeName.HANDS if hands_only else ProbeName.PULSE,
             state=Health.UNKNOWN,
             previous=Health.OK,
             reason=f"no pulse {whose} for {silent:.2f} s".replace("  ", " "),

@@ -9,10 +9,10 @@ from holdfast.events.health import HealthSignal
 from holdfast.failover_decider.core.placement.placement import alive
 from holdfast.failover_decider.core.state import NodeView, State, Trail
 from holdfast.failover_decider.core.step import Turn
+from holdfast.probes import ProbeName
 from holdfast.structs import replace
 from holdfast.wire import MonitorPulse, SignalSummary
 
-PROBE = "monitor"
 SILENT_FOR = 20.0
 """Seconds: more than one that hangs needs to be ended and started again."""
 UNSEEN = "its recovery is heard, but its monitor is not: failures there go undetected"
@@ -48,7 +48,7 @@ def shown(state: State, view: NodeView, now: float) -> list[SignalSummary]:
             entity=service_entity(node, "monitor"),
             node=node,
             layer=Layer.HOST_OS,
-            probe=PROBE,
+            probe=ProbeName.MONITOR,
             state=Health.FAILED,
             reason=UNSEEN,
             event=told.cause,
@@ -74,7 +74,7 @@ def _signal(turn: Turn, view: NodeView, health: Health, reason: str, after: Trai
             layer=Layer.HOST_OS,
             node=view.node,
             observer=turn.state.place,
-            probe=PROBE,
+            probe=ProbeName.MONITOR,
             state=health,
             previous=Health.OK if failed else Health.FAILED,
             reason=reason,

@@ -13,6 +13,7 @@ from holdfast.failover_decider.core.nodes.silence import silent_past_ttl
 from holdfast.failover_decider.core.state import NodeView, SaidOff, State, Suspicion, Trail
 from holdfast.failover_decider.core.step import Turn
 from holdfast.ownership import OwnershipRecord, Phase
+from holdfast.probes import ProbeName
 from holdfast.structs import replace
 from holdfast.wire import (
     FencedOff,
@@ -158,7 +159,7 @@ def _alarm(turn: Turn, view: NodeView, off: SaidOff, reason: str) -> None:
             layer=Layer.HARDWARE,
             node=view.node,
             observer=turn.state.place,
-            probe="fence",
+            probe=ProbeName.FENCE,
             state=Health.FAILED,
             previous=Health.UNKNOWN,
             reason=f"{devices}: {reason}"[:1000],

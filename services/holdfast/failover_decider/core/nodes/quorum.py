@@ -11,6 +11,7 @@ from holdfast.failover_decider.core.state import State, Trail
 from holdfast.failover_decider.core.step import Turn
 from holdfast.lease import LEADER_LEASE
 from holdfast.lease.voter import NO_MEMORY
+from holdfast.probes import ProbeName
 from holdfast.structs import replace
 from holdfast.wire import Vote
 
@@ -62,7 +63,7 @@ def _signal(turn: Turn, voter: str, health: Health, reason: str, after: Trail | 
             layer=Layer.NETWORK,
             node=voter,
             observer=turn.state.place,
-            probe="vote",
+            probe=ProbeName.VOTE,
             state=health,
             previous=Health.OK if failed else Health.FAILED,
             reason=reason,

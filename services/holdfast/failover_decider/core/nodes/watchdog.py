@@ -15,6 +15,7 @@ from holdfast.events.fields import Health, Layer, node_entity
 from holdfast.events.health import HealthSignal
 from holdfast.failover_decider.core.state import NodeView, State, Suspicion, Trail
 from holdfast.failover_decider.core.step import Turn
+from holdfast.probes import ProbeName
 from holdfast.structs import replace
 from holdfast.wire import MonitorPulse, Proof, RecoveryPulse, WatchdogExpired
 
@@ -108,7 +109,7 @@ def _signal(turn: Turn, view: NodeView, health: Health, reason: str, after: Trai
             layer=Layer.HARDWARE,
             node=view.node,
             observer=turn.state.place,
-            probe="watchdog",
+            probe=ProbeName.WATCHDOG,
             state=health,
             previous=Health.UNKNOWN if failed else Health.FAILED,
             reason=reason,

@@ -23,6 +23,7 @@ from holdfast.failover_decider.core.rules.verdicts import (
 )
 from holdfast.failover_decider.core.state import GroupView, NodeView, State, Trail
 from holdfast.ownership import Phase
+from holdfast.probes import ProbeName
 from holdfast.rules import Rule
 from holdfast.structs import replace
 from holdfast.wire import SignalSummary
@@ -63,7 +64,7 @@ def _failed_signal(owner: NodeView, volume: str) -> SignalSummary | None:
     """What the owner's storage service says against a volume itself."""
     for signal in owner.signals.get("storage_replication", ()):
         about = (signal.entity, signal.probe, signal.state)
-        if about == (volume_entity(volume), "volume", Health.FAILED):
+        if about == (volume_entity(volume), ProbeName.VOLUME, Health.FAILED):
             return signal
     return None
 

@@ -14,6 +14,7 @@ from holdfast.monitor.shell.probes.base import Probe, Report, UnavailableProbe
 from holdfast.monitor.shell.probes.links import LinksProbe
 from holdfast.monitor.shell.probes.process import ProcessProbe
 from holdfast.monitor.shell.probes.resource_checks import CheckProbe, KindProbe, OwnProbe
+from holdfast.probes import ProbeName
 from holdfast.wire import WatchedResource
 
 __all__ = ["Probe", "Report", "host_probes", "resource_probes"]
@@ -34,17 +35,17 @@ def resource_probes(resource: Resource | None, node: str, watched: WatchedResour
     """The probes of one running resource: its process, if it has one, and its checks."""
     if resource is None:
         reason = "this monitor's cluster file does not know the resource: its checks do not run"
-        unknown: list[Probe] = [UnavailableProbe(_subject(node, watched, "checks"), reason)]
+        unknown: list[Probe] = [UnavailableProbe(_subject(node, watched, ProbeName.CHECKS), reason)]
         return [*_process(node, watched), *unknown]
     found = _process(node, watched)
     if not found and any(isinstance(check, ProcessCheck) for check in resource.checks):
         reason = "a process check, but this kind of resource has no process of its own"
-        found.append(UnavailableProbe(_subject(node, watched, "process"), reason))
+        found.append(UnavailableProbe(_subject(node, watched, ProbeName.PROCESS), reason))
     setting = checks.Setting.of(resource, watched.group, watched.resource, _epoch(watched), node)
     for name, check in checks.active(resource).items():
         found.append(CheckProbe(_subject(node, watched, name), check, setting))
     if (own := probe.Own.of(resource, setting)) is not None:
-        found.append(OwnProbe(_subject(node, watched, probe.NAME), own))
+        found.append(OwnProbe(_subject(node, watched, ProbeName.PROBE), own))
     if registry.complete(resource):
         known = ResourceState(state="running", instance=watched.instance)
         subject = _subject(node, watched, str(resource.__struct_config__.tag))
@@ -61,7 +62,7 @@ def _epoch(watched: WatchedResource) -> int:
 def _process(node: str, watched: WatchedResource) -> list[Probe]:
     if watched.pid == 0:
         return []
-    return [ProcessProbe(_subject(node, watched, "process"), watched.pid)]
+    return [ProcessProbe(_subject(node, watched, ProbeName.PROCESS), watched.pid)]
 
 
 def _subject(node: str, watched: WatchedResource, probe: str) -> Subject:

@@ -12,9 +12,10 @@ from pathlib import Path
 
 from holdfast.bus.certificates import CURE, NOTICE_DAYS, URGENT_DAYS, Validity, expired, held
 from holdfast.bus.credentials import tls_context
-from holdfast.events.fields import CERTIFICATES_PROBE, Health, Layer, service_entity
+from holdfast.events.fields import Health, Layer, service_entity
 from holdfast.monitor.core.observation import Observation, Subject
 from holdfast.monitor.shell.probes.base import Report
+from holdfast.probes import ProbeName
 
 EVERY = 3600.0
 DEADLINE = 5.0
@@ -89,6 +90,6 @@ def _subject(place: str, what: str, instance: str = "") -> Subject:
         node=place,
         # No layer below the applications: it says nothing about how well groups run there.
         layer=Layer.APPLICATION,
-        probe=CERTIFICATES_PROBE,
+        probe=ProbeName.CERTIFICATES,
         instance=instance,
     )

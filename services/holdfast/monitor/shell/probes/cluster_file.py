@@ -13,6 +13,7 @@ from holdfast.events.fields import Health, Layer, node_entity
 from holdfast.local.threads import PatientCall
 from holdfast.monitor.core.observation import Subject
 from holdfast.monitor.shell.probes.base import Report
+from holdfast.probes import ProbeName
 
 POLL_INTERVAL = 1.0
 DEADLINE = 3.0
@@ -23,7 +24,10 @@ class ClusterFileProbe:
 
     def __init__(self, node: str, file: Path, home: Home | None = None) -> None:
         self.subject = Subject(
-            entity=node_entity(node), node=node, layer=Layer.APPLICATION, probe="cluster-file"
+            entity=node_entity(node),
+            node=node,
+            layer=Layer.APPLICATION,
+            probe=ProbeName.CLUSTER_FILE,
         )
         self._problem = PatientCall(Watched(file, node, on_hosts=True, home=home).problem)
 

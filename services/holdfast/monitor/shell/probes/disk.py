@@ -16,6 +16,7 @@ from holdfast.monitor.shell.probes.base import (
     Threshold,
     host_subject,
 )
+from holdfast.probes import ProbeName
 
 STATE_DEADLINE = 3.0
 """Seconds within which the filesystem of the state folder must answer."""
@@ -27,11 +28,13 @@ def probes(node: str, cluster: ClusterFile, state: Path) -> list[Probe]:
     threshold = Threshold.below(level, " %")
     found: list[Probe] = [
         SamplingProbe(
-            host_subject(node, "disk"), threshold, interval, _Measure(state, STATE_DEADLINE)
+            host_subject(node, ProbeName.DISK), threshold, interval, _Measure(state, STATE_DEADLINE)
         )
     ]
     for name, volume in cluster.volumes.items():
-        subject = Subject(entity=volume_entity(name), node=node, layer=Layer.STORAGE, probe="disk")
+        subject = Subject(
+            entity=volume_entity(name), node=node, layer=Layer.STORAGE, probe=ProbeName.DISK
+        )
         if isinstance(volume, DirectoryVolume):
             measure = _Measure(Path(volume.path), volume.probe_deadline)
         elif isinstance(volume, ReplicatedVolume) and node in volume.members:

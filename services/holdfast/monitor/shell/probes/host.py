@@ -14,6 +14,7 @@ from holdfast.monitor.shell.probes.base import (
     host_subject,
     read_kernel_file,
 )
+from holdfast.probes import ProbeName
 
 _STEAL = 7
 _GUEST = 8
@@ -28,7 +29,7 @@ def memory_probe(node: str, thresholds: Thresholds, path: Path = PROC / "meminfo
         text = read_kernel_file(path, "mount /proc")
         return parse_meminfo(text, place=str(path))
 
-    subject = host_subject(node, "memory")
+    subject = host_subject(node, ProbeName.MEMORY)
     return SamplingProbe(subject, Threshold.below(level, " %"), thresholds.interval, measure)
 
 
@@ -73,7 +74,7 @@ def load_probe(node: str, thresholds: Thresholds, root: Path = PROC) -> Probe:
             measurements={"load_per_core": per_core, "steal_percent": steal},
         )
 
-    subject = host_subject(node, "load")
+    subject = host_subject(node, ProbeName.LOAD)
     return SamplingProbe(subject, Threshold.above(level), thresholds.interval, measure)
 
 

@@ -13,6 +13,7 @@ from holdfast.events.fields import Health, Layer, node_entity
 from holdfast.monitor.core.observation import Observation, Subject
 from holdfast.monitor.shell.probes import netlink
 from holdfast.monitor.shell.probes.base import ProbeUnavailable, Report
+from holdfast.probes import ProbeName
 
 _VIRTUAL_UPLINKS = ("bond", "team", "vlan")
 _PAIR = "veth"
@@ -25,7 +26,7 @@ class LinksProbe:
     """Every watched interface is a subject of its own; the probe's is that it listens."""
 
     def __init__(self, node: str) -> None:
-        self.subject = _subject(node, "links")
+        self.subject = _subject(node, ProbeName.LINKS)
         self._links = Links(node)
 
     async def run(self, report: Report) -> None:
@@ -114,7 +115,9 @@ class Links:
         return self._seen(change.name, Health.DEGRADED, f"interface down: {why}", hold)
 
     def _seen(self, name: str, state: Health, reason: str, hold: float = 0.0) -> Observation:
-        return _subject(self._node, f"link-{name}").seen(state, f"{name}: {reason}", hold=hold)
+        return _subject(self._node, ProbeName.LINK.of(name)).seen(
+            state, f"{name}: {reason}", hold=hold
+        )
 
 
 def _subject(node: str, probe: str) -> Subject:

@@ -9,9 +9,10 @@ import asyncio
 from collections.abc import Callable, Iterable, Mapping
 
 from holdfast import clock
-from holdfast.events.fields import Health, Layer, node_entity, path_probe
+from holdfast.events.fields import Health, Layer, node_entity
 from holdfast.monitor.core.observation import Observation, Subject
 from holdfast.monitor.shell.probes.base import Report
+from holdfast.probes import ProbeName
 from holdfast.timing import Timing
 
 BACK_AFTER = 10.0
@@ -26,7 +27,7 @@ class PeersProbe:
     def __init__(
         self, node: str, peers: Iterable[str], timing: Timing, connected: Callable[[], bool]
     ) -> None:
-        self.subject = _subject(node, "peers")
+        self.subject = _subject(node, ProbeName.PEERS)
         self._silence = Silence(peers, timing)
         self._every = timing.pulse_every
         self._connected = connected
@@ -76,7 +77,7 @@ class Silence:
         """None if it was not heard since we can hear again, and that is not long ago."""
         silent = now - max(heard, self._deaf_until)
         measurements = {"silent_seconds": now - heard}
-        subject = _subject(node, "pulse")
+        subject = _subject(node, ProbeName.PULSE)
         if silent > self._timing.suspect_after:
             reason = f"no pulse for {now - heard:.1f} s"
             return subject.seen(Health.FAILED, reason, measurements)
@@ -93,7 +94,7 @@ class PathsProbe:
     """Looks at the paths of this monitor, which are those of every service here."""
 
     def __init__(self, node: str, up: Callable[[], Up], timing: Timing) -> None:
-        self.subject = _subject(node, "paths")
+        self.subject = _subject(node, ProbeName.PATHS)
         self._up = up
         self._every = timing.pulse_every
         self._lost = LostPaths(timing.suspect_after)
@@ -128,7 +129,7 @@ class LostPaths:
         ]
 
     def _path(self, place: str, network: str, is_up: bool) -> Observation:
-        subject = _subject(place, path_probe(network))
+        subject = _subject(place, ProbeName.PATH.of(network))
         if is_up:
             return subject.seen(Health.OK, f"path {network} to {place} is up", hold=BACK_AFTER)
         reason = f"path {network} to {place} is lost, another one is up"

@@ -23,6 +23,7 @@ from holdfast.monitor.shell.probes.base import (
     host_subject,
     read_kernel_file,
 )
+from holdfast.probes import ProbeName
 
 RESOURCES = ("cpu", "memory", "io")
 WINDOW = 2_000_000
@@ -96,7 +97,7 @@ def _probe(node: str, thresholds: Thresholds, path: Path) -> Probe:
         if sample.value < CALM * level:
             await stalls.wait()
 
-    subject = host_subject(node, f"pressure-{path.name}")
+    subject = host_subject(node, ProbeName.PRESSURE.of(path.name))
     threshold = Threshold.above(level, " %")
     return SamplingProbe(subject, threshold, thresholds.interval, measure, idle)
 

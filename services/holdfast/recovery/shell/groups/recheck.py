@@ -13,11 +13,11 @@ from holdfast import checks, clock, ids
 from holdfast.checks import CheckResult, probe
 from holdfast.events import Draft, Health
 from holdfast.events.health import HealthSignal
+from holdfast.probes import ProbeName
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.structs import replace
 from holdfast.wire import SignalSummary
 
-PROBE = "second-look"
 _log = logging.getLogger("holdfast.recovery")
 
 
@@ -73,7 +73,7 @@ class Recheck:
         setting = checks.Setting.of(config, plan.group, resource, epoch, plan.node)
         if (check := checks.active(config).get(name)) is not None:
             return check, lambda: checks.run(check, setting)
-        if name != probe.NAME or (own := probe.Own.of(config, setting)) is None:
+        if name != ProbeName.PROBE or (own := probe.Own.of(config, setting)) is None:
             return None
         # Twice the time tells a probe that is slow from one that hangs.
         extended = probe.Own(replace(own.check, deadline=2 * own.check.deadline), own.setting)
@@ -89,7 +89,7 @@ class Recheck:
             layer=signal.layer,
             node=signal.node,
             observer=self._plan.node,
-            probe=PROBE,
+            probe=ProbeName.SECOND_LOOK,
             state=result.health,
             previous=Health.FAILED,
             reason=f"not restarted, because {signal.probe} no longer fails: {result.reason}",

@@ -14,6 +14,7 @@ from holdfast.events.storage import (
     VolumeResyncStarted,
     VolumeThawed,
 )
+from holdfast.probes import ProbeName
 from holdfast.storage_replication.core import drbd_rules
 from holdfast.storage_replication.core.drbd_status import UP_TO_DATE, Status
 from holdfast.storage_replication.core.pulse import copy_status
@@ -43,7 +44,7 @@ class Reporter:
         if status.resyncing and not self._told.resyncing:
             self._resync = (clock.monotonic(), status.out_of_sync)
         self.setup()
-        self._degraded("split-brain", self._split(), "the split brain is resolved")
+        self._degraded(ProbeName.SPLIT_BRAIN, self._split(), "the split brain is resolved")
         trail = member.reports.own(volume, epoch, self._failure())
         for name in member.config.members:
             lacks = record is not None and not record.counts(name)
@@ -59,7 +60,7 @@ class Reporter:
         """The signal for what keeps the volume from being used here."""
         unrecorded = self._member.register.loaded.is_set() and self._member.record is None
         problem = self.trouble or ("it is not on record yet" if unrecorded else "")
-        return self._degraded("drbd", problem, "it is set up")
+        return self._degraded(ProbeName.DRBD, problem, "it is set up")
 
     def handler(self, *, heard: bool) -> None:
         """The signal for a `fence-peer` handler that did not reach this service when it was due."""
@@ -67,7 +68,7 @@ class Reporter:
             "DRBD's `fence-peer` handler did not reach storage_replication, so a failover to this "
             "node would fail; see `dmesg` and SELinux in docs/drbd.md, then restart that service"
         )
-        self._degraded("fence-peer", "" if heard else problem, "the handler works")
+        self._degraded(ProbeName.FENCE_PEER, "" if heard else problem, "the handler works")
 
     def pulse(self) -> VolumePulse:
         """As it was last seen."""

@@ -21,6 +21,7 @@ from holdfast.events import Health, Layer
 from holdfast.events.health import HealthSignal
 from holdfast.events.storage import VolumeCreated
 from holdfast.ids import uuid7
+from holdfast.probes import ProbeName
 from holdfast.storage_replication.blocks.blank import is_blank, look_on
 from holdfast.storage_replication.core import membership
 from holdfast.storage_replication.core.transitions import ChangeRefused
@@ -255,7 +256,7 @@ class AutoCreation:
             layer=Layer.STORAGE,
             node=place.node,
             observer=place.node,
-            probe="new-volume",
+            probe=ProbeName.NEW_VOLUME,
             state=Health.OK,
             previous=Health.UNKNOWN,
             reason=f"it is new: its copies on {', '.join(members)} hold nothing yet",

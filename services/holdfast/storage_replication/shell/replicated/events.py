@@ -18,6 +18,7 @@ from holdfast.events.storage import (
     VolumeVerified,
     VolumeVerifyCut,
 )
+from holdfast.probes import ProbeName
 from holdfast.storage_replication.control import Happened
 from holdfast.storage_replication.engine.ports import (
     Deposed,
@@ -53,7 +54,7 @@ def publish_event(reports: Reports, volume: str, node: str, happened: Happened) 
     elif isinstance(what, FellBack):
         after = Cause(what.incident, what.cause) if what.cause else None
     elif member:
-        known = reports.signals.of(volume, f"replica-{member}")
+        known = reports.signals.of(volume, ProbeName.REPLICA.of(member))
         after = Cause(known.incident, known.event) if known else None
     data = _event(volume, node, happened)
     if data is not None:
