@@ -10,7 +10,7 @@ import pytest
 from holdfast import clock
 from holdfast.config.model import FenceDevice, Node
 from holdfast.failover_decider.core.messages import FenceDone, RunFence
-from holdfast.failover_decider.core.state import Fencing, Suspicion, Trail, initial
+from holdfast.failover_decider.core.state import Cause, Fencing, Suspicion, initial
 from holdfast.failover_decider.shell.fence_agent import fence
 from holdfast.failover_decider.shell.fence_runs import FenceRuns
 from holdfast.structs import replace
@@ -255,9 +255,9 @@ class Runs:
         now = clock.monotonic()
         state = initial(file, TIMING, "alpha", "boot-a", now)
         leads = replace(state.leadership, term=1, valid_until=now + 600.0)
-        trail = Trail("i", "c")
+        trail = Cause("i", "c")
         fencing = Fencing(action="off", started=trail)
-        suspicion = Suspicion(trail=trail, signal="s", since=now, raised=now, fencing=fencing)
+        suspicion = Suspicion(cause=trail, signal="s", since=now, raised=now, fencing=fencing)
         beta = replace(state.nodes["beta"], boot="boot-1", suspicion=suspicion)
         self.state = replace(
             state, leading=True, leadership=leads, nodes={**state.nodes, "beta": beta}

@@ -10,7 +10,7 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
 from holdfast.failover_decider.core.messages import LeaderSeen
 from holdfast.failover_decider.shell import voter_store
-from holdfast.failover_decider.shell.duplicate_voter import Sitting
+from holdfast.failover_decider.shell.duplicate_voter import DuplicateDetector
 from holdfast.failover_decider.shell.voter import Voter
 from holdfast.failover_decider.shell.voter_store import Pledge, VoterStoreError
 from holdfast.lease import electorate
@@ -268,7 +268,7 @@ class Copies:
     def __init__(self, make_bus: MakeBus, server: NatsServer, folder: Path) -> None:
         self._make_bus, self._server, self._folder = make_bus, server, folder
         self.said: dict[str, list[str]] = {}
-        self.seats: dict[str, Sitting] = {}
+        self.seats: dict[str, DuplicateDetector] = {}
         self._buses: dict[str, Bus] = {}
         self._tasks: dict[str, asyncio.Task[None]] = {}
 
@@ -280,7 +280,7 @@ class Copies:
         folder.mkdir(exist_ok=True)
         bus = self._buses[boot] = await self._make_bus([self._server], f"voter_{boot}")
         said = self.said.setdefault(boot, [])
-        sitting = self.seats[boot] = Sitting(bus, "a", boot, TIMING.ttl, said.append)
+        sitting = self.seats[boot] = DuplicateDetector(bus, "a", boot, TIMING.ttl, said.append)
         voter = Voter(
             bus,
             "a",
@@ -292,7 +292,7 @@ class Copies:
             sitting=sitting,
         )
         await voter.serve()
-        self._tasks[boot] = asyncio.create_task(voter.sit())
+        self._tasks[boot] = asyncio.create_task(voter.vote())
         return voter
 
     async def end(self, boot: str) -> None:

@@ -105,8 +105,8 @@ def suspicion_counts_as_proof() -> Any:
     def seek(turn: Any, view: Any, suspicion: Any) -> None:
         if silence.silent_past_ttl(turn.state, suspicion, turn.now):
             proof = LeaseExpired(node=view.node, boot=view.boot)
-            trail = suspicion.trail
-            turn.set_suspicion(view.node, replace(suspicion, proof=proof, proof_trail=trail))
+            trail = suspicion.cause
+            turn.set_suspicion(view.node, replace(suspicion, proof=proof, proof_cause=trail))
         else:
             real(turn, view, suspicion)
 
@@ -119,7 +119,7 @@ def revocation_skipped() -> Any:
 
     def revoke(turn: Any, view: Any, suspicion: Any) -> None:
         real(turn, view, suspicion)
-        turn.set_node(replace(turn.node(view.node), revoked=suspicion.trail))
+        turn.set_node(replace(turn.node(view.node), revoked=suspicion.cause))
 
     return patch.object(revoking, "of_dead", revoke)
 
@@ -155,13 +155,13 @@ def unknown_counts_as_stopped_at_owner() -> Any:
 
     def stopped(state: Any, view: Any, now: float) -> Any:
         owner = state.nodes[view.record.owner]
-        if owner.hands is None:
+        if owner.recovery is None:
             return None
         said = [
             msgspec.structs.replace(g, state="stopped") if g.state == "unknown" else g
-            for g in owner.hands.groups
+            for g in owner.recovery.groups
         ]
-        heard = replace(owner, hands=msgspec.structs.replace(owner.hands, groups=said))
+        heard = replace(owner, recovery=msgspec.structs.replace(owner.recovery, groups=said))
         return real(replace(state, nodes={**state.nodes, owner.node: heard}), view, now)
 
     return patch.object(failures, "owner_stopped_it", stopped)
@@ -396,9 +396,9 @@ def off_is_believed_of_what_beats() -> Any:
     """A fence device's `off` is a proof, whatever the node itself says."""
 
     def believe(turn: Any, view: Any, suspicion: Any) -> None:
-        off = suspicion.said_off
+        off = suspicion.reported_off
         if off is not None:
-            proven = replace(suspicion, proof=off.proof, proof_trail=off.said)
+            proven = replace(suspicion, proof=off.proof, proof_cause=off.finished)
             turn.set_suspicion(view.node, proven)
 
     return patch.object(proofs, "believe", believe)

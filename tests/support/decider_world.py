@@ -27,7 +27,6 @@ from holdfast.events.policies import Scope
 from holdfast.failover_decider.core.decide import decide
 from holdfast.failover_decider.core.messages import (
     Answer,
-    AskHands,
     AskVoters,
     BucketsChecked,
     CheckDevices,
@@ -38,25 +37,26 @@ from holdfast.failover_decider.core.messages import (
     FenceAsked,
     FenceDone,
     GroupAsked,
-    HandsLooked,
     Input,
     LeaderSeen,
     OrderAnswered,
+    OverrideAsked,
+    OverridesSeen,
+    OverridesWritten,
+    PreflightDone,
     PrepareStreams,
     PulseHeard,
     RecordSeen,
     RecordsLoaded,
     RunFence,
+    RunPreflight,
     SendOrder,
-    StandingAsked,
-    StandingSeen,
-    StandingWritten,
-    TellHands,
+    SuspendRecovery,
     Tick,
     VoteReceived,
     Write,
     WriteDone,
-    WriteStanding,
+    WriteOverrides,
 )
 from holdfast.failover_decider.core.state import DeviceAnswer, State, initial
 from holdfast.lease import (
@@ -227,7 +227,7 @@ class World:
         for record, revision in self.records.values():
             self.feed(name, RecordSeen(record, revision))
         if self.standing[1]:
-            self.feed(name, StandingSeen(*self.standing))
+            self.feed(name, OverridesSeen(*self.standing))
         self.feed(name, RecordsLoaded())
         self._tick(name, self.deciders[name])
 
@@ -356,15 +356,15 @@ class World:
                     self._ask(name, voter, request, lambda vote: VoteReceived(vote))
             case Write(record, revision):
                 self.after(DELAY, lambda: self._write(name, record, revision))
-            case WriteStanding(standing, revision):
+            case WriteOverrides(standing, revision):
                 self.after(DELAY, lambda: self._write_standing(name, standing, revision))
-            case AskHands(group, node, boot):
+            case RunPreflight(group, node, boot):
                 looked = PreflightReply(unable=self.hosts[node].unable.get(group, ""))
                 self.asked.append((group, node))
-                self.after(DELAY, lambda: self.feed(name, HandsLooked(group, node, boot, looked)))
+                self.after(DELAY, lambda: self.feed(name, PreflightDone(group, node, boot, looked)))
             case PrepareStreams() if not self.buckets_unheard:
                 self.after(DELAY, lambda: self.feed(name, BucketsChecked(self.buckets_lost)))
-            case TellHands(suspend):
+            case SuspendRecovery(suspend):
                 self.told.append(suspend)
                 host = self.hosts[suspend.node]
                 if self.reachable(name, host.name) and host.boot == suspend.boot:
@@ -421,19 +421,19 @@ class World:
 
     def _write_standing(self, name: str, standing: Overrides, revision: int) -> None:
         if self.now < self.store_stalled_until:
-            self.after(3.0, lambda: self.feed(name, StandingWritten(standing, "unknown")))
+            self.after(3.0, lambda: self.feed(name, OverridesWritten(standing, "unknown")))
             return
         if self.standing[1] != revision:
-            self.feed(name, StandingWritten(standing, "conflict"))
+            self.feed(name, OverridesWritten(standing, "conflict"))
             return
         new = self._next_revision()
         self.standing = (standing, new)
-        self.feed(name, StandingWritten(standing, "written", new))
+        self.feed(name, OverridesWritten(standing, "written", new))
         for other in self.deciders:
             if other != name:
                 self.after(
                     DELAY,
-                    lambda other=other: self.feed(other, StandingSeen(standing, new)),  # type: ignore[misc]
+                    lambda other=other: self.feed(other, OverridesSeen(standing, new)),  # type: ignore[misc]
                 )
 
     def _check(self, name: str, node: str, boot: str) -> None:
@@ -624,12 +624,12 @@ class World:
             reason="new memory" if on else "",
             operator="ann",
         )
-        return self._asked(StandingAsked(1, request))
+        return self._asked(OverrideAsked(1, request))
 
     def clear(self, scope: Any, name: str) -> Begun | Refused:
         """Ask the leader to forget what failed."""
         request = ClearRequest(scope=scope, name=name, operator="ann")
-        return self._asked(StandingAsked(1, request))
+        return self._asked(OverrideAsked(1, request))
 
     def vouch(self, action: Any, node: str, boot: str | None = None) -> Begun | Refused:
         """Give the leader an operator's word about fencing a node, verified: by default of the boot

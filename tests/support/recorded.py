@@ -58,7 +58,7 @@ class Recordings:
             self._processes[place] += 1
             folder = self._folder / f"{place}.{self._processes[place]}"
             self._recorders[folder.name] = Recorder(
-                folder, max_bytes=self._max_bytes, say=self.said.append, max_waiting=10**9
+                folder, max_bytes=self._max_bytes, report=self.said.append, max_waiting=10**9
             )
         return self._recorders[f"{place}.{self._processes[place]}"]
 

@@ -6,8 +6,8 @@ from typing import Any
 from holdfast.events import EventData
 from holdfast.events.standings import GroupState
 from holdfast.failover_decider.core.messages import Input
-from holdfast.failover_decider.status.events import tell
-from holdfast.failover_decider.status.summary import Noticed, SeenGroup
+from holdfast.failover_decider.status.events import publications
+from holdfast.failover_decider.status.summary import ChangeTracker, GroupSummary
 from tests.support.decider_world import World, cluster
 
 
@@ -17,7 +17,7 @@ class Telling(World):
     def __init__(self, **more: Any) -> None:
         self.published: list[EventData] = []
         self.last: dict[str, EventData] = {}
-        self.leader_saw = ("", Noticed())
+        self.leader_saw = ("", ChangeTracker())
         super().__init__(cluster(**more))
 
     def feed(self, name: str, happened: Input) -> None:
@@ -26,11 +26,11 @@ class Telling(World):
         if state is None or not state.leading or not state.records_loaded:
             return
         if self.leader_saw[0] != name:
-            self.leader_saw = (name, Noticed())
+            self.leader_saw = (name, ChangeTracker())
         for one in self.leader_saw[1].changes(state, self.now):
-            incident = f"incident/{one.group}" if isinstance(one, SeenGroup) else ""
+            incident = f"incident/{one.group}" if isinstance(one, GroupSummary) else ""
             last = self.last.get(one.entity), self.last.get(incident)
-            for each in tell(one, *last, self.wall(), self.mint()):
+            for each in publications(one, *last, self.wall(), self.mint()):
                 self.published.append(each.data)
                 self.last[each.keep] = each.data
 

@@ -17,12 +17,12 @@ from holdfast.events.health import HealthSignal
 from holdfast.failover_decider.core.messages import (
     Configured,
     Input,
+    OverridesSeen,
     PulseHeard,
     Recording,
     RecordSeen,
     RecordsLoaded,
     RecordSpoiled,
-    StandingSeen,
     Tick,
     WallTime,
     Windows,
@@ -36,10 +36,10 @@ from holdfast.failover_decider.shell import publisher
 from holdfast.failover_decider.shell.admin import Admin
 from holdfast.failover_decider.shell.buckets import BucketMemory, Buckets, keep_to_voters
 from holdfast.failover_decider.shell.configurations import Configurations
-from holdfast.failover_decider.shell.duplicate_voter import Sitting
+from holdfast.failover_decider.shell.duplicate_voter import DuplicateDetector
 from holdfast.failover_decider.shell.effects import Effects
 from holdfast.failover_decider.shell.fence_runs import FenceRuns
-from holdfast.failover_decider.shell.publisher import Teller
+from holdfast.failover_decider.shell.publisher import StatusPublisher
 from holdfast.failover_decider.shell.voter import Voter
 from holdfast.lease import electorate
 from holdfast.outbox.spool import SpoolError
@@ -54,7 +54,7 @@ from holdfast.wire import (
 
 TICK = 0.1
 RECORD_AGAIN = 2.0
-LOOK_AT_FILE_EVERY = 1.0
+POLL_FILE_EVERY = 1.0
 MEGABYTE = 1024 * 1024
 _log = logging.getLogger("holdfast.decider")
 
@@ -77,7 +77,7 @@ class Decider:
         self._record_again_at = 0.0
         self._fences = FenceRuns(runtime.cluster, lambda: self._state, self.feed)
         self._store = OwnershipStore(runtime.bus)
-        self._teller = Teller(runtime, lambda: self._state)
+        self._publisher = StatusPublisher(runtime, lambda: self._state)
         if runtime.telemetry is not None:
             publisher.register_gauges(runtime.telemetry, lambda: self._state)
         self._configurations = Configurations(
@@ -87,7 +87,7 @@ class Decider:
         self._recorder = Recorder(
             runtime.state / "inputs",
             max_bytes=runtime.cluster.audit.inputs_megabytes * MEGABYTE,
-            say=self._say_of_inputs,
+            report=self._signal_inputs,
         )
         memory = BucketMemory(runtime.state)
         self._voter = Voter(
@@ -99,12 +99,12 @@ class Decider:
             self.feed,
             runtime.rejects.reject,
             lambda: memory.known,
-            Sitting(
+            DuplicateDetector(
                 runtime.bus,
                 runtime.place,
                 runtime.boot,
                 runtime.timing.ttl,
-                self._say_who_else_votes,
+                self._signal_duplicate_voter,
             ),
         )
         voters = len(runtime.cluster.cluster.voters)
@@ -118,7 +118,7 @@ class Decider:
             lambda: self._state,
             self.feed,
             self._effects.answers,
-            self._effects.look,
+            self._effects.preflight,
             self._configurations,
         )
 
@@ -134,17 +134,17 @@ class Decider:
     async def _serve(self) -> None:
         bus = self._rt.bus
         await self._voter.serve()
-        self._say_whose_votes()
+        self._signal_other_voters()
         if not votes(self._state):
             _log.info("this place has no vote: it never leads, and only receives configurations")
         self._rt.paths.start(self._rt.spawn)
         await self._rt.paths.hear(self._on_pulse)
         await bus.serve(subjects.admin("decider"), AdminRequest, self._admin.asked)
         self._rt.spawn(self._fences.check_devices(), "check fence devices")
-        self._rt.spawn(self._voter.sit(), "vote")
+        self._rt.spawn(self._voter.vote(), "vote")
         self._rt.spawn(self._voter.change(list(self._rt.cluster.nodes)), "change of voters")
         self._rt.spawn(self._buckets.remember(), "buckets")
-        self._rt.spawn(self._teller.run(), "standings")
+        self._rt.spawn(self._publisher.run(), "standings")
         rt = self._rt
         rt.spawn(relay.keep(lambda: bus_of(rt.cluster, rt.place, rt.service, rt.secrets)), "relay")
         self._rt.spawn(self._watch_cluster_file(), "cluster file")
@@ -156,13 +156,13 @@ class Decider:
                 self._on_record,
                 self._on_loaded,
                 self._on_spoiled,
-                self._on_standing,
+                self._on_overrides,
                 self._configurations.seen,
             ),
             "watch",
         )
         while not self._rt.stopping.is_set():
-            self._look_at_the_calendar()
+            self._feed_wall_time()
             self.feed(Tick())
             self._fences.end_overtaken()
             self._try_to_record()
@@ -175,15 +175,15 @@ class Decider:
         while True:
             problem = "" if rt.place in rt.cluster.nodes else await asyncio.to_thread(file.problem)
             problem = self._configurations.problem or rt.following.problem or problem
-            problem = problem or self._configurations.stranger
+            problem = problem or self._configurations.rejected
             self._voter.notice = problem[:1000]
             await self._voter.allow(PROFILES[rt.cluster.cluster.profile].ttl)
-            await asyncio.sleep(LOOK_AT_FILE_EVERY)
+            await asyncio.sleep(POLL_FILE_EVERY)
 
-    def _look_at_the_calendar(self) -> None:
+    def _feed_wall_time(self) -> None:
         """The only use of wall time: failback windows, and scheduled switchovers."""
         wall = datetime.now(UTC)
-        if any(one.at <= wall.timestamp() for one in self._state.standing.stored.switchovers):
+        if any(one.at <= wall.timestamp() for one in self._state.overrides.stored.switchovers):
             self.feed(WallTime(wall.timestamp()))
         open_now = open_windows(self._rt.cluster, wall)
         if open_now != self._state.windows:
@@ -197,9 +197,9 @@ class Decider:
                 self._effects.start(effect)
         except SpoolError as error:
             self._cannot_record(error)
-        self._teller.look(clock.monotonic())
+        self._publisher.collect(clock.monotonic())
 
-    def _say_who_else_votes(self, problem: str) -> None:
+    def _signal_duplicate_voter(self, problem: str) -> None:
         """Another machine answers under this place's name, or does so no more."""
         signal = HealthSignal(
             layer=Layer.HARDWARE,
@@ -214,7 +214,7 @@ class Decider:
         with contextlib.suppress(SpoolError):
             self._rt.emit(signal, entity=service_entity(self._rt.place, self._rt.service))
 
-    def _say_whose_votes(self) -> None:
+    def _signal_other_voters(self) -> None:
         """A cluster file with other voters than those among whom this one votes is a signal."""
         if not self._voter.misled:
             return
@@ -231,7 +231,7 @@ class Decider:
         with contextlib.suppress(SpoolError):
             self._rt.emit(signal, entity=service_entity(self._rt.place, self._rt.service))
 
-    def _say_of_inputs(self, problem: str) -> None:
+    def _signal_inputs(self, problem: str) -> None:
         """Put on the record that inputs are recorded no more, or again. No reason to fail."""
         entity = service_entity(self._rt.place, self._rt.service)
         with contextlib.suppress(SpoolError):
@@ -294,8 +294,8 @@ class Decider:
     def _on_spoiled(self, group: str, revision: int) -> None:
         self.feed(RecordSpoiled(group, revision))
 
-    def _on_standing(self, standing: Overrides | None, revision: int) -> None:
-        self.feed(StandingSeen(standing, revision))
+    def _on_overrides(self, overrides: Overrides | None, revision: int) -> None:
+        self.feed(OverridesSeen(overrides, revision))
 
     def _on_loaded(self) -> None:
         self.feed(RecordsLoaded())

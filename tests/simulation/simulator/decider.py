@@ -7,7 +7,6 @@ import msgspec
 
 from holdfast.failover_decider.core import decide
 from holdfast.failover_decider.core.messages import (
-    AskHands,
     AskVoters,
     BucketsChecked,
     Effect,
@@ -17,21 +16,22 @@ from holdfast.failover_decider.core.messages import (
     LeaderSeen,
     MoveStreamLeaders,
     OrderAnswered,
+    OverridesSeen,
+    OverridesWritten,
     PrepareStreams,
     PulseHeard,
     Recording,
     RecordSeen,
     RecordsLoaded,
     RunFence,
+    RunPreflight,
     SendOrder,
-    StandingSeen,
-    StandingWritten,
-    TellHands,
+    SuspendRecovery,
     Tick,
     VoteReceived,
     Write,
     WriteDone,
-    WriteStanding,
+    WriteOverrides,
 )
 from holdfast.failover_decider.core.state import State, initial
 from holdfast.lease import (
@@ -153,15 +153,15 @@ class DeciderService(Service):
                         )
             case Write(record, revision):
                 self._write(record, revision)
-            case WriteStanding(standing, revision):
+            case WriteOverrides(standing, revision):
                 self._write(standing, revision)
-            case TellHands(suspend):
+            case SuspendRecovery(suspend):
                 world.network.send(here, suspend.node, "recovery", "suspend", suspend)
             case RunFence():
                 world.fences.run(self, effect)
             case SendOrder(order):
                 world.network.send(here, order.node, "recovery", "order", order, self)
-            case AskHands(group, node, _):
+            case RunPreflight(group, node, _):
                 world.network.send(here, node, "recovery", "look", group, self)
             case PrepareStreams():
                 self.after(CHECK_TAKES, self.feed, BucketsChecked())
@@ -190,7 +190,7 @@ class DeciderService(Service):
             nonlocal ended
             if not ended:
                 ended = True
-                of = StandingWritten if isinstance(record, Overrides) else WriteDone
+                of = OverridesWritten if isinstance(record, Overrides) else WriteDone
                 self.run(self.feed, (of(record, outcome, written),))  # type: ignore[arg-type]
 
         self.world.store.write(self.place.name, record, revision, end)
@@ -216,7 +216,7 @@ class DeciderService(Service):
         self._seen = upto
         for record, revision in fresh:
             if isinstance(record, Overrides):
-                self.feed(StandingSeen(record, revision))
+                self.feed(OverridesSeen(record, revision))
             else:
                 self.feed(RecordSeen(record, revision))
 

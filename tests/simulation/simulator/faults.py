@@ -7,7 +7,7 @@ from functools import partial
 from random import Random
 from typing import TYPE_CHECKING
 
-from holdfast.failover_decider.core.messages import FenceAsked, GroupAsked, LeadAsked, StandingAsked
+from holdfast.failover_decider.core.messages import FenceAsked, GroupAsked, LeadAsked, OverrideAsked
 from holdfast.failover_decider.core.nodes.fencing import wanted_off
 from holdfast.failover_decider.core.nodes.restraint import restraint
 from holdfast.wire import FenceRequest, GroupRequest, LeadRequest
@@ -433,11 +433,11 @@ class Faults:
     def _maintain(self) -> None:
         """Somebody works on something, and trouble comes on top of it."""
         request = draw_request(self._chance, self._world.file)
-        self._ask_leaders(StandingAsked(self.counts.total(), request))
+        self._ask_leaders(OverrideAsked(self.counts.total(), request))
         if self._chance.random() < 0.5:
             self._later(self._chance.uniform(0.1, 3.0), self._process_dies)
 
-    def _ask_leaders(self, asked: LeadAsked | GroupAsked | StandingAsked) -> None:
+    def _ask_leaders(self, asked: LeadAsked | GroupAsked | OverrideAsked) -> None:
         """Whoever believes that it leads is asked."""
         for name in self._world.voters:
             decider = self._world.decider(name)

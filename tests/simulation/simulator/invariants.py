@@ -171,7 +171,7 @@ class Invariants:
         """Unless an operator allows it, some other node of its groups is heard and has a lease."""
         views, groups = asker.state.nodes, asker.state.cluster.groups
         others = {n for r in records if r.owner == node for n in groups[r.group].nodes} - {node}
-        heard = [views[n].hands for n in others if views[n].suspicion is None]
+        heard = [views[n].recovery for n in others if views[n].suspicion is None]
         suspicion = views[node].suspicion
         if not any(one and one.lease_valid for one in heard) and not suspicion.allowed:
             raise Violation("in vain", f"{node} is fenced, and no other node can run its groups")

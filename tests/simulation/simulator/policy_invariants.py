@@ -95,7 +95,7 @@ class PolicyInvariants:
             return  # what its lease or a reboot stopped runs again where it was
         if made.rule == "owner_leaves":
             about.discard(("node", made.source))  # who shuts a host down wants it empty
-        for mark in state.standing.stored.marks:
+        for mark in state.overrides.stored.marks:
             if mark.network and made.rule == "owner_proven_dead":
                 continue  # silence means nothing then, but a proof does
             if mark.kind == "maintenance" and (mark.scope, mark.name) in about:

@@ -8,7 +8,7 @@ from holdfast.events import Draft, EventData, Health, Layer
 from holdfast.events.fields import node_entity
 from holdfast.events.hands import LeaseAcquired, LeaseLost
 from holdfast.events.health import HealthSignal
-from holdfast.failover_decider.core.messages import HandsLooked
+from holdfast.failover_decider.core.messages import PreflightDone
 from holdfast.lease import HolderState, electorate, node_lease
 from holdfast.recovery.core import decide
 from holdfast.recovery.core.messages import (
@@ -422,7 +422,7 @@ class RecoveryService(Service):
         looked = PreflightReply(
             unable=programs.unable(self.place.name, group), report=self._report(actor.state)
         )
-        done = HandsLooked(group, self.place.name, self.place.boot, looked)
+        done = PreflightDone(group, self.place.name, self.place.boot, looked)
         self.world.network.reply(self.place.name, asker, asker.feed, done)
 
     def _watch(self) -> None:

@@ -272,9 +272,9 @@ def test_what_a_later_group_makes_room_for_is_decided_in_the_same_step() -> None
     leaves = replace(g1.record, phase=Phase.FENCING, intent=intent)
     groups = {"g0": replace(g0, record=waits), "g1": replace(g1, record=leaves)}
     beta = state.nodes["beta"]
-    assert beta.hands is not None
-    stopped = [replace(one, state="stopped") for one in beta.hands.groups]
-    nodes = {**state.nodes, "beta": replace(beta, hands=replace(beta.hands, groups=stopped))}
+    assert beta.recovery is not None
+    stopped = [replace(one, state="stopped") for one in beta.recovery.groups]
+    nodes = {**state.nodes, "beta": replace(beta, recovery=replace(beta.recovery, groups=stopped))}
     state = replace(state, groups=groups, nodes=nodes)
     _, effects = decide(state, Tick(), world.now, world.mint)
     written = [effect.record for effect in effects if isinstance(effect, Write)]

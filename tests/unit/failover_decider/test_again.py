@@ -6,7 +6,7 @@ import pytest
 
 from holdfast.events.ownership import DecisionMade, FenceStarted, GroupHeld
 from holdfast.events.policies import QuarantineBegan
-from holdfast.failover_decider.core.messages import HandsLooked
+from holdfast.failover_decider.core.messages import PreflightDone
 from holdfast.failover_decider.status.reply import status
 from holdfast.ownership import Phase
 from holdfast.wire import Begun, GroupReport, PreflightReply, Refused
@@ -144,7 +144,7 @@ def look(world: World, node: str, unable: str) -> None:
     """As the leader's shell does before it gives an operator's request to the core."""
     host, leader = world.hosts[node], world.leader()
     assert leader is not None
-    world.feed(leader, HandsLooked("g0", node, host.boot, PreflightReply(unable=unable)))
+    world.feed(leader, PreflightDone("g0", node, host.boot, PreflightReply(unable=unable)))
 
 
 def test_a_target_that_could_not_run_it_stops_nothing() -> None:

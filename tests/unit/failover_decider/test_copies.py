@@ -9,7 +9,7 @@ from holdfast.config.model import ClusterFile
 from holdfast.failover_decider.core.placement.placement import choose
 from holdfast.failover_decider.core.state import NodeView, State, initial
 from holdfast.failover_decider.status.reply import status
-from holdfast.failover_decider.status.summary import SeenVolume, seen
+from holdfast.failover_decider.status.summary import VolumeSummary, seen
 from holdfast.timing import PROFILES
 from holdfast.wire import RecoveryPulse
 from holdfast.wire.volumes import MemberPulse, VolumePulse
@@ -47,7 +47,7 @@ def state(made: ClusterFile, alpha: VolumePulse | None, beta: VolumePulse | None
             boot="b",
             heard=NOW,
             clock=NOW,
-            hands=RecoveryPulse(node=node, boot="b", now=NOW, term=1, lease_valid=True),
+            recovery=RecoveryPulse(node=node, boot="b", now=NOW, term=1, lease_valid=True),
             volumes=(copy,) if copy else (),
         )
         for node, copy in (("alpha", alpha), ("beta", beta))
@@ -85,7 +85,7 @@ def test_subscribers_are_not_told_the_view_of_a_deposed_primary_that_returns(rea
     old = copy("in_sync", role="primary", epoch=4, record=read, in_sync=["alpha", "beta"])
     new = copy("in_sync", role="primary", epoch=5, record=5, in_sync=["beta"])
     *_, told = seen(state(cluster(), old, new), NOW)
-    assert told == SeenVolume("v", "degraded", "beta", 5, ["beta"], ["alpha"])
+    assert told == VolumeSummary("v", "degraded", "beta", 5, ["beta"], ["alpha"])
 
 
 def test_a_record_of_the_past_counts_on_nobody_but_the_newest_copy() -> None:

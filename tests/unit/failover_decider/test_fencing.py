@@ -21,7 +21,7 @@ from holdfast.failover_decider.core.messages import (
 )
 from holdfast.failover_decider.core.nodes.fencing import stands
 from holdfast.failover_decider.core.nodes.silence import POLL_AGAIN_AT_MOST
-from holdfast.failover_decider.core.state import Fencing, Suspicion, Trail
+from holdfast.failover_decider.core.state import Cause, Fencing, Suspicion
 from holdfast.ownership import Intent, Phase
 from holdfast.structs import replace
 from holdfast.wire import (
@@ -274,8 +274,8 @@ def test_a_device_that_has_failed_for_days_is_asked_on(two_owners: World, action
     assert state is not None
     alpha = state.nodes["alpha"]
     assert alpha.suspicion is not None
-    fencing = Fencing(action=action, started=alpha.suspicion.trail)  # type: ignore[arg-type]
-    suspicion = replace(alpha.suspicion, fencing=fencing, failures=5000, looks=5000)
+    fencing = Fencing(action=action, started=alpha.suspicion.cause)  # type: ignore[arg-type]
+    suspicion = replace(alpha.suspicion, fencing=fencing, failures=5000, polls=5000)
     nodes = {**state.nodes, "alpha": replace(alpha, suspicion=suspicion)}
     world.deciders[leader] = replace(state, nodes=nodes)
     done = FenceDone("alpha", "boot-alpha-1", action, "failed", "fence_test", "no answer", 5.0)  # type: ignore[arg-type]
@@ -341,9 +341,9 @@ def test_a_fence_order_stands_for_its_boot_its_leader_and_its_time_only() -> Non
     assert leader is not None
     state = world.deciders[leader]
     assert state is not None
-    trail = Trail("i", "c")
+    trail = Cause("i", "c")
     fencing = Fencing(action="off", started=trail)
-    suspicion = Suspicion(trail=trail, signal="s", since=0.0, raised=0.0, fencing=fencing)
+    suspicion = Suspicion(cause=trail, signal="s", since=0.0, raised=0.0, fencing=fencing)
     beta = replace(state.nodes["beta"], suspicion=suspicion)
     state = replace(state, nodes={**state.nodes, "beta": beta})
     run = RunFence(node="beta", boot="boot-beta-1", action="off", not_after=world.now + 5.0)

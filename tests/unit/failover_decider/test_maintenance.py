@@ -23,7 +23,7 @@ from holdfast.events.policies import (
     QuarantineEnded,
 )
 from holdfast.events.system import OperatorRequest
-from holdfast.failover_decider.core.messages import LeadAsked, StandingSeen, Windows
+from holdfast.failover_decider.core.messages import LeadAsked, OverridesSeen, Windows
 from holdfast.failover_decider.core.overrides import CATCHES_UP
 from holdfast.failover_decider.core.rules.planned import open_windows
 from holdfast.failover_decider.status.reply import status
@@ -190,7 +190,7 @@ def test_nonsense_in_place_of_the_standing_orders_is_written_over(world: World) 
     stored, revision = world.standing
     world.standing = (stored, revision + 1000)
     for place in world.deciders:
-        world.feed(place, StandingSeen(None, revision + 1000))
+        world.feed(place, OverridesSeen(None, revision + 1000))
     world.run(2.0)
     assert world.standing[1] > revision + 1000
     assert [mark.name for mark in marks(world)] == ["g0"]

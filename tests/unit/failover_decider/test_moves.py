@@ -260,7 +260,7 @@ def test_a_leader_that_cannot_record_leaves_the_lead_to_others(world: World) -> 
 
 def test_a_candidate_that_cannot_record_is_not_elected_by_votes_under_way(world: World) -> None:
     world.kill("alpha")
-    while (beta := world.deciders["beta"]) and not beta.standing_since:
+    while (beta := world.deciders["beta"]) and not beta.candidate_since:
         world.run(0.001)
     world.feed("beta", Recording(possible=False))
     world.run(5.0)

@@ -7,7 +7,7 @@ import pytest
 from holdfast.console.client.findings import findings
 from holdfast.events.ownership import FenceStarted
 from holdfast.events.policies import MaintenanceBegan
-from holdfast.failover_decider.core.messages import StandingAsked
+from holdfast.failover_decider.core.messages import OverrideAsked
 from holdfast.failover_decider.status.reply import status
 from holdfast.ownership import Phase
 from holdfast.wire import Begun, MaintenanceRequest, NodeStatus, Refused, StatusReply
@@ -28,7 +28,7 @@ def announced(
         operator="ann",
         network=True,
     )
-    reply = world._asked(StandingAsked(1, request))
+    reply = world._asked(OverrideAsked(1, request))
     world.run(3.0)
     return world, reply
 

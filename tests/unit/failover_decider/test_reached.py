@@ -9,7 +9,7 @@ from holdfast.failover_decider.core.placement.placement import choose
 from holdfast.failover_decider.core.rules.failures import failed_at_owner
 from holdfast.failover_decider.core.rules.verdicts import Decision, Refusal
 from holdfast.failover_decider.core.rules.volumes import REPORTED_WITHIN, volume_unserved
-from holdfast.failover_decider.core.state import GroupView, State, Trail
+from holdfast.failover_decider.core.state import Cause, GroupView, State
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.wire import GroupReport, SignalSummary
 from holdfast.wire.volumes import VolumePulse
@@ -55,13 +55,13 @@ def lost_at_alpha(
         since=NOW - for_,
     )
     alpha = made.nodes["alpha"]
-    assert alpha.hands is not None
+    assert alpha.recovery is not None
     groups = [GroupReport(group="g", epoch=4, state=report)]  # type: ignore[arg-type]
     owner = msgspec.structs.replace(
         alpha,
-        seen=Trail("seen", "seen"),
-        hands=msgspec.structs.replace(alpha.hands, groups=groups),
-        hands_heard=NOW,
+        seen=Cause("seen", "seen"),
+        recovery=msgspec.structs.replace(alpha.recovery, groups=groups),
+        recovery_heard=NOW,
         signals={"storage_replication": (signal,)},
     )
     other = msgspec.structs.replace(made.nodes["beta"], boot="c")

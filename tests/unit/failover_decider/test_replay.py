@@ -166,7 +166,7 @@ async def test_options_of_fence_devices_are_not_kept(tmp_path: Path) -> None:
 
 async def test_a_full_disk_costs_recordings_only_and_is_said_once(tmp_path: Path) -> None:
     said: list[str] = []
-    recorder = recording.Recorder(tmp_path / "journal", max_bytes=1 << 20, say=said.append)
+    recorder = recording.Recorder(tmp_path / "journal", max_bytes=1 << 20, report=said.append)
     world = World(cluster())
     state = world.deciders["alpha"]
     assert state is not None
@@ -197,7 +197,7 @@ async def test_a_full_disk_costs_recordings_only_and_is_said_once(tmp_path: Path
 
 async def test_steps_without_room_are_counted_and_end_the_segment(tmp_path: Path) -> None:
     said: list[str] = []
-    recorder = recording.Recorder(tmp_path, max_bytes=1 << 20, say=said.append, max_waiting=3)
+    recorder = recording.Recorder(tmp_path, max_bytes=1 << 20, report=said.append, max_waiting=3)
     state = World(cluster()).deciders["alpha"]
     assert state is not None
     for step in range(5):
@@ -214,7 +214,7 @@ async def test_steps_without_room_are_counted_and_end_the_segment(tmp_path: Path
 
 
 async def test_a_limit_of_nothing_records_nothing(tmp_path: Path) -> None:
-    recorder = recording.Recorder(tmp_path / "journal", max_bytes=0, say=pytest.fail)
+    recorder = recording.Recorder(tmp_path / "journal", max_bytes=0, report=pytest.fail)
     state = World(cluster()).deciders["alpha"]
     assert state is not None
     recorder.decide(state, Tick(), 100.0)

@@ -8,8 +8,13 @@ from holdfast.events.incidents import IncidentOpened, IncidentResolved, Incident
 from holdfast.events.ownership import DecisionMade, GroupHeld, MoveCompleted
 from holdfast.events.severity import severity
 from holdfast.events.standings import GroupFailed, GroupState, NodeState
-from holdfast.failover_decider.status.events import tell
-from holdfast.failover_decider.status.summary import BLOCKED_AFTER, STEADY, Noticed, SeenVolume
+from holdfast.failover_decider.status.events import publications
+from holdfast.failover_decider.status.summary import (
+    BLOCKED_AFTER,
+    STEADY,
+    ChangeTracker,
+    VolumeSummary,
+)
 from holdfast.structs import replace
 from tests.support.decider_world import TIMING
 from tests.support.telling_world import Telling
@@ -175,12 +180,14 @@ def test_to_wait_for_a_required_group_in_a_shutdown_is_no_incident() -> None:
 
 def test_a_frozen_volume_is_critical_only_when_that_lasts() -> None:
     frozen = test_copies.copy("in_sync", role="primary", in_sync=["alpha"], frozen="beta is silent")
-    state, noticed = test_copies.state(test_copies.cluster(), frozen, None), Noticed()
+    state, noticed = test_copies.state(test_copies.cluster(), frozen, None), ChangeTracker()
 
     def published(now: float) -> list[str]:
         heard = replace(state, nodes={n: replace(v, heard=now) for n, v in state.nodes.items()})
-        volumes = [one for one in noticed.changes(heard, now) if isinstance(one, SeenVolume)]
-        return [severity(told.data) for one in volumes for told in tell(one, None, None, "", "")]
+        volumes = [one for one in noticed.changes(heard, now) if isinstance(one, VolumeSummary)]
+        return [
+            severity(told.data) for one in volumes for told in publications(one, None, None, "", "")
+        ]
 
     assert published(test_copies.NOW) == ["info"]
     assert published(test_copies.NOW + BLOCKED_AFTER - 1) == []

@@ -94,6 +94,6 @@ async def test_after_a_lost_bucket_no_number_is_given_that_a_node_uses(tmp_path:
     state = world.deciders["alpha"]
     assert state is not None
     deciders = configurations.Configurations(runtime, store, lambda: state)
-    reply = await deciders.tell(ConfigurationRequest())
+    reply = await deciders.get(ConfigurationRequest())
     assert isinstance(reply, ConfigurationReply)
     assert (reply.number, reply.latest) == (0, 7)

@@ -7,7 +7,7 @@ import msgspec
 from holdfast.events import Health, Layer
 from holdfast.failover_decider.core.rules.verdicts import Decision, Refusal, Verdict
 from holdfast.failover_decider.core.rules.volumes import UNSERVED_FOR, volume_unserved
-from holdfast.failover_decider.core.state import GroupView, State, Trail
+from holdfast.failover_decider.core.state import Cause, GroupView, State
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.wire import GroupReport, SignalSummary
 from holdfast.wire.volumes import VolumePulse
@@ -62,13 +62,13 @@ def _owned(made: State, since: float = NOW - UNSERVED_FOR) -> State:
         since=since,
     )
     alpha = made.nodes["alpha"]
-    assert alpha.hands is not None
+    assert alpha.recovery is not None
     report = GroupReport(group="g", epoch=4, state="active")
     owner = msgspec.structs.replace(
         alpha,
-        seen=Trail("seen", "seen"),
-        hands=msgspec.structs.replace(alpha.hands, groups=[report]),
-        hands_heard=NOW,
+        seen=Cause("seen", "seen"),
+        recovery=msgspec.structs.replace(alpha.recovery, groups=[report]),
+        recovery_heard=NOW,
         signals={"storage_replication": (signal,)},
     )
     beta = msgspec.structs.replace(made.nodes["beta"], boot="c")

@@ -63,8 +63,8 @@ def explained(reason: str, cure: Cure | None) -> str:
     """The reason, ending with the cure unless it names the command already."""
     if cure is None or f"`{cure.command}`" in reason[:MAX_REASON]:
         return reason[:MAX_REASON]
-    words = f"{cure.lead} `{cure.command}`"
-    return "; ".join(filter(None, [reason[: MAX_REASON - len(words) - 2], words]))
+    ending = f"{cure.lead} `{cure.command}`"
+    return "; ".join(filter(None, [reason[: MAX_REASON - len(ending) - 2], ending]))
 
 
 def refuses(view: GroupView) -> bool:
@@ -113,10 +113,10 @@ def passing(state: State, view: GroupView, now: float) -> bool:
 
 def of_node(state: State, node: NodeView, now: float) -> Cure | None:
     """A machine that waits under a node's name: for its twin's end, or its earlier boot's."""
-    suspicion, twin = node.suspicion, node.newcomer
-    if node.hands is not None and node.hands.lease_kept_for and suspicion is None:
+    suspicion, newcomer = node.suspicion, node.newcomer
+    if node.recovery is not None and node.recovery.lease_kept_for and suspicion is None:
         return _earlier_boot(node.node)
-    if suspicion is None or twin is None or twin.said is None or proofs.is_off(node.proof):
+    if suspicion is None or newcomer is None or newcomer.alarm is None or proofs.is_off(node.proof):
         return None
     return _earlier_boot(node.node) if silent_past_ttl(state, suspicion, now) else None
 
@@ -181,7 +181,7 @@ def _owner_silent(
         # A loss can be accepted only when the owner is off.
         cure = _nowhere(state, view.group, now)
         return allow if command(cure).endswith("--accept-loss") else cure
-    if watchdog.armed(state, owner) and not suspicion.hands_only:
+    if watchdog.armed(state, owner) and not suspicion.recovery_only:
         return None  # the watchdog's proof follows
     if view.record.phase == Phase.ACTIVE and maintenance.over(state, view):
         return None

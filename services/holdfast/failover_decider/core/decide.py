@@ -18,20 +18,20 @@ from holdfast.failover_decider.core.messages import (
     FenceAsked,
     FenceDone,
     GroupAsked,
-    HandsLooked,
     Input,
     LeadAsked,
     LeaderSeen,
     OrderAnswered,
+    OverrideAsked,
+    OverridesSeen,
+    OverridesWritten,
+    PreflightDone,
     PulseHeard,
     Recording,
     RecordSeen,
     RecordsLoaded,
     RecordSpoiled,
     ScheduleAsked,
-    StandingAsked,
-    StandingSeen,
-    StandingWritten,
     Tick,
     VoteReceived,
     WallTime,
@@ -57,100 +57,100 @@ from holdfast.failover_decider.core.nodes import (
 )
 from holdfast.failover_decider.core.requests import configuration, fence, groups, marks, scheduled
 from holdfast.failover_decider.core.state import State
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.step import Step
 from holdfast.ids import Mint
 
 
 def decide(state: State, happened: Input, now: float, mint: Mint) -> tuple[State, list[Effect]]:
     """One step. `now` is this place's monotonic time in seconds and never goes back."""
-    turn = Turn(state, now, mint)
-    leadership.check(turn)
-    _take_in(turn, happened)
-    if turn.state.leading:
-        scheduled.remove_begun(turn)
-        _advance_groups(turn)
-    return turn.state, turn.effects
+    step = Step(state, now, mint)
+    leadership.check(step)
+    _take_in(step, happened)
+    if step.state.leading:
+        scheduled.remove_begun(step)
+        _advance_groups(step)
+    return step.state, step.effects
 
 
-def _advance_groups(turn: Turn) -> None:
+def _advance_groups(step: Step) -> None:
     """Let every group do what its phase calls for, until none has anything more to do.
 
     What a later group does may make room for an earlier one, so one round is not always enough.
     The rounds are bounded; what is left over then, the next input sees.
     """
-    for _ in range(len(turn.state.groups) + 1):
-        before = turn.state
+    for _ in range(len(step.state.groups) + 1):
+        before = step.state
         for group in before.groups:
-            phases.advance(turn, group)
-        if turn.state is before:
+            phases.advance(step, group)
+        if step.state is before:
             return
 
 
-def _take_in(turn: Turn, happened: Input) -> None:
+def _take_in(step: Step, happened: Input) -> None:
     match happened:  # what happens most often first
         case PulseHeard():
-            liveness.on_pulse(turn, happened.pulse)
+            liveness.on_pulse(step, happened.pulse)
         case Tick():
-            leadership.on_tick(turn)
-            liveness.on_tick(turn)
-            watchdog.on_tick(turn)
-            fencing.on_tick(turn)
-            alarms.report_duplicates(turn)
-            device_checks.on_tick(turn)
-            if turn.state.leading:
-                quorum.on_tick(turn)
-                monitors.on_tick(turn)
-                overrides.on_tick(turn)
-                overrides.suspend_recovery(turn)
-                quarantine.on_tick(turn)
-                alarms.review_redundancy(turn)
+            leadership.on_tick(step)
+            liveness.on_tick(step)
+            watchdog.on_tick(step)
+            fencing.on_tick(step)
+            alarms.report_duplicates(step)
+            device_checks.on_tick(step)
+            if step.state.leading:
+                quorum.on_tick(step)
+                monitors.on_tick(step)
+                overrides.on_tick(step)
+                overrides.suspend_recovery(step)
+                quarantine.on_tick(step)
+                alarms.review_redundancy(step)
         case VoteReceived(vote):
-            quorum.on_vote(turn, vote)
-            leadership.on_vote(turn, vote)
-            revoking.on_vote(turn, vote)
+            quorum.on_vote(step, vote)
+            leadership.on_vote(step, vote)
+            revoking.on_vote(step, vote)
         case LeaderSeen():
-            leadership.on_leader_seen(turn, happened)
+            leadership.on_leader_seen(step, happened)
         case RecordSeen():
-            writing.on_record_seen(turn, happened)
+            writing.on_record_seen(step, happened)
         case RecordSpoiled():
-            writing.on_record_spoiled(turn, happened)
+            writing.on_record_spoiled(step, happened)
         case RecordsLoaded():
-            turn.records_loaded()
+            step.records_loaded()
         case BucketsChecked(problem):
-            lost_records.on_buckets_checked(turn, problem)
+            lost_records.on_buckets_checked(step, problem)
         case WriteDone():
-            writing.on_write_done(turn, happened)
+            writing.on_write_done(step, happened)
         case FenceDone():
-            fencing.on_fence_done(turn, happened)
-            leadership.on_fence_done(turn, happened)
+            fencing.on_fence_done(step, happened)
+            leadership.on_fence_done(step, happened)
         case DevicesChecked():
-            device_checks.on_checked(turn, happened)
+            device_checks.on_checked(step, happened)
         case OrderAnswered():
-            ordering_phase.on_order_answered(turn, happened)
-        case HandsLooked():
-            preflight.on_hands_looked(turn, happened)
+            ordering_phase.on_order_answered(step, happened)
+        case PreflightDone():
+            preflight.on_preflight_done(step, happened)
         case FenceAsked():
-            fence.on_fence_asked(turn, happened)
+            fence.on_fence_asked(step, happened)
         case GroupAsked():
-            groups.on_group_asked(turn, happened)
-        case StandingAsked():
-            marks.on_standing_asked(turn, happened)
-        case StandingSeen():
-            overrides.on_seen(turn, happened)
-        case StandingWritten():
-            overrides.on_written(turn, happened)
-            overrides.suspend_recovery(turn)
+            groups.on_group_asked(step, happened)
+        case OverrideAsked():
+            marks.on_override_asked(step, happened)
+        case OverridesSeen():
+            overrides.on_seen(step, happened)
+        case OverridesWritten():
+            overrides.on_written(step, happened)
+            overrides.suspend_recovery(step)
         case Windows(open_now):
-            turn.set_windows(open_now)
+            step.set_windows(open_now)
         case ScheduleAsked():
-            scheduled.on_asked(turn, happened)
+            scheduled.on_asked(step, happened)
         case WallTime(seconds):
-            scheduled.on_wall_time(turn, seconds)
+            scheduled.on_wall_time(step, seconds)
         case Configured():
-            configuration.on_configured(turn, happened)
+            configuration.on_configured(step, happened)
         case Recording(possible):
-            leadership.on_recording(turn, possible)
+            leadership.on_recording(step, possible)
         case LeadAsked(request):
-            leadership.on_lead_asked(turn, request)
+            leadership.on_lead_asked(step, request)
         case _:
             assert_never(happened)

@@ -90,17 +90,17 @@ class WriteDone(msgspec.Struct, frozen=True):
     revision: int = 0
 
 
-class StandingSeen(msgspec.Struct, frozen=True):
+class OverridesSeen(msgspec.Struct, frozen=True):
     """The ownership bucket shows the standing orders; None: something that is none."""
 
-    standing: Overrides | None
+    overrides: Overrides | None = msgspec.field(name="standing")
     revision: int
 
 
-class StandingWritten(msgspec.Struct, frozen=True):
+class OverridesWritten(msgspec.Struct, frozen=True):
     """A compare-and-set of the standing orders ended, as WriteDone."""
 
-    standing: Overrides
+    overrides: Overrides = msgspec.field(name="standing")
     outcome: Literal["written", "conflict", "unknown"]
     revision: int = 0
 
@@ -150,13 +150,13 @@ class OrderAnswered(msgspec.Struct, frozen=True):
     reply: OrderReply
 
 
-class HandsLooked(msgspec.Struct, frozen=True):
+class PreflightDone(msgspec.Struct, frozen=True):
     """Hands were asked whether they could run a group, or stop it; None: they did not answer."""
 
     group: str
     node: str
     boot: str
-    looked: PreflightReply | None
+    reply: PreflightReply | None = msgspec.field(name="looked")
 
 
 class LeadAsked(msgspec.Struct, frozen=True):
@@ -178,7 +178,7 @@ class GroupAsked(msgspec.Struct, frozen=True):
     request: GroupRequest
 
 
-class StandingAsked(msgspec.Struct, frozen=True):
+class OverrideAsked(msgspec.Struct, frozen=True):
     """An operator wants maintenance, or failures forgotten; ends in one Answer, as GroupAsked."""
 
     number: int
@@ -210,9 +210,9 @@ Input = (
     Tick
     | FenceAsked
     | GroupAsked
-    | StandingAsked
-    | StandingSeen
-    | StandingWritten
+    | OverrideAsked
+    | OverridesSeen
+    | OverridesWritten
     | Windows
     | ScheduleAsked
     | WallTime
@@ -230,7 +230,7 @@ Input = (
     | DevicesChecked
     | OrderAnswered
     | LeadAsked
-    | HandsLooked
+    | PreflightDone
 )
 
 # --- effects ---------------------------------------------------------------------------------
@@ -255,14 +255,14 @@ class Write(msgspec.Struct, frozen=True):
     revision: int
 
 
-class WriteStanding(msgspec.Struct, frozen=True):
+class WriteOverrides(msgspec.Struct, frozen=True):
     """Compare-and-set the standing orders; ends in StandingWritten."""
 
-    standing: Overrides
+    overrides: Overrides = msgspec.field(name="standing")
     revision: int
 
 
-class TellHands(msgspec.Struct, frozen=True):
+class SuspendRecovery(msgspec.Struct, frozen=True):
     """Tell a node's hands which groups are in maintenance. Repeated, so it may be lost."""
 
     suspend: Suspend
@@ -296,7 +296,7 @@ class SendOrder(msgspec.Struct, frozen=True):
     order: Order
 
 
-class AskHands(msgspec.Struct, frozen=True):
+class RunPreflight(msgspec.Struct, frozen=True):
     """Ask a node's hands whether they could run a group, or stop it; ends in HandsLooked."""
 
     group: str
@@ -334,12 +334,12 @@ Effect = (
     | Emit
     | AskVoters
     | Write
-    | WriteStanding
-    | TellHands
+    | WriteOverrides
+    | SuspendRecovery
     | RunFence
     | CheckDevices
     | SendOrder
-    | AskHands
+    | RunPreflight
     | PrepareStreams
     | MoveStreamLeaders
     | Reject

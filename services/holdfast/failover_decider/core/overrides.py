@@ -24,15 +24,15 @@ from holdfast.events.policies import (
 )
 from holdfast.failover_decider.core import cures
 from holdfast.failover_decider.core.messages import (
+    OverridesSeen,
+    OverridesWritten,
     Reject,
-    StandingSeen,
-    StandingWritten,
-    TellHands,
-    WriteStanding,
+    SuspendRecovery,
+    WriteOverrides,
 )
 from holdfast.failover_decider.core.placement.placement import alive
-from holdfast.failover_decider.core.state import NodeView, StandingView, State, Trail
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.state import Cause, NodeView, OverridesView, State
+from holdfast.failover_decider.core.step import Step
 from holdfast.overrides import MAX_MARKS, OVERRIDES_KEY, Mark, Overrides, Switchover, utc
 from holdfast.structs import replace
 from holdfast.wire import Suspend
@@ -40,46 +40,46 @@ from holdfast.wire import Suspend
 WRITE_AGAIN = 0.5
 STORE_LEFT_EVERY = 60.0
 EXPIRED = "it has expired"
-TELL_EVERY = 2.0
+ANNOUNCE_EVERY = 2.0
 LASTS = 30.0
 CATCHES_UP = 15.0
 """Seconds for which what a new leader sees of the bucket may be the past: until then it does not
 say that no work on the network is announced."""
 
 
-def ready(turn: Turn) -> bool:
+def ready(step: Step) -> bool:
     """Whether a change may begin: one is stored at a time."""
-    view = turn.state.standing
-    return turn.state.leading and turn.state.records_loaded and view.writing is None
+    view = step.state.overrides
+    return step.state.leading and step.state.records_loaded and view.writing is None
 
 
-def put(turn: Turn, mark: Mark) -> None:
+def put(step: Step, mark: Mark) -> None:
     """Store a mark, in place of one of its kind on the same thing. Nothing if there is no room."""
-    others = [one for one in _current(turn) if not _same(one, mark)]
+    others = [one for one in _current(step) if not _same(one, mark)]
     if len(others) < MAX_MARKS:
-        _write(turn, [*others, mark])
+        _write(step, [*others, mark])
 
 
-def drop(turn: Turn, mark: Mark, after: Trail, reason: str) -> None:
+def drop(step: Step, mark: Mark, after: Cause, reason: str) -> None:
     """Store that a mark is over."""
-    view = turn.state.standing
-    _set(turn, replace(view, why={**view.why, key(mark): (after, reason)}))
-    _write(turn, [one for one in _current(turn) if not _same(one, mark)])
+    view = step.state.overrides
+    _set(step, replace(view, why={**view.why, key(mark): (after, reason)}))
+    _write(step, [one for one in _current(step) if not _same(one, mark)])
 
 
-def schedule(turn: Turn, switchover: Switchover) -> None:
+def schedule(step: Step, switchover: Switchover) -> None:
     """Store a switchover, in place of another one of its group."""
     others = [
-        one for one in turn.state.standing.stored.switchovers if one.group != switchover.group
+        one for one in step.state.overrides.stored.switchovers if one.group != switchover.group
     ]
-    _write(turn, _current(turn), [*others, switchover])
+    _write(step, _current(step), [*others, switchover])
 
 
-def unschedule(turn: Turn, switchover: Switchover, after: Trail, reason: str) -> None:
+def unschedule(step: Step, switchover: Switchover, after: Cause, reason: str) -> None:
     """Store that a switchover waits no longer."""
-    view = turn.state.standing
-    _set(turn, replace(view, why={**view.why, switchover.id: (after, reason)}))
-    _write(turn, _current(turn), [one for one in view.stored.switchovers if one != switchover])
+    view = step.state.overrides
+    _set(step, replace(view, why={**view.why, switchover.id: (after, reason)}))
+    _write(step, _current(step), [one for one in view.stored.switchovers if one != switchover])
 
 
 def key(mark: Mark) -> str:
@@ -93,58 +93,58 @@ def entity(scope: Scope, name: str) -> str:
     return of[scope](name)
 
 
-def left(view: StandingView, mark: Mark, now: float) -> float | None:
+def left(view: OverridesView, mark: Mark, now: float) -> float | None:
     """Seconds until a mark ends by itself."""
     return None if mark.left is None else max(0.0, view.ends.get(key(mark), now) - now)
 
 
-def on_tick(turn: Turn) -> None:
+def on_tick(step: Step) -> None:
     """What is over ends; what is not is stored with the time that is left. Leaders only."""
-    view = turn.state.standing
+    view = step.state.overrides
     if view.writing is not None:
-        if not view.in_flight and turn.now >= view.retry_at:
-            _set(turn, replace(view, in_flight=True))
-            turn.do(WriteStanding(view.writing, view.revision))
+        if not view.in_flight and step.now >= view.retry_at:
+            _set(step, replace(view, in_flight=True))
+            step.do(WriteOverrides(view.writing, view.revision))
         return
-    if not ready(turn):
+    if not ready(step):
         return
     timed = [mark for mark in view.stored.marks if mark.left is not None]
-    over = [mark for mark in timed if left(view, mark, turn.now) == 0.0]
+    over = [mark for mark in timed if left(view, mark, step.now) == 0.0]
     if over:
-        drop(turn, over[0], Trail(over[0].incident, over[0].id), EXPIRED)
-    elif timed and turn.now - view.written_at >= STORE_LEFT_EVERY:
-        _write(turn, _current(turn))
+        drop(step, over[0], Cause(over[0].incident, over[0].id), EXPIRED)
+    elif timed and step.now - view.written_at >= STORE_LEFT_EVERY:
+        _write(step, _current(step))
 
 
-def on_seen(turn: Turn, seen: StandingSeen) -> None:
+def on_seen(step: Step, seen: OverridesSeen) -> None:
     """The bucket shows them: ours, or another leader's. Nonsense is written over."""
-    view = turn.state.standing
+    view = step.state.overrides
     if seen.revision <= view.revision:
         return
-    if seen.standing is None:
-        turn.do(Reject(f"$KV.{subjects.OWNERSHIP_BUCKET}.{OVERRIDES_KEY}", "malformed", "restored"))
-        _set(turn, replace(view, revision=seen.revision, writing=view.writing or view.stored))
-    elif seen.standing == view.writing:
-        _adopt(turn, seen.standing, seen.revision)
+    if seen.overrides is None:
+        step.do(Reject(f"$KV.{subjects.OWNERSHIP_BUCKET}.{OVERRIDES_KEY}", "malformed", "restored"))
+        _set(step, replace(view, revision=seen.revision, writing=view.writing or view.stored))
+    elif seen.overrides == view.writing:
+        _adopt(step, seen.overrides, seen.revision)
     else:
-        _take(turn, replace(view, writing=None, in_flight=False, why={}), seen)
+        _take(step, replace(view, writing=None, in_flight=False, why={}), seen)
 
 
-def on_written(turn: Turn, done: StandingWritten) -> None:
+def on_written(step: Step, done: OverridesWritten) -> None:
     """A compare-and-set ended. Only `written` is a success; else it is tried again."""
-    view = turn.state.standing
-    if view.writing != done.standing:
+    view = step.state.overrides
+    if view.writing != done.overrides:
         return
     if done.outcome == "written":
-        _adopt(turn, done.standing, done.revision)
+        _adopt(step, done.overrides, done.revision)
     else:
-        _set(turn, replace(view, in_flight=False, retry_at=turn.now + WRITE_AGAIN))
+        _set(step, replace(view, in_flight=False, retry_at=step.now + WRITE_AGAIN))
 
 
-def _current(turn: Turn) -> list[Mark]:
-    view = turn.state.standing
+def _current(step: Step) -> list[Mark]:
+    view = step.state.overrides
     return [
-        msgspec.structs.replace(mark, left=left(view, mark, turn.now)) for mark in view.stored.marks
+        msgspec.structs.replace(mark, left=left(view, mark, step.now)) for mark in view.stored.marks
     ]
 
 
@@ -152,70 +152,70 @@ def _same(one: Mark, other: Mark) -> bool:
     return (one.kind, one.scope, one.name) == (other.kind, other.scope, other.name)
 
 
-def _write(turn: Turn, marks: list[Mark], switchovers: list[Switchover] | None = None) -> None:
-    view = turn.state.standing
+def _write(step: Step, marks: list[Mark], switchovers: list[Switchover] | None = None) -> None:
+    view = step.state.overrides
     kept = view.stored.switchovers if switchovers is None else switchovers
     wanted = Overrides(marks=marks, switchovers=kept)
-    _set(turn, replace(view, writing=wanted, in_flight=True))
-    turn.do(WriteStanding(wanted, view.revision))
+    _set(step, replace(view, writing=wanted, in_flight=True))
+    step.do(WriteOverrides(wanted, view.revision))
 
 
-def _adopt(turn: Turn, standing: Overrides, revision: int) -> None:
+def _adopt(step: Step, overrides: Overrides, revision: int) -> None:
     """A write of ours is in the bucket: say what began and what ended."""
-    view = turn.state.standing
+    view = step.state.overrides
     before = {key(mark): mark for mark in view.stored.marks}
-    after = {key(mark): mark for mark in standing.marks}
+    after = {key(mark): mark for mark in overrides.marks}
     for name, mark in before.items():
         if name not in after:
-            trail, reason = view.why.get(name, (Trail(mark.incident, mark.id), "replaced"))
-            _say_ended(turn, mark, trail, reason)
+            cause, reason = view.why.get(name, (Cause(mark.incident, mark.id), "replaced"))
+            _emit_ended(step, mark, cause, reason)
     for name, mark in after.items():
         if name not in before:
-            _say_began(turn, mark)
-    _say_scheduled(turn, view, standing.switchovers)
+            _emit_began(step, mark)
+    _emit_scheduled(step, view, overrides.switchovers)
     _take(
-        turn,
-        replace(turn.state.standing, writing=None, in_flight=False, why={}),
-        StandingSeen(standing, revision),
+        step,
+        replace(step.state.overrides, writing=None, in_flight=False, why={}),
+        OverridesSeen(overrides, revision),
     )
 
 
-def _take(turn: Turn, view: StandingView, seen: StandingSeen) -> None:
+def _take(step: Step, view: OverridesView, seen: OverridesSeen) -> None:
     """From now on these count."""
-    assert seen.standing is not None
+    assert seen.overrides is not None
     ends = {}
-    for mark in seen.standing.marks:
+    for mark in seen.overrides.marks:
         if mark.left is not None:
-            estimate = turn.now + mark.left
+            estimate = step.now + mark.left
             ends[key(mark)] = min(estimate, view.ends.get(key(mark), estimate))
-    kept = {key(mark) for mark in seen.standing.marks}
+    kept = {key(mark) for mark in seen.overrides.marks}
     ended = any(mark.network and key(mark) not in kept for mark in view.stored.marks)
     _set(
-        turn,
+        step,
         replace(
             view,
-            stored=seen.standing,
+            stored=seen.overrides,
             revision=seen.revision,
             ends=ends,
-            written_at=turn.now,
-            work_ended=turn.now if ended else view.work_ended,
+            written_at=step.now,
+            work_ended=step.now if ended else view.work_ended,
         ),
     )
     for mark in view.stored.marks:
         if mark.kind == "quarantine" and key(mark) not in kept:
-            _forget(turn, mark)
+            _forget(step, mark)
 
 
-def _forget(turn: Turn, mark: Mark) -> None:
+def _forget(step: Step, mark: Mark) -> None:
     """A quarantine ended: what led to it counts no more."""
-    if mark.scope == Scope.NODE and mark.name in turn.state.nodes:
-        turn.set_node(replace(turn.node(mark.name), failures=()))
-    elif mark.scope == Scope.GROUP and mark.name in turn.state.groups:
-        turn.set_group(replace(turn.group(mark.name), moved_at=()))
+    if mark.scope == Scope.NODE and mark.name in step.state.nodes:
+        step.set_node(replace(step.node(mark.name), failures=()))
+    elif mark.scope == Scope.GROUP and mark.name in step.state.groups:
+        step.set_group(replace(step.group(mark.name), moved_at=()))
 
 
-def _say_began(turn: Turn, mark: Mark) -> None:
-    trail = Trail(mark.incident, mark.id)
+def _emit_began(step: Step, mark: Mark) -> None:
+    cause = Cause(mark.incident, mark.id)
     where = entity(mark.scope, mark.name)
     if mark.kind == "maintenance":
         began = MaintenanceBegan(
@@ -227,7 +227,7 @@ def _say_began(turn: Turn, mark: Mark) -> None:
             drained=mark.drained,
             network=mark.network,
         )
-        turn.emit(began, where, trail)
+        step.emit(began, where, cause)
     else:
         cure = cures.of_mark(mark)
         quarantined = QuarantineBegan(
@@ -237,22 +237,22 @@ def _say_began(turn: Turn, mark: Mark) -> None:
             lasts=mark.left,
             command=cures.command(cure),
         )
-        turn.emit(quarantined, where, trail)
+        step.emit(quarantined, where, cause)
 
 
-def _say_ended(turn: Turn, mark: Mark, trail: Trail, reason: str) -> None:
+def _emit_ended(step: Step, mark: Mark, cause: Cause, reason: str) -> None:
     kind = MaintenanceEnded if mark.kind == "maintenance" else QuarantineEnded
     ended = kind(scope=mark.scope, name=mark.name, reason=reason)
-    turn.emit(ended, entity(mark.scope, mark.name), trail)
+    step.emit(ended, entity(mark.scope, mark.name), cause)
 
 
-def _say_scheduled(turn: Turn, view: StandingView, switchovers: list[Switchover]) -> None:
+def _emit_scheduled(step: Step, view: OverridesView, switchovers: list[Switchover]) -> None:
     both = {one.id for one in view.stored.switchovers} & {one.id for one in switchovers}
     for one in view.stored.switchovers:
         if one.id not in both:
-            trail, reason = view.why.get(one.id, (Trail(one.id, one.id), "replaced"))
+            cause, reason = view.why.get(one.id, (Cause(one.id, one.id), "replaced"))
             ended = SwitchoverUnscheduled(group=one.group, reason=reason)
-            turn.emit(ended, group_entity(one.group), trail)
+            step.emit(ended, group_entity(one.group), cause)
     for one in switchovers:
         if one.id not in both:
             began = SwitchoverScheduled(
@@ -262,16 +262,16 @@ def _say_scheduled(turn: Turn, view: StandingView, switchovers: list[Switchover]
                 operator=one.operator,
                 reason=one.reason,
             )
-            turn.emit(began, group_entity(one.group), Trail(one.id, one.id))
+            step.emit(began, group_entity(one.group), Cause(one.id, one.id))
 
 
-def _set(turn: Turn, view: StandingView) -> None:
-    turn.state = replace(turn.state, standing=view)
+def _set(step: Step, view: OverridesView) -> None:
+    step.state = replace(step.state, overrides=view)
 
 
-def suspend_recovery(turn: Turn) -> None:
+def suspend_recovery(step: Step) -> None:
     """Repeat it while there is such a group, and for as long afterwards as the hands believe it."""
-    state, view = turn.state, turn.state.standing
+    state, view = step.state, step.state.overrides
     if not (state.leading and state.records_loaded):
         return
     groups = [
@@ -279,21 +279,23 @@ def suspend_recovery(turn: Turn) -> None:
         for mark in view.stored.marks
         if mark.kind == "maintenance" and mark.scope == Scope.GROUP
     ]
-    work = _announced_work(turn)
-    told = bool(groups) or work > 0
+    work = _announced_work(step)
+    announced = bool(groups) or work > 0
     needed = any(_has_long_lease(state, node) or _frees(node) for node in state.nodes.values())
-    if turn.now < view.tell_at and told == view.told:
+    if step.now < view.announce_at and announced == view.announced:
         return
-    if not (told or view.told or needed):
+    if not (announced or view.announced or needed):
         return
-    turn.state = replace(state, standing=replace(view, told=told, tell_at=turn.now + TELL_EVERY))
-    over = 0.0 if turn.now - state.leading_since >= CATCHES_UP else None
+    step.state = replace(
+        state, overrides=replace(view, announced=announced, announce_at=step.now + ANNOUNCE_EVERY)
+    )
+    over = 0.0 if step.now - state.leading_since >= CATCHES_UP else None
     for node in state.nodes.values():
-        if alive(state, node, turn.now) and node.boot is not None:
+        if alive(state, node, step.now) and node.boot is not None:
             # On the receiver's clock, and early if anything, as the expiry of an order.
-            there = node.clock + (turn.now - node.heard)
+            there = node.clock + (step.now - node.heard)
             mine = [g for g in groups if g in state.cluster.groups]
-            told_there = Suspend(
+            suspend = Suspend(
                 node=node.node,
                 boot=node.boot,
                 groups=mine,
@@ -301,23 +303,26 @@ def suspend_recovery(turn: Turn) -> None:
                 work_until=there + work if work else over,
                 off=node.off,
             )
-            turn.do(TellHands(told_there))
+            step.do(SuspendRecovery(suspend))
 
 
-def _announced_work(turn: Turn) -> float:
+def _announced_work(step: Step) -> float:
     """Seconds for which work on the network is announced still."""
-    view = turn.state.standing
+    view = step.state.overrides
     return max(
-        (left(view, mark, turn.now) or 0.0 for mark in view.stored.marks if mark.network),
+        (left(view, mark, step.now) or 0.0 for mark in view.stored.marks if mark.network),
         default=0.0,
     )
 
 
 def _has_long_lease(state: State, node: NodeView) -> bool:
     """Whether its lease lasts longer than a ttl: its hands are told when that is needed no more."""
-    return node.hands is not None and node.hands.lease_until > node.hands.now + state.timing.ttl
+    return (
+        node.recovery is not None
+        and node.recovery.lease_until > node.recovery.now + state.timing.ttl
+    )
 
 
 def _frees(node: NodeView) -> bool:
     """Whether its hands lack the lease, and are told that a boot for which it is kept is off."""
-    return bool(node.off) and node.hands is not None and not node.hands.lease_valid
+    return bool(node.off) and node.recovery is not None and not node.recovery.lease_valid

@@ -11,8 +11,8 @@ from holdfast.events.policies import Scope
 from holdfast.failover_decider.core import overrides
 from holdfast.failover_decider.core.placement.placement import alive, marked
 from holdfast.failover_decider.core.rules.verdicts import Refusal
-from holdfast.failover_decider.core.state import Failure, GroupView, NodeView, Trail
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.state import Cause, Failure, GroupView, NodeView
+from holdfast.failover_decider.core.step import Step
 from holdfast.overrides import Mark
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.probes import ProbeName
@@ -25,51 +25,51 @@ SAME_WITHIN = 30.0
 """Seconds within which one loss of a node may show in the records of several groups."""
 
 
-def quarantine_group(turn: Turn, view: GroupView, refusal: Refusal) -> None:
+def quarantine_group(step: Step, view: GroupView, refusal: Refusal) -> None:
     """Store what a refusal says; it is called again until that is done."""
-    lasts = turn.state.cluster.groups[view.group].quarantine
-    _quarantine(turn, Scope.GROUP, view.group, refusal.reason, refusal.after, lasts)
+    lasts = step.state.cluster.groups[view.group].quarantine
+    _quarantine(step, Scope.GROUP, view.group, refusal.reason, refusal.after, lasts)
 
 
-def note(turn: Turn, before: OwnershipRecord, after: OwnershipRecord) -> None:
+def note(step: Step, before: OwnershipRecord, after: OwnershipRecord) -> None:
     """Count what a change of a record tells: a move that ended, a failure at the owner."""
     kind = before.intent.kind if before.intent else None
     if after.phase == Phase.ACTIVE and before.phase == Phase.STARTING and kind in COUNTED:
-        view = turn.group(after.group)
-        turn.set_group(replace(view, moved_at=(*view.moved_at, turn.now)[-KEPT:]))
+        view = step.group(after.group)
+        step.set_group(replace(view, moved_at=(*view.moved_at, step.now)[-KEPT:]))
     what, group = _failure(before, after)
-    if what and before.owner in turn.state.nodes:
-        node = turn.node(before.owner)
-        same = [f for f in node.failures if f.what == what and turn.now - f.at < SAME_WITHIN]
+    if what and before.owner in step.state.nodes:
+        node = step.node(before.owner)
+        same = [f for f in node.failures if f.what == what and step.now - f.at < SAME_WITHIN]
         if not same:
-            failures = (*node.failures, Failure(turn.now, what, group))[-KEPT:]
-            turn.set_node(replace(node, failures=failures))
+            failures = (*node.failures, Failure(step.now, what, group))[-KEPT:]
+            step.set_node(replace(node, failures=failures))
 
 
-def on_tick(turn: Turn) -> None:
+def on_tick(step: Step) -> None:
     """Quarantine a node on which too much failed. Leaders only, and never the last good node."""
-    if not turn.state.records_loaded:
+    if not step.state.records_loaded:
         return
-    for view in turn.state.nodes.values():
-        policy = turn.state.cluster.nodes[view.node]
-        recent = _held_against(turn, view)
+    for view in step.state.nodes.values():
+        policy = step.state.cluster.nodes[view.node]
+        recent = _held_against(step, view)
         if len(recent) < policy.max_failures:
             continue
-        if marked(turn.state, "quarantine", Scope.NODE, view.node) or not overrides.ready(turn):
+        if marked(step.state, "quarantine", Scope.NODE, view.node) or not overrides.ready(step):
             continue
-        if any(_good(turn, other) for other in turn.state.nodes.values() if other is not view):
-            told = ", ".join(dict.fromkeys(f.what for f in recent))
-            reason = f"{len(recent)} failures within {policy.failures_window:.0f} s: {told}"[:1000]
-            signal = _signal(turn, view, reason)
-            _quarantine(turn, Scope.NODE, view.node, reason, signal, policy.quarantine)
+        if any(_good(step, other) for other in step.state.nodes.values() if other is not view):
+            text = ", ".join(dict.fromkeys(f.what for f in recent))
+            reason = f"{len(recent)} failures within {policy.failures_window:.0f} s: {text}"[:1000]
+            signal = _signal(step, view, reason)
+            _quarantine(step, Scope.NODE, view.node, reason, signal, policy.quarantine)
 
 
-def _held_against(turn: Turn, view: NodeView) -> list[Failure]:
+def _held_against(step: Step, view: NodeView) -> list[Failure]:
     """What speaks against the node itself. A group that fails counts once, for its scripts may be
     broken; and not at all if it failed on another node, too."""
     found: dict[object, Failure] = {}
-    for failure in _recent(turn, view):
-        others = (_recent(turn, other) for other in turn.state.nodes.values() if other is not view)
+    for failure in _recent(step, view):
+        others = (_recent(step, other) for other in step.state.nodes.values() if other is not view)
         if not failure.group:
             found[failure] = failure
         elif not any(one.group == failure.group for failures in others for one in failures):
@@ -77,9 +77,9 @@ def _held_against(turn: Turn, view: NodeView) -> list[Failure]:
     return list(found.values())
 
 
-def _recent(turn: Turn, view: NodeView) -> list[Failure]:
-    window = turn.state.cluster.nodes[view.node].failures_window
-    return [failure for failure in view.failures if turn.now - failure.at < window]
+def _recent(step: Step, view: NodeView) -> list[Failure]:
+    window = step.state.cluster.nodes[view.node].failures_window
+    return [failure for failure in view.failures if step.now - failure.at < window]
 
 
 def _failure(before: OwnershipRecord, after: OwnershipRecord) -> tuple[str, str]:
@@ -101,17 +101,17 @@ def _failure(before: OwnershipRecord, after: OwnershipRecord) -> tuple[str, str]
     return "", ""
 
 
-def _good(turn: Turn, view: NodeView) -> bool:
-    free = marked(turn.state, "quarantine", Scope.NODE, view.node) is None
-    return free and alive(turn.state, view, turn.now)
+def _good(step: Step, view: NodeView) -> bool:
+    free = marked(step.state, "quarantine", Scope.NODE, view.node) is None
+    return free and alive(step.state, view, step.now)
 
 
-def _signal(turn: Turn, view: NodeView, reason: str) -> Trail:
-    return turn.emit(
+def _signal(step: Step, view: NodeView, reason: str) -> Cause:
+    return step.emit(
         HealthSignal(
             layer=Layer.HOST_OS,
             node=view.node,
-            observer=turn.state.place,
+            observer=step.state.place,
             probe=ProbeName.FAILURES,
             state=Health.DEGRADED,
             previous=Health.OK,
@@ -122,11 +122,11 @@ def _signal(turn: Turn, view: NodeView, reason: str) -> Trail:
 
 
 def _quarantine(
-    turn: Turn, scope: Scope, name: str, reason: str, after: Trail, lasts: float | None
+    step: Step, scope: Scope, name: str, reason: str, after: Cause, lasts: float | None
 ) -> None:
-    if overrides.ready(turn):
+    if overrides.ready(step):
         overrides.put(
-            turn,
+            step,
             Mark(
                 kind="quarantine",
                 scope=scope,

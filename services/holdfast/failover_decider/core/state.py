@@ -1,7 +1,8 @@
 """What a decider knows. Immutable; `core.decide` makes the next one.
 
 Times are this place's own monotonic seconds. What must survive a decider is not here: it is in the
-ownership records and in the voters' terms.
+ownership records and in the voters' terms. The input journal stores the state, so a renamed field
+keeps its stored `name`.
 """
 
 from typing import Literal
@@ -17,7 +18,7 @@ from holdfast.wire import FencedOff, GroupReport, Proof, RecoveryPulse, SignalSu
 from holdfast.wire.volumes import VolumePulse
 
 
-class Trail(msgspec.Struct, frozen=True):
+class Cause(msgspec.Struct, frozen=True):
     """Where an event stands in its chain: what the next event gives as incident and cause."""
 
     incident: str
@@ -28,15 +29,15 @@ class Fencing(msgspec.Struct, frozen=True):
     """One fence run against a suspected node; at most one at a time."""
 
     action: Literal["status", "off"]
-    started: Trail
+    started: Cause
     """The fence_started event, and its incident."""
 
 
-class SaidOff(msgspec.Struct, frozen=True):
+class ReportedOff(msgspec.Struct, frozen=True):
     """A fence device says that the node is off; its own silence has to bear that out."""
 
     proof: FencedOff
-    said: Trail
+    finished: Cause = msgspec.field(name="said")
     """The fence_finished event."""
     action: Literal["status", "off"]
     clock: float
@@ -46,33 +47,33 @@ class SaidOff(msgspec.Struct, frozen=True):
 class Suspicion(msgspec.Struct, frozen=True):
     """A node has fallen silent. It ends with the node heard again, or with a proof of its death."""
 
-    trail: Trail
+    cause: Cause = msgspec.field(name="trail")
     """The node_suspected event."""
     signal: str
     """The health signal on which it rests."""
     since: float
     """When it was last heard."""
     raised: float
-    hands_only: bool = False
+    recovery_only: bool = msgspec.field(name="hands_only", default=False)
     """Its monitor still beats, but its hands, which alone could stop its groups, do not."""
     fencing: Fencing | None = None
     next_fence: float = 0.0
     failures: int = 0
-    next_look: float = 0.0
-    looks: int = 0
-    """`off` may be ordered again at `next_fence`, `status` at `next_look`; in vain so often."""
+    next_poll: float = msgspec.field(name="next_look", default=0.0)
+    polls: int = msgspec.field(name="looks", default=0)
+    """`off` may be ordered again at `next_fence`, `status` at `next_poll`; in vain so often."""
     last_answer: str = ""
     """Why the last fence run proved nothing."""
-    unended: Trail | None = None
+    unended: Cause | None = None
     """The signal that its watchdog has not acted."""
-    said_off: SaidOff | None = None
+    reported_off: ReportedOff | None = msgspec.field(name="said_off", default=None)
     """Kept when it is the proof: a pulse that was sent later takes that back."""
     contradicted: bool = False
     """One did, and it was told."""
     allowed: bool = False
     """An operator lets it be switched off although many others are."""
     proof: Proof | None = None
-    proof_trail: Trail | None = None
+    proof_cause: Cause | None = msgspec.field(name="proof_trail", default=None)
     rebooting: float = 0.0
     """When its new boot was last heard, waiting for the lease."""
     taken_at: float = 0.0
@@ -115,7 +116,7 @@ class Newcomer(msgspec.Struct, frozen=True):
     """When both were last seen to live. 0: they never were."""
     free_at: float = 0.0
     """When a majority had given the known boot's lease away, to this one or to nobody."""
-    said: Trail | None = None
+    alarm: Cause | None = msgspec.field(name="said", default=None)
     """The alarm about the two."""
     command: str = ""
     """What that alarm asked a person to type."""
@@ -140,8 +141,8 @@ class NodeView(msgspec.Struct, frozen=True):
     clock: float = 0.0
     """The node's own clock, as of `heard`; an estimate made from it can only be early. 0: none of
     its pulses came here yet; then its boot is that of a record."""
-    hands: RecoveryPulse | None = None
-    hands_heard: float = 0.0
+    recovery: RecoveryPulse | None = msgspec.field(name="hands", default=None)
+    recovery_heard: float = msgspec.field(name="hands_heard", default=0.0)
     monitor_heard: float = 0.0
     outlived: bool = False
     """It was heard when its armed watchdog should have ended it; its hands were not, since."""
@@ -149,7 +150,7 @@ class NodeView(msgspec.Struct, frozen=True):
     """By observing service."""
     volumes: tuple[VolumePulse, ...] = ()
     """What its storage service last said of the copies there."""
-    seen: Trail | None = None
+    seen: Cause | None = None
     suspicion: Suspicion | None = None
     revocation: HolderState | None = None
     """Votes on taking this boot's lease away."""
@@ -158,7 +159,7 @@ class NodeView(msgspec.Struct, frozen=True):
     is this boot's: the hands are told, and say so to the voters."""
     makes_way_until: float = 0.0
     """Until when they are not asked for: the lease is the new boot's to take."""
-    revoked: Trail | None = None
+    revoked: Cause | None = None
     """The lease_revoked event: no majority will renew this boot's lease again."""
     well_since: float = 0.0
     """Since when this boot beats, holds its lease and has no complaints. 0: it is not well."""
@@ -178,13 +179,13 @@ class NodeView(msgspec.Struct, frozen=True):
 
     def report(self, group: str) -> GroupReport | None:
         """What the node's hands last said of a group."""
-        for report in self.hands.groups if self.hands else ():
+        for report in self.recovery.groups if self.recovery else ():
             if report.group == group:
                 return report
         return None
 
 
-class Glance(msgspec.Struct, frozen=True):
+class Preflight(msgspec.Struct, frozen=True):
     """A node's hands were asked whether they could run a group, or stop it."""
 
     boot: str
@@ -193,7 +194,7 @@ class Glance(msgspec.Struct, frozen=True):
     unable: str = ""
 
 
-GLANCE_LASTS = 10.0
+PREFLIGHT_LASTS = 10.0
 """Seconds for which an answer counts."""
 
 
@@ -221,28 +222,28 @@ class GroupView(msgspec.Struct, frozen=True):
     store_took: float = 0.0
     """Seconds that storing a later phase took; they count as part of that phase."""
     ordered_at: float = 0.0
-    order: Trail | None = None
+    order: Cause | None = None
     """The order_sent event of the current phase."""
     takes: float = 0.0
     """How long the hands say that it may take."""
     not_taken: str = ""
     """Why the hands did not take it, when they answered last."""
-    changed: Trail | None = None
+    changed: Cause | None = None
     """The ownership_changed event that began the current phase."""
-    done: Trail | None = None
+    done: Cause | None = None
     """The event that ended the current phase: the hands' confirmation, or a failure."""
     refused: tuple[str, str] = ("", "")
     """Rule and reason of the last refusal, which is said once."""
     moved_at: tuple[float, ...] = ()
     down_since: float = 0.0
     """Since when its owner says that it failed, or cannot tell; 0: it does not say so."""
-    glances: dict[str, Glance] = msgspec.field(default_factory=dict)
+    preflights: dict[str, Preflight] = msgspec.field(name="glances", default_factory=dict)
     """By node."""
 
-    def glance(self, node: NodeView, now: float) -> Glance | None:
+    def preflight(self, node: NodeView, now: float) -> Preflight | None:
         """What the hands of the node's present boot were asked just now."""
-        known = self.glances.get(node.node)
-        fresh = known is not None and known.boot == node.boot and now - known.at < GLANCE_LASTS
+        known = self.preflights.get(node.node)
+        fresh = known is not None and known.boot == node.boot and now - known.at < PREFLIGHT_LASTS
         return known if fresh else None
 
 
@@ -255,8 +256,8 @@ class DeviceAnswer(msgspec.Struct, frozen=True):
     detail: str = ""
 
 
-class Checkup(msgspec.Struct, frozen=True):
-    """What this place knows of a living node's fence devices (`fencing/checkups.py`)."""
+class DeviceCheck(msgspec.Struct, frozen=True):
+    """What this place knows of a living node's fence devices (`fencing/device_checks.py`)."""
 
     due: float
     """When they are asked next."""
@@ -268,11 +269,11 @@ class Checkup(msgspec.Struct, frozen=True):
     lied: tuple[str, ...] = ()
     """Devices that said off of it last time."""
     problem: str = ""
-    said: Trail | None = None
+    alarm: Cause | None = msgspec.field(name="said", default=None)
     """The signal about it."""
 
 
-class StandingView(msgspec.Struct, frozen=True):
+class OverridesView(msgspec.Struct, frozen=True):
     """Maintenance and quarantine: as stored, and what this leader is storing."""
 
     stored: Overrides = msgspec.field(default_factory=Overrides)
@@ -280,14 +281,14 @@ class StandingView(msgspec.Struct, frozen=True):
     ends: dict[str, float] = msgspec.field(default_factory=dict)
     """When each mark that ends by itself does, by its id; an estimate that can only be late."""
     writing: Overrides | None = None
-    why: dict[str, tuple[Trail, str]] = msgspec.field(default_factory=dict)
+    why: dict[str, tuple[Cause, str]] = msgspec.field(default_factory=dict)
     """Cause and reason for each mark that `writing` ends, by its id."""
     in_flight: bool = False
     retry_at: float = 0.0
     written_at: float = 0.0
-    told: bool = False
+    announced: bool = msgspec.field(name="told", default=False)
     """Whether the hands were told of groups in maintenance, so that they must be told the end."""
-    tell_at: float = 0.0
+    announce_at: float = msgspec.field(name="tell_at", default=0.0)
     work_ended: float = 0.0
     """When work on the network ended last: a silence before says nothing of a node."""
 
@@ -300,7 +301,7 @@ class Redundancy(msgspec.Struct, frozen=True):
     """Why not, by the node that would be lost."""
     since: float = 0.0
     """Since when these are the nodes."""
-    said: dict[str, Trail] = msgspec.field(default_factory=dict)
+    alarms: dict[str, Cause] = msgspec.field(name="said", default_factory=dict)
     """The signals about them, by node."""
     commands: dict[str, str] = msgspec.field(default_factory=dict)
     """What those signals asked a person to type."""
@@ -316,9 +317,9 @@ class State(msgspec.Struct, frozen=True):
     leadership: HolderState
     leading: bool = False
     leading_since: float = 0.0
-    election: Trail | None = None
+    election: Cause | None = None
     next_renewal: float = 0.0
-    standing_since: float = 0.0
+    candidate_since: float = msgspec.field(name="standing_since", default=0.0)
     has_rival: bool = False
     """In this attempt, another voter has voted for its own place."""
     split_votes: int = 0
@@ -328,11 +329,11 @@ class State(msgspec.Struct, frozen=True):
     leader_boot: str = ""
     stand_at: float = 0.0
     voters_heard: dict[str, float] = msgspec.field(default_factory=dict)
-    silent_voters: dict[str, Trail] = msgspec.field(default_factory=dict)
+    silent_voters: dict[str, Cause] = msgspec.field(default_factory=dict)
     """Voters that were reported as silent, and the signal that did."""
     notices: dict[str, str] = msgspec.field(default_factory=dict)
     """What is wrong at a place without a monitor, as its voter tells with its votes."""
-    silent_monitors: dict[str, Trail] = msgspec.field(default_factory=dict)
+    silent_monitors: dict[str, Cause] = msgspec.field(default_factory=dict)
     """Nodes whose monitor was, and the signal that did."""
     records_loaded: bool = False
     buckets_checked: bool = False
@@ -340,7 +341,7 @@ class State(msgspec.Struct, frozen=True):
     record that is not there may be one that was lost."""
     buckets_lost: str = ""
     """What is wrong with the buckets of the records; empty: nothing, as far as is known."""
-    buckets_signal: Trail | None = None
+    buckets_signal: Cause | None = None
     """The signal about it."""
     recording: bool = True
     switched_off: dict[str, float] = msgspec.field(default_factory=dict)
@@ -349,9 +350,9 @@ class State(msgspec.Struct, frozen=True):
     """When another leader's record last told that a node is to be fenced, or was."""
     nodes: dict[str, NodeView] = msgspec.field(default_factory=dict)
     groups: dict[str, GroupView] = msgspec.field(default_factory=dict)
-    standing: StandingView = msgspec.field(default_factory=StandingView)
+    overrides: OverridesView = msgspec.field(name="standing", default_factory=OverridesView)
     redundancy: Redundancy = msgspec.field(default_factory=Redundancy)
-    checkups: dict[str, Checkup] = msgspec.field(default_factory=dict)
+    device_checks: dict[str, DeviceCheck] = msgspec.field(name="checkups", default_factory=dict)
     """By node."""
     windows: frozenset[str] = frozenset()
     """Groups whose failback window is open now."""

@@ -4,12 +4,12 @@ import msgspec
 
 from holdfast.events import Draft, EventData
 from holdfast.failover_decider.core.messages import Effect, Emit
-from holdfast.failover_decider.core.state import GroupView, NodeView, State, Suspicion, Trail
+from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, State, Suspicion
 from holdfast.ids import Mint
 from holdfast.structs import replace
 
 
-class Turn(msgspec.Struct):
+class Step(msgspec.Struct):
     """Gathers what one input leads to. It lives for one call of `decide` and is never kept."""
 
     state: State
@@ -17,7 +17,7 @@ class Turn(msgspec.Struct):
     mint: Mint
     effects: list[Effect] = msgspec.field(default_factory=list)
 
-    def emit(self, data: EventData, entity: str, after: Trail | None = None) -> Trail:
+    def emit(self, data: EventData, entity: str, after: Cause | None = None) -> Cause:
         """Emit an event caused by `after`, or the root of a new incident; returns its trail."""
         draft = Draft(
             id=self.mint(),
@@ -27,7 +27,7 @@ class Turn(msgspec.Struct):
             cause=after.cause if after else None,
         )
         self.effects.append(Emit(draft))
-        return Trail(draft.correlation, draft.id)
+        return Cause(draft.correlation, draft.id)
 
     def do(self, effect: Effect) -> None:
         """Ask the shell for a side effect."""

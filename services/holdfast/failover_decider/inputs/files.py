@@ -34,7 +34,7 @@ _log = logging.getLogger("holdfast.inputs")
 
 
 @dataclass(frozen=True, slots=True)
-class Step:
+class RecordedStep:
     """One call of `core.decide`."""
 
     before: State
@@ -59,7 +59,7 @@ class InputFiles:
         self._continues = False
         self._problem = ""
 
-    def write(self, steps: list[Step]) -> str:
+    def write(self, steps: list[RecordedStep]) -> str:
         """Append steps; returns what is wrong. Never raises."""
         with self._lock:
             if steps and clock.monotonic() >= self._refused_until:
@@ -71,7 +71,7 @@ class InputFiles:
         with self._lock:
             self._end(reason)
 
-    def _try(self, steps: list[Step]) -> None:
+    def _try(self, steps: list[RecordedStep]) -> None:
         try:
             for run in _runs(steps):
                 if run[0].lost:
@@ -93,7 +93,7 @@ class InputFiles:
                 writer.abandon()
                 _log.warning("the end of a segment is not written: %s", error)
 
-    def _append(self, steps: list[Step]) -> None:
+    def _append(self, steps: list[RecordedStep]) -> None:
         if self._writer is None:
             self._writer = self._begin(steps[0].before)
         self._writer.append([_entry(step) for step in steps])
@@ -139,9 +139,9 @@ class InputFiles:
         self._refused_until = clock.monotonic() + TRY_AGAIN
 
 
-def _runs(steps: list[Step]) -> list[list[Step]]:
+def _runs(steps: list[RecordedStep]) -> list[list[RecordedStep]]:
     """The steps, divided where some were lost between them."""
-    runs: list[list[Step]] = []
+    runs: list[list[RecordedStep]] = []
     for step in steps:
         if step.lost or not runs:
             runs.append([])
@@ -149,6 +149,6 @@ def _runs(steps: list[Step]) -> list[list[Step]]:
     return runs
 
 
-def _entry(step: Step) -> Entry:
+def _entry(step: RecordedStep) -> Entry:
     kind, raw = encode_input(step.happened)
     return Entry(step.now, kind, msgspec.Raw(raw), step.ids, encode_effects(step.effects))

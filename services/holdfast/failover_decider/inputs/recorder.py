@@ -16,7 +16,7 @@ from holdfast.events.health import HealthSignal
 from holdfast.failover_decider.core import decide
 from holdfast.failover_decider.core.messages import Effect, Input
 from holdfast.failover_decider.core.state import State
-from holdfast.failover_decider.inputs.files import InputFiles, Step
+from holdfast.failover_decider.inputs.files import InputFiles, RecordedStep
 from holdfast.probes import ProbeName
 
 WRITE_EVERY = 1.0
@@ -28,20 +28,20 @@ _log = logging.getLogger("holdfast.inputs")
 
 
 class Recorder:
-    """The input journal of one decider. `say(problem)` tells of each change; "": it is well."""
+    """The input journal of one decider. `report(problem)` tells of each change; "": it is well."""
 
     def __init__(
         self,
         folder: Path,
         *,
         max_bytes: int,
-        say: Callable[[str], None],
+        report: Callable[[str], None],
         max_waiting: int = MAX_WAITING,
     ) -> None:
         self._files = InputFiles(folder, max_bytes)
-        self._say, self._problem = say, ""
+        self._on_change, self._problem = report, ""
         self._on = max_bytes > 0
-        self._waiting: deque[Step] = deque()
+        self._waiting: deque[RecordedStep] = deque()
         self._max_waiting = max_waiting
         self._lost = 0
 
@@ -54,7 +54,7 @@ class Recorder:
         if len(self._waiting) >= self._max_waiting:
             self._lost += 1
             return
-        self._waiting.append(Step(before, happened, now, minted, effects, self._lost))
+        self._waiting.append(RecordedStep(before, happened, now, minted, effects, self._lost))
         self._lost = 0
 
     def decide(self, state: State, happened: Input, now: float) -> tuple[State, list[Effect]]:
@@ -98,7 +98,7 @@ class Recorder:
         self._problem = problem
         if problem:
             _log.error("inputs are not recorded, decisions continue: %s", problem)
-        self._say(problem)
+        self._on_change(problem)
 
 
 def inputs_signal(place: str, problem: str) -> HealthSignal:

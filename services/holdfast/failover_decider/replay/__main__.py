@@ -48,8 +48,8 @@ def main() -> int:
     try:
         report = replay(given.where, given.events)
     except HoldfastError as error:
-        said = {"error": error.problem, "place": error.place, "cure": error.cure}
-        sys.stdout.write(msgspec.json.encode(said).decode() + "\n")
+        output = {"error": error.problem, "place": error.place, "cure": error.cure}
+        sys.stdout.write(msgspec.json.encode(output).decode() + "\n")
         return UNREADABLE
     sys.stdout.write(msgspec.json.encode(report).decode() + "\n")
     if not report.same:

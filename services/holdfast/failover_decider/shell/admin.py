@@ -25,8 +25,8 @@ from holdfast.failover_decider.core.messages import (
     GroupAsked,
     Input,
     LeadAsked,
+    OverrideAsked,
     ScheduleAsked,
-    StandingAsked,
 )
 from holdfast.failover_decider.core.placement.placement import alive, failed_start, why_not
 from holdfast.failover_decider.core.state import NodeView, State
@@ -104,28 +104,33 @@ async def try_group(
     if group is None:
         return Refused(reason=f"there is no group {request.group} in the cluster file")
     nodes = [state().nodes[name] for name in group.nodes]
-    looked = await asyncio.gather(
+    replies = await asyncio.gather(
         *(_preflight(state(), request.group, node, ask) for node in nodes)
     )
-    found = zip(group.nodes, looked, strict=True)
-    tried = [_tried(state(), request.group, name, said or UNANSWERED) for name, said in found]
+    found = zip(group.nodes, replies, strict=True)
+    tried = [
+        _tried(state(), request.group, name, preflight_reply or UNANSWERED)
+        for name, preflight_reply in found
+    ]
     return TryReply(group=request.group, nodes=tried)
 
 
 async def _preflight(state: State, group: str, node: NodeView, ask: Ask) -> PreflightReply | None:
-    hears = node.boot is not None and node.hands is not None and node.hands.looks
+    hears = node.boot is not None and node.recovery is not None and node.recovery.looks
     if not hears or not alive(state, node, clock.monotonic()):
         return None
     assert node.boot is not None
     return await ask(group, node.node, node.boot)
 
 
-def _tried(state: State, group: str, node: str, said: PreflightReply) -> Tried:
+def _tried(state: State, group: str, node: str, preflight_reply: PreflightReply) -> Tried:
     record = state.groups[group].record
     runs = record.owner == node and record.phase == Phase.ACTIVE
-    unable = said.unable if runs else why_not(state, group, node, clock.monotonic())
-    obstacles = [*filter(None, [failed_start(state, group, node)]), *said.obstacles]
-    return Tried(node=node, unable=unable, runs=runs, obstacles=obstacles, versions=said.versions)
+    unable = preflight_reply.unable if runs else why_not(state, group, node, clock.monotonic())
+    obstacles = [*filter(None, [failed_start(state, group, node)]), *preflight_reply.obstacles]
+    return Tried(
+        node=node, unable=unable, runs=runs, obstacles=obstacles, versions=preflight_reply.versions
+    )
 
 
 async def answer_place(rt: Runtime, request: PlaceRequest) -> PlaceReply:
@@ -166,7 +171,7 @@ async def _unusable(old: ClusterFile, new: ClusterFile, place: str) -> list[str]
     return found
 
 
-class Observer(Protocol):
+class PreflightRunner(Protocol):
     """Has the hands of a node look at a group: what they say, and the core is told."""
 
     def __call__(
@@ -184,12 +189,12 @@ class Admin:
         state: Callable[[], State],
         feed: Callable[[Input], None],
         answers: dict[int, Begun | Refused],
-        look: Observer,
+        preflight: PreflightRunner,
         configurations: Configurations,
     ) -> None:
         self._rt, self._voter = runtime, voter
         self._state, self._feed, self._answers = state, feed, answers
-        self._look, self._configurations = look, configurations
+        self._run_preflight, self._configurations = preflight, configurations
         self._numbers = itertools.count(1)
 
     async def asked(self, request: AdminRequest) -> Reply | None:
@@ -210,25 +215,27 @@ class Admin:
                 reply = status(self._state(), clock.monotonic())
                 return replace(reply, overridden=list(self._rt.overridden))
             case GroupRequest():
-                await self._ask_first(request)
+                await self._preflight_first(request)
                 number = next(self._numbers)
                 return self._answer(number, GroupAsked(number, request))
             case ScheduleRequest():
                 number, wall = next(self._numbers), datetime.now(UTC).timestamp()
                 return self._answer(number, ScheduleAsked(number, request, wall))
             case TryRequest():
-                return await try_group(self._state, request, partial(self._look, thorough=True))
+                return await try_group(
+                    self._state, request, partial(self._run_preflight, thorough=True)
+                )
             case SurveyRequest():
                 return await survey(self._rt.bus, self._state(), request)
             case MaintenanceRequest() | ClearRequest():
                 number = next(self._numbers)
-                return self._answer(number, StandingAsked(number, request))
+                return self._answer(number, OverrideAsked(number, request))
             case FenceRequest():
                 return self._fence(request)
             case ApplyRequest():
                 return await self._configurations.apply(request)
             case ConfigurationRequest():
-                return await self._configurations.tell(request)
+                return await self._configurations.get(request)
             case LeadRequest(place=place) if place not in self._rt.cluster.cluster.all_voters():
                 return Refused(reason=f"{place} is not a voter of this cluster")
             case LeadRequest():
@@ -236,7 +243,7 @@ class Admin:
                 self._feed(LeadAsked(request))
                 return reply
 
-    async def _ask_first(self, request: GroupRequest) -> None:
+    async def _preflight_first(self, request: GroupRequest) -> None:
         """Have the hands of the group's nodes look now, if they know how: whether each could run
         it, or stop it. What was repaired a moment ago counts, and who must refuse stops nothing."""
         state = self._state()
@@ -245,9 +252,9 @@ class Admin:
             return
         nodes = [state.nodes[name] for name in group.nodes]
         asked = [
-            self._look(request.group, node.node, node.boot)
+            self._run_preflight(request.group, node.node, node.boot)
             for node in nodes
-            if node.boot is not None and node.hands is not None and node.hands.looks
+            if node.boot is not None and node.recovery is not None and node.recovery.looks
             if alive(state, node, clock.monotonic())
         ]
         await asyncio.gather(*asked)

@@ -81,14 +81,14 @@ class Buckets:
         known = self._memory.known
         if known:
             return known
-        told = await self._others()
-        if len(told) + 1 < majority(self._voters):
+        replies = await self._others()
+        if len(replies) + 1 < majority(self._voters):
             raise BusUnavailable(
                 "this place remembers no bucket, and too few other deciders have answered",
                 place="the deciders",
                 cure="bring them back: a majority must be heard",
             )
-        for one in told:
+        for one in replies:
             known = {**one.buckets, **known}
         self._memory.store(known)
         return known
@@ -96,7 +96,7 @@ class Buckets:
 
 async def keep_to_voters(runtime: Runtime, buckets: Buckets, leads: Callable[[], bool]) -> None:
     """Whenever this place leads, until it has seen that only voters keep streams."""
-    said, settled = "", False
+    logged, settled = "", False
     while True:
         await asyncio.sleep(POLL_INTERVAL)
         if not leads():
@@ -108,6 +108,6 @@ async def keep_to_voters(runtime: Runtime, buckets: Buckets, leads: Callable[[],
                     return
                 settled = True  # once more: streams that are on their way keep their old settings
         except (BusError, BucketsLost, VoterStoreError) as error:
-            if error.problem != said:
+            if error.problem != logged:
                 _log.warning("places without a vote may keep streams: %s", error)
-            said = error.problem
+            logged = error.problem

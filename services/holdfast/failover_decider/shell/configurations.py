@@ -79,7 +79,7 @@ class Configurations:
         """Being stored, with what the record says when it shows, and the incident."""
         self._applying = asyncio.Lock()
         self._own_at_start = self._own()
-        self.problem = self.stranger = ""
+        self.problem = self.rejected = ""
         """Why this place does not keep the newest one; and why it does not count here."""
 
     def seen(self, slot: int, configuration: Configuration | None, revision: int) -> None:
@@ -96,13 +96,13 @@ class Configurations:
             subject = f"$KV.{subjects.OWNERSHIP_BUCKET}"
             self._rt.rejects.reject(subject, "forged", f"{error.place} {error.problem}")
             if configuration.number > max(self._known, default=0):
-                self.stranger = in_words(error)
+                self.rejected = in_words(error)
             return
         known = {**self._known, configuration.number: configuration}
         oldest = max(known) - SLOTS
         self._known = {number: one for number, one in known.items() if number > oldest}
         if configuration.number == max(known):
-            self.stranger = ""
+            self.rejected = ""
         self._changed.set()
         self._learned.set()
         self._learned = asyncio.Event()
@@ -138,14 +138,16 @@ class Configurations:
                 await asyncio.sleep(STORE_AGAIN)
                 self._changed.set()
 
-    async def tell(self, request: ConfigurationRequest) -> ConfigurationReply | Refused:
+    async def get(self, request: ConfigurationRequest) -> ConfigurationReply | Refused:
         """The one that is asked for, and which there were."""
         unsettled = await self._unsettled()
         if unsettled and not self.problem:
             return Refused(reason=unsettled)
         history = [without_text(one) for _, one in sorted(self._known.items(), reverse=True)]
         # If the bucket was lost, a node may use one that this place has never seen.
-        in_use = [node.hands.configuration for node in self._state().nodes.values() if node.hands]
+        in_use = [
+            node.recovery.configuration for node in self._state().nodes.values() if node.recovery
+        ]
         latest = max([one.number for one in history] + in_use, default=0)
         # What this place alone cannot keep is the cluster's all the same.
         wanted = request.number or (max(self._known) if unsettled else 0)

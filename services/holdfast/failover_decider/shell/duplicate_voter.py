@@ -15,7 +15,7 @@ from holdfast.lease import Seat
 from holdfast.structs import replace
 from holdfast.wire import Learn, Terms
 
-LOOKS = 5
+POLLS = 5
 """Looks within the time that one of them counts for."""
 WITHIN = 0.3
 """Seconds in which another one answers; it is as near as this one's own nats-server."""
@@ -26,8 +26,8 @@ async def _nobody() -> None:
     """Nobody is told."""
 
 
-class Sitting:
-    """`say` hears what is wrong, and "" when it is well again; `yielded` that the memory of this
+class DuplicateDetector:
+    """`report` hears what is wrong, and "" when it is well again; `yielded` that the memory of this
     voter counts no more."""
 
     def __init__(
@@ -36,11 +36,11 @@ class Sitting:
         place: str,
         boot: str,
         patience: float,
-        say: Callable[[str], None],
+        report: Callable[[str], None],
     ) -> None:
-        self._bus, self._place, self._say = bus, place, say
+        self._bus, self._place, self._report = bus, place, report
         self._seat = Seat(boot=boot, patience=patience, since=clock.monotonic())
-        self._said = ""
+        self._problem = ""
         self.yielded: Callable[[], None] = lambda: None
         self.settled: Callable[[], Awaitable[None]] = _nobody
         """Told, once, that this boot has the seat."""
@@ -64,11 +64,11 @@ class Sitting:
     async def keep(self, electorate: Callable[[], str]) -> None:
         """Look again and again, until cancelled."""
         while True:
-            await self._look(electorate())
+            await self._poll(electorate())
             if not self._noted and self._seat.settled(clock.monotonic()):
                 self._noted = True
                 await self.settled()
-            await asyncio.sleep(max(0.0, self._seat.patience / LOOKS - WITHIN))
+            await asyncio.sleep(max(0.0, self._seat.patience / POLLS - WITHIN))
 
     def questioned(self, question: Learn) -> Terms | None:
         """Somebody asks under this voter's own name: itself, or another one, who is answered."""
@@ -78,7 +78,7 @@ class Sitting:
         settled = self._seat.settled(clock.monotonic())
         return Terms(voter=self._place, blank=True, terms=[], boot=self._seat.boot, settled=settled)
 
-    async def _look(self, electorate: str) -> None:
+    async def _poll(self, electorate: str) -> None:
         asked = clock.monotonic()
         question = Learn(
             voter=self._place,
@@ -93,7 +93,7 @@ class Sitting:
         except BusError:
             # Nobody, or no bus: then nobody can be met, and votes may still come over other paths.
             self._seat = self._seat.alone(asked)
-            self._tell()
+            self._report_change()
         else:
             self._met(reply.boot, settled=reply.settled)
 
@@ -104,17 +104,17 @@ class Sitting:
         if self._seat.met != before:
             self._noted = False
             self.yielded()
-        self._tell()
+        self._report_change()
 
-    def _tell(self) -> None:
+    def _report_change(self) -> None:
         other = self._seat.other
-        if bool(other) == bool(self._said):
+        if bool(other) == bool(self._problem):
             return
-        self._said = (
+        self._problem = (
             f"two machines vote as {self._place}: this one, boot {self._seat.boot}, and boot "
             f"{other}. Was a copy of this machine booted? Shut it down, or stop Holdfast there"
             if other
             else ""
         )
-        _log.error("%s", self._said or "this voter is alone under its name again")
-        self._say(self._said)
+        _log.error("%s", self._problem or "this voter is alone under its name again")
+        self._report(self._problem)

@@ -13,26 +13,26 @@ from holdfast.bus.store import OwnershipStore, move_stream_leaders
 from holdfast.bus.streams import BucketsLost
 from holdfast.failover_decider.core.messages import (
     Answer,
-    AskHands,
     AskVoters,
     BucketsChecked,
     CheckDevices,
     Effect,
     Emit,
-    HandsLooked,
     Input,
     MoveStreamLeaders,
     OrderAnswered,
+    OverridesWritten,
+    PreflightDone,
     PrepareStreams,
     Reject,
     RunFence,
+    RunPreflight,
     SendOrder,
-    StandingWritten,
-    TellHands,
+    SuspendRecovery,
     VoteReceived,
     Write,
     WriteDone,
-    WriteStanding,
+    WriteOverrides,
 )
 from holdfast.failover_decider.core.state import State
 from holdfast.failover_decider.shell.buckets import Buckets
@@ -51,7 +51,7 @@ from holdfast.wire import (
 
 VOTE_TIMEOUT = 1.0
 ORDER_TIMEOUT = 1.0
-LOOK_TIMEOUT = 2.0
+PREFLIGHT_TIMEOUT = 2.0
 """Less than an operator's command waits for its answer."""
 THOROUGH_TIMEOUT = 18.0
 WRITE_TIMEOUT = 3.0
@@ -93,18 +93,18 @@ class Effects:
                     self._spawn(self._ask(voter, request), f"ask {voter}")
             case Write():
                 self._spawn(self._write(effect), f"write {effect.record.group}")
-            case WriteStanding():
-                self._spawn(self._write_standing(effect), "write standing orders")
-            case TellHands():
-                self._spawn(self._tell(effect), f"tell {effect.suspend.node}")
+            case WriteOverrides():
+                self._spawn(self._write_overrides(effect), "write standing orders")
+            case SuspendRecovery():
+                self._spawn(self._suspend(effect), f"tell {effect.suspend.node}")
             case RunFence():
                 self._spawn(self._fences.carry_out(effect), f"fence {effect.node}")
             case CheckDevices():
-                self._spawn(self._fences.check_up(effect), f"check devices of {effect.node}")
+                self._spawn(self._fences.check_node(effect), f"check devices of {effect.node}")
             case SendOrder():
                 self._spawn(self._order(effect), f"order {effect.order.node}")
-            case AskHands(group, node, boot):
-                self._spawn(self.ask_hands(group, node, boot), f"ask {node}")
+            case RunPreflight(group, node, boot):
+                self._spawn(self._run_preflight(group, node, boot), f"ask {node}")
             case PrepareStreams():
                 self._spawn(self._prepare_streams(), "streams")
             case MoveStreamLeaders(away_from):
@@ -137,19 +137,19 @@ class Effects:
         else:
             self._feed(WriteDone(record, "written", written))
 
-    async def _write_standing(self, effect: WriteStanding) -> None:
-        standing, revision = effect.standing, effect.revision
+    async def _write_overrides(self, effect: WriteOverrides) -> None:
+        overrides, revision = effect.overrides, effect.revision
         try:
-            written = await self._store.set_overrides(standing, revision, timeout=WRITE_TIMEOUT)
+            written = await self._store.set_overrides(overrides, revision, timeout=WRITE_TIMEOUT)
         except BusTimeout:
-            self._feed(StandingWritten(standing, "unknown"))
+            self._feed(OverridesWritten(overrides, "unknown"))
         except BusError as error:
             _log.warning("standing orders not written: %s", error)
-            self._feed(StandingWritten(standing, "conflict"))
+            self._feed(OverridesWritten(overrides, "conflict"))
         else:
-            self._feed(StandingWritten(standing, "written", written))
+            self._feed(OverridesWritten(overrides, "written", written))
 
-    async def _tell(self, effect: TellHands) -> None:
+    async def _suspend(self, effect: SuspendRecovery) -> None:
         with contextlib.suppress(BusError):  # told again in two seconds
             subject = subjects.command(effect.suspend.node, "recovery")
             await self._rt.bus.publish(subject, effect.suspend)
@@ -165,26 +165,26 @@ class Effects:
         if reply.intent == effect.order.intent:
             self._feed(OrderAnswered(effect.order, reply))
 
-    async def ask_hands(self, group: str, node: str, boot: str) -> None:
+    async def _run_preflight(self, group: str, node: str, boot: str) -> None:
         """Whether they could run a group, or stop it; the answer goes into the core."""
-        await self.look(group, node, boot)
+        await self.preflight(group, node, boot)
 
-    async def look(
+    async def preflight(
         self, group: str, node: str, boot: str, *, thorough: bool = False
     ) -> PreflightReply | None:
         """The same, and what they said; None: nothing."""
-        looked: PreflightReply | None = None
+        reply: PreflightReply | None = None
         view = self._state().groups.get(group)
         idle = view is not None and view.record.owner is None
         with contextlib.suppress(BusError):
-            looked = await self._rt.bus.request(
+            reply = await self._rt.bus.request(
                 subjects.command(node, "recovery"),
                 PreflightRequest(group=group, node=node, boot=boot, thorough=thorough, idle=idle),
                 PreflightReply,
-                timeout=THOROUGH_TIMEOUT if thorough else LOOK_TIMEOUT,
+                timeout=THOROUGH_TIMEOUT if thorough else PREFLIGHT_TIMEOUT,
             )
-        self._feed(HandsLooked(group, node, boot, looked))
-        return looked
+        self._feed(PreflightDone(group, node, boot, reply))
+        return reply
 
     async def _prepare_streams(self) -> None:
         if self._preparing:

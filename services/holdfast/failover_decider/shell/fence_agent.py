@@ -18,7 +18,7 @@ from holdfast.fence_agents.metadata import FenceError
 Outcome = Literal["off", "on", "failed"]
 Stands = Callable[[], bool]
 MAX_DETAIL = 1000
-MAX_SAID = 300
+MAX_OUTPUT = 300
 """Characters of an agent's own words in the record, the last ones."""
 
 
@@ -61,7 +61,7 @@ async def fence(
     )
 
 
-async def look(node: str, boot: str, device: FenceDevice, stands: Stands) -> FenceResult:
+async def device_status(node: str, boot: str, device: FenceDevice, stands: Stands) -> FenceResult:
     """One device's `status` of a node that lives. Never raises."""
     level = _Level(node, boot, [device], stands)
     try:
@@ -78,23 +78,23 @@ def label(device: FenceDevice, node: str) -> str:
     return f"{device.agent} {plug}{f' at {address}' if address else ''}"[:200]
 
 
-def together(answers: Sequence[Outcome], looks: int) -> Outcome:
+def together(answers: Sequence[Outcome], polls: int) -> Outcome:
     """What the devices of a level prove: `off` if every look at every one of them says so."""
     if "on" in answers:
         return "on"
-    return "off" if len(answers) == looks and set(answers) == {"off"} else "failed"
+    return "off" if len(answers) == polls and set(answers) == {"off"} else "failed"
 
 
-def _short(said: str) -> str:
-    return said.replace("\n", " ")[-MAX_SAID:]
+def _short(output: str) -> str:
+    return output.replace("\n", " ")[-MAX_OUTPUT:]
 
 
-def _unclear(code: int, said: str) -> str:
+def _unclear(code: int, output: str) -> str:
     """Why an answer to `status` is none."""
-    told = f"status exited with {code}: {_short(said) or 'no word'}"
+    text = f"status exited with {code}: {_short(output) or 'no word'}"
     if code != program.EXIT_OFF:
-        return told
-    return f"{told}; errors share that code, so off counts only if it says `Status: OFF`, too"
+        return text
+    return f"{text}; errors share that code, so off counts only if it says `Status: OFF`, too"
 
 
 class _Level:
@@ -111,9 +111,9 @@ class _Level:
     async def off(self) -> FenceResult:
         """All are switched off, and only then each is looked at."""
         for device in self._devices:
-            code, said = await self._tell(device, "off")
+            code, output = await self._run_agent(device, "off")
             if code != 0:
-                detail = f"off exited with {code}: {_short(said)}"
+                detail = f"off exited with {code}: {_short(output)}"
                 return FenceResult("failed", device.agent, detail)
         result = await self.status(after_off=True)
         if result.outcome == "on":
@@ -126,21 +126,21 @@ class _Level:
         Several are looked at twice: outlets that somebody switches off and on again, one after
         the other, are never off together.
         """
-        looks = self._devices * (1 if len(self._devices) == 1 else 2)
+        polls = self._devices * (1 if len(self._devices) == 1 else 2)
         seen: list[Outcome] = []
-        for device in looks:
-            code, said = await self._tell(device, "status")
-            seen.append(program.power_status(code, said, after_off=after_off))
-            if together(seen, len(looks)) == "on":
+        for device in polls:
+            code, output = await self._run_agent(device, "status")
+            seen.append(program.power_status(code, output, after_off=after_off))
+            if together(seen, len(polls)) == "on":
                 return FenceResult(
                     "on", device.agent, "status says on", (label(device, self._node),)
                 )
             if seen[-1] == "failed":
-                return FenceResult("failed", device.agent, _unclear(code, said))
-        assert together(seen, len(looks)) == "off"
+                return FenceResult("failed", device.agent, _unclear(code, output))
+        assert together(seen, len(polls)) == "off"
         return FenceResult("off", self.agents, "status says off", self._labels)
 
-    async def _tell(self, device: FenceDevice, action: str) -> tuple[int, str]:
+    async def _run_agent(self, device: FenceDevice, action: str) -> tuple[int, str]:
         path = program.find(device.agent)
         agent = await program.describe(path)
         secrets: dict[str, str] = {}

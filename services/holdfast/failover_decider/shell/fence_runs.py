@@ -14,7 +14,7 @@ from holdfast.failover_decider.core.messages import (
 )
 from holdfast.failover_decider.core.nodes.fencing import stands
 from holdfast.failover_decider.core.state import DeviceAnswer, State
-from holdfast.failover_decider.shell.fence_agent import FenceResult, fence, label, look
+from holdfast.failover_decider.shell.fence_agent import FenceResult, device_status, fence, label
 from holdfast.fence_agents.check import check_devices
 
 END_WITHIN = 10.0
@@ -88,9 +88,11 @@ class FenceRuns:
             )
         )
 
-    async def check_up(self, check: CheckDevices) -> None:
+    async def check_node(self, check: CheckDevices) -> None:
         """Ask each device about a node that lives, unless a real run begins: that comes first."""
-        task = asyncio.create_task(self._looks(check), name=f"look at devices of {check.node}")
+        task = asyncio.create_task(
+            self._poll_devices(check), name=f"look at devices of {check.node}"
+        )
         self._checking = task
         try:
             async with asyncio.timeout(max(0.0, check.not_after - clock.monotonic())):
@@ -101,15 +103,15 @@ class FenceRuns:
             return
         self._done(DevicesChecked(node=check.node, boot=check.boot, answers=answers))
 
-    async def _looks(self, check: CheckDevices) -> tuple[DeviceAnswer, ...]:
+    async def _poll_devices(self, check: CheckDevices) -> tuple[DeviceAnswer, ...]:
         answers = []
         for device in self._cluster.nodes[check.node].fence:
-            seen = await look(check.node, check.boot, device, lambda: True)
+            seen = await device_status(check.node, check.boot, device, lambda: True)
             name = label(device, check.node)
             answers.append(DeviceAnswer(name, seen.outcome, seen.detail[:300]))
         return tuple(answers)
 
-    async def _end_checkup(self) -> None:
+    async def _end_check(self) -> None:
         if self._checking is not None and not self._checking.done():
             self._checking.cancel()
             await asyncio.wait([self._checking], timeout=END_WITHIN)
@@ -118,7 +120,7 @@ class FenceRuns:
         if before is not None:
             before.cancel()
             await asyncio.wait([before], timeout=END_WITHIN)
-        await self._end_checkup()
+        await self._end_check()
         config = self._cluster.nodes[run.node]
         return await fence(run.node, run.boot, config, run.action, lambda: self._stands(run))
 

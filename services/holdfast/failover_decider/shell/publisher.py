@@ -26,8 +26,14 @@ from holdfast.events import (
 )
 from holdfast.events.fields import group_entity
 from holdfast.failover_decider.core.state import State
-from holdfast.failover_decider.status.events import Told, tell
-from holdfast.failover_decider.status.summary import Noticed, Seen, SeenGroup, SeenNode, seen
+from holdfast.failover_decider.status.events import Publication, publications
+from holdfast.failover_decider.status.summary import (
+    ChangeTracker,
+    GroupSummary,
+    NodeSummary,
+    Summary,
+    summaries,
+)
 from holdfast.outbox.spool import SpoolError
 from holdfast.service import Runtime
 from holdfast.telemetry.metrics import GROUP, NODE
@@ -44,13 +50,13 @@ UNKEPT = (
 _log = logging.getLogger("holdfast.decider")
 
 
-class Teller:
+class StatusPublisher:
     """Of one decider. Only a leader tells anything."""
 
     def __init__(self, rt: Runtime, state: Callable[[], State]) -> None:
         self._rt, self._state = rt, state
-        self._noticed = Noticed()
-        self._waiting: deque[tuple[Seen, str]] = deque(maxlen=MAX_WAITING)
+        self._changes = ChangeTracker()
+        self._waiting: deque[tuple[Summary, str]] = deque(maxlen=MAX_WAITING)
         self._work = asyncio.Event()
         self._last: dict[str, EventData | None] = {}
         """What was told last, by the name of the value."""
@@ -60,17 +66,17 @@ class Teller:
         self._complained = self._broken = False
         self._ensured = False
 
-    def look(self, now: float) -> None:
+    def collect(self, now: float) -> None:
         """Notice what has changed. Called after each step of the core; takes microseconds."""
         state = self._state()
         if not state.leading:
-            if self._noticed:
+            if self._changes:
                 self._forget()
             return
         if not state.records_loaded or self._broken:
             return
         try:
-            self._notice(state, now)
+            self._enqueue(state, now)
         except Exception:
             # Whoever decides goes on deciding, whatever is wrong with the telling.
             _log.exception(
@@ -78,8 +84,8 @@ class Teller:
             )
             self._broken = True
 
-    def _notice(self, state: State, now: float) -> None:
-        for one in self._noticed.changes(state, now):
+    def _enqueue(self, state: State, now: float) -> None:
+        for one in self._changes.changes(state, now):
             self._waiting.append((one, clock.wall_time()))
             self._work.set()
 
@@ -89,7 +95,7 @@ class Teller:
         while True:
             self._work.clear()
             while self._waiting:
-                await self._tell(*self._waiting.popleft())
+                await self._publish(*self._waiting.popleft())
             now = clock.monotonic()
             if now >= refresh_at:
                 self._unwritten |= self._values.keys()
@@ -104,43 +110,45 @@ class Teller:
 
     def _forget(self) -> None:
         """Whoever leads next tells it."""
-        self._noticed = Noticed()
+        self._changes = ChangeTracker()
         for memory in (self._last, self._values, self._revisions):
             memory.clear()
         self._waiting.clear()
         self._unwritten.clear()
 
-    async def _tell(self, one: Seen, when: str) -> None:
-        incident = f"incident/{one.group}" if isinstance(one, SeenGroup) else ""
+    async def _publish(self, one: Summary, when: str) -> None:
+        incident = f"incident/{one.group}" if isinstance(one, GroupSummary) else ""
         for name in filter(None, (one.entity, incident)):
             if name not in self._last:
                 await self._read(name)
         if not self._state().leading:
             return
-        told = tell(one, self._last.get(one.entity), self._last.get(incident), when, ids.uuid7())
-        for each in told:
-            self._record(each, one)
+        publication = publications(
+            one, self._last.get(one.entity), self._last.get(incident), when, ids.uuid7()
+        )
+        for each in publication:
+            self._emit(each, one)
 
-    def _record(self, told: Told, about: Seen) -> None:
-        entity = group_entity(about.group) if isinstance(about, SeenGroup) else about.entity
+    def _emit(self, publication: Publication, about: Summary) -> None:
+        entity = group_entity(about.group) if isinstance(about, GroupSummary) else about.entity
         draft = Draft(
             id=ids.uuid7(),
-            data=told.data,
+            data=publication.data,
             entity=entity,
-            incident=told.after.incident if told.after else None,
-            cause=told.after.cause if told.after else None,
+            incident=publication.after.incident if publication.after else None,
+            cause=publication.after.cause if publication.after else None,
         )
         try:
             envelope = self._rt.outbox.emit(draft)
         except SpoolError as error:
             _log.error("%s is not told: %s", entity, error)
-            self._noticed.forget(about.entity)  # so it is seen, and told, again
+            self._changes.forget(about.entity)  # so it is seen, and told, again
             return
-        if not told.keep:
+        if not publication.keep:
             return
-        self._last[told.keep] = told.data
-        self._values[told.keep] = encode_envelope(envelope)
-        self._unwritten.add(told.keep)
+        self._last[publication.keep] = publication.data
+        self._values[publication.keep] = encode_envelope(envelope)
+        self._unwritten.add(publication.keep)
 
     async def _read(self, name: str) -> None:
         """Learn what was told last, by whoever led then."""
@@ -213,14 +221,14 @@ def register_gauges(telemetry: "Telemetry", state: Callable[[], State]) -> None:
     """Report them from now on."""
 
     def groups() -> Values:
-        for one in _seen(state()):
-            if isinstance(one, SeenGroup):
+        for one in _summaries(state()):
+            if isinstance(one, GroupSummary):
                 node = one.node if one.state == "active" else None
                 yield int(node is not None), {GROUP: one.group} | ({NODE: node} if node else {})
 
     def nodes() -> Values:
-        for one in _seen(state()):
-            if isinstance(one, SeenNode):
+        for one in _summaries(state()):
+            if isinstance(one, NodeSummary):
                 yield int(one.state == "alive"), {NODE: one.node}
 
     telemetry.gauges("holdfast.group.active", "{group}", groups)
@@ -228,5 +236,5 @@ def register_gauges(telemetry: "Telemetry", state: Callable[[], State]) -> None:
     telemetry.gauge("holdfast.leader", "{leader}", lambda: int(state().leading))
 
 
-def _seen(state: State) -> Iterable[SeenGroup | SeenNode | object]:
-    return seen(state, monotonic()) if state.leading else ()
+def _summaries(state: State) -> Iterable[GroupSummary | NodeSummary | object]:
+    return summaries(state, monotonic()) if state.leading else ()

@@ -12,7 +12,7 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.failover_decider.core.messages import LeaderSeen
 from holdfast.failover_decider.shell import voter_store
-from holdfast.failover_decider.shell.duplicate_voter import Sitting
+from holdfast.failover_decider.shell.duplicate_voter import DuplicateDetector
 from holdfast.lease import (
     LEADER_LEASE,
     Answer,
@@ -50,7 +50,7 @@ _log = logging.getLogger("holdfast.voter")
 class Voter:
     """One voter of those in `filed`. `seen` hears whatever happens to the leadership lease,
     `reject` of messages that do not count: subject, kind and reason. `buckets` is told to who asks.
-    `sitting` says whether it may vote, or another machine of this name does.
+    `duplicates` says whether it may vote, or another machine of this name does.
 
     Raises VoterStoreError when its pledge cannot be written.
     """
@@ -65,10 +65,10 @@ class Voter:
         seen: Callable[[LeaderSeen], None],
         reject: Callable[[str, str, str], None],
         buckets: Callable[[], dict[str, str]] = dict,
-        sitting: Sitting | None = None,
+        duplicates: DuplicateDetector | None = None,
     ) -> None:
         self._bus, self._place, self._voters, self._seen = bus, place, members(filed), seen
-        self._reject, self._buckets, self._sitting = reject, buckets, sitting
+        self._reject, self._buckets, self._duplicates = reject, buckets, duplicates
         self._path = folder / "voter.json"
         self._lock = asyncio.Lock()
         self._lost = asyncio.Event()
@@ -79,9 +79,9 @@ class Voter:
             self._path, max_ttl=timing.ttl, electorate=lists(filed)[0]
         )
         voter_store.store_pledge(self._path, self._pledge)
-        if sitting is not None:
-            sitting.yielded, sitting.settled = self._forget, self._settled
-            sitting.resume(self._pledge.boot)
+        if duplicates is not None:
+            duplicates.yielded, duplicates.settled = self._forget, self._settled
+            duplicates.resume(self._pledge.boot)
         started = clock.monotonic()
         self._state = VoterState(
             name=place,
@@ -120,12 +120,12 @@ class Voter:
         self._report("")
         await self._bus.serve(subjects.lease(self._place), LeaseRequest, self._on_request)
 
-    async def sit(self) -> None:
+    async def vote(self) -> None:
         """Vote as long as no other machine does so under this name; learn whatever is lacking."""
-        if self._sitting is None or self._place not in self._voters:
+        if self._duplicates is None or self._place not in self._voters:
             await self.learn()
             return
-        keeping = asyncio.create_task(self._sitting.keep(lambda: self._state.electorate))
+        keeping = asyncio.create_task(self._duplicates.keep(lambda: self._state.electorate))
         try:
             while True:
                 await self.learn()
@@ -209,14 +209,14 @@ class Voter:
         return reply if isinstance(reply, Terms) and reply.voter == other else None
 
     async def _on_request(self, request: Renew | Claim | Release | Learn) -> Vote | Terms | None:
-        if self._sitting is not None:
+        if self._duplicates is not None:
             if isinstance(request, Learn) and request.voter == self._place:
-                return self._sitting.questioned(request)
-            if self._sitting.objection():
+                return self._duplicates.questioned(request)
+            if self._duplicates.objection():
                 return None  # another one answers under this name, and must not be overtaken
-        stranger = another_electorate(self._state, request.electorate)
-        if stranger:
-            self._reject(subjects.lease(self._place), "electorate", f"{stranger}: {CHANGED}")
+        mismatch = another_electorate(self._state, request.electorate)
+        if mismatch:
+            self._reject(subjects.lease(self._place), "electorate", f"{mismatch}: {CHANGED}")
         async with self._lock:
             if isinstance(request, Learn):
                 return replace(teach(self._state, clock.monotonic()), buckets=self._buckets())
@@ -271,7 +271,7 @@ class Voter:
     async def _settled(self) -> None:
         """This boot has the seat: a restart of this service makes it no newcomer."""
         async with self._lock:
-            pledge = replace(self._pledge, boot=self._sitting.boot if self._sitting else "")
+            pledge = replace(self._pledge, boot=self._duplicates.boot if self._duplicates else "")
             try:
                 await asyncio.to_thread(voter_store.store_pledge, self._path, pledge)
             except voter_store.VoterStoreError as error:

@@ -13,63 +13,70 @@ import msgspec
 from holdfast.events import EventData
 from holdfast.events.incidents import IncidentOpened, IncidentResolved, IncidentUpdated
 from holdfast.events.standings import GroupFailed, GroupState, NodeState, VolumeState
-from holdfast.failover_decider.core.state import Trail
-from holdfast.failover_decider.status.summary import Seen, SeenGroup, SeenNode, SeenVolume
+from holdfast.failover_decider.core.state import Cause
+from holdfast.failover_decider.status.summary import (
+    GroupSummary,
+    NodeSummary,
+    Summary,
+    VolumeSummary,
+)
 from holdfast.ids import moment
 from holdfast.timing import wall_seconds
 
 OpenIncident = IncidentOpened | IncidentUpdated
 
 
-class Told(msgspec.Struct, frozen=True):
+class Publication(msgspec.Struct, frozen=True):
     """One event to publish. `keep`: the name under which it is the last value, or ""."""
 
     data: EventData
-    after: Trail | None
+    after: Cause | None
     keep: str
 
 
-def tell(
-    seen: Seen, last: EventData | None, incident: EventData | None, now: str, fresh: str
-) -> Iterator[Told]:
+def publications(
+    summary: Summary, last: EventData | None, incident: EventData | None, now: str, fresh: str
+) -> Iterator[Publication]:
     """What follows from seeing this. `last` was told of it last, `incident` of its incidents.
 
     `now`: wall time. `fresh`: the key of an incident of which nobody knows what began it.
     """
-    match seen:
-        case SeenGroup():
-            since = _since(seen, last, now)
-            open_, told = _incident(seen, incident, _began(seen, last, now), fresh, since)
-            if told is not None:
-                yield Told(told, seen.after, f"incident/{seen.group}")
+    match summary:
+        case GroupSummary():
+            since = _since(summary, last, now)
+            open_, event = _incident(summary, incident, _began(summary, last, now), fresh, since)
+            if event is not None:
+                yield Publication(event, summary.after, f"incident/{summary.group}")
             state: EventData = GroupState(
-                group=seen.group,
-                state=seen.state,
-                node=seen.node,
-                epoch=seen.epoch,
+                group=summary.group,
+                state=summary.state,
+                node=summary.node,
+                epoch=summary.epoch,
                 since=since,
-                reason=seen.reason[:1000],
+                reason=summary.reason[:1000],
                 incident=open_,
-                command=seen.command,
+                command=summary.command,
             )
-        case SeenNode():
-            state = NodeState(node=seen.node, state=seen.state, since=now, reason=seen.reason)
-        case SeenVolume():
+        case NodeSummary():
+            state = NodeState(
+                node=summary.node, state=summary.state, since=now, reason=summary.reason
+            )
+        case VolumeSummary():
             state = VolumeState(
-                volume=seen.volume,
-                state=seen.state,
-                primary=seen.primary,
-                epoch=seen.epoch,
-                in_sync=seen.in_sync,
-                behind=seen.behind,
+                volume=summary.volume,
+                state=summary.state,
+                primary=summary.primary,
+                epoch=summary.epoch,
+                in_sync=summary.in_sync,
+                behind=summary.behind,
                 since=now,
-                reason="writes are blocked: see `holdfast status`" if seen.blocked else "",
-                blocked=seen.blocked,
+                reason="writes are blocked: see `holdfast status`" if summary.blocked else "",
+                blocked=summary.blocked,
             )
     if not _repeats(state, last):
-        yield Told(state, seen.after, seen.entity)
+        yield Publication(state, summary.after, summary.entity)
     if (failed := _failed(state, last)) is not None:
-        yield Told(failed, seen.after, "")
+        yield Publication(failed, summary.after, "")
 
 
 def _failed(state: EventData, last: EventData | None) -> GroupFailed | None:
@@ -87,72 +94,72 @@ def _failed(state: EventData, last: EventData | None) -> GroupFailed | None:
     )
 
 
-def _since(seen: SeenGroup, last: EventData | None, now: str) -> str:
+def _since(summary: GroupSummary, last: EventData | None, now: str) -> str:
     """Since when the group stands as it does."""
     if not isinstance(last, GroupState):
         return now
-    if (last.state, last.node, last.epoch) == (seen.state, seen.node, seen.epoch):
+    if (last.state, last.node, last.epoch) == (summary.state, summary.node, summary.epoch):
         return last.since
-    if seen.state == "unknown" and seen.silent_for:
-        return _began(seen, None, now)
-    served = _time_of(seen.serves_by)
+    if summary.state == "unknown" and summary.silent_for:
+        return _began(summary, None, now)
+    served = _time_of(summary.serves_by)
     return served if served and served > last.since else now
 
 
 def _incident(
-    seen: SeenGroup, told: EventData | None, began: str, fresh: str, since: str
+    summary: GroupSummary, event: EventData | None, began: str, fresh: str, since: str
 ) -> tuple[str | None, EventData | None]:
     """The key of the open incident, and what there is to tell of it.
 
     `began`: when an outage began that opens one now. `since`: since when the group stands so.
     """
-    last = told if isinstance(told, OpenIncident) else None
-    if seen.unwanted:
-        return _goes_wrong(seen, last, began, fresh)
+    last = event if isinstance(event, OpenIncident) else None
+    if summary.unwanted:
+        return _goes_wrong(summary, last, began, fresh)
     if last is None:
         return None, None
-    if seen.state != "stopped" and not seen.steady:
+    if summary.state != "stopped" and not summary.steady:
         return last.key, None  # on its way, or nobody knows, or it may end again at once
     resolved = IncidentResolved(
-        group=seen.group,
+        group=summary.group,
         key=last.key,
         since=last.since,
-        state=seen.state,
-        node=seen.node,
+        state=summary.state,
+        node=summary.node,
         lasted=round(wall_seconds(last.since, since), 3),
     )
     return None, resolved
 
 
 def _goes_wrong(
-    seen: SeenGroup, last: OpenIncident | None, began: str, fresh: str
+    summary: GroupSummary, last: OpenIncident | None, began: str, fresh: str
 ) -> tuple[str, EventData | None]:
     if last is not None and (last.state, last.node, last.reason) == (
-        seen.state,
-        seen.node,
-        seen.reason[:1000],
+        summary.state,
+        summary.node,
+        summary.reason[:1000],
     ):
         return last.key, None
-    key = last.key if last else seen.after.incident if seen.after else fresh
+    key = last.key if last else summary.after.incident if summary.after else fresh
     kind = IncidentUpdated if last else IncidentOpened
     return key, kind(
-        group=seen.group,
+        group=summary.group,
         key=key,
         since=last.since if last else began,
-        state=seen.state,
-        node=seen.node,
-        severity="critical" if seen.state == "down" or seen.command else "warning",
-        reason=seen.reason[:1000],
-        command=seen.command,
+        state=summary.state,
+        node=summary.node,
+        severity="critical" if summary.state == "down" or summary.command else "warning",
+        reason=summary.reason[:1000],
+        command=summary.command,
     )
 
 
-def _began(seen: SeenGroup, last: EventData | None, now: str) -> str:
+def _began(summary: GroupSummary, last: EventData | None, now: str) -> str:
     """The group's last sign of life: that of its silent node, or else the first signal."""
     if isinstance(last, GroupState) and last.state in ("unknown", "stopping", "starting"):
         return last.since
-    signal = _time_of(seen.after.incident, seen.silent_for) if seen.after else ""
-    if isinstance(last, GroupState) and signal < last.since and not seen.silent_for:
+    signal = _time_of(summary.after.incident, summary.silent_for) if summary.after else ""
+    if isinstance(last, GroupState) and signal < last.since and not summary.silent_for:
         return now  # not a signal, but an old event such as the one that greeted its node
     return signal or now
 

@@ -42,8 +42,8 @@ def status(state: State, now: float) -> StatusReply:
         paths=_paths(state),
         nodes=[_node(state, view, now) for view in state.nodes.values()],
         groups=[_group(state, view, now) for view in state.groups.values()],
-        marks=[_mark(state, mark, now) for mark in state.standing.stored.marks],
-        scheduled=[_scheduled(state, one, now) for one in state.standing.stored.switchovers],
+        marks=[_mark(state, mark, now) for mark in state.overrides.stored.marks],
+        scheduled=[_scheduled(state, one, now) for one in state.overrides.stored.switchovers],
         volumes=[
             _copy(state, view.node, pulse, heard=alive(state, view, now))
             for view in state.nodes.values()
@@ -67,7 +67,7 @@ def _mark(state: State, mark: Mark, now: float) -> MarkStatus:
         reason=cures.explained(mark.reason, cure),
         operator=mark.operator,
         incident=mark.incident,
-        left=left(state.standing, mark, now),
+        left=left(state.overrides, mark, now),
         drained=mark.drained,
         network=mark.network,
         command=cures.command(cure),
@@ -114,21 +114,23 @@ def _node(state: State, view: NodeView, now: float) -> NodeStatus:
         boot=view.boot or "",
         silent_for=max(0.0, now - view.heard) if view.boot else 0.0,
         lease_valid=_holds_lease(state, view, now),
-        term=view.hands.term if view.hands else 0,
-        watchdog=view.hands.watchdog if view.hands else None,
-        recovery_silent_for=max(0.0, now - view.hands_heard) if view.hands else 0.0,
-        leaving=view.hands.leaving if view.hands else "",
-        configuration=view.hands.configuration if view.hands else 0,
-        configuration_problem=view.hands.configuration_problem if view.hands else "",
+        term=view.recovery.term if view.recovery else 0,
+        watchdog=view.recovery.watchdog if view.recovery else None,
+        recovery_silent_for=max(0.0, now - view.recovery_heard) if view.recovery else 0.0,
+        leaving=view.recovery.leaving if view.recovery else "",
+        configuration=view.recovery.configuration if view.recovery else 0,
+        configuration_problem=view.recovery.configuration_problem if view.recovery else "",
         command=cures.command(cures.of_node(state, view, now)),
         lease_kept_for=_kept_for(state, view, now),
-        lease_lasts=max(0.0, view.hands.lease_until - view.hands.now) if view.hands else 0.0,
+        lease_lasts=max(0.0, view.recovery.lease_until - view.recovery.now)
+        if view.recovery
+        else 0.0,
         # What a silent node last said of itself is over.
         signals=[
             *(signal for signals in view.signals.values() for signal in signals if speaks),
-            *monitors.shown(state, view, now),
-            *duplicates.shown(view),
-            *device_checks.shown(state, view),
+            *monitors.status_signals(state, view, now),
+            *duplicates.status_signals(view),
+            *device_checks.status_signals(state, view),
         ],
     )
 
@@ -141,14 +143,18 @@ def _kept_for(state: State, view: NodeView, now: float) -> str:
     """
     if awaited(state, view, now):
         return view.revocation.kept_for if view.revocation is not None else ""
-    return view.hands.lease_kept_for if view.hands is not None else ""
+    return view.recovery.lease_kept_for if view.recovery is not None else ""
 
 
 def _holds_lease(state: State, view: NodeView, now: float) -> bool:
     """What its hands said last, as long as it can be true."""
-    if view.hands is None or view.revoked is not None or (view.suspicion and view.suspicion.proof):
+    if (
+        view.recovery is None
+        or view.revoked is not None
+        or (view.suspicion and view.suspicion.proof)
+    ):
         return False
-    return view.hands.lease_valid and now - view.hands_heard < state.timing.ttl
+    return view.recovery.lease_valid and now - view.recovery_heard < state.timing.ttl
 
 
 def life(
@@ -215,8 +221,8 @@ def _group(state: State, view: GroupView, now: float) -> GroupStatus:
 
 def _unready(state: State, group: str, now: float) -> dict[str, str]:
     reports = {n: view.report(group) for n, view in state.nodes.items() if alive(state, view, now)}
-    said = {name: one.unable or one.obstacle for name, one in reports.items() if one is not None}
-    return {name: why[:300] for name, why in said.items() if why}
+    reasons = {name: one.unable or one.obstacle for name, one in reports.items() if one is not None}
+    return {name: why[:300] for name, why in reasons.items() if why}
 
 
 def _since(record: OwnershipRecord) -> str:
@@ -240,5 +246,5 @@ def _held_by(state: State, view: GroupView, now: float) -> str:
     if choice.target is not None:
         return ""
     last = f"last it failed on {intent.failure}" if intent and intent.failure else ""
-    said = [choice.nobody()[:500], retry.outlook(state, view, now), last]
-    return "; ".join(filter(None, said))[:1000]
+    reasons = [choice.nobody()[:500], retry.outlook(state, view, now), last]
+    return "; ".join(filter(None, reasons))[:1000]

@@ -13,7 +13,7 @@ from holdfast.failover_decider.core import cures
 from holdfast.failover_decider.core.nodes.silence import leaves
 from holdfast.failover_decider.core.placement.placement import alive
 from holdfast.failover_decider.core.rules import maintenance
-from holdfast.failover_decider.core.state import GroupView, NodeView, State, Trail
+from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, State
 from holdfast.failover_decider.status.reply import life
 from holdfast.ownership import Intent, Phase
 from holdfast.structs import replace
@@ -35,7 +35,7 @@ BLOCKED_AFTER = 10.0
 """
 
 
-class SeenGroup(msgspec.Struct, frozen=True):
+class GroupSummary(msgspec.Struct, frozen=True):
     """One group."""
 
     group: str
@@ -53,7 +53,7 @@ class SeenGroup(msgspec.Struct, frozen=True):
     """Seconds between its node's last sign of life and the signal that began `after`."""
     serves_by: str = ""
     """The event with which it became active, if known; its id tells the time."""
-    after: Trail | None = None
+    after: Cause | None = None
 
     @property
     def entity(self) -> str:
@@ -61,13 +61,13 @@ class SeenGroup(msgspec.Struct, frozen=True):
         return group_entity(self.group)
 
 
-class SeenNode(msgspec.Struct, frozen=True):
+class NodeSummary(msgspec.Struct, frozen=True):
     """One host."""
 
     node: str
     state: Literal["alive", "suspected", "dead", "off"]
     reason: str = ""
-    after: Trail | None = None
+    after: Cause | None = None
 
     @property
     def entity(self) -> str:
@@ -75,7 +75,7 @@ class SeenNode(msgspec.Struct, frozen=True):
         return node_entity(self.node)
 
 
-class SeenVolume(msgspec.Struct, frozen=True):
+class VolumeSummary(msgspec.Struct, frozen=True):
     """One replicated volume."""
 
     volume: str
@@ -86,7 +86,7 @@ class SeenVolume(msgspec.Struct, frozen=True):
     behind: list[str]
     blocked: bool = False
     """It has been frozen for a while."""
-    after: Trail | None = None
+    after: Cause | None = None
 
     @property
     def entity(self) -> str:
@@ -94,15 +94,15 @@ class SeenVolume(msgspec.Struct, frozen=True):
         return volume_entity(self.volume)
 
 
-Seen = SeenGroup | SeenNode | SeenVolume
+Summary = GroupSummary | NodeSummary | VolumeSummary
 
 
-def same(one: Seen, other: Seen | None) -> bool:
+def same(one: Summary, other: Summary | None) -> bool:
     """Whether there is nothing new to tell, whatever it follows from."""
     return other is not None and replace(one, after=None) == replace(other, after=None)
 
 
-def seen(state: State, now: float) -> Iterator[Seen]:
+def summaries(state: State, now: float) -> Iterator[Summary]:
     """Everything of which something is known."""
     for group in state.groups.values():
         if (one := _group(state, group)) is not None:
@@ -122,7 +122,7 @@ def seen(state: State, now: float) -> Iterator[Seen]:
             yield _volume(volume, list(described.members), copies)
 
 
-def _with_cure(state: State, view: GroupView, one: SeenGroup, now: float) -> SeenGroup:
+def _with_cure(state: State, view: GroupView, one: GroupSummary, now: float) -> GroupSummary:
     """What waits for a person is an incident unless it serves; announced work is none."""
     cure = cures.of_group(state, view, now)
     if cure is None:
@@ -140,7 +140,7 @@ def _with_cure(state: State, view: GroupView, one: SeenGroup, now: float) -> See
     )
 
 
-def _group(state: State, view: GroupView) -> SeenGroup | None:
+def _group(state: State, view: GroupView) -> GroupSummary | None:
     """None: nobody has said yet how it is."""
     record, intent = view.record, view.record.intent
     if record.phase == Phase.ACTIVE:
@@ -149,13 +149,13 @@ def _group(state: State, view: GroupView) -> SeenGroup | None:
         return None
     if record.phase == Phase.HELD and view.writing is not None:
         return None  # why it is held is outdated, and what follows is being stored
-    after = view.changed or (Trail(intent.incident, intent.cause) if intent else None)
-    standing = _PHASES[record.phase]
+    after = view.changed or (Cause(intent.incident, intent.cause) if intent else None)
+    state_name = _PHASES[record.phase]
     if record.ordered_down and record.phase == Phase.HELD:
-        standing = "stopped"
-    return SeenGroup(
+        state_name = "stopped"
+    return GroupSummary(
         group=view.group,
-        state=standing,
+        state=state_name,
         node=record.owner,
         epoch=record.epoch,
         reason=record.reason or (intent.failure if intent else ""),
@@ -170,7 +170,7 @@ def _forced(intent: Intent | None) -> bool:
     return intent is not None and (intent.kind in FORCED or intent.unplanned or bool(intent.tried))
 
 
-def _owned(state: State, view: GroupView) -> SeenGroup | None:
+def _owned(state: State, view: GroupView) -> GroupSummary | None:
     """The record says that it runs; its owner says how."""
     record = view.record
     assert record.owner is not None
@@ -180,9 +180,9 @@ def _owned(state: State, view: GroupView) -> SeenGroup | None:
         return None
     if owner.suspicion is not None:
         silent = f"{owner.node} is silent"
-        unknown = _of_owner(view, "unknown", silent, unwanted=False, after=owner.suspicion.trail)
+        unknown = _of_owner(view, "unknown", silent, unwanted=False, after=owner.suspicion.cause)
         return replace(unknown, silent_for=owner.suspicion.raised - owner.suspicion.since)
-    after = Trail(report.incident, report.event) if report.incident and report.event else None
+    after = Cause(report.incident, report.event) if report.incident and report.event else None
     match report.state:
         case "active":
             active = _of_owner(view, "active", "", unwanted=False, after=view.changed or after)
@@ -210,10 +210,10 @@ def owner_leaves(owner: NodeView) -> str:
 
 
 def _of_owner(
-    view: GroupView, state: GroupStanding, reason: str, *, unwanted: bool, after: Trail | None
-) -> SeenGroup:
+    view: GroupView, state: GroupStanding, reason: str, *, unwanted: bool, after: Cause | None
+) -> GroupSummary:
     record = view.record
-    return SeenGroup(
+    return GroupSummary(
         group=view.group,
         state=state,
         node=record.owner,
@@ -224,64 +224,64 @@ def _of_owner(
     )
 
 
-def _node(view: NodeView, state: Literal["alive", "suspected", "dead", "off"]) -> SeenNode:
-    after = view.revoked or (view.suspicion.trail if view.suspicion else view.seen)
-    reason = view.hands.leaving if view.hands and state != "alive" else ""
-    return SeenNode(node=view.node, state=state, reason=reason, after=after)
+def _node(view: NodeView, state: Literal["alive", "suspected", "dead", "off"]) -> NodeSummary:
+    after = view.revoked or (view.suspicion.cause if view.suspicion else view.seen)
+    reason = view.recovery.leaving if view.recovery and state != "alive" else ""
+    return NodeSummary(node=view.node, state=state, reason=reason, after=after)
 
 
-def _volume(volume: str, members: list[str], copies: dict[str, VolumePulse]) -> SeenVolume:
+def _volume(volume: str, members: list[str], copies: dict[str, VolumePulse]) -> VolumeSummary:
     """`copies`: what the nodes that are heard say. The newest record counts."""
     if not copies:
-        return SeenVolume(volume, "unknown", None, 0, [], members)
+        return VolumeSummary(volume, "unknown", None, 0, [], members)
     # A deposed primary that was cut off is heard again before it learns of its successor.
-    speaker, told = max(
+    source, newest = max(
         copies.items(), key=lambda one: (one[1].record, one[1].role == "primary", one[1].epoch)
     )
-    primary = speaker if told.role == "primary" else None
-    whole = {*told.in_sync, *told.following}
+    primary = source if newest.role == "primary" else None
+    whole = {*newest.in_sync, *newest.following}
     in_sync = [node for node in members if node in whole and node in copies]
     behind = [node for node in members if node not in in_sync]
     state: Literal["redundant", "degraded", "frozen"] = "degraded" if behind else "redundant"
-    if told.frozen:
+    if newest.frozen:
         state = "frozen"
-    return SeenVolume(volume, state, primary, told.record, in_sync, behind)
+    return VolumeSummary(volume, state, primary, newest.record, in_sync, behind)
 
 
-class Noticed:
+class ChangeTracker:
     """What one leader has seen so far."""
 
     def __init__(self) -> None:
-        self._seen: dict[str, Seen] = {}
+        self._last: dict[str, Summary] = {}
         self._serves_since: dict[str, float] = {}
         self._frozen_since: dict[str, float] = {}
 
     def __bool__(self) -> bool:
-        return bool(self._seen)
+        return bool(self._last)
 
-    def changes(self, state: State, now: float) -> Iterator[Seen]:
+    def changes(self, state: State, now: float) -> Iterator[Summary]:
         """What is otherwise than when it was last looked at."""
-        for one in seen(state, now):
-            if isinstance(one, SeenGroup):
+        for one in summaries(state, now):
+            if isinstance(one, GroupSummary):
                 one = self._steady(one, now)
-            elif isinstance(one, SeenVolume):
+            elif isinstance(one, VolumeSummary):
                 one = self._blocked(one, now)
-            if not same(one, self._seen.get(one.entity)):
-                self._seen[one.entity] = one
+            if not same(one, self._last.get(one.entity)):
+                self._last[one.entity] = one
                 yield one
 
     def forget(self, entity: str) -> None:
         """It is a change the next time, whatever it is then."""
-        self._seen.pop(entity, None)
+        self._last.pop(entity, None)
 
-    def _blocked(self, one: SeenVolume, now: float) -> SeenVolume:
+    def _blocked(self, one: VolumeSummary, now: float) -> VolumeSummary:
         if one.state != "frozen":
             self._frozen_since.pop(one.volume, None)
             return one
         since = self._frozen_since.setdefault(one.volume, now)
         return replace(one, blocked=now - since >= BLOCKED_AFTER)
 
-    def _steady(self, one: SeenGroup, now: float) -> SeenGroup:
+    def _steady(self, one: GroupSummary, now: float) -> GroupSummary:
         if one.state != "active":
             self._serves_since.pop(one.group, None)
             return one

@@ -26,8 +26,8 @@ def main() -> int:
         new = load(file, new=True) if kind == "config" and file else None
         prediction = predict(text, {reply.place: unpack(reply) for reply in replies}, new)
     except HoldfastError as error:
-        said = {"error": error.problem, "place": error.place, "cure": error.cure}
-        sys.stdout.write(msgspec.json.encode(said).decode() + "\n")
+        output = {"error": error.problem, "place": error.place, "cure": error.cure}
+        sys.stdout.write(msgspec.json.encode(output).decode() + "\n")
         return 2
     sys.stdout.write(msgspec.json.encode(prediction).decode() + "\n")
     return 0

@@ -39,13 +39,13 @@ class Host:
         self.state: Literal["on", "silent", "off"] = "on"
         self._clock_at_start = view.clock + heard_for
         self._signals, self._volumes = view.signals, view.volumes
-        self.groups = {r.group: r for r in view.hands.groups} if view.hands else {}
-        self._configuration = view.hands.configuration if view.hands else 0
+        self.groups = {r.group: r for r in view.recovery.groups} if view.recovery else {}
+        self._configuration = view.recovery.configuration if view.recovery else 0
         self._done: dict[str, float] = {}
         lease = node_lease(view.node)
         rounds = [voter.promised_round.get(lease, 0) for voter in voters.values()]
-        valid = view.hands is not None and view.hands.lease_valid
-        term = view.hands.term if view.hands else 0
+        valid = view.recovery is not None and view.recovery.lease_valid
+        term = view.recovery.term if view.recovery else 0
         self.lease = HolderState(
             lease=lease,
             holder=view.node,
@@ -67,7 +67,7 @@ class Host:
     def pulses(self, now: float) -> list[RecoveryPulse | MonitorPulse]:
         """What it tells of itself every `pulse_every` seconds."""
         clock = self.clock(now)
-        hands = RecoveryPulse(
+        recovery = RecoveryPulse(
             node=self.name,
             boot=self.boot,
             now=clock,
@@ -78,7 +78,7 @@ class Host:
         )
         services = {"monitor": (), **self._signals}
         return [
-            hands,
+            recovery,
             *(
                 MonitorPulse(
                     node=self.name,

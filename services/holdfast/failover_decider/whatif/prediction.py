@@ -121,7 +121,7 @@ def predict(
         world.configure(new)
     _change(world, question)
     rested = _to_rest(world)
-    made, refused, moves, elected = _told(world)
+    made, refused, moves, elected = _outcomes(world)
     kept = (new or cluster).groups
     groups = _groups(world, before, list(kept))
     return Prediction(
@@ -176,15 +176,15 @@ def _to_rest(world: World) -> bool:
     return False
 
 
-def _told(world: World) -> tuple[list[Made], list[NotMade], list[Moved], str | None]:
+def _outcomes(world: World) -> tuple[list[Made], list[NotMade], list[Moved], str | None]:
     made, refused, moves, elected = list[Made](), list[NotMade](), list[Moved](), None
     for at, draft in world.emitted:
-        told: dict[str, Any] = {"at": round(at, 3)}
+        when: dict[str, Any] = {"at": round(at, 3)}
         match draft.data:
             case DecisionMade() as data:
                 made.append(
                     Made(
-                        **told,
+                        **when,
                         group=data.group,
                         rule=data.rule,
                         kind=data.kind,
@@ -195,10 +195,10 @@ def _told(world: World) -> tuple[list[Made], list[NotMade], list[Moved], str | N
                 )
             case DecisionRefused() as data:
                 refused.append(
-                    NotMade(**told, group=data.group, rule=data.rule, reason=data.reason)
+                    NotMade(**when, group=data.group, rule=data.rule, reason=data.reason)
                 )
             case MoveCompleted() as data:
-                moves.append(Moved(**told, group=data.group, node=data.node, phases=data.phases))
+                moves.append(Moved(**when, group=data.group, node=data.node, phases=data.phases))
             case LeaderElected() as data:
                 elected = data.leader
             case _:

@@ -23,18 +23,18 @@ from holdfast.failover_decider.core.messages import (
     Input,
     LeaderSeen,
     OrderAnswered,
+    OverridesSeen,
+    OverridesWritten,
     PrepareStreams,
     PulseHeard,
     RecordSeen,
     RunFence,
     SendOrder,
-    StandingSeen,
-    StandingWritten,
     Tick,
     VoteReceived,
     Write,
     WriteDone,
-    WriteStanding,
+    WriteOverrides,
 )
 from holdfast.failover_decider.core.state import State
 from holdfast.failover_decider.inputs.codec import Snapshot
@@ -74,8 +74,8 @@ def _unfinished_again(state: State) -> State:
         else view
         for name, view in state.nodes.items()
     }
-    standing = replace(state.standing, in_flight=False, retry_at=0.0)
-    return replace(state, groups=groups, nodes=nodes, standing=standing)
+    overrides = replace(state.overrides, in_flight=False, retry_at=0.0)
+    return replace(state, groups=groups, nodes=nodes, overrides=overrides)
 
 
 class World:
@@ -91,7 +91,7 @@ class World:
         self._order, self._ids = itertools.count(), itertools.count(1)
         self.places = {name: Place(snapshot) for name, snapshot in snapshots.items()}
         self._timing = next(iter(snapshots.values())).state.timing
-        self._standing = max(one.state.standing.revision for one in snapshots.values())
+        self._overrides_revision = max(one.state.overrides.revision for one in snapshots.values())
         self.records: dict[str, tuple[OwnershipRecord, int]] = {}
         for snapshot in snapshots.values():
             for name, group in snapshot.state.groups.items():
@@ -179,8 +179,8 @@ class World:
                     self._ask(voter, request, lambda vote: self._feed(name, VoteReceived(vote)))
             case Write(record, revision):
                 self._after(DELAY, lambda: self._write(name, record, revision))
-            case WriteStanding(standing, revision):
-                self._after(DELAY, lambda: self._write_standing(name, standing, revision))
+            case WriteOverrides(overrides, revision):
+                self._after(DELAY, lambda: self._write_overrides(name, overrides, revision))
             case PrepareStreams():
                 self._after(DELAY, lambda: self._feed(name, BucketsChecked()))
             case RunFence():
@@ -220,18 +220,21 @@ class World:
         for other in [place for place in self.places if place != name]:
             self._feed(other, RecordSeen(record, new))
 
-    def _write_standing(self, name: str, standing: Overrides, revision: int) -> None:
-        if self._standing != revision:
-            self._feed(name, StandingWritten(standing, "conflict"))
+    def _write_overrides(self, name: str, overrides: Overrides, revision: int) -> None:
+        if self._overrides_revision != revision:
+            self._feed(name, OverridesWritten(overrides, "conflict"))
             return
-        self._standing = new = self._next_revision()
+        self._overrides_revision = new = self._next_revision()
         self.changed_at = self.now
-        self._feed(name, StandingWritten(standing, "written", new))
+        self._feed(name, OverridesWritten(overrides, "written", new))
         for other in [place for place in self.places if place != name]:
-            self._feed(other, StandingSeen(standing, new))
+            self._feed(other, OverridesSeen(overrides, new))
 
     def _next_revision(self) -> int:
-        return max([self._standing, *(revision for _, revision in self.records.values())]) + 1
+        return (
+            max([self._overrides_revision, *(revision for _, revision in self.records.values())])
+            + 1
+        )
 
     def _fence(self, name: str, run: RunFence) -> None:
         place, host = self.places.get(name), self.hosts[run.node]

@@ -8,7 +8,7 @@ from random import Random
 from typing import TYPE_CHECKING
 
 from holdfast.events.policies import Scope
-from holdfast.failover_decider.core.messages import StandingAsked
+from holdfast.failover_decider.core.messages import OverrideAsked
 from holdfast.wire import MaintenanceRequest
 from tests.simulation.simulator.people.clones import has_clones
 from tests.simulation.simulator.people.programs import has_programs
@@ -73,7 +73,7 @@ class NetworkWork:
         for name in world.voters:
             decider = world.decider(name)
             if decider is not None and decider.state.leading:
-                decider.run(decider.feed, (StandingAsked(0, request),))
+                decider.run(decider.feed, (OverrideAsked(0, request),))
 
     def _cut(self, seconds: float, early: bool) -> None:
         """Nobody hears anybody, or, with another switch, nobody hears one of the hosts.

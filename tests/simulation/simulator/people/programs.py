@@ -10,7 +10,7 @@ from types import SimpleNamespace
 from typing import TYPE_CHECKING, Any
 
 from holdfast.config.model import ClusterFile, CommandResource, Resource
-from holdfast.failover_decider.core.messages import GroupAsked, HandsLooked
+from holdfast.failover_decider.core.messages import GroupAsked, PreflightDone
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.structs import replace
 from holdfast.wire import GroupRequest, PreflightReply
@@ -124,7 +124,7 @@ class Programs:
             for node in self._world.file.groups[group].nodes:
                 boot = self._world.places[node].boot
                 looked = PreflightReply(unable=self.unable(node, group))
-                decider.run(decider.feed, (HandsLooked(group, node, boot, looked),))
+                decider.run(decider.feed, (PreflightDone(group, node, boot, looked),))
             decider.run(decider.feed, (GroupAsked(900_000, request),))
 
     def _take_away(self, group: str) -> None:

@@ -104,9 +104,9 @@ class Reboots:
 def said_goodbye(state: State, node: str, records: list[OwnershipRecord]) -> bool:
     """Whether a decider has heard that the node shut down and had stopped all that is its own."""
     view = state.nodes[node]
-    if view.hands is None or not view.hands.leaving:
+    if view.recovery is None or not view.recovery.leaving:
         return False
-    stopped = {(r.group, r.epoch) for r in view.hands.groups if r.state == "stopped"}
+    stopped = {(r.group, r.epoch) for r in view.recovery.groups if r.state == "stopped"}
     mine = [r for r in records if (r.owner, r.boot) == (node, view.boot)]
     failed = any(r.phase == Phase.FENCING and r.reason for r in mine)
     return not failed and all((r.group, r.epoch) in stopped for r in mine)

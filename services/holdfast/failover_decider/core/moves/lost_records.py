@@ -15,8 +15,8 @@ from holdfast.failover_decider.core.nodes import proofs
 from holdfast.failover_decider.core.placement.placement import alive
 from holdfast.failover_decider.core.rules import reports
 from holdfast.failover_decider.core.rules.verdicts import Refusal
-from holdfast.failover_decider.core.state import GroupView, NodeView, State, Trail
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, State
+from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.probes import ProbeName
 from holdfast.rules import Rule
@@ -30,15 +30,15 @@ ON_ITS_WAY = ("starting", "stopping")
 CURE = "see `The ownership records are lost` in docs/failures.md"
 
 
-def on_buckets_checked(turn: Turn, problem: str) -> None:
+def on_buckets_checked(step: Step, problem: str) -> None:
     """Put on the record that the buckets are not those that this cluster had, or are again."""
-    state = turn.state
+    state = step.state
     if not state.leading:
         return
     if problem == state.buckets_lost:
-        turn.state = replace(state, buckets_checked=True)
+        step.state = replace(state, buckets_checked=True)
         return
-    signal = turn.emit(
+    signal = step.emit(
         HealthSignal(
             layer=Layer.STORAGE,
             node=state.place,
@@ -52,59 +52,62 @@ def on_buckets_checked(turn: Turn, problem: str) -> None:
         state.buckets_signal,
     )
     kept = signal if problem else None
-    turn.state = replace(state, buckets_checked=True, buckets_lost=problem, buckets_signal=kept)
+    step.state = replace(state, buckets_checked=True, buckets_lost=problem, buckets_signal=kept)
 
 
-def forbids(turn: Turn, view: GroupView) -> bool:
+def forbids(step: Step, view: GroupView) -> bool:
     """Whether the buckets are lost: what would be read or written there means nothing."""
-    lost, signal = turn.state.buckets_lost, turn.state.buckets_signal
+    lost, signal = step.state.buckets_lost, step.state.buckets_signal
     if lost and signal is not None:
-        refuse(turn, view, Refusal(Rule.BUCKETS_LOST, lost[:1000], signal, [signal.cause]))
+        refuse(step, view, Refusal(Rule.BUCKETS_LOST, lost[:1000], signal, [signal.cause]))
     return bool(lost)
 
 
-def say_if_stuck(turn: Turn, view: GroupView) -> None:
+def report_if_stuck(step: Step, view: GroupView) -> None:
     """Nothing comes of a decision that is not stored: say so once, and look at the buckets."""
-    if view.writing is None or turn.now - view.writing_since <= STUCK:
+    if view.writing is None or step.now - view.writing_since <= STUCK:
         return
     intent = view.writing.intent
-    after = view.done or (Trail(intent.incident, intent.cause) if intent else turn.state.election)
+    after = view.done or (Cause(intent.incident, intent.cause) if intent else step.state.election)
     reason = (
         f"what is decided is not stored: no compare-and-set on revision {view.revision} has "
         f"succeeded for {STUCK:g} s, and no newer record is seen; {CURE}"
     )
     if after is not None and view.refused[0] != Rule.RECORD_NOT_STORED:
-        refuse(turn, view, Refusal(Rule.RECORD_NOT_STORED, reason, after))
-        turn.do(PrepareStreams())
+        refuse(step, view, Refusal(Rule.RECORD_NOT_STORED, reason, after))
+        step.do(PrepareStreams())
 
 
-def see_to(turn: Turn, view: GroupView) -> bool:
+def see_to(step: Step, view: GroupView) -> bool:
     """Whether the hands contradict the record: then nothing else is done with the group."""
-    state = turn.state
+    state = step.state
     if not reports.above(state, view):
         return False
     after = _cause(state, view)
     since = max(view.phase_since, state.leading_since)
-    if after is None or turn.now - since < SETTLE or not state.buckets_checked:
+    if after is None or step.now - since < SETTLE or not state.buckets_checked:
         return True
-    record, obstacle = _rebuilt(state, view, turn.now)
-    told = reports.contradiction(state, view)
+    record, obstacle = _rebuilt(state, view, step.now)
+    contradiction = reports.contradiction(state, view)
     if record is None:
-        text = f"{told}: {obstacle}; {CURE}"[:1000]
-        refuse(turn, view, Refusal(Rule.RECORD_LOST, text, after, [after.cause]))
+        text = f"{contradiction}: {obstacle}; {CURE}"[:1000]
+        refuse(step, view, Refusal(Rule.RECORD_LOST, text, after, [after.cause]))
         return True
     now = f"{record.owner} runs it" if record.owner else "no node runs it"
-    text = f"{told}. All its nodes were heard, and {now}: the record is rebuilt from their reports"
-    refuse(turn, view, Refusal(Rule.RECORD_REBUILT, text[:1000], after, [after.cause]))
-    write(turn, replace(turn.group(view.group), done=after), record)
+    text = (
+        f"{contradiction}. All its nodes were heard, and {now}: "
+        "the record is rebuilt from their reports"
+    )
+    refuse(step, view, Refusal(Rule.RECORD_REBUILT, text[:1000], after, [after.cause]))
+    write(step, replace(step.group(view.group), done=after), record)
     return True
 
 
-def _cause(state: State, view: GroupView) -> Trail | None:
+def _cause(state: State, view: GroupView) -> Cause | None:
     """The event of a report that contradicts; failing that, what greeted its node."""
     for node, report in reports.above(state, view):
         if report.event and report.incident:
-            return Trail(report.incident, report.event)
+            return Cause(report.incident, report.event)
         if node.seen is not None:
             return node.seen
     return state.election
@@ -118,7 +121,7 @@ def _rebuilt(state: State, view: GroupView, now: float) -> tuple[OwnershipRecord
         node = state.nodes[name]
         if proofs.is_off(node.proof):
             continue
-        heard = alive(state, node, now) and now - node.hands_heard < state.timing.ttl
+        heard = alive(state, node, now) and now - node.recovery_heard < state.timing.ttl
         if name not in by_node or not heard:
             return None, f"recovery on {name} does not say what it runs"
         if by_node[name].state in ON_ITS_WAY:

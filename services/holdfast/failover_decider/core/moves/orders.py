@@ -7,10 +7,10 @@ import msgspec
 from holdfast.events.fields import group_entity
 from holdfast.events.ownership import OrderSent
 from holdfast.failover_decider.core.messages import OrderAnswered, SendOrder
-from holdfast.failover_decider.core.moves.writing import ORDERLY, trail_of
+from holdfast.failover_decider.core.moves.writing import ORDERLY, cause_of
 from holdfast.failover_decider.core.rules.retry import extra_start_time
 from holdfast.failover_decider.core.state import GroupView, NodeView, State
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import Phase
 from holdfast.structs import replace
 from holdfast.wire import GroupReport, Order, OrderReply
@@ -21,18 +21,18 @@ SLACK = 10.0
 """Seconds beyond the resources' own time-outs before an unanswered order counts as failed."""
 
 
-def keep_ordering(turn: Turn, view: GroupView, owner: NodeView) -> None:
+def keep_ordering(step: Step, view: GroupView, owner: NodeView) -> None:
     """Send the current phase's order if it is due."""
     if view.order is None:
-        view = _announce(turn, view, owner)
-    if turn.now < view.ordered_at + ORDER_AGAIN:
+        view = _announce(step, view, owner)
+    if step.now < view.ordered_at + ORDER_AGAIN:
         return
     assert view.order is not None
     assert view.record.intent is not None
     assert owner.boot is not None
-    turn.set_group(replace(view, ordered_at=turn.now))
+    step.set_group(replace(view, ordered_at=step.now))
     action = action_of(view)
-    turn.do(
+    step.do(
         SendOrder(
             Order(
                 action=action,
@@ -44,10 +44,10 @@ def keep_ordering(turn: Turn, view: GroupView, owner: NodeView) -> None:
                 incident=view.order.incident,
                 cause=view.order.cause,
                 # On the receiver's clock, and early if anything: its pulse was older than we think.
-                not_after=owner.clock + (turn.now - owner.heard) + turn.state.timing.order_expiry,
-                leader_term=turn.state.leadership.term,
-                patience=extra_start_time(turn.state, view, turn.now) if action == "start" else 0.0,
-                handover=_handover(turn.state, view) or msgspec.UNSET,
+                not_after=owner.clock + (step.now - owner.heard) + step.state.timing.order_expiry,
+                leader_term=step.state.leadership.term,
+                patience=extra_start_time(step.state, view, step.now) if action == "start" else 0.0,
+                handover=_handover(step.state, view) or msgspec.UNSET,
             )
         )
     )
@@ -73,27 +73,27 @@ def matches(view: GroupView, answer: OrderAnswered) -> bool:
     )
 
 
-def note(turn: Turn, answer: OrderAnswered) -> None:
+def note(step: Step, answer: OrderAnswered) -> None:
     """A stop that is confirmed is the newest that the hands said; their pulse still says before."""
     order = answer.order
-    view = turn.node(order.node)
-    if order.action != "stop" or answer.reply.error or view.hands is None:
+    view = step.node(order.node)
+    if order.action != "stop" or answer.reply.error or view.recovery is None:
         return
     if view.boot != order.boot or view.report(order.group) is None:
         return
     stopped = GroupReport(
         group=order.group, epoch=order.epoch, state="stopped", kill=answer.reply.kill
     )
-    others = [one for one in view.hands.groups if one.group != order.group]
-    hands = msgspec.structs.replace(view.hands, groups=[*others, stopped])
-    turn.set_node(replace(view, hands=hands))
+    others = [one for one in view.recovery.groups if one.group != order.group]
+    recovery = msgspec.structs.replace(view.recovery, groups=[*others, stopped])
+    step.set_node(replace(view, recovery=recovery))
 
 
-def heard(turn: Turn, view: GroupView, reply: OrderReply) -> None:
+def heard(step: Step, view: GroupView, reply: OrderReply) -> None:
     """The hands say how long it may take, or why they do not take it."""
     not_taken = "" if reply.accepted else reply.error
     if (view.takes, view.not_taken) != (reply.takes, not_taken):
-        turn.set_group(replace(view, takes=reply.takes, not_taken=not_taken))
+        step.set_group(replace(view, takes=reply.takes, not_taken=not_taken))
 
 
 def overdue(state: State, view: GroupView, now: float) -> bool:
@@ -108,7 +108,7 @@ def overdue(state: State, view: GroupView, now: float) -> bool:
 
 def turned_down(view: GroupView, owner: NodeView, now: float) -> bool:
     """Whether the hands, which hold their lease, do not take a start, and not for a moment only."""
-    holds = owner.hands is not None and owner.hands.lease_valid
+    holds = owner.recovery is not None and owner.recovery.lease_valid
     starting = view.record.phase == Phase.STARTING
     return starting and bool(view.not_taken) and holds and now - view.phase_since > SLACK
 
@@ -119,9 +119,9 @@ def action_of(view: GroupView) -> Literal["start", "stop"]:
     return "start" if view.record.phase == Phase.STARTING else "stop"
 
 
-def _announce(turn: Turn, view: GroupView, owner: NodeView) -> GroupView:
+def _announce(step: Step, view: GroupView, owner: NodeView) -> GroupView:
     assert view.record.intent is not None
-    sent = turn.emit(
+    sent = step.emit(
         OrderSent(
             group=view.group,
             node=owner.node,
@@ -130,8 +130,8 @@ def _announce(turn: Turn, view: GroupView, owner: NodeView) -> GroupView:
             intent=view.record.intent.step,
         ),
         group_entity(view.group),
-        trail_of(view),
+        cause_of(view),
     )
     announced = replace(view, order=sent)
-    turn.set_group(announced)
+    step.set_group(announced)
     return announced

@@ -11,9 +11,9 @@ from holdfast.failover_decider.core.moves.preflight import asked_first
 from holdfast.failover_decider.core.moves.transitions import changed
 from holdfast.failover_decider.core.moves.writing import (
     carry_out,
+    cause_of,
     refuse,
     repair,
-    trail_of,
     write,
     write_again,
 )
@@ -22,56 +22,56 @@ from holdfast.failover_decider.core.rules.maintenance import permitted
 from holdfast.failover_decider.core.rules.verdicts import Refusal, RuleCheck, current_report
 from holdfast.failover_decider.core.rules.volumes import volume_unserved
 from holdfast.failover_decider.core.state import GroupView
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import Phase
 from holdfast.rules import Rule
 from holdfast.structs import replace
 
 
-def advance(turn: Turn, group: str) -> None:
+def advance(step: Step, group: str) -> None:
     """Do what the group's phase calls for now. Leaders only, and never while a write is open."""
-    state, view = turn.state, turn.group(group)
-    if not state.leading or lost_records.forbids(turn, view) or not state.records_loaded:
+    state, view = step.state, step.group(group)
+    if not state.leading or lost_records.forbids(step, view) or not state.records_loaded:
         return
     if view.writing is not None:
-        lost_records.say_if_stuck(turn, view)
-        write_again(turn, turn.group(group))
+        lost_records.report_if_stuck(step, view)
+        write_again(step, step.group(group))
         return
     if view.spoiled:
-        repair(turn, view)
+        repair(step, view)
         return
-    if (refusal := unmanaged.unknown_owner(state, view, turn.now)) is not None:
-        carry_out(turn, view, refusal)
+    if (refusal := unmanaged.unknown_owner(state, view, step.now)) is not None:
+        carry_out(step, view, refusal)
         return
-    if lost_records.see_to(turn, view):
+    if lost_records.see_to(step, view):
         return
     match view.record.phase:
         case Phase.STOPPED:
-            _first(turn, view, starting.start_stopped)
+            _first(step, view, starting.start_stopped)
         case Phase.HELD:
-            _held(turn, view)
+            _held(step, view)
         case Phase.ACTIVE:
-            _active(turn, view)
+            _active(step, view)
         case Phase.FENCING:
-            await_proof(turn, view)
+            await_proof(step, view)
         case Phase.STOPPING | Phase.STARTING:
-            see_order_through(turn, view)
+            see_order_through(step, view)
 
 
-def _held(turn: Turn, view: GroupView) -> None:
+def _held(step: Step, view: GroupView) -> None:
     """Held with an owner: nobody could confirm that it stopped there. Without: start it, if any."""
     if view.record.owner is None:
-        _first(turn, view, starting.start_stopped)
-    elif failures.owner_runs_it_still(turn.state, view, turn.now):
+        _first(step, view, starting.start_stopped)
+    elif failures.owner_runs_it_still(step.state, view, step.now):
         reason = f"it is still healthy on {view.record.owner}: the stop had no effect"
-        refuse(turn, view, Refusal(Rule.OWNER_RUNS_IT_STILL, reason, trail_of(view)))
-        write(turn, turn.group(view.group), changed(view, phase=Phase.ACTIVE, intent=None))
+        refuse(step, view, Refusal(Rule.OWNER_RUNS_IT_STILL, reason, cause_of(view)))
+        write(step, step.group(view.group), changed(view, phase=Phase.ACTIVE, intent=None))
     else:
-        _first(turn, view, *_of_the_owner(), failures.stop_failed_there)
+        _first(step, view, *_of_the_owner(), failures.stop_failed_there)
 
 
-def _active(turn: Turn, view: GroupView) -> None:
-    view = _noted(turn, view)
+def _active(step: Step, view: GroupView) -> None:
+    view = _noted(step, view)
     further = (
         unmanaged.unmanaged_at_owner,
         failures.failed_at_owner,
@@ -81,16 +81,16 @@ def _active(turn: Turn, view: GroupView) -> None:
         planned.misplaced,
         planned.failback,
     )
-    _first(turn, view, *_of_the_owner(), *further)
+    _first(step, view, *_of_the_owner(), *further)
 
 
-def _noted(turn: Turn, view: GroupView) -> GroupView:
+def _noted(step: Step, view: GroupView) -> GroupView:
     """Since when it is down where it should run."""
-    report = current_report(turn.state, view, turn.now)
+    report = current_report(step.state, view, step.now)
     down = report is not None and report.state in ("failed", "unknown")
     if report is not None and down != bool(view.down_since):
-        view = replace(view, down_since=turn.now if down else 0.0)
-        turn.set_group(view)
+        view = replace(view, down_since=step.now if down else 0.0)
+        step.set_group(view)
     return view
 
 
@@ -106,11 +106,11 @@ def _of_the_owner() -> tuple[RuleCheck, ...]:
     )
 
 
-def _first(turn: Turn, view: GroupView, *candidates: RuleCheck) -> None:
+def _first(step: Step, view: GroupView, *candidates: RuleCheck) -> None:
     """Carry out the first rule that has a verdict. Their order is their priority."""
     for rule in candidates:
-        verdict = rule(turn.state, view, turn.now)
+        verdict = rule(step.state, view, step.now)
         if verdict is not None:
-            verdict = asked_first(turn, view, permitted(turn.state, view, verdict))
-            carry_out(turn, turn.group(view.group), verdict)
+            verdict = asked_first(step, view, permitted(step.state, view, verdict))
+            carry_out(step, step.group(view.group), verdict)
             return

@@ -5,137 +5,139 @@ import msgspec
 from holdfast.events.fields import group_entity
 from holdfast.events.ownership import MoveFailed
 from holdfast.failover_decider.core.moves.orders import action_of
-from holdfast.failover_decider.core.moves.writing import next_intent, refuse, trail_of, write
+from holdfast.failover_decider.core.moves.writing import cause_of, next_intent, refuse, write
 from holdfast.failover_decider.core.placement import constraints
 from holdfast.failover_decider.core.placement.placement import alive, choose
 from holdfast.failover_decider.core.rules import failures, reboots, reports
 from holdfast.failover_decider.core.rules.verdicts import Refusal, why_down
-from holdfast.failover_decider.core.state import GroupView, NodeView, Trail
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.state import Cause, GroupView, NodeView
+from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.rules import Rule
 from holdfast.structs import replace
 
 
-def start_or_hold(turn: Turn, view: GroupView, finished: str) -> None:
+def start_or_hold(step: Step, view: GroupView, finished: str) -> None:
     """The old owner is surely out: order the start on the best node left, or hold the group."""
     intent = view.record.intent
     assert intent is not None
     if view.record.ordered_down:
-        down = next_intent(turn, view, finished)
+        down = next_intent(step, view, finished)
         nobody = changed(view, phase=Phase.HELD, owner=None, boot=None, intent=down)
-        write(turn, view, replace(nobody, reason=why_down(view)))
+        write(step, view, replace(nobody, reason=why_down(view)))
         return
     # Of an orderly move whose target failed: back to where it was.
     failed = intent.tried or intent.excused
     wanted = intent.origin if intent.origin and failed else intent.target
-    origin = turn.state.nodes.get(intent.origin) if intent.origin else None
+    origin = step.state.nodes.get(intent.origin) if intent.origin else None
     # If it died before it had stopped, a copy that follows may lack something.
-    orderly = origin is not None and alive(turn.state, origin, turn.now)
-    choice = choose(turn.state, view.group, turn.now, intent.tried, wanted, intent.origin, orderly)
-    missing = constraints.missing(turn.state, view.group)
-    elsewhere = reports.runs_somewhere(turn.state, view, turn.now)
+    orderly = origin is not None and alive(step.state, origin, step.now)
+    choice = choose(step.state, view.group, step.now, intent.tried, wanted, intent.origin, orderly)
+    missing = constraints.missing(step.state, view.group)
+    elsewhere = reports.runs_somewhere(step.state, view, step.now)
     if missing or elsewhere or choice.target is None:
         text = choice.nobody()
         if intent.failure:
             text = f"{text}; last it failed on {intent.failure}"[:1000]
         text = constraints.waits_for(missing) if missing else elsewhere or text
-        held = next_intent(turn, view, finished, target=None)
+        held = next_intent(step, view, finished, target=None)
         record = changed(view, phase=Phase.HELD, owner=None, boot=None, intent=held, reason=text)
     else:
         record = changed(
             view,
             phase=Phase.STARTING,
-            epoch=reports.next_epoch(turn.state, view),
+            epoch=reports.next_epoch(step.state, view),
             owner=choice.target,
-            boot=turn.node(choice.target).boot,
-            intent=next_intent(turn, view, finished, target=choice.target),
+            boot=step.node(choice.target).boot,
+            intent=next_intent(step, view, finished, target=choice.target),
             reason="",
         )
-    write(turn, view, record)
+    write(step, view, record)
 
 
-def called_off(turn: Turn, view: GroupView, reason: str) -> None:
+def called_off(step: Step, view: GroupView, reason: str) -> None:
     """The stop had no effect, and all runs as well as before: so it is left to."""
-    _say_failed(turn, view, reason)
-    view = turn.group(view.group)
-    write(turn, view, changed(view, phase=Phase.ACTIVE, intent=None, reason=""))
+    _emit_failed(step, view, reason)
+    view = step.group(view.group)
+    write(step, view, changed(view, phase=Phase.ACTIVE, intent=None, reason=""))
 
 
-def step_failed(turn: Turn, view: GroupView, reason: str, *, lease_ended: bool = False) -> None:
+def step_failed(step: Step, view: GroupView, reason: str, *, lease_ended: bool = False) -> None:
     """A failed start is cleaned up where it was; a failed stop calls for a fence."""
     record = view.record
     assert record.intent is not None
     assert record.owner is not None
-    step, failure = _say_failed(turn, view, reason)
-    view = turn.group(view.group)
-    told = f"{record.owner}: {reason}"[:1000]
+    action, failure = _emit_failed(step, view, reason)
+    view = step.group(view.group)
+    description = f"{record.owner}: {reason}"[:1000]
     if record.phase == Phase.STARTING:
         boots = list(filter(None, [record.boot]))
         if lease_ended and record.boot not in record.intent.excused:
             excused = [*record.intent.excused, *boots][-15:]
-            intent = next_intent(turn, view, step, excused=excused, cause=failure.cause)
-            write(turn, view, changed(view, phase=Phase.STOPPING, intent=intent))
+            intent = next_intent(step, view, action, excused=excused, cause=failure.cause)
+            write(step, view, changed(view, phase=Phase.STOPPING, intent=intent))
             return
         tried = [*record.intent.tried, *boots][-15:]
-        intent = next_intent(turn, view, step, tried=tried, cause=failure.cause, failure=told)
+        intent = next_intent(
+            step, view, action, tried=tried, cause=failure.cause, failure=description
+        )
         avoid = [*record.avoid, *boots][-15:]
         starts = {**record.failed_starts, **dict.fromkeys(boots, reason[:200])}
         failed = changed(view, avoid=avoid, failed_starts=dict(list(starts.items())[-15:]))
-        write(turn, view, replace(failed, phase=Phase.STOPPING, intent=intent))
+        write(step, view, replace(failed, phase=Phase.STOPPING, intent=intent))
         return
-    intent = next_intent(turn, view, step, cause=failure.cause)
-    spared = failures.spared_because(turn.state, view, turn.now)
-    if not turn.state.cluster.nodes[record.owner].fence:
+    intent = next_intent(step, view, action, cause=failure.cause)
+    spared = failures.spared_because(step.state, view, step.now)
+    if not step.state.cluster.nodes[record.owner].fence:
         text = f"stop failed, and {record.owner} has no fence device: {reason}"[:1000]
-        write(turn, view, changed(view, phase=Phase.HELD, intent=intent, reason=text))
+        write(step, view, changed(view, phase=Phase.HELD, intent=intent, reason=text))
     elif spared:
-        text = failures.held_because(turn.state, view, reason, spared)[:1000]
-        write(turn, view, changed(view, phase=Phase.HELD, intent=intent, reason=text))
+        text = failures.held_because(step.state, view, reason, spared)[:1000]
+        write(step, view, changed(view, phase=Phase.HELD, intent=intent, reason=text))
     else:
         text = f"stop failed: {reason}"[:1000]
-        write(turn, view, changed(view, phase=Phase.FENCING, intent=intent, reason=text))
+        write(step, view, changed(view, phase=Phase.FENCING, intent=intent, reason=text))
 
 
-def _say_failed(turn: Turn, view: GroupView, reason: str) -> tuple[str, Trail]:
+def _emit_failed(step: Step, view: GroupView, reason: str) -> tuple[str, Cause]:
     """Put it on the record: which step failed, and the event that says so."""
     record = view.record
     assert record.intent is not None
     assert record.owner is not None
-    step = action_of(view)
-    failure = turn.emit(
+    action = action_of(view)
+    failure = step.emit(
         MoveFailed(
             group=view.group,
             kind=record.intent.kind,
             intent=record.intent.id,
             node=record.owner,
             epoch=record.epoch,
-            step=step,
+            step=action,
             reason=reason[:1000],
         ),
         group_entity(view.group),
-        view.order or trail_of(view),
+        view.order or cause_of(view),
     )
-    turn.set_group(replace(view, done=failure))
-    return step, failure
+    step.set_group(replace(view, done=failure))
+    return action, failure
 
 
-def owner_rebooted(turn: Turn, view: GroupView, owner: NodeView, finished: str) -> None:
+def owner_rebooted(step: Step, view: GroupView, owner: NodeView, finished: str) -> None:
     """The boot of the record is over. What a new one may run is stopped there, then it starts."""
     if reboots.confirmed(owner, view.group):
-        start_or_hold(turn, view, finished)
-    elif reason := reboots.unconfirmed(turn.state, view, turn.now):
-        refuse(turn, view, Refusal(Rule.REBOOT_UNCONFIRMED, reason, trail_of(view)))
-        intent = next_intent(turn, view, finished)
+        start_or_hold(step, view, finished)
+    elif reason := reboots.unconfirmed(step.state, view, step.now):
+        refuse(step, view, Refusal(Rule.REBOOT_UNCONFIRMED, reason, cause_of(view)))
+        intent = next_intent(step, view, finished)
         record = changed(view, phase=Phase.STOPPING, boot=owner.boot, intent=intent, reason="")
-        write(turn, turn.group(view.group), record)
-    elif waits := reboots.owner_booting(turn.state, view, turn.now, trail_of(view)):
-        refuse(turn, view, waits)
+        write(step, step.group(view.group), record)
+    elif waits := reboots.owner_booting(step.state, view, step.now, cause_of(view)):
+        refuse(step, view, waits)
 
 
-def confirm(turn: Turn, view: GroupView) -> None:
+def confirm(step: Step, view: GroupView) -> None:
     """A predecessor's record, as our watch shows it, which may lag: stored again, then obeyed."""
-    write(turn, view, view.record)
+    write(step, view, view.record)
 
 
 def changed(view: GroupView, **changes: object) -> OwnershipRecord:

@@ -31,8 +31,8 @@ from holdfast.failover_decider.core.messages import (
 from holdfast.failover_decider.core.nodes import boots, restraint
 from holdfast.failover_decider.core.rules import reports, retry
 from holdfast.failover_decider.core.rules.verdicts import Decision, Refusal, Verdict
-from holdfast.failover_decider.core.state import GroupView, Trail
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.state import Cause, GroupView
+from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import Intent, OwnershipRecord, Phase
 from holdfast.structs import replace
 
@@ -42,120 +42,120 @@ ORDERLY = (MoveKind.SWITCHOVER, MoveKind.FAILBACK)
 """Seconds until a write is tried again after a conflict or a time-out."""
 
 
-def _is_past(turn: Turn, view: GroupView, seen: RecordSeen) -> bool:
+def _is_past(step: Step, view: GroupView, seen: RecordSeen) -> bool:
     """Whether a record that the bucket shows goes back in epochs, which no decider writes."""
     if seen.record.epoch >= view.record.epoch:
         return False
     reason = f"a record of epoch {seen.record.epoch}, epoch {view.record.epoch} is known"
-    turn.do(Reject(f"$KV.{subjects.OWNERSHIP_BUCKET}.{view.group}", "stale", reason))
-    on_record_spoiled(turn, RecordSpoiled(view.group, seen.revision))
+    step.do(Reject(f"$KV.{subjects.OWNERSHIP_BUCKET}.{view.group}", "stale", reason))
+    on_record_spoiled(step, RecordSpoiled(view.group, seen.revision))
     return True
 
 
-def on_record_spoiled(turn: Turn, spoiled: RecordSpoiled) -> None:
+def on_record_spoiled(step: Step, spoiled: RecordSpoiled) -> None:
     """The bucket holds nonsense at this revision. Without a record of our own we can do nothing."""
-    view = turn.state.groups.get(spoiled.group)
+    view = step.state.groups.get(spoiled.group)
     if view is not None and 0 < view.revision < spoiled.revision:
-        turn.set_group(replace(view, revision=spoiled.revision, spoiled=True))
+        step.set_group(replace(view, revision=spoiled.revision, spoiled=True))
 
 
-def repair(turn: Turn, view: GroupView) -> None:
+def repair(step: Step, view: GroupView) -> None:
     """Write the record that is known over the nonsense."""
-    if not view.in_flight and turn.now >= view.retry_at:
-        turn.set_group(replace(view, in_flight=True))
-        turn.do(Write(view.record, view.revision))
+    if not view.in_flight and step.now >= view.retry_at:
+        step.set_group(replace(view, in_flight=True))
+        step.do(Write(view.record, view.revision))
 
 
-def _on_repair_done(turn: Turn, view: GroupView, done: WriteDone) -> None:
+def _on_repair_done(step: Step, view: GroupView, done: WriteDone) -> None:
     """It is put right, or it is tried again."""
     if done.outcome == "written":
         view = replace(view, revision=done.revision, spoiled=False, in_flight=False)
     else:
-        view = replace(view, in_flight=False, retry_at=turn.now + WRITE_AGAIN)
-    turn.set_group(view)
+        view = replace(view, in_flight=False, retry_at=step.now + WRITE_AGAIN)
+    step.set_group(view)
 
 
-def carry_out(turn: Turn, view: GroupView, verdict: Verdict) -> None:
+def carry_out(step: Step, view: GroupView, verdict: Verdict) -> None:
     """Put a verdict on the record; a decision is then stored, a refusal is said once."""
     match verdict:
         case Decision():
-            _decide(turn, view, verdict)
+            _decide(step, view, verdict)
         case Refusal():
-            refuse(turn, view, verdict)
+            refuse(step, view, verdict)
         case None:
             pass
 
 
-def write(turn: Turn, view: GroupView, record: OwnershipRecord) -> None:
+def write(step: Step, view: GroupView, record: OwnershipRecord) -> None:
     """Ask for a compare-and-set against the revision we know."""
     assert view.writing is None, "one write per group at a time"
     assert record.epoch >= view.record.epoch, "epochs only rise"
-    turn.set_group(replace(view, writing=record, in_flight=True, writing_since=turn.now))
-    turn.do(Write(record, view.revision))
+    step.set_group(replace(view, writing=record, in_flight=True, writing_since=step.now))
+    step.do(Write(record, view.revision))
 
 
-def write_again(turn: Turn, view: GroupView) -> None:
+def write_again(step: Step, view: GroupView) -> None:
     """Repeat a write that did not get through. What was decided is not decided twice."""
-    if view.writing is not None and not view.in_flight and turn.now >= view.retry_at:
-        turn.set_group(replace(view, in_flight=True))
-        turn.do(Write(view.writing, view.revision))
+    if view.writing is not None and not view.in_flight and step.now >= view.retry_at:
+        step.set_group(replace(view, in_flight=True))
+        step.do(Write(view.writing, view.revision))
 
 
-def on_write_done(turn: Turn, done: WriteDone) -> None:
+def on_write_done(step: Step, done: WriteDone) -> None:
     """A compare-and-set ended. Only `written` is a success.
 
     Otherwise it is repeated until it succeeds, or the watch shows that the record moved on.
     """
-    view = turn.state.groups.get(done.record.group)
+    view = step.state.groups.get(done.record.group)
     if view is None:
         return  # taken out of the file meanwhile
     if done.outcome == "written" and done.revision <= view.revision:
         return  # late: the watch has shown it, and maybe more, already
     if view.spoiled and view.writing is None and done.record == view.record:
-        _on_repair_done(turn, view, done)
+        _on_repair_done(step, view, done)
         return
     if view.writing != done.record:
         return
     if done.outcome == "written":
-        _adopt(turn, view, done.record, done.revision)
+        _adopt(step, view, done.record, done.revision)
     else:
-        turn.set_group(replace(view, in_flight=False, retry_at=turn.now + WRITE_AGAIN))
+        step.set_group(replace(view, in_flight=False, retry_at=step.now + WRITE_AGAIN))
 
 
-def on_record_seen(turn: Turn, seen: RecordSeen) -> None:
+def on_record_seen(step: Step, seen: RecordSeen) -> None:
     """The bucket shows a record: ours, that of another leader, or one from before we started."""
-    view = turn.state.groups.get(seen.record.group)
-    if view is None or seen.revision <= view.revision or _is_past(turn, view, seen):
+    view = step.state.groups.get(seen.record.group)
+    if view is None or seen.revision <= view.revision or _is_past(step, view, seen):
         return
     if view.spoiled and seen.record == view.record:
-        turn.set_group(replace(view, revision=seen.revision, spoiled=False, in_flight=False))
+        step.set_group(replace(view, revision=seen.revision, spoiled=False, in_flight=False))
         return
     if view.writing is not None and seen.record == view.writing:
-        _adopt(turn, view, seen.record, seen.revision)
+        _adopt(step, view, seen.record, seen.revision)
         return
-    boots.recorded(turn, view.record, seen.record)
-    turn.set_group(
+    boots.recorded(step, view.record, seen.record)
+    step.set_group(
         GroupView(
             view.group,
             seen.record,
             seen.revision,
-            phase_since=turn.now,
+            phase_since=step.now,
             refused=view.refused,
             moved_at=view.moved_at,
         )
     )
-    restraint.note(turn, view.record, seen.record)
+    restraint.note(step, view.record, seen.record)
     if view.revision:
-        quarantine.note(turn, view.record, seen.record)
+        quarantine.note(step, view.record, seen.record)
 
 
-def trail_of(view: GroupView) -> Trail:
+def cause_of(view: GroupView) -> Cause:
     """What the next event about this group's move gives as its cause."""
     if view.changed is not None:
         return view.changed
     intent = view.record.intent
     assert intent is not None, "only a record with an intent calls for action"
-    return Trail(intent.incident, intent.cause)
+    return Cause(intent.incident, intent.cause)
 
 
 def spent(view: GroupView, phase: str, now: float) -> dict[str, float]:
@@ -168,24 +168,24 @@ def spent(view: GroupView, phase: str, now: float) -> dict[str, float]:
     return before
 
 
-def next_intent(turn: Turn, view: GroupView, phase: str, **changes: object) -> Intent:
+def next_intent(step: Step, view: GroupView, phase: str, **changes: object) -> Intent:
     """The intent for the next phase: a fresh step, and the account of time brought up to date."""
     assert view.record.intent is not None
-    anew = {"step": turn.mint(), "interrupted": False, **changes}
-    return msgspec.structs.replace(view.record.intent, spent=spent(view, phase, turn.now), **anew)
+    anew = {"step": step.mint(), "interrupted": False, **changes}
+    return msgspec.structs.replace(view.record.intent, spent=spent(view, phase, step.now), **anew)
 
 
-def _decide(turn: Turn, view: GroupView, decision: Decision) -> None:
+def _decide(step: Step, view: GroupView, decision: Decision) -> None:
     record = view.record
-    intent_id = turn.mint()
-    next_epoch = reports.next_epoch(turn.state, view)
+    intent_id = step.mint()
+    next_epoch = reports.next_epoch(step.state, view)
     owner, boot, epoch = record.owner, decision.boot or record.boot, record.epoch
     if decision.phase == Phase.STARTING:
         assert decision.target is not None
-        owner, boot, epoch = decision.target, turn.node(decision.target).boot, next_epoch
+        owner, boot, epoch = decision.target, step.node(decision.target).boot, next_epoch
     elif decision.phase == Phase.HELD:
         owner = boot = None
-    made = turn.emit(
+    made = step.emit(
         DecisionMade(
             group=view.group,
             kind=decision.kind,
@@ -202,7 +202,7 @@ def _decide(turn: Turn, view: GroupView, decision: Decision) -> None:
     )
     intent = Intent(
         id=intent_id,
-        step=turn.mint(),
+        step=step.mint(),
         kind=decision.kind,
         target=decision.target,
         incident=made.incident,
@@ -216,8 +216,8 @@ def _decide(turn: Turn, view: GroupView, decision: Decision) -> None:
         spent={"suspect": round(decision.suspected_for, 4)} if decision.suspected_for else {},
     )
     write(
-        turn,
-        replace(view, deciding_since=decision.needed_since or turn.now),
+        step,
+        replace(view, deciding_since=decision.needed_since or step.now),
         OwnershipRecord(
             group=view.group,
             epoch=epoch,
@@ -226,7 +226,7 @@ def _decide(turn: Turn, view: GroupView, decision: Decision) -> None:
             phase=decision.phase,
             intent=intent,
             reason=decision.reason,
-            rounds=retry.rounds(view, decision, turn.now),
+            rounds=retry.rounds(view, decision, step.now),
             since=record.since,
             home=record.owner if record.phase == Phase.ACTIVE else record.home,
             avoid=[] if decision.by_operator else [*record.avoid, *decision.failed][-15:],
@@ -248,16 +248,16 @@ def _wish_still(record: OwnershipRecord, decision: Decision) -> str:
     return before.wish if goes_on and before is not None and before.kind == MoveKind.STOP else ""
 
 
-def refuse(turn: Turn, view: GroupView, refusal: Refusal) -> None:
+def refuse(step: Step, view: GroupView, refusal: Refusal) -> None:
     """Say it, once; and see that the group is quarantined, if that is what it says."""
     if refusal.quarantine:
-        quarantine.quarantine_group(turn, view, refusal)
-    cure = cures.of_refusal(turn.state, view, refusal.rule, turn.now)
+        quarantine.quarantine_group(step, view, refusal)
+    cure = cures.of_refusal(step.state, view, refusal.rule, step.now)
     reason = cures.explained("; ".join(filter(None, [refusal.reason, refusal.outlook])), cure)
-    said = (refusal.rule, reason)
-    if view.refused == said:
+    refused = (refusal.rule, reason)
+    if view.refused == refused:
         return
-    turn.emit(
+    step.emit(
         DecisionRefused(
             group=view.group,
             node=view.record.owner,
@@ -269,15 +269,15 @@ def refuse(turn: Turn, view: GroupView, refusal: Refusal) -> None:
         group_entity(view.group),
         refusal.after,
     )
-    turn.set_group(replace(view, refused=said))
+    step.set_group(replace(view, refused=refused))
 
 
-def _adopt(turn: Turn, view: GroupView, record: OwnershipRecord, revision: int) -> None:
+def _adopt(step: Step, view: GroupView, record: OwnershipRecord, revision: int) -> None:
     """A write of ours is in the bucket: say so, and begin the next phase."""
     intent = record.intent or view.record.intent
-    after = view.done or (Trail(intent.incident, intent.cause) if intent else None)
+    after = view.done or (Cause(intent.incident, intent.cause) if intent else None)
     assert after is not None, "who writes names the cause"
-    changed = turn.emit(
+    changed = step.emit(
         OwnershipChanged(
             group=view.group,
             epoch=record.epoch,
@@ -294,42 +294,42 @@ def _adopt(turn: Turn, view: GroupView, record: OwnershipRecord, revision: int) 
         record,
         revision,
         confirmed=True,
-        phase_since=turn.now,
-        decide_took=turn.now - view.deciding_since if view.deciding_since else 0.0,
-        store_took=0.0 if view.deciding_since else turn.now - view.writing_since,
+        phase_since=step.now,
+        decide_took=step.now - view.deciding_since if view.deciding_since else 0.0,
+        store_took=0.0 if view.deciding_since else step.now - view.writing_since,
         changed=changed,
         moved_at=view.moved_at,
     )
-    turn.set_group(fresh)
-    restraint.forget(turn, view.record, record)
-    quarantine.note(turn, view.record, record)
-    fresh = turn.group(view.group)
+    step.set_group(fresh)
+    restraint.forget(step, view.record, record)
+    quarantine.note(step, view.record, record)
+    fresh = step.group(view.group)
     match record.phase:
         case Phase.ACTIVE if intent is not None:
-            _completed(turn, fresh, view, intent)
+            _completed(step, fresh, view, intent)
         case Phase.HELD if (view.record.phase, view.record.owner) != (Phase.HELD, record.owner):
-            cure = cures.of_group(turn.state, fresh, turn.now)
+            cure = cures.of_group(step.state, fresh, step.now)
             held = GroupHeld(
                 group=view.group,
                 epoch=record.epoch,
                 reason=cures.explained(record.reason, cure),
                 ordered=record.ordered_down,
-                passing=cures.passing(turn.state, fresh, turn.now),
+                passing=cures.passing(step.state, fresh, step.now),
                 command=cures.command(cure),
             )
-            turn.emit(held, group_entity(view.group), changed)
+            step.emit(held, group_entity(view.group), changed)
         case _:
             pass
 
 
-def _completed(turn: Turn, fresh: GroupView, before: GroupView, intent: Intent) -> None:
+def _completed(step: Step, fresh: GroupView, before: GroupView, intent: Intent) -> None:
     record = fresh.record
     assert record.owner is not None
     assert fresh.changed is not None
     if before.record.phase != Phase.STARTING:
         return  # a move that was called off
-    phases = spent(before, "start", turn.now)
-    turn.emit(
+    phases = spent(before, "start", step.now)
+    step.emit(
         MoveCompleted(
             group=fresh.group,
             kind=intent.kind,
@@ -342,5 +342,5 @@ def _completed(turn: Turn, fresh: GroupView, before: GroupView, intent: Intent) 
         group_entity(fresh.group),
         fresh.changed,
     )
-    owners = frozenset(g.record.owner for g in turn.state.groups.values() if g.record.owner)
-    turn.do(MoveStreamLeaders(away_from=owners))
+    owners = frozenset(g.record.owner for g in step.state.groups.values() if g.record.owner)
+    step.do(MoveStreamLeaders(away_from=owners))

@@ -16,7 +16,7 @@ from holdfast.failover_decider.core.messages import Reject
 from holdfast.failover_decider.core.nodes import duplicates, proofs
 from holdfast.failover_decider.core.nodes.silence import explains_silence
 from holdfast.failover_decider.core.state import Newcomer, NodeView, Sighting, State
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import OwnershipRecord
 from holdfast.structs import replace
 from holdfast.wire import MonitorPulse, RecoveryPulse, WatchdogExpired
@@ -28,38 +28,38 @@ FURTHEST = 4
 """Times between two pulses that may lie between those that are compared, for some are lost."""
 
 
-def believed(turn: Turn, view: NodeView, pulse: MonitorPulse | RecoveryPulse) -> NodeView | None:
+def believed(step: Step, view: NodeView, pulse: MonitorPulse | RecoveryPulse) -> NodeView | None:
     """The view that this pulse adds to, a fresh one for another boot; None: not believed so far."""
     if view.boot is None:
-        view = _of_record(turn.state, view, turn.now)
+        view = _of_record(step.state, view, step.now)
     if pulse.boot == view.boot:
-        return _beats_beside(turn, view, pulse)
-    steady, sighting = _paced(turn, view.sighting, pulse)
+        return _beats_beside(step, view, pulse)
+    steady, sighting = _paced(step, view.sighting, pulse)
     view = replace(view, sighting=sighting)
     newcomer = view.newcomer
     if newcomer is None or newcomer.boot != pulse.boot:
         if not steady:
-            _reject(turn, view, pulse)
-            turn.set_node(view)
+            _reject(step, view, pulse)
+            step.set_node(view)
             return None
-        clock = view.clock + (turn.now - view.heard) if view.clock > 0 else 0.0
+        clock = view.clock + (step.now - view.heard) if view.clock > 0 else 0.0
         before = newcomer.waiting if newcomer is not None else 0.0
         newcomer = Newcomer(
             boot=pulse.boot,
-            since=turn.now,
-            heard=turn.now,
+            since=step.now,
+            heard=step.now,
             clock=clock,
-            waiting=before if before > view.heard else turn.now,
+            waiting=before if before > view.heard else step.now,
         )
-    free_at = newcomer.free_at or (turn.now if _took_the_lease(view, pulse) else 0.0)
+    free_at = newcomer.free_at or (step.now if _took_the_lease(view, pulse) else 0.0)
     machine = pulse.machine or newcomer.machine
-    newcomer = replace(newcomer, heard=turn.now, machine=machine, free_at=free_at)
-    if _is_over(turn, view, newcomer):
-        return _reborn(turn, view, newcomer)
+    newcomer = replace(newcomer, heard=step.now, machine=machine, free_at=free_at)
+    if _is_over(step, view, newcomer):
+        return _reborn(step, view, newcomer)
     view = replace(view, newcomer=newcomer)
-    if view.suspicion is not None and awaited(turn.state, view, turn.now):
-        view = replace(view, suspicion=replace(view.suspicion, rebooting=turn.now))
-    turn.set_node(view)
+    if view.suspicion is not None and awaited(step.state, view, step.now):
+        view = replace(view, suspicion=replace(view.suspicion, rebooting=step.now))
+    step.set_node(view)
     return None
 
 
@@ -74,21 +74,21 @@ def awaited(state: State, view: NodeView, now: float) -> bool:
     )
 
 
-def recorded(turn: Turn, before: OwnershipRecord, record: OwnershipRecord) -> None:
+def recorded(step: Step, before: OwnershipRecord, record: OwnershipRecord) -> None:
     """A record of another leader names a boot of its owner that is not the one known here.
 
     What is known may be the past: the node is silent until it is heard again, in whichever boot.
     """
     owner, boot = record.owner, record.boot
     if (
-        owner not in turn.state.nodes
+        owner not in step.state.nodes
         or boot is None
         or (owner, boot) == (before.owner, before.boot)
     ):
         return
-    view = turn.node(owner)
+    view = step.node(owner)
     if view.boot not in (None, boot):
-        turn.set_node(unheard(view, boot, turn.now))
+        step.set_node(unheard(view, boot, step.now))
 
 
 def unheard(view: NodeView, boot: str, now: float) -> NodeView:
@@ -117,41 +117,41 @@ def _of_record(state: State, view: NodeView, now: float) -> NodeView:
 
 
 def _paced(
-    turn: Turn, first: Sighting | None, pulse: MonitorPulse | RecoveryPulse
+    step: Step, first: Sighting | None, pulse: MonitorPulse | RecoveryPulse
 ) -> tuple[bool, Sighting | None]:
     """Whether a boot beats, judged by this pulse and one before; and what to judge the next by."""
-    every = turn.state.timing.pulse_every
+    every = step.state.timing.pulse_every
     passed = theirs = -1.0
     if first is not None and first.boot == pulse.boot:
-        passed, theirs = turn.now - first.heard, pulse.now - first.clock
+        passed, theirs = step.now - first.heard, pulse.now - first.clock
     if 0 <= theirs < NEXT * every and passed < FURTHEST * every:
         return False, first
-    seen = Sighting(boot=pulse.boot, clock=pulse.now, heard=turn.now)
+    seen = Sighting(boot=pulse.boot, clock=pulse.now, heard=step.now)
     return in_step(passed, theirs, every), seen
 
 
-def _reject(turn: Turn, view: NodeView, pulse: MonitorPulse | RecoveryPulse) -> None:
+def _reject(step: Step, view: NodeView, pulse: MonitorPulse | RecoveryPulse) -> None:
     """A pulse of a boot that may be over, while the known one beats. Elsewhere it says nothing."""
-    if view.clock > 0 and turn.now - view.heard < turn.state.timing.suspect_after:
+    if view.clock > 0 and step.now - view.heard < step.state.timing.suspect_after:
         reason = f"a pulse of boot {pulse.boot}, while boot {view.boot} of {view.node} is alive"
-        turn.do(Reject(subjects.pulse(view.node), "stale", reason))
+        step.do(Reject(subjects.pulse(view.node), "stale", reason))
 
 
 def _took_the_lease(view: NodeView, pulse: MonitorPulse | RecoveryPulse) -> bool:
     """Whether a majority gave the node's lease to this boot, after the known one had it."""
-    before = view.hands.term if view.hands is not None else 0
+    before = view.recovery.term if view.recovery is not None else 0
     return isinstance(pulse, RecoveryPulse) and pulse.lease_valid and pulse.term > before
 
 
-def _is_over(turn: Turn, view: NodeView, newcomer: Newcomer) -> bool:
+def _is_over(step: Step, view: NodeView, newcomer: Newcomer) -> bool:
     """Whether the known boot is over, so that the newcomer is the node."""
-    silent = turn.now - view.heard >= turn.state.timing.suspect_after
+    silent = step.now - view.heard >= step.state.timing.suspect_after
     if not view.held:
         # It never had anything that it could lose.
         return view.boot is None or newcomer.free_at > 0 or silent
     if not silent:
         return False
-    if proofs.is_off(view.proof) or explains_silence(turn.state, view):
+    if proofs.is_off(view.proof) or explains_silence(step.state, view):
         return True
     if not newcomer.beside:
         return view.revoked is not None or newcomer.free_at > 0
@@ -159,26 +159,26 @@ def _is_over(turn: Turn, view: NodeView, newcomer: Newcomer) -> bool:
     return view.revoked is not None and isinstance(view.proof, WatchdogExpired)
 
 
-def _reborn(turn: Turn, view: NodeView, newcomer: Newcomer) -> NodeView:
-    duplicates.over(turn, newcomer, view.node)
+def _reborn(step: Step, view: NodeView, newcomer: Newcomer) -> NodeView:
+    duplicates.over(step, newcomer, view.node)
     proof = view.proof
     return NodeView(
         view.node,
         boot=newcomer.boot,
-        boot_since=turn.now,
+        boot_since=step.now,
         machine=newcomer.machine,
         failures=view.failures,
         off=proof.boot if proof is not None and proofs.is_off(proof) else "",
     )
 
 
-def _beats_beside(turn: Turn, view: NodeView, pulse: MonitorPulse | RecoveryPulse) -> NodeView:
+def _beats_beside(step: Step, view: NodeView, pulse: MonitorPulse | RecoveryPulse) -> NodeView:
     """The known boot beats: if it does so at its own pace since another one came, both live."""
     newcomer = view.newcomer
-    if newcomer is None or pulse.now <= newcomer.clock + turn.state.timing.pulse_every:
+    if newcomer is None or pulse.now <= newcomer.clock + step.state.timing.pulse_every:
         return view
-    steady, again = _paced(turn, newcomer.again, pulse)
-    beside = turn.now if steady else newcomer.beside
+    steady, again = _paced(step, newcomer.again, pulse)
+    beside = step.now if steady else newcomer.beside
     holds = isinstance(pulse, RecoveryPulse) and pulse.lease_valid
     free_at = 0.0 if holds else newcomer.free_at
     newcomer = replace(newcomer, again=again, beside=beside, free_at=free_at)

@@ -9,8 +9,8 @@ from holdfast.events.fields import Health, Layer, node_entity
 from holdfast.events.health import HealthSignal
 from holdfast.failover_decider.core.messages import CheckDevices, DevicesChecked
 from holdfast.failover_decider.core.placement.placement import alive
-from holdfast.failover_decider.core.state import Checkup, NodeView, State, Trail
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.state import Cause, DeviceCheck, NodeView, State
+from holdfast.failover_decider.core.step import Step
 from holdfast.probes import ProbeName
 from holdfast.structs import replace
 from holdfast.wire import FencedOff, SignalSummary
@@ -24,61 +24,61 @@ AGAIN = 600.0
 """Seconds to the next question: when all was well, and when it was not."""
 
 
-def on_tick(turn: Turn) -> None:
+def on_tick(step: Step) -> None:
     """Ask about the next node that is due; judge what was answered about one."""
-    state = turn.state
+    state = step.state
     if not state.recording or state.place not in state.cluster.cluster.all_voters():
         return
     for number, view in enumerate(state.nodes.values()):
         if not state.cluster.nodes[view.node].fence:
             continue
-        known = turn.state.checkups.get(view.node) or Checkup(due=_first(state, number))
+        known = step.state.device_checks.get(view.node) or DeviceCheck(due=_first(state, number))
         if known.answered_at:
-            _judge(turn, view, known)
-        elif turn.now >= known.due and not _asking(turn) and _lives(turn, view, turn.now):
+            _judge(step, view, known)
+        elif step.now >= known.due and not _asking(step) and _lives(step, view, step.now):
             assert view.boot is not None
             devices = state.cluster.nodes[view.node].fence
             lasts = sum(device.timeout for device in devices)
             # Should no answer come, it is asked again after that.
-            due = turn.now + lasts + AGAIN
-            known = replace(known, due=due, asking_until=turn.now + lasts)
-            _keep(turn, view.node, known)
-            turn.do(CheckDevices(node=view.node, boot=view.boot, not_after=turn.now + lasts))
+            due = step.now + lasts + AGAIN
+            known = replace(known, due=due, asking_until=step.now + lasts)
+            _keep(step, view.node, known)
+            step.do(CheckDevices(node=view.node, boot=view.boot, not_after=step.now + lasts))
 
 
-def on_checked(turn: Turn, checked: DevicesChecked) -> None:
+def on_checked(step: Step, checked: DevicesChecked) -> None:
     """The devices answered. What `off` is worth shows when the node is heard after that."""
-    known = turn.state.checkups.get(checked.node)
-    if known is None or turn.node(checked.node).boot != checked.boot:
+    known = step.state.device_checks.get(checked.node)
+    if known is None or step.node(checked.node).boot != checked.boot:
         return
     answers = [one for one in checked.answers if one.outcome != "on"]
-    known = replace(known, asking_until=0.0, answered_at=turn.now, answers=tuple(answers))
-    _keep(turn, checked.node, known)
+    known = replace(known, asking_until=0.0, answered_at=step.now, answers=tuple(answers))
+    _keep(step, checked.node, known)
 
 
-def on_new_devices(turn: Turn, node: str) -> None:
+def on_new_devices(step: Step, node: str) -> None:
     """A node's devices have changed: ask them now, or end the complaint if none is left."""
-    known = turn.state.checkups.get(node)
+    known = step.state.device_checks.get(node)
     if known is None:
         return
-    if turn.state.cluster.nodes[node].fence:
-        _keep(turn, node, replace(known, due=turn.now))
+    if step.state.cluster.nodes[node].fence:
+        _keep(step, node, replace(known, due=step.now))
         return
-    if known.said is not None:
-        _signal(turn, turn.node(node), "", known.said)
-    _keep(turn, node, Checkup(due=turn.now))
+    if known.alarm is not None:
+        _signal(step, step.node(node), "", known.alarm)
+    _keep(step, node, DeviceCheck(due=step.now))
 
 
-def liars(state: State, proof: FencedOff) -> bool:
+def untrusted(state: State, proof: FencedOff) -> bool:
     """Whether every device behind a proof said off of this node when it lived."""
-    known = state.checkups.get(proof.node)
+    known = state.device_checks.get(proof.node)
     return known is not None and bool(proof.devices) and set(proof.devices) <= set(known.lied)
 
 
-def shown(state: State, view: NodeView) -> list[SignalSummary]:
+def status_signals(state: State, view: NodeView) -> list[SignalSummary]:
     """What is wrong with a node's devices, as a signal, for `status`."""
-    known = state.checkups.get(view.node)
-    if known is None or known.said is None:
+    known = state.device_checks.get(view.node)
+    if known is None or known.alarm is None:
         return []
     return [
         SignalSummary(
@@ -88,8 +88,8 @@ def shown(state: State, view: NodeView) -> list[SignalSummary]:
             probe=ProbeName.FENCE,
             state=Health.FAILED,
             reason=known.problem,
-            event=known.said.cause,
-            incident=known.said.incident,
+            event=known.alarm.cause,
+            incident=known.alarm.incident,
             since=known.answered_at,
         )
     ]
@@ -100,47 +100,47 @@ def _first(state: State, number: int) -> float:
     return state.started + FIRST + APART * (number + rank * len(state.nodes))
 
 
-def _asking(turn: Turn) -> bool:
+def _asking(step: Step) -> bool:
     """Whether an answer is awaited: one node at a time."""
-    return any(turn.now < known.asking_until for known in turn.state.checkups.values())
+    return any(step.now < known.asking_until for known in step.state.device_checks.values())
 
 
-def _lives(turn: Turn, view: NodeView, now: float) -> bool:
-    return alive(turn.state, view, now) and view.newcomer is None
+def _lives(step: Step, view: NodeView, now: float) -> bool:
+    return alive(step.state, view, now) and view.newcomer is None
 
 
-def _judge(turn: Turn, view: NodeView, known: Checkup) -> None:
+def _judge(step: Step, view: NodeView, known: DeviceCheck) -> None:
     """Of a node that was heard after the answer; else the answer may have been right."""
-    if turn.now - known.answered_at < turn.state.timing.suspect_after:
+    if step.now - known.answered_at < step.state.timing.suspect_after:
         return
-    if not _lives(turn, view, turn.now):
-        _keep(turn, view.node, replace(known, answered_at=0.0, answers=(), due=turn.now + AGAIN))
+    if not _lives(step, view, step.now):
+        _keep(step, view.node, replace(known, answered_at=0.0, answers=(), due=step.now + AGAIN))
         return
     lied = tuple(one.device for one in known.answers if one.outcome == "off")
     problem = "; ".join(
         f"{one.device} reports {view.node} as off, but that node is alive: is it this node's plug?"
         if one.outcome == "off"
-        else f"{one.device} would not fence {view.node} from {turn.state.place}: {one.detail}"
+        else f"{one.device} would not fence {view.node} from {step.state.place}: {one.detail}"
         for one in known.answers
     )[:1000]
-    said = known.said
-    if bool(problem) != (said is not None):
-        said = _signal(turn, view, problem, said)
-    due = turn.now + (AGAIN if problem else EVERY)
-    judged = Checkup(due=due, lied=lied, problem=problem, said=said if problem else None)
-    _keep(turn, view.node, judged)
+    alarm = known.alarm
+    if bool(problem) != (alarm is not None):
+        alarm = _signal(step, view, problem, alarm)
+    due = step.now + (AGAIN if problem else EVERY)
+    judged = DeviceCheck(due=due, lied=lied, problem=problem, alarm=alarm if problem else None)
+    _keep(step, view.node, judged)
 
 
-def _keep(turn: Turn, node: str, known: Checkup) -> None:
-    turn.state = replace(turn.state, checkups={**turn.state.checkups, node: known})
+def _keep(step: Step, node: str, known: DeviceCheck) -> None:
+    step.state = replace(step.state, device_checks={**step.state.device_checks, node: known})
 
 
-def _signal(turn: Turn, view: NodeView, problem: str, after: Trail | None) -> Trail:
-    return turn.emit(
+def _signal(step: Step, view: NodeView, problem: str, after: Cause | None) -> Cause:
+    return step.emit(
         HealthSignal(
             layer=Layer.HARDWARE,
             node=view.node,
-            observer=turn.state.place,
+            observer=step.state.place,
             probe=ProbeName.FENCE,
             state=Health.FAILED if problem else Health.OK,
             previous=Health.UNKNOWN if problem else Health.FAILED,

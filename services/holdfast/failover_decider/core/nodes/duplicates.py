@@ -6,24 +6,24 @@ keeps the newcomer out, and `core/alarms.py` raises the alarm.
 
 from holdfast.events.fields import Health, Layer, node_entity
 from holdfast.events.health import HealthSignal
-from holdfast.failover_decider.core.state import Newcomer, NodeView, State, Trail
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.state import Cause, Newcomer, NodeView, State
+from holdfast.failover_decider.core.step import Step
 from holdfast.probes import ProbeName
 from holdfast.structs import replace
 from holdfast.wire import SignalSummary
 
 
-def over(turn: Turn, newcomer: Newcomer, node: str) -> None:
+def over(step: Step, newcomer: Newcomer, node: str) -> None:
     """Take the alarm back, if there was one: one of the two is heard no more."""
-    if newcomer.said is not None and turn.state.leading:
+    if newcomer.alarm is not None and step.state.leading:
         reason = "one machine is heard under this name"
-        signal_duplicate(turn, node, newcomer, Health.OK, reason, newcomer.said)
+        signal_duplicate(step, node, newcomer, Health.OK, reason, newcomer.alarm)
 
 
-def shown(view: NodeView) -> list[SignalSummary]:
+def status_signals(view: NodeView) -> list[SignalSummary]:
     """It as a signal, for `status`."""
     newcomer = view.newcomer
-    if newcomer is None or newcomer.said is None:
+    if newcomer is None or newcomer.alarm is None:
         return []
     return [
         SignalSummary(
@@ -33,17 +33,17 @@ def shown(view: NodeView) -> list[SignalSummary]:
             probe=ProbeName.BOOTS,
             state=Health.FAILED,
             reason=(first_is_silent if view.suspicion else both_running)(view, newcomer),
-            event=newcomer.said.cause,
-            incident=newcomer.said.incident,
+            event=newcomer.alarm.cause,
+            incident=newcomer.alarm.incident,
             since=newcomer.since,
         )
     ]
 
 
-def unsaid(state: State) -> State:
+def forget_alarms(state: State) -> State:
     """Whoever leads next says it anew."""
     nodes = {
-        name: replace(view, newcomer=replace(view.newcomer, said=None, command=""))
+        name: replace(view, newcomer=replace(view.newcomer, alarm=None, command=""))
         if view.newcomer
         else view
         for name, view in state.nodes.items()
@@ -75,20 +75,20 @@ def _named(boot: str, machine: str) -> str:
 
 
 def signal_duplicate(
-    turn: Turn,
+    step: Step,
     node: str,
     newcomer: Newcomer,
     health: Health,
     reason: str,
-    after: Trail | None,
+    after: Cause | None,
     command: str = "",
-) -> Trail:
+) -> Cause:
     failed = health is Health.FAILED
-    return turn.emit(
+    return step.emit(
         HealthSignal(
             layer=Layer.HARDWARE,
             node=node,
-            observer=turn.state.place,
+            observer=step.state.place,
             probe=ProbeName.BOOTS,
             state=health,
             previous=Health.OK if failed else Health.FAILED,

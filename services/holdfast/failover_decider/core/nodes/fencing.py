@@ -17,8 +17,8 @@ from holdfast.failover_decider.core.nodes import boots, proofs, revoking, watchd
 from holdfast.failover_decider.core.nodes.liveness import must_act
 from holdfast.failover_decider.core.nodes.proofs import pausing
 from holdfast.failover_decider.core.nodes.restraint import restraint
-from holdfast.failover_decider.core.state import Fencing, NodeView, State, Suspicion, Trail
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.state import Cause, Fencing, NodeView, State, Suspicion
+from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.structs import replace
 from holdfast.wire import LeaseExpired, Proof
@@ -28,19 +28,19 @@ RUNS_PER_DEVICE = 3
 STOP_FAILED = "a stop failed there, and there is no fence device to end what runs"
 
 
-def on_tick(turn: Turn) -> None:
+def on_tick(step: Step) -> None:
     """Ask, fence, revoke: whatever is due for each suspected node."""
-    for view in turn.state.nodes.values():
+    for view in step.state.nodes.values():
         suspicion, newcomer = view.suspicion, view.newcomer
-        if suspicion is None or not must_act(turn.state, view, turn.now):
+        if suspicion is None or not must_act(step.state, view, step.now):
             continue
         if suspicion.proof is not None:
-            if turn.state.leading and view.revoked is None:
-                revoking.of_dead(turn, view, suspicion)
-        elif newcomer is not None and boots.awaited(turn.state, view, turn.now):
-            revoking.of_rebooted(turn, view, newcomer)
+            if step.state.leading and view.revoked is None:
+                revoking.of_dead(step, view, suspicion)
+        elif newcomer is not None and boots.awaited(step.state, view, step.now):
+            revoking.of_rebooted(step, view, newcomer)
         else:
-            _seek_proof(turn, view, suspicion)
+            _seek_proof(step, view, suspicion)
 
 
 def wanted_off(state: State, node: str) -> bool:
@@ -61,15 +61,15 @@ def _to_be_fenced(state: State, node: str) -> list[OwnershipRecord]:
     ]
 
 
-def on_fence_done(turn: Turn, done: FenceDone) -> None:
+def on_fence_done(step: Step, done: FenceDone) -> None:
     """A fence agent answered. Success is `off`, seen, of a node that is silent, too."""
-    view = turn.state.nodes[done.node]
+    view = step.state.nodes[done.node]
     suspicion = view.suspicion
     if view.boot != done.boot or suspicion is None or suspicion.fencing is None:
         return
     if suspicion.fencing.action != done.action:
         return  # it was heard before, and what followed from it is under way
-    finished = turn.emit(
+    finished = step.emit(
         FenceFinished(
             node=done.node,
             boot=done.boot,
@@ -84,13 +84,13 @@ def on_fence_done(turn: Turn, done: FenceDone) -> None:
         suspicion.fencing.started,
     )
     if done.outcome == "off":
-        proofs.on_off(turn, view, suspicion, done, finished)
+        proofs.on_off(step, view, suspicion, done, finished)
     else:
         answer = f"{done.action}: {done.detail}"
         suspicion = replace(suspicion, fencing=None, last_answer=answer)
-        suspicion = pausing(turn.state, suspicion, done.action, turn.now)
-        turn.set_suspicion(done.node, suspicion)
-    on_tick(turn)
+        suspicion = pausing(step.state, suspicion, done.action, step.now)
+        step.set_suspicion(done.node, suspicion)
+    on_tick(step)
 
 
 def stands(state: State, run: RunFence, now: float) -> bool:
@@ -102,71 +102,71 @@ def stands(state: State, run: RunFence, now: float) -> bool:
     return ours and leads and now < run.not_after and not boots.awaited(state, view, now)
 
 
-def _seek_proof(turn: Turn, view: NodeView, suspicion: Suspicion) -> None:
-    state = turn.state
+def _seek_proof(step: Step, view: NodeView, suspicion: Suspicion) -> None:
+    state = step.state
     if suspicion.fencing is not None:
         return
-    if suspicion.said_off is not None:
-        proofs.believe(turn, view, suspicion)
+    if suspicion.reported_off is not None:
+        proofs.believe(step, view, suspicion)
         return
     devices = state.cluster.nodes[view.node].fence
     wanted = state.leading and wanted_off(state, view.node)
     if wanted and (suspicion.failures or not devices):
-        proof = watchdog.expired(state, view, turn.now)
+        proof = watchdog.expired(state, view, step.now)
         if proof is not None:
-            _proven(turn, view.node, suspicion, proof)
+            _proven(step, view.node, suspicion, proof)
             return
     if devices:
-        off = wanted and not restraint(state, view, turn.now)
-        if turn.now >= (suspicion.next_fence if off else suspicion.next_look):
-            _run(turn, view, suspicion, "off" if off else "status")
-    elif wanted and not suspicion.hands_only:
-        _without_device(turn, view, suspicion)
+        off = wanted and not restraint(state, view, step.now)
+        if step.now >= (suspicion.next_fence if off else suspicion.next_poll):
+            _run(step, view, suspicion, "off" if off else "status")
+    elif wanted and not suspicion.recovery_only:
+        _without_device(step, view, suspicion)
 
 
-def _without_device(turn: Turn, view: NodeView, suspicion: Suspicion) -> None:
+def _without_device(step: Step, view: NodeView, suspicion: Suspicion) -> None:
     """Silence alone is a proof only where the cluster file says so in words, and no stop failed."""
-    lease_only = turn.state.cluster.cluster.fencing == "lease-only"
-    if lease_only and not all(map(proofs.stop_failed, _to_be_fenced(turn.state, view.node))):
+    lease_only = step.state.cluster.cluster.fencing == "lease-only"
+    if lease_only and not all(map(proofs.stop_failed, _to_be_fenced(step.state, view.node))):
         assert view.boot is not None
-        _proven(turn, view.node, suspicion, LeaseExpired(node=view.node, boot=view.boot))
+        _proven(step, view.node, suspicion, LeaseExpired(node=view.node, boot=view.boot))
     elif not suspicion.failures:
         why = STOP_FAILED if lease_only else watchdog.unproven(view)
         unproven = replace(suspicion, failures=1, last_answer=why)
-        turn.set_suspicion(view.node, unproven)
+        step.set_suspicion(view.node, unproven)
 
 
-def _proven(turn: Turn, node: str, suspicion: Suspicion, proof: Proof) -> None:
-    turn.set_suspicion(node, replace(suspicion, proof=proof, proof_trail=suspicion.trail))
+def _proven(step: Step, node: str, suspicion: Suspicion, proof: Proof) -> None:
+    step.set_suspicion(node, replace(suspicion, proof=proof, proof_cause=suspicion.cause))
 
 
 def _run(
-    turn: Turn, view: NodeView, suspicion: Suspicion, action: Literal["status", "off"]
+    step: Step, view: NodeView, suspicion: Suspicion, action: Literal["status", "off"]
 ) -> None:
     assert view.boot is not None
     assert suspicion.fencing is None, "one fence run per target"
-    devices = turn.state.cluster.nodes[view.node].fence
+    devices = step.state.cluster.nodes[view.node].fence
     agents = ", ".join(device.agent for device in devices)[:200]
     lasts = sum(device.timeout for device in devices) * RUNS_PER_DEVICE
-    started = turn.emit(
+    started = step.emit(
         FenceStarted(node=view.node, boot=view.boot, action=action, agent=agents, expires_in=lasts),
         node_entity(view.node),
-        _cause(turn.state, view, suspicion, action),
+        _cause(step.state, view, suspicion, action),
     )
-    turn.set_suspicion(
+    step.set_suspicion(
         view.node,
         replace(suspicion, fencing=Fencing(action=action, started=started)),
     )
     if action == "off":
-        times = {**turn.state.switched_off, view.node: turn.now}
-        turn.state = replace(turn.state, switched_off=times)
-    turn.do(RunFence(node=view.node, boot=view.boot, action=action, not_after=turn.now + lasts))
+        times = {**step.state.switched_off, view.node: step.now}
+        step.state = replace(step.state, switched_off=times)
+    step.do(RunFence(node=view.node, boot=view.boot, action=action, not_after=step.now + lasts))
 
 
-def _cause(state: State, view: NodeView, suspicion: Suspicion, action: str) -> Trail:
+def _cause(state: State, view: NodeView, suspicion: Suspicion, action: str) -> Cause:
     """`off` follows from the decision whose intent is stored; `status` from the suspicion."""
     if action == "off":
         for record in _to_be_fenced(state, view.node):
             if record.intent is not None:
-                return Trail(record.intent.incident, record.intent.cause)
-    return suspicion.trail
+                return Cause(record.intent.incident, record.intent.cause)
+    return suspicion.cause

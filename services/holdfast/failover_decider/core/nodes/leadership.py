@@ -12,8 +12,8 @@ from holdfast.events.system import OperatorRequest
 from holdfast.failover_decider.core.messages import AskVoters, FenceDone, LeaderSeen, PrepareStreams
 from holdfast.failover_decider.core.nodes import duplicates
 from holdfast.failover_decider.core.nodes.silence import explains_silence, leaves
-from holdfast.failover_decider.core.state import GroupView, Redundancy, State, Suspicion, Trail
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.state import Cause, GroupView, Redundancy, State, Suspicion
+from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import Phase
 from holdfast.structs import replace
 from holdfast.wire import FencedOff, LeadRequest, Vote
@@ -31,8 +31,8 @@ RENEWALS_PER_TTL = 6
 
 def _drop_unstored_overrides(state: State) -> State:
     """What was not stored is forgotten."""
-    view = replace(state.standing, writing=None, in_flight=False, why={}, told=False)
-    return replace(state, standing=view)
+    view = replace(state.overrides, writing=None, in_flight=False, why={}, announced=False)
+    return replace(state, overrides=view)
 
 
 def votes(state: State) -> bool:
@@ -47,14 +47,14 @@ def rank(state: State) -> int:
     return [voter for voter in voters if voter != gone].index(state.place)
 
 
-def on_leader_seen(turn: Turn, seen: LeaderSeen) -> None:
+def on_leader_seen(step: Step, seen: LeaderSeen) -> None:
     """Our own voter promised, stored or released something of the leadership lease."""
-    state = turn.state
+    state = step.state
     stand_at = seen.promised_until
     if seen.successor and seen.successor != state.place:
-        stand_at = turn.now + SUCCESSOR_HEADSTART
+        stand_at = step.now + SUCCESSOR_HEADSTART
     known = max(state.leadership.highest_seen, seen.term.term)
-    turn.state = replace(
+    step.state = replace(
         state,
         leadership=replace(state.leadership, highest_seen=known),
         leader=seen.term.holder,
@@ -63,89 +63,89 @@ def on_leader_seen(turn: Turn, seen: LeaderSeen) -> None:
     )
 
 
-def on_vote(turn: Turn, vote: Vote) -> None:
+def on_vote(step: Step, vote: Vote) -> None:
     """Count a vote for our leadership. One that teaches a higher term is heeded at once."""
-    before = turn.state.leadership
-    turn.state = replace(turn.state, leadership=before.on_vote(vote))
-    rival = vote.stored.holder == vote.voter != turn.state.place
-    if turn.state.standing_since and rival:
-        turn.state = replace(turn.state, has_rival=True)
-    if turn.state.leadership.highest_seen > before.highest_seen:
-        turn.state = replace(turn.state, next_renewal=turn.now)
-    if not turn.state.leading and turn.state.leadership.valid(turn.now):
-        _take_up(turn)
-    if turn.state.leading and not turn.state.leadership.valid(turn.now):
-        step_down(turn, "a majority of voters agreed to another leader")
+    before = step.state.leadership
+    step.state = replace(step.state, leadership=before.on_vote(vote))
+    rival = vote.stored.holder == vote.voter != step.state.place
+    if step.state.candidate_since and rival:
+        step.state = replace(step.state, has_rival=True)
+    if step.state.leadership.highest_seen > before.highest_seen:
+        step.state = replace(step.state, next_renewal=step.now)
+    if not step.state.leading and step.state.leadership.valid(step.now):
+        _take_up(step)
+    if step.state.leading and not step.state.leadership.valid(step.now):
+        step_down(step, "a majority of voters agreed to another leader")
 
 
-def on_tick(turn: Turn) -> None:
+def on_tick(step: Step) -> None:
     """Renew, make room for another leader, or stand."""
-    state = turn.state
-    if state.leading and _own_hands_gone(state, turn.now):
-        _make_room(turn, "recovery on its own host is silent beyond its lease")
+    state = step.state
+    if state.leading and _own_recovery_gone(state, step.now):
+        _make_room(step, "recovery on its own host is silent beyond its lease")
     elif state.leading and _goes_down(state) and not _moving(state):
-        _make_room(turn, "its own host shuts down")
-    if turn.now < turn.state.next_renewal:
+        _make_room(step, "its own host shuts down")
+    if step.now < step.state.next_renewal:
         return
-    if not turn.state.leading and turn.state.standing_since and _gives_up(turn):
-        _withdraw(turn)
-    elif turn.state.leading or turn.state.standing_since or _may_stand(turn):
-        _ask(turn)
+    if not step.state.leading and step.state.candidate_since and _gives_up(step):
+        _withdraw(step)
+    elif step.state.leading or step.state.candidate_since or _may_stand(step):
+        _ask(step)
 
 
-def on_fence_done(turn: Turn, done: FenceDone) -> None:
+def on_fence_done(step: Step, done: FenceDone) -> None:
     """A host often cannot reach its own fence device, while the other places can."""
-    own = done.node == turn.state.place and done.action == "off"
-    if turn.state.leading and own and done.outcome != "off":
-        _make_room(turn, "it cannot switch off its own host")
-        turn.state = replace(turn.state, next_renewal=turn.now + SUCCESSOR_HEADSTART)
+    own = done.node == step.state.place and done.action == "off"
+    if step.state.leading and own and done.outcome != "off":
+        _make_room(step, "it cannot switch off its own host")
+        step.state = replace(step.state, next_renewal=step.now + SUCCESSOR_HEADSTART)
 
 
-def check(turn: Turn) -> None:
+def check(step: Step) -> None:
     """Notice, before anything else is done, that our lease has run out.
 
     After a pause the first thing that happens may be an answer to what we asked when we still led.
     """
-    if turn.state.leading and not turn.state.leadership.valid(turn.now):
-        step_down(turn, "the leadership lease was not renewed in time")
+    if step.state.leading and not step.state.leadership.valid(step.now):
+        step_down(step, "the leadership lease was not renewed in time")
 
 
-def step_down(turn: Turn, reason: str, after: Trail | None = None) -> None:
+def step_down(step: Step, reason: str, after: Cause | None = None) -> None:
     """Stop deciding. What is under way is in the records, for the next leader."""
-    state = turn.state
+    state = step.state
     term = max(state.leadership.term, state.leadership.highest_seen)
-    turn.emit(
+    step.emit(
         LeaderLost(leader=state.place, term=term, reason=reason),
         service_entity(state.place, "failover_decider"),
         after or state.election,
     )
-    _stop_leading(turn)
+    _stop_leading(step)
 
 
-def on_recording(turn: Turn, possible: bool) -> None:
+def on_recording(step: Step, possible: bool) -> None:
     """Without a record there is no leading: leave it to a decider whose disk is well.
 
     Nor is there any suspecting: what rests on an event that is not on the record would be an action
     without a cause. So what was noted of the nodes is forgotten, and found anew.
     """
-    turn.state = replace(turn.state, recording=possible)
-    for view in turn.state.nodes.values():
-        turn.set_node(replace(view, seen=None, suspicion=None, revocation=None, revoked=None))
+    step.state = replace(step.state, recording=possible)
+    for view in step.state.nodes.values():
+        step.set_node(replace(view, seen=None, suspicion=None, revocation=None, revoked=None))
     if possible:
         return
-    if turn.state.leading:
-        _stop_leading(turn)
-    if turn.state.leadership.rounds:
+    if step.state.leading:
+        _stop_leading(step)
+    if step.state.leadership.rounds:
         # Also of a candidate: a vote that is still under way must not make it lead.
-        leadership, release = turn.state.leadership.release()
-        turn.state = replace(turn.state, leadership=leadership, standing_since=0.0)
-        turn.do(AskVoters(release))
+        leadership, release = step.state.leadership.release()
+        step.state = replace(step.state, leadership=leadership, candidate_since=0.0)
+        step.do(AskVoters(release))
 
 
-def _stop_leading(turn: Turn) -> None:
-    turn.state = _drop_unstored_overrides(
+def _stop_leading(step: Step) -> None:
+    step.state = _drop_unstored_overrides(
         replace(
-            duplicates.unsaid(turn.state),
+            duplicates.forget_alarms(step.state),
             leading=False,
             election=None,
             silent_voters={},
@@ -153,8 +153,8 @@ def _stop_leading(turn: Turn) -> None:
             redundancy=Redundancy(),
         )
     )
-    for view in turn.state.groups.values():
-        turn.set_group(
+    for view in step.state.groups.values():
+        step.set_group(
             GroupView(
                 view.group,
                 view.record,
@@ -165,28 +165,28 @@ def _stop_leading(turn: Turn) -> None:
         )
 
 
-def on_lead_asked(turn: Turn, request: LeadRequest) -> None:
+def on_lead_asked(step: Step, request: LeadRequest) -> None:
     """Hand the leadership to another place, at an operator's word."""
-    state = turn.state
+    state = step.state
     if not state.leading or request.place == state.place:
         return
-    asked = turn.emit(
+    asked = step.emit(
         OperatorRequest(
             operator=request.operator, request="lead", arguments={"place": request.place}
         ),
         service_entity(state.place, "failover_decider"),
     )
-    step_down(turn, f"handed over to {request.place}", asked)
-    leadership, release = turn.state.leadership.release(successor=request.place)
-    turn.do(AskVoters(release))
-    turn.state = replace(turn.state, leadership=leadership, stand_at=turn.now + SUCCESSOR_HEADSTART)
+    step_down(step, f"handed over to {request.place}", asked)
+    leadership, release = step.state.leadership.release(successor=request.place)
+    step.do(AskVoters(release))
+    step.state = replace(step.state, leadership=leadership, stand_at=step.now + SUCCESSOR_HEADSTART)
 
 
-def _take_up(turn: Turn) -> None:
-    state = turn.state
+def _take_up(step: Step) -> None:
+    state = step.state
     deposed = _deposed(state)
     term = state.leadership.term
-    elected = turn.emit(
+    elected = step.emit(
         LeaderElected(
             leader=state.place,
             term=term,
@@ -194,27 +194,27 @@ def _take_up(turn: Turn) -> None:
             proof="its host is proven off" if deposed else "the lease was free",
         ),
         service_entity(state.place, "failover_decider"),
-        deposed.proof_trail if deposed else None,
+        deposed.proof_cause if deposed else None,
     )
-    turn.do(PrepareStreams())
-    turn.state = replace(
+    step.do(PrepareStreams())
+    step.state = replace(
         state,
         leading=True,
-        leading_since=turn.now,
-        standing_since=0.0,
+        leading_since=step.now,
+        candidate_since=0.0,
         has_rival=False,
         split_votes=0,
         election=elected,
     )
 
 
-def _own_hands_gone(state: State, now: float) -> bool:
+def _own_recovery_gone(state: State, now: float) -> bool:
     """Whether the host we run on must be switched off, which only another place can do.
 
     It owns a group, and the hands that could stop it are silent beyond their lease.
     """
     here = state.nodes.get(state.place)
-    if here is None or now - max(here.hands_heard, state.started) < state.timing.ttl:
+    if here is None or now - max(here.recovery_heard, state.started) < state.timing.ttl:
         return False
     return any(
         view.record.owner == here.node and view.record.boot == here.boot
@@ -238,39 +238,39 @@ def _moving(state: State) -> bool:
     )
 
 
-def _make_room(turn: Turn, reason: str) -> None:
+def _make_room(step: Step, reason: str) -> None:
     """Leave the lead to a decider that can fence this host, or outlives it."""
-    step_down(turn, reason)
-    leadership, release = turn.state.leadership.release()
-    turn.do(AskVoters(release))
-    turn.state = replace(turn.state, leadership=leadership, standing_since=0.0)
+    step_down(step, reason)
+    leadership, release = step.state.leadership.release()
+    step.do(AskVoters(release))
+    step.state = replace(step.state, leadership=leadership, candidate_since=0.0)
 
 
-def _may_stand(turn: Turn) -> bool:
-    state = turn.state
+def _may_stand(step: Step) -> bool:
+    state = step.state
     if not (votes(state) and state.recording):
         return False
     suspicion = _deposed(state)
     free_at = suspicion.raised if suspicion else max(state.stand_at, state.started)
-    due = turn.now >= free_at + rank(state) * STAND_APART
-    return due and not _own_hands_gone(state, turn.now) and not _goes_down(state)
+    due = step.now >= free_at + rank(state) * STAND_APART
+    return due and not _own_recovery_gone(state, step.now) and not _goes_down(state)
 
 
-def _gives_up(turn: Turn) -> bool:
-    return turn.now >= turn.state.standing_since + GIVE_UP
+def _gives_up(step: Step) -> bool:
+    return step.now >= step.state.candidate_since + GIVE_UP
 
 
-def _withdraw(turn: Turn) -> None:
+def _withdraw(step: Step) -> None:
     """No majority: free the votes we got, or two candidates could block each other for ever."""
-    leadership, release = turn.state.leadership.release()
-    turn.do(AskVoters(release))
-    turn.state = replace(
-        turn.state,
+    leadership, release = step.state.leadership.release()
+    step.do(AskVoters(release))
+    step.state = replace(
+        step.state,
         leadership=leadership,
-        standing_since=0.0,
+        candidate_since=0.0,
         has_rival=False,
-        split_votes=turn.state.split_votes + turn.state.has_rival,
-        next_renewal=turn.now + STAND_APART * (1 + rank(turn.state)) + _jitter(turn.state),
+        split_votes=step.state.split_votes + step.state.has_rival,
+        next_renewal=step.now + STAND_APART * (1 + rank(step.state)) + _jitter(step.state),
     )
 
 
@@ -284,20 +284,20 @@ def _jitter(state: State) -> float:
     return random.Random(f"{state.place} {state.split_votes}").uniform(0.0, GIVE_UP)
 
 
-def _ask(turn: Turn) -> None:
-    state = turn.state
+def _ask(step: Step) -> None:
+    state = step.state
     deposed = _deposed(state)
     proof = deposed.proof if deposed else None
     leadership, request = state.leadership.request(
-        turn.now, proof if isinstance(proof, FencedOff) else None
+        step.now, proof if isinstance(proof, FencedOff) else None
     )
-    turn.do(AskVoters(request))
+    step.do(AskVoters(request))
     pause = state.timing.leader_ttl / RENEWALS_PER_TTL
-    turn.state = replace(
+    step.state = replace(
         state,
         leadership=leadership,
-        next_renewal=turn.now + pause,
-        standing_since=0.0 if state.leading else state.standing_since or turn.now,
+        next_renewal=step.now + pause,
+        candidate_since=0.0 if state.leading else state.candidate_since or step.now,
     )
 
 

@@ -10,33 +10,33 @@ from holdfast.failover_decider.core.nodes import boots, monitors, proofs, silenc
 from holdfast.failover_decider.core.nodes.leadership import STAND_APART, rank, votes
 from holdfast.failover_decider.core.placement.placement import well
 from holdfast.failover_decider.core.state import NodeView, State, Suspicion
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import Phase
 from holdfast.probes import ProbeName
 from holdfast.structs import replace
 from holdfast.wire import MonitorPulse, RecoveryPulse
 
 
-def on_pulse(turn: Turn, pulse: MonitorPulse | RecoveryPulse) -> None:
+def on_pulse(step: Step, pulse: MonitorPulse | RecoveryPulse) -> None:
     """A node beats: note what it says of itself, its groups and its layers."""
-    known = turn.state.nodes.get(pulse.node)
-    view = boots.believed(turn, known, pulse) if known is not None else None
+    known = step.state.nodes.get(pulse.node)
+    view = boots.believed(step, known, pulse) if known is not None else None
     if view is None:
         return
     if known is not None and view.boot == known.boot:
-        view = proofs.weighed(turn, view, pulse)
+        view = proofs.weighed(step, view, pulse)
         if not _counts_as_alive(view, pulse):
-            turn.set_node(_beats_on(turn, view, pulse))
+            step.set_node(_beats_on(step, view, pulse))
             return
     suspicion, kept = view.suspicion, None
-    if suspicion is not None and _to_be_fenced_although_heard(turn.state, view):
-        kept = replace(suspicion, since=turn.now)
-    hands, hands_heard, signals = view.hands, view.hands_heard, view.signals
+    if suspicion is not None and _to_be_fenced_although_heard(step.state, view):
+        kept = replace(suspicion, since=step.now)
+    recovery, recovery_heard, signals = view.recovery, view.recovery_heard, view.signals
     volumes, booted = view.volumes, view.booted
     held = view.held
     match pulse:
-        case RecoveryPulse() if hands is None or pulse.now >= hands.now:
-            hands, hands_heard = pulse, turn.now
+        case RecoveryPulse() if recovery is None or pulse.now >= recovery.now:
+            recovery, recovery_heard = pulse, step.now
             held = held or pulse.lease_valid
         case RecoveryPulse():
             pass  # overtaken by a later one: what it says of the groups is the past
@@ -45,15 +45,15 @@ def on_pulse(turn: Turn, pulse: MonitorPulse | RecoveryPulse) -> None:
             if pulse.service == "storage_replication":
                 volumes = tuple(pulse.volumes)
             if booted is None and pulse.uptime is not None:
-                booted = turn.now - pulse.uptime
+                booted = step.now - pulse.uptime
     view = replace(
         view,
-        heard=turn.now,
+        heard=step.now,
         clock=max(view.clock, pulse.now),
-        hands=hands,
-        hands_heard=hands_heard,
-        monitor_heard=monitors.heard(view, pulse, turn.now),
-        outlived=watchdog.outlived(turn.state, view, pulse),
+        recovery=recovery,
+        recovery_heard=recovery_heard,
+        monitor_heard=monitors.heard(view, pulse, step.now),
+        outlived=watchdog.outlived(step.state, view, pulse),
         signals=signals,
         volumes=volumes,
         booted=booted,
@@ -63,15 +63,15 @@ def on_pulse(turn: Turn, pulse: MonitorPulse | RecoveryPulse) -> None:
         revocation=None,
         revoked=None,
     )
-    turn.set_node(view)
+    step.set_node(view)
     if suspicion is not None and kept is None:
-        silent = turn.now - suspicion.since
-        turn.emit(
+        silent = step.now - suspicion.since
+        step.emit(
             NodeCleared(node=view.node, boot=pulse.boot, silent_for=silent),
             node_entity(view.node),
-            suspicion.trail,
+            suspicion.cause,
         )
-        watchdog.on_cleared(turn, view, suspicion)
+        watchdog.on_cleared(step, view, suspicion)
 
 
 def _to_be_fenced_although_heard(state: State, view: NodeView) -> bool:
@@ -100,7 +100,7 @@ def _counts_as_alive(view: NodeView, pulse: MonitorPulse | RecoveryPulse) -> boo
         )
     if suspicion is None:
         return True
-    if suspicion.hands_only and not isinstance(pulse, RecoveryPulse):
+    if suspicion.recovery_only and not isinstance(pulse, RecoveryPulse):
         return False
     return not ending(suspicion)
 
@@ -108,61 +108,61 @@ def _counts_as_alive(view: NodeView, pulse: MonitorPulse | RecoveryPulse) -> boo
 def ending(suspicion: Suspicion) -> bool:
     """Whether a device is at work to switch it off, or says that it is off."""
     switching_off = suspicion.fencing is not None and suspicion.fencing.action == "off"
-    return switching_off or suspicion.said_off is not None
+    return switching_off or suspicion.reported_off is not None
 
 
-def _beats_on(turn: Turn, view: NodeView, pulse: MonitorPulse | RecoveryPulse) -> NodeView:
+def _beats_on(step: Step, view: NodeView, pulse: MonitorPulse | RecoveryPulse) -> NodeView:
     """What should have ended the node has not done so yet: until its next silence it is heard."""
     suspicion = view.suspicion
-    if suspicion is None or not (suspicion.hands_only or ending(suspicion)):
+    if suspicion is None or not (suspicion.recovery_only or ending(suspicion)):
         return view
     if pulse.now <= view.clock:
         return view  # repeated, or overtaken by a later one
-    outlived = view.outlived or watchdog.outlived(turn.state, view, pulse)
-    return replace(view, heard=turn.now, clock=pulse.now, outlived=outlived)
+    outlived = view.outlived or watchdog.outlived(step.state, view, pulse)
+    return replace(view, heard=step.now, clock=pulse.now, outlived=outlived)
 
 
-def on_tick(turn: Turn) -> None:
+def on_tick(step: Step) -> None:
     """Greet nodes that are new to this leader; suspect those that have fallen silent."""
-    for name, before in turn.state.nodes.items():
-        view = _judged(turn, before)
+    for name, before in step.state.nodes.items():
+        view = _judged(step, before)
         if view.boot is None:
-            view = _known(turn, view)
-        if view.suspicion is not None and view.suspicion.hands_only:
-            _monitor_silent_too(turn, view, view.suspicion)
+            view = _known(step, view)
+        if view.suspicion is not None and view.suspicion.recovery_only:
+            _monitor_silent_too(step, view, view.suspicion)
         if view.boot is None or view.suspicion is not None:
             continue
-        if silence.explains_silence(turn.state, view):
+        if silence.explains_silence(step.state, view):
             continue
-        if turn.now - view.heard >= turn.state.timing.suspect_after:
-            _suspect(turn, view)
-        elif turn.state.leading:
+        if step.now - view.heard >= step.state.timing.suspect_after:
+            _suspect(step, view)
+        elif step.state.leading:
             if view.seen is None and view.clock > 0:
-                _greet(turn, view)
-            if _hands_silent(turn.state, view, turn.now):
-                _suspect(turn, turn.node(name), hands_only=True)
+                _greet(step, view)
+            if _recovery_silent(step.state, view, step.now):
+                _suspect(step, step.node(name), recovery_only=True)
 
 
-def _known(turn: Turn, view: NodeView) -> NodeView:
+def _known(step: Step, view: NodeView) -> NodeView:
     """A node never heard here, but named by a record as an owner: it is silent from now on.
 
     Else a leader that started after the owner died would wait for ever for somebody it never knew.
     """
-    if not (turn.state.leading and turn.state.records_loaded):
+    if not (step.state.leading and step.state.records_loaded):
         return view
-    boot = boots.of_record(turn.state, view.node)
+    boot = boots.of_record(step.state, view.node)
     if boot is not None:
-        view = boots.unheard(view, boot, turn.now)
-        turn.set_node(view)
+        view = boots.unheard(view, boot, step.now)
+        step.set_node(view)
     return view
 
 
-def _judged(turn: Turn, view: NodeView) -> NodeView:
+def _judged(step: Step, view: NodeView) -> NodeView:
     """Note since when the node is well. Every decider does, so a new leader need not begin anew."""
-    fine = well(turn.state, view, turn.now)
+    fine = well(step.state, view, step.now)
     if fine != (view.well_since > 0):
-        view = replace(view, well_since=turn.now if fine else 0.0)
-        turn.set_node(view)
+        view = replace(view, well_since=step.now if fine else 0.0)
+        step.set_node(view)
     return view
 
 
@@ -182,13 +182,13 @@ def must_act(state: State, view: NodeView, now: float) -> bool:
     return now - view.heard >= state.timing.suspect_after + rank(state) * 2 * STAND_APART
 
 
-def _greet(turn: Turn, view: NodeView) -> None:
+def _greet(step: Step, view: NodeView) -> None:
     assert view.boot is not None
-    root = turn.emit(
+    root = step.emit(
         HealthSignal(
             layer=Layer.HOST_OS,
             node=view.node,
-            observer=turn.state.place,
+            observer=step.state.place,
             probe=ProbeName.PULSE,
             state=Health.OK,
             previous=Health.UNKNOWN,
@@ -197,52 +197,52 @@ def _greet(turn: Turn, view: NodeView) -> None:
         ),
         node_entity(view.node),
     )
-    seen = turn.emit(NodeSeen(node=view.node, boot=view.boot), node_entity(view.node), root)
-    turn.set_node(replace(turn.node(view.node), seen=seen))
+    seen = step.emit(NodeSeen(node=view.node, boot=view.boot), node_entity(view.node), root)
+    step.set_node(replace(step.node(view.node), seen=seen))
 
 
-def _hands_silent(state: State, view: NodeView, now: float) -> bool:
+def _recovery_silent(state: State, view: NodeView, now: float) -> bool:
     """Whether the hands of an owner are gone for so long that its lease has run out.
 
     Nobody would then stop its groups: only a fence can, though the node's monitor still beats.
     """
-    return now - _hands_since(state, view) >= state.timing.ttl and any(
+    return now - _recovery_since(state, view) >= state.timing.ttl and any(
         group.record.owner == view.node and group.record.boot == view.boot
         for group in state.groups.values()
     )
 
 
-def _hands_since(state: State, view: NodeView) -> float:
+def _recovery_since(state: State, view: NodeView) -> float:
     """When the hands were last heard; whoever begins to lead listens for the suspicion time first.
 
     One that started later than they were heard counts from its start; those of a new boot that
     were never heard are silent since it is believed in.
     """
     listened = state.leading_since + state.timing.suspect_after - state.timing.ttl
-    return max(view.hands_heard, view.boot_since, state.started, listened)
+    return max(view.recovery_heard, view.boot_since, state.started, listened)
 
 
-def _monitor_silent_too(turn: Turn, view: NodeView, suspicion: Suspicion) -> None:
+def _monitor_silent_too(step: Step, view: NodeView, suspicion: Suspicion) -> None:
     """From now on the whole node is silent. Only a watchdog was at work since its hands were."""
-    if turn.now - view.heard < turn.state.timing.suspect_after:
+    if step.now - view.heard < step.state.timing.suspect_after:
         return
-    since = suspicion.since if watchdog.armed(turn.state, view) else view.heard
-    turn.set_suspicion(view.node, replace(suspicion, hands_only=False, since=since))
+    since = suspicion.since if watchdog.armed(step.state, view) else view.heard
+    step.set_suspicion(view.node, replace(suspicion, recovery_only=False, since=since))
 
 
-def _suspect(turn: Turn, view: NodeView, *, hands_only: bool = False) -> None:
-    if not must_act(turn.state, view, turn.now):
+def _suspect(step: Step, view: NodeView, *, recovery_only: bool = False) -> None:
+    if not must_act(step.state, view, step.now):
         return
     assert view.boot is not None
-    since = _hands_since(turn.state, view) if hands_only else view.heard
-    silent = turn.now - since
-    whose = "of its recovery, though its monitor is heard," if hands_only else ""
-    signal = turn.emit(
+    since = _recovery_since(step.state, view) if recovery_only else view.heard
+    silent = step.now - since
+    whose = "of its recovery, though its monitor is heard," if recovery_only else ""
+    signal = step.emit(
         HealthSignal(
             layer=Layer.HOST_OS,
             node=view.node,
-            observer=turn.state.place,
-            probe=ProbeName.HANDS if hands_only else ProbeName.PULSE,
+            observer=step.state.place,
+            probe=ProbeName.HANDS if recovery_only else ProbeName.PULSE,
             state=Health.UNKNOWN,
             previous=Health.OK,
             reason=f"no pulse {whose} for {silent:.2f} s".replace("  ", " "),
@@ -251,12 +251,12 @@ def _suspect(turn: Turn, view: NodeView, *, hands_only: bool = False) -> None:
         ),
         node_entity(view.node),
     )
-    trail = turn.emit(
+    cause = step.emit(
         NodeSuspected(node=view.node, boot=view.boot, silent_for=silent),
         node_entity(view.node),
         signal,
     )
     suspicion = Suspicion(
-        trail=trail, signal=signal.cause, since=since, raised=turn.now, hands_only=hands_only
+        cause=cause, signal=signal.cause, since=since, raised=step.now, recovery_only=recovery_only
     )
-    turn.set_suspicion(view.node, suspicion)
+    step.set_suspicion(view.node, suspicion)

@@ -7,8 +7,8 @@ A silent one moves nothing, for what runs there may be well. It is a signal of t
 from holdfast.events.fields import Health, Layer, service_entity
 from holdfast.events.health import HealthSignal
 from holdfast.failover_decider.core.placement.placement import alive
-from holdfast.failover_decider.core.state import NodeView, State, Trail
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.state import Cause, NodeView, State
+from holdfast.failover_decider.core.step import Step
 from holdfast.probes import ProbeName
 from holdfast.structs import replace
 from holdfast.wire import MonitorPulse, SignalSummary
@@ -24,24 +24,24 @@ def heard(view: NodeView, pulse: object, now: float) -> float:
     return now if speaks else view.monitor_heard
 
 
-def on_tick(turn: Turn) -> None:
+def on_tick(step: Step) -> None:
     """Say, once, whose monitor is not heard, and when it is heard again. Leaders only."""
-    for view in turn.state.nodes.values():
-        told = turn.state.silent_monitors.get(view.node)
-        silent = turn.now - _since(turn.state, view)
-        if told is None and silent >= SILENT_FOR and alive(turn.state, view, turn.now):
-            said = _signal(turn, view, Health.FAILED, f"{UNSEEN}, for {silent:.0f} s", None)
-            _keep(turn, {**turn.state.silent_monitors, view.node: said})
-        elif told is not None and turn.now - view.monitor_heard < turn.state.timing.suspect_after:
-            _signal(turn, view, Health.OK, "its monitor is heard", told)
-            others = turn.state.silent_monitors.items()
-            _keep(turn, {node: trail for node, trail in others if node != view.node})
+    for view in step.state.nodes.values():
+        alarm = step.state.silent_monitors.get(view.node)
+        silent = step.now - _since(step.state, view)
+        if alarm is None and silent >= SILENT_FOR and alive(step.state, view, step.now):
+            raised = _signal(step, view, Health.FAILED, f"{UNSEEN}, for {silent:.0f} s", None)
+            _keep(step, {**step.state.silent_monitors, view.node: raised})
+        elif alarm is not None and step.now - view.monitor_heard < step.state.timing.suspect_after:
+            _signal(step, view, Health.OK, "its monitor is heard", alarm)
+            others = step.state.silent_monitors.items()
+            _keep(step, {node: cause for node, cause in others if node != view.node})
 
 
-def shown(state: State, view: NodeView, now: float) -> list[SignalSummary]:
+def status_signals(state: State, view: NodeView, now: float) -> list[SignalSummary]:
     """It as a signal, for `status`."""
-    node, told = view.node, state.silent_monitors.get(view.node)
-    if told is None or not alive(state, view, now):
+    node, alarm = view.node, state.silent_monitors.get(view.node)
+    if alarm is None or not alive(state, view, now):
         return []
     return [
         SignalSummary(
@@ -51,8 +51,8 @@ def shown(state: State, view: NodeView, now: float) -> list[SignalSummary]:
             probe=ProbeName.MONITOR,
             state=Health.FAILED,
             reason=UNSEEN,
-            event=told.cause,
-            incident=told.incident,
+            event=alarm.cause,
+            incident=alarm.incident,
             since=view.monitor_heard,
         )
     ]
@@ -63,17 +63,17 @@ def _since(state: State, view: NodeView) -> float:
     return max(view.monitor_heard, view.boot_since, state.leading_since)
 
 
-def _keep(turn: Turn, silent: dict[str, Trail]) -> None:
-    turn.state = replace(turn.state, silent_monitors=silent)
+def _keep(step: Step, silent: dict[str, Cause]) -> None:
+    step.state = replace(step.state, silent_monitors=silent)
 
 
-def _signal(turn: Turn, view: NodeView, health: Health, reason: str, after: Trail | None) -> Trail:
+def _signal(step: Step, view: NodeView, health: Health, reason: str, after: Cause | None) -> Cause:
     failed = health is Health.FAILED
-    return turn.emit(
+    return step.emit(
         HealthSignal(
             layer=Layer.HOST_OS,
             node=view.node,
-            observer=turn.state.place,
+            observer=step.state.place,
             probe=ProbeName.MONITOR,
             state=health,
             previous=Health.OK if failed else Health.FAILED,

@@ -10,8 +10,8 @@ from holdfast.events.health import HealthSignal
 from holdfast.failover_decider.core.messages import FenceDone
 from holdfast.failover_decider.core.nodes import device_checks
 from holdfast.failover_decider.core.nodes.silence import silent_past_ttl
-from holdfast.failover_decider.core.state import NodeView, SaidOff, State, Suspicion, Trail
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.state import Cause, NodeView, ReportedOff, State, Suspicion
+from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.probes import ProbeName
 from holdfast.structs import replace
@@ -33,7 +33,7 @@ _KINDS: dict[type[Proof], str] = {
 }
 ASK_AGAIN = 1.0
 """Seconds between two questions to a fence device for a node's status, within the ttl."""
-LOOK_AGAIN_AT_MOST = 10.0
+POLL_AT_MOST = 10.0
 """What those seconds grow to after it, for nothing new was learnt: a host that somebody switches
 off by hand is still noticed before he wonders, and a device is not asked all night long."""
 MAX_BACKOFF = 60.0
@@ -87,9 +87,9 @@ def pausing(state: State, suspicion: Suspicion, action: str, now: float) -> Susp
         failures = suspicion.failures + 1
         pause = _doubled(failures, MAX_BACKOFF)
         return replace(suspicion, failures=failures, next_fence=now + pause)
-    looks = suspicion.looks + silent_past_ttl(state, suspicion, now)
-    pause = _doubled(looks, LOOK_AGAIN_AT_MOST)
-    return replace(suspicion, looks=looks, next_look=now + pause)
+    polls = suspicion.polls + silent_past_ttl(state, suspicion, now)
+    pause = _doubled(polls, POLL_AT_MOST)
+    return replace(suspicion, polls=polls, next_poll=now + pause)
 
 
 def _doubled(times: int, at_most: float) -> float:
@@ -97,68 +97,72 @@ def _doubled(times: int, at_most: float) -> float:
     return min(ASK_AGAIN * 2.0 ** min(times, 16), at_most)
 
 
-def on_off(turn: Turn, view: NodeView, suspicion: Suspicion, done: FenceDone, said: Trail) -> None:
-    """A device says `off`; `said` is the event of it."""
+def on_off(
+    step: Step, view: NodeView, suspicion: Suspicion, done: FenceDone, finished: Cause
+) -> None:
+    """A device says `off`; `finished` is the event of it."""
     proof = FencedOff(
         node=done.node,
         boot=done.boot,
         agent=done.agent[:200],
-        event=said.cause,
+        event=finished.cause,
         devices=list(done.devices),
     )
     # Early if anything: the pulse from which it is reckoned took its time to come here.
-    clock = view.clock + (turn.now - view.heard) if view.clock > 0 else 0.0
-    off = SaidOff(proof=proof, said=said, action=done.action, clock=clock)
-    suspicion = replace(suspicion, fencing=None, said_off=off)
-    turn.set_suspicion(view.node, suspicion)
-    believe(turn, turn.node(view.node), suspicion)
+    clock = view.clock + (step.now - view.heard) if view.clock > 0 else 0.0
+    off = ReportedOff(proof=proof, finished=finished, action=done.action, clock=clock)
+    suspicion = replace(suspicion, fencing=None, reported_off=off)
+    step.set_suspicion(view.node, suspicion)
+    believe(step, step.node(view.node), suspicion)
 
 
-def believe(turn: Turn, view: NodeView, suspicion: Suspicion) -> None:
+def believe(step: Step, view: NodeView, suspicion: Suspicion) -> None:
     """Take the answer for a proof, if the node is silent."""
-    off = suspicion.said_off
-    if off is None or turn.now - view.heard < turn.state.timing.suspect_after:
+    off = suspicion.reported_off
+    if off is None or step.now - view.heard < step.state.timing.suspect_after:
         return
-    if device_checks.liars(turn.state, off.proof):
+    if device_checks.untrusted(step.state, off.proof):
         answer = (
             f"{off.action}: {', '.join(off.proof.devices)} said off while {view.node} was alive"
         )
-        suspicion = replace(suspicion, said_off=None, last_answer=f"{answer}, so it is not trusted")
-        turn.set_suspicion(view.node, pausing(turn.state, suspicion, off.action, turn.now))
+        suspicion = replace(
+            suspicion, reported_off=None, last_answer=f"{answer}, so it is not trusted"
+        )
+        step.set_suspicion(view.node, pausing(step.state, suspicion, off.action, step.now))
         return
-    turn.set_suspicion(view.node, replace(suspicion, proof=off.proof, proof_trail=off.said))
+    step.set_suspicion(view.node, replace(suspicion, proof=off.proof, proof_cause=off.finished))
 
 
-def weighed(turn: Turn, view: NodeView, pulse: RecoveryPulse | MonitorPulse) -> NodeView:
+def weighed(step: Step, view: NodeView, pulse: RecoveryPulse | MonitorPulse) -> NodeView:
     """The view once a pulse of this boot was held against what a device said of it."""
     suspicion = view.suspicion
-    off = suspicion.said_off if suspicion is not None else None
-    if suspicion is None or off is None or pulse.now <= off.clock + turn.state.timing.pulse_every:
+    off = suspicion.reported_off if suspicion is not None else None
+    if suspicion is None or off is None or pulse.now <= off.clock + step.state.timing.pulse_every:
         return view
     reason = f"the device says off, but {view.node} is alive: is it this node's plug?"
     if not suspicion.contradicted:
-        _alarm(turn, view, off, reason)
+        _alarm(step, view, off, reason)
     suspicion = replace(
         suspicion,
-        said_off=None,
+        reported_off=None,
         proof=None,
-        proof_trail=None,
+        proof_cause=None,
         contradicted=True,
         last_answer=f"{off.action}: {reason}",
     )
-    suspicion = pausing(turn.state, suspicion, off.action, turn.now)
+    suspicion = pausing(step.state, suspicion, off.action, step.now)
     # What a majority has taken away stays so; a question to it that is under way is dropped.
     counting = view.revocation if view.revoked is not None else None
     return replace(view, suspicion=suspicion, revocation=counting)
 
 
-def _alarm(turn: Turn, view: NodeView, off: SaidOff, reason: str) -> None:
+def _alarm(step: Step, view: NodeView, off: ReportedOff, reason: str) -> None:
     devices = ", ".join(off.proof.devices) or off.proof.agent
-    turn.emit(
+    step.emit(
         HealthSignal(
             layer=Layer.HARDWARE,
             node=view.node,
-            observer=turn.state.place,
+            observer=step.state.place,
             probe=ProbeName.FENCE,
             state=Health.FAILED,
             previous=Health.UNKNOWN,
@@ -166,5 +170,5 @@ def _alarm(turn: Turn, view: NodeView, off: SaidOff, reason: str) -> None:
             instance=off.proof.boot,
         ),
         node_entity(view.node),
-        off.said,
+        off.finished,
     )

@@ -7,8 +7,8 @@ signal. Voters on a host that is suspected as a whole are left to `liveness`.
 from holdfast.events.fields import Health, Layer, service_entity
 from holdfast.events.health import HealthSignal
 from holdfast.failover_decider.core.nodes.silence import leaves
-from holdfast.failover_decider.core.state import State, Trail
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.state import Cause, State
+from holdfast.failover_decider.core.step import Step
 from holdfast.lease import LEADER_LEASE
 from holdfast.lease.voter import NO_MEMORY
 from holdfast.probes import ProbeName
@@ -16,38 +16,38 @@ from holdfast.structs import replace
 from holdfast.wire import Vote
 
 
-def on_vote(turn: Turn, vote: Vote) -> None:
+def on_vote(step: Step, vote: Vote) -> None:
     """A voter answered, whatever it answered."""
-    state = turn.state
+    state = step.state
     if vote.stored.lease != LEADER_LEASE or vote.voter not in state.cluster.cluster.all_voters():
         return
-    silent = {voter: trail for voter, trail in state.silent_voters.items() if voter != vote.voter}
-    turn.state = replace(
-        state, voters_heard={**state.voters_heard, vote.voter: turn.now}, silent_voters=silent
+    silent = {voter: cause for voter, cause in state.silent_voters.items() if voter != vote.voter}
+    step.state = replace(
+        state, voters_heard={**state.voters_heard, vote.voter: step.now}, silent_voters=silent
     )
-    told = vote.granted or vote.reason == NO_MEMORY  # whoever answers so does not count yet
-    if told and vote.reason != state.notices.get(vote.voter, ""):
-        others = {voter: said for voter, said in state.notices.items() if voter != vote.voter}
+    has_notice = vote.granted or vote.reason == NO_MEMORY  # whoever answers so does not count yet
+    if has_notice and vote.reason != state.notices.get(vote.voter, ""):
+        others = {voter: notice for voter, notice in state.notices.items() if voter != vote.voter}
         notices = {**others, vote.voter: vote.reason} if vote.reason else others
-        turn.state = replace(turn.state, notices=notices)
+        step.state = replace(step.state, notices=notices)
     if vote.voter in state.silent_voters and state.leading:
-        _signal(turn, vote.voter, Health.OK, "it votes again", state.silent_voters[vote.voter])
+        _signal(step, vote.voter, Health.OK, "it votes again", state.silent_voters[vote.voter])
 
 
-def on_tick(turn: Turn) -> None:
+def on_tick(step: Step) -> None:
     """Say, once, which voter has fallen silent. Leaders only: nobody else asks them often."""
-    state = turn.state
+    state = step.state
     for voter in state.cluster.cluster.all_voters():
         since = max(state.voters_heard.get(voter, 0.0), state.leading_since)
-        silent = turn.now - since
+        silent = step.now - since
         if voter in state.silent_voters or silent < 2 * state.timing.suspect_after:
             continue
         if _on_suspected_host(state, voter):
             continue
         reason = f"no vote for {silent:.1f} s: the cluster can survive fewer further losses"
-        trail = _signal(turn, voter, Health.FAILED, reason, None)
-        silenced = {**turn.state.silent_voters, voter: trail}
-        turn.state = replace(turn.state, silent_voters=silenced)
+        cause = _signal(step, voter, Health.FAILED, reason, None)
+        silenced = {**step.state.silent_voters, voter: cause}
+        step.state = replace(step.state, silent_voters=silenced)
 
 
 def _on_suspected_host(state: State, voter: str) -> bool:
@@ -56,13 +56,13 @@ def _on_suspected_host(state: State, voter: str) -> bool:
     return gone or (view is not None and leaves(view))
 
 
-def _signal(turn: Turn, voter: str, health: Health, reason: str, after: Trail | None) -> Trail:
+def _signal(step: Step, voter: str, health: Health, reason: str, after: Cause | None) -> Cause:
     failed = health is Health.FAILED
-    return turn.emit(
+    return step.emit(
         HealthSignal(
             layer=Layer.NETWORK,
             node=voter,
-            observer=turn.state.place,
+            observer=step.state.place,
             probe=ProbeName.VOTE,
             state=health,
             previous=Health.OK if failed else Health.FAILED,

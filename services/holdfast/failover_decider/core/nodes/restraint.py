@@ -18,7 +18,7 @@ from holdfast.failover_decider.core.nodes.silence import BOOT_WITHIN, may_be_boo
 from holdfast.failover_decider.core.placement.placement import choose
 from holdfast.failover_decider.core.placement.redundancy import homeless
 from holdfast.failover_decider.core.state import NodeView, State
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.rules import Rule
 from holdfast.structs import replace
@@ -78,22 +78,22 @@ def limit(cluster: ClusterFile) -> int:
     return cluster.cluster.fence_limit or max(1, len(cluster.nodes) // 2)
 
 
-def note(turn: Turn, before: OwnershipRecord, after: OwnershipRecord) -> None:
+def note(step: Step, before: OwnershipRecord, after: OwnershipRecord) -> None:
     """Another leader's record is read: remember whose fence it tells of, or that it was proven."""
     for record in before, after:
         if record.phase == Phase.FENCING and record.owner is not None and before != after:
-            fenced = {**turn.state.fenced, record.owner: turn.now}
-            turn.state = replace(turn.state, fenced=fenced)
-    forget(turn, before, after)
+            fenced = {**step.state.fenced, record.owner: step.now}
+            step.state = replace(step.state, fenced=fenced)
+    forget(step, before, after)
 
 
-def forget(turn: Turn, before: OwnershipRecord, after: OwnershipRecord) -> None:
+def forget(step: Step, before: OwnershipRecord, after: OwnershipRecord) -> None:
     """A fence that was called off counts no more: the node was heard again, and keeps the group."""
     same = (after.owner, after.boot) == (before.owner, before.boot)
     over = before.phase == Phase.FENCING and after.phase != Phase.FENCING and same
-    if over and not _others_say_so(turn.state, before):
-        fenced = {node: at for node, at in turn.state.fenced.items() if node != before.owner}
-        turn.state = replace(turn.state, fenced=fenced)
+    if over and not _others_say_so(step.state, before):
+        fenced = {node: at for node, at in step.state.fenced.items() if node != before.owner}
+        step.state = replace(step.state, fenced=fenced)
 
 
 def _others_say_so(state: State, called_off: OwnershipRecord) -> bool:

@@ -7,8 +7,8 @@ from holdfast.events.fields import node_entity
 from holdfast.events.ownership import LeaseRevoked
 from holdfast.failover_decider.core.messages import AskVoters
 from holdfast.failover_decider.core.nodes import boots, proofs, watchdog
-from holdfast.failover_decider.core.state import Newcomer, NodeView, State, Suspicion, Trail
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.state import Cause, Newcomer, NodeView, State, Suspicion
+from holdfast.failover_decider.core.step import Step
 from holdfast.lease import HolderState, electorate, node_lease
 from holdfast.structs import replace
 from holdfast.wire import FencedOff, OperatorConfirmation, Vote
@@ -24,7 +24,7 @@ def revocation(state: State, node: str) -> HolderState:
 
     The node's own pulses told its term; the claim goes above it at the first try.
     """
-    hands = state.nodes[node].hands
+    recovery = state.nodes[node].recovery
     return HolderState(
         lease=node_lease(node),
         holder="",
@@ -33,80 +33,80 @@ def revocation(state: State, node: str) -> HolderState:
         ttl=state.timing.ttl,
         margin=state.timing.margin,
         electorate=electorate(*state.cluster.cluster.voter_lists()),
-        highest_seen=hands.term if hands else 0,
+        highest_seen=recovery.term if recovery else 0,
     )
 
 
-def of_dead(turn: Turn, view: NodeView, suspicion: Suspicion) -> None:
+def of_dead(step: Step, view: NodeView, suspicion: Suspicion) -> None:
     """The node is proven dead: its lease goes, too, if another boot has not got it already."""
     newcomer = view.newcomer
     if suspicion.taken_at:
-        _taken(turn, view, suspicion)
+        _taken(step, view, suspicion)
     elif newcomer is not None and newcomer.free_at:
-        _taken(turn, view, replace(suspicion, taken_at=newcomer.free_at))
+        _taken(step, view, replace(suspicion, taken_at=newcomer.free_at))
     else:
-        ask(turn, view)
+        ask(step, view)
 
 
-def of_rebooted(turn: Turn, view: NodeView, newcomer: Newcomer) -> None:
+def of_rebooted(step: Step, view: NodeView, newcomer: Newcomer) -> None:
     """A new boot beats, whose hands did not take the lease in time, if they are there at all.
 
     They may be about to come, and then have to wait for this revocation to run out. So it begins
     when they have had the time to come and to claim what was free.
     """
-    ttl = turn.state.timing.ttl
+    ttl = step.state.timing.ttl
     due = max(view.heard, newcomer.waiting) + ttl
-    if not newcomer.free_at and turn.now >= due and turn.state.leading:
-        ask(turn, view)
+    if not newcomer.free_at and step.now >= due and step.state.leading:
+        ask(step, view)
 
 
-def ask(turn: Turn, view: NodeView) -> None:
+def ask(step: Step, view: NodeView) -> None:
     """Ask every voter, and again after a while."""
-    if turn.now < view.makes_way_until:
+    if step.now < view.makes_way_until:
         return
-    counting = view.revocation or revocation(turn.state, view.node)
+    counting = view.revocation or revocation(step.state, view.node)
     newest = max(counting.rounds.values(), key=lambda r: r.asked_at, default=None)
-    if newest is not None and turn.now < newest.asked_at + REVOKE_AGAIN:
+    if newest is not None and step.now < newest.asked_at + REVOKE_AGAIN:
         return
     proof = view.proof
     counting, request = counting.request(
-        turn.now,
+        step.now,
         proof if isinstance(proof, FencedOff) else None,
         vouched=proof.boot if isinstance(proof, OperatorConfirmation) else "",
     )
-    turn.set_node(replace(view, revocation=counting))
-    turn.do(AskVoters(request))
+    step.set_node(replace(view, revocation=counting))
+    step.do(AskVoters(request))
 
 
-def on_vote(turn: Turn, vote: Vote) -> None:
+def on_vote(step: Step, vote: Vote) -> None:
     """Count a vote on taking a node's lease away."""
-    for view in turn.state.nodes.values():
+    for view in step.state.nodes.values():
         if view.revocation is None or view.revocation.lease != vote.stored.lease:
             continue
         counted = view.revocation.on_vote(vote)
         view = replace(view, revocation=counted)
-        if _rivals(turn, view, vote):
-            view = replace(view, makes_way_until=turn.now + MAKES_WAY * turn.state.timing.ttl)
-        turn.set_node(view)
-        if not counted.valid(turn.now) or view.revoked is not None:
+        if _rivals(step, view, vote):
+            view = replace(view, makes_way_until=step.now + MAKES_WAY * step.state.timing.ttl)
+        step.set_node(view)
+        if not counted.valid(step.now) or view.revoked is not None:
             continue
         suspicion, newcomer = view.suspicion, view.newcomer
         if suspicion is not None and suspicion.proof is not None and not suspicion.taken_at:
-            _taken(turn, view, replace(suspicion, taken_at=turn.now))
+            _taken(step, view, replace(suspicion, taken_at=step.now))
         elif (
             newcomer is not None
             and not newcomer.free_at
-            and boots.awaited(turn.state, view, turn.now)
+            and boots.awaited(step.state, view, step.now)
         ):
             detail = (
                 f"boot {newcomer.boot} is alive, and this boot's lease has expired at a majority "
                 "of voters"
             )
-            _emit(turn, view, "new_boot", detail)
-            turn.set_node(replace(view, newcomer=replace(newcomer, free_at=turn.now)))
+            _emit(step, view, "new_boot", detail)
+            step.set_node(replace(view, newcomer=replace(newcomer, free_at=step.now)))
 
 
-def _rivals(turn: Turn, view: NodeView, vote: Vote) -> bool:
+def _rivals(step: Step, view: NodeView, vote: Vote) -> bool:
     """Whether the voter supports the node's new boot, which wants what we want: the old one's end.
 
     Both ask again and again, and each keeps the votes that it has. Where few voters are left, none
@@ -115,31 +115,31 @@ def _rivals(turn: Turn, view: NodeView, vote: Vote) -> bool:
     newcomer = view.newcomer
     return (
         not vote.granted
-        and turn.now >= view.makes_way_until
+        and step.now >= view.makes_way_until
         and newcomer is not None
         and (vote.stored.holder, vote.stored.boot) == (view.node, newcomer.boot)
-        and boots.awaited(turn.state, view, turn.now)
+        and boots.awaited(step.state, view, step.now)
     )
 
 
-def _taken(turn: Turn, view: NodeView, suspicion: Suspicion) -> None:
+def _taken(step: Step, view: NodeView, suspicion: Suspicion) -> None:
     """A majority took its lease away: that is all, but for a watchdog, which may still count."""
-    turn.set_suspicion(view.node, suspicion)
+    step.set_suspicion(view.node, suspicion)
     proof = suspicion.proof
     assert proof is not None
-    if turn.now - suspicion.taken_at < watchdog.counts_on_for(proof):
+    if step.now - suspicion.taken_at < watchdog.counts_on_for(proof):
         return
-    trail = _emit(
-        turn, turn.node(view.node), proofs.kind(proof), proofs.detail(proof, turn.state.timing.ttl)
+    cause = _emit(
+        step, step.node(view.node), proofs.kind(proof), proofs.detail(proof, step.state.timing.ttl)
     )
-    turn.set_node(replace(turn.node(view.node), revoked=trail))
+    step.set_node(replace(step.node(view.node), revoked=cause))
 
 
-def _emit(turn: Turn, view: NodeView, proof: str, detail: str) -> Trail:
-    counting, suspicion = view.revocation or revocation(turn.state, view.node), view.suspicion
+def _emit(step: Step, view: NodeView, proof: str, detail: str) -> Cause:
+    counting, suspicion = view.revocation or revocation(step.state, view.node), view.suspicion
     assert view.boot is not None
-    after = (suspicion.proof_trail or suspicion.trail) if suspicion is not None else view.seen
-    return turn.emit(
+    after = (suspicion.proof_cause or suspicion.cause) if suspicion is not None else view.seen
+    return step.emit(
         LeaseRevoked(
             node=view.node,
             boot=view.boot,

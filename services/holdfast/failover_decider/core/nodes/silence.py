@@ -19,7 +19,7 @@ def silent_past_ttl(state: State, suspicion: Suspicion, now: float) -> bool:
     It is not silent while its new boot is heard and waits for that: it comes back by itself. Nor
     does a silence count while the network was worked on: it may need a moment to return.
     """
-    since = max(suspicion.since, suspicion.rebooting, state.standing.work_ended)
+    since = max(suspicion.since, suspicion.rebooting, state.overrides.work_ended)
     return now - since >= state.timing.ttl
 
 
@@ -28,8 +28,8 @@ def booting(view: NodeView, now: float) -> str:
     began = view.boot_since if view.booted is None else view.booted
     if view.suspicion is not None or now - began >= BOOT_WITHIN:
         return ""
-    if view.hands is not None:
-        return view.hands.booting
+    if view.recovery is not None:
+        return view.recovery.booting
     return "" if view.booted is None else "its recovery has not started yet"
 
 
@@ -49,7 +49,7 @@ def may_be_booting(state: State, view: NodeView, now: float) -> bool:
 
 def leaves(view: NodeView) -> bool:
     """Whether its hands said last that its machine goes down."""
-    return view.hands is not None and bool(view.hands.leaving)
+    return view.recovery is not None and bool(view.recovery.leaving)
 
 
 def stopped_with_it(view: NodeView, record: OwnershipRecord) -> bool:

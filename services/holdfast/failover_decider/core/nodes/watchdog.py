@@ -13,8 +13,8 @@ watchdog does not work, and what they ran goes on without them. So that is said 
 
 from holdfast.events.fields import Health, Layer, node_entity
 from holdfast.events.health import HealthSignal
-from holdfast.failover_decider.core.state import NodeView, State, Suspicion, Trail
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.state import Cause, NodeView, State, Suspicion
+from holdfast.failover_decider.core.step import Step
 from holdfast.probes import ProbeName
 from holdfast.structs import replace
 from holdfast.wire import MonitorPulse, Proof, RecoveryPulse, WatchdogExpired
@@ -27,8 +27,12 @@ def endable(state: State, view: NodeView) -> bool:
 
 def armed(state: State, view: NodeView) -> bool:
     """Whether its hands said last that it is, at the epoch of all that the records give it."""
-    said = view.hands.watchdog if view.hands and not view.outlived else None
-    if said is None or not said.armed or said.timeout > state.timing.ttl - state.timing.margin:
+    reported = view.recovery.watchdog if view.recovery and not view.outlived else None
+    if (
+        reported is None
+        or not reported.armed
+        or reported.timeout > state.timing.ttl - state.timing.margin
+    ):
         return False
     for group in state.groups.values():
         record = group.record
@@ -47,12 +51,16 @@ def expired(state: State, view: NodeView, now: float) -> WatchdogExpired | None:
     """
     suspicion = view.suspicion
     assert suspicion is not None
-    if suspicion.hands_only or now - suspicion.since < state.timing.ttl or not armed(state, view):
+    if (
+        suspicion.recovery_only
+        or now - suspicion.since < state.timing.ttl
+        or not armed(state, view)
+    ):
         return None
     assert view.boot is not None
-    assert view.hands is not None
-    assert view.hands.watchdog is not None
-    return WatchdogExpired(node=view.node, boot=view.boot, timeout=view.hands.watchdog.timeout)
+    assert view.recovery is not None
+    assert view.recovery.watchdog is not None
+    return WatchdogExpired(node=view.node, boot=view.boot, timeout=view.recovery.watchdog.timeout)
 
 
 def counts_on_for(proof: Proof | None) -> float:
@@ -74,41 +82,41 @@ def outlived(state: State, view: NodeView, pulse: MonitorPulse | RecoveryPulse) 
 
     By the node's own clock: a pulse that was sent before and is late says nothing.
     """
-    said = view.hands.watchdog if view.hands is not None else None
-    if isinstance(pulse, RecoveryPulse) or view.hands is None or said is None:
+    reported = view.recovery.watchdog if view.recovery is not None else None
+    if isinstance(pulse, RecoveryPulse) or view.recovery is None or reported is None:
         return False
-    over = view.hands.now + state.timing.ttl + said.timeout + state.timing.suspect_after
-    return view.outlived or (said.armed and pulse.now >= over)
+    over = view.recovery.now + state.timing.ttl + reported.timeout + state.timing.suspect_after
+    return view.outlived or (reported.armed and pulse.now >= over)
 
 
-def on_tick(turn: Turn) -> None:
+def on_tick(step: Step) -> None:
     """Say, once, whose watchdog has not acted. Leaders only."""
-    for view in turn.state.nodes.values() if turn.state.leading else ():
+    for view in step.state.nodes.values() if step.state.leading else ():
         suspicion = view.suspicion
         if suspicion is not None and view.outlived and suspicion.unended is None:
-            silent = turn.now - suspicion.since
+            silent = step.now - suspicion.since
             reason = (
                 f"armed, and has not reset the node, whose recovery is silent for {silent:.1f} s: "
                 "its groups may still be running, and are started nowhere else"
             )
-            said = _signal(turn, view, Health.FAILED, reason, suspicion.trail)
-            turn.set_suspicion(view.node, replace(suspicion, unended=said))
+            reported = _signal(step, view, Health.FAILED, reason, suspicion.cause)
+            step.set_suspicion(view.node, replace(suspicion, unended=reported))
 
 
-def on_cleared(turn: Turn, view: NodeView, suspicion: Suspicion) -> None:
+def on_cleared(step: Step, view: NodeView, suspicion: Suspicion) -> None:
     """Its hands are back: what was said of their watchdog is taken back, but not into `ok`."""
     if suspicion.unended is not None:
         reason = "recovery is heard again; it is unknown whether the watchdog works"
-        _signal(turn, view, Health.UNKNOWN, reason, suspicion.unended)
+        _signal(step, view, Health.UNKNOWN, reason, suspicion.unended)
 
 
-def _signal(turn: Turn, view: NodeView, health: Health, reason: str, after: Trail) -> Trail:
+def _signal(step: Step, view: NodeView, health: Health, reason: str, after: Cause) -> Cause:
     failed = health is Health.FAILED
-    return turn.emit(
+    return step.emit(
         HealthSignal(
             layer=Layer.HARDWARE,
             node=view.node,
-            observer=turn.state.place,
+            observer=step.state.place,
             probe=ProbeName.WATCHDOG,
             state=health,
             previous=Health.UNKNOWN if failed else Health.FAILED,

@@ -23,8 +23,8 @@ class Choice(msgspec.Struct, frozen=True):
 
     def reasons(self, node: str | None = None) -> str:
         """Why not, in words: of one node, or of all that were passed over."""
-        said = [a for a in self.alternatives if node in (None, a.choice)] or self.alternatives
-        return "; ".join(f"{a.choice}: {a.rejected_because}" for a in said)
+        reasons = [a for a in self.alternatives if node in (None, a.choice)] or self.alternatives
+        return "; ".join(f"{a.choice}: {a.rejected_because}" for a in reasons)
 
     def nobody(self) -> str:
         """That no node may run it, and why each may not."""
@@ -62,8 +62,8 @@ def choose(
     best, _ = min(eligible, key=lambda one: (one[0].node != wanted, *map(bool, one[1])))
     for view, drawbacks in eligible:
         if view is not best:
-            said = [*chain(*drawbacks), f"{best.node} comes before it"]
-            rejected.append(Alternative(choice=view.node, rejected_because=said[0]))
+            reasons = [*chain(*drawbacks), f"{best.node} comes before it"]
+            rejected.append(Alternative(choice=view.node, rejected_because=reasons[0]))
     return Choice(best.node, rejected)
 
 
@@ -80,13 +80,13 @@ def alive(state: State, view: NodeView, now: float) -> bool:
 
 def well(state: State, view: NodeView, now: float) -> bool:
     """Whether nothing at all speaks against the node."""
-    holds = view.hands is not None and view.hands.lease_valid and not view.hands.leaving
+    holds = view.recovery is not None and view.recovery.lease_valid and not view.recovery.leaving
     return alive(state, view, now) and holds and not _complaints(view)
 
 
 def marked(state: State, kind: str, scope: Scope, name: str | None) -> Mark | None:
     """The maintenance or quarantine on that thing, if it is stored."""
-    for mark in state.standing.stored.marks:
+    for mark in state.overrides.stored.marks:
         if (mark.kind, mark.scope, mark.name) == (kind, scope, name):
             return mark
     return None
@@ -127,14 +127,14 @@ def _unfit(
         return "it has not been heard"
     if not alive(state, view, now):
         return "its pulse is no longer heard"
-    if view.hands is None or not view.hands.lease_valid:
+    if view.recovery is None or not view.recovery.lease_valid:
         return "its recovery holds no valid lease"
-    if view.hands.leaving:
-        return view.hands.leaving
-    if view.hands.booting:
-        return f"it is booting: {view.hands.booting}"
-    if view.hands.watchdog is not None and view.hands.watchdog.problem:
-        return f"its watchdog cannot be armed: {view.hands.watchdog.problem}"
+    if view.recovery.leaving:
+        return view.recovery.leaving
+    if view.recovery.booting:
+        return f"it is booting: {view.recovery.booting}"
+    if view.recovery.watchdog is not None and view.recovery.watchdog.problem:
+        return f"its watchdog cannot be armed: {view.recovery.watchdog.problem}"
     if view.boot in tried:
         record = state.groups[group].record
         runs = orderly and record.phase == Phase.ACTIVE and record.owner == view.node
@@ -154,10 +154,10 @@ def _unfit(
 def _unable(state: State, group: str, view: NodeView, now: float) -> str:
     """What its hands say against it, by themselves or because they were asked just now."""
     report, known = view.report(group), state.groups[group]
-    glance = known.glance(view, now)
+    preflight = known.preflight(view, now)
     if known.record.owner == view.node and known.record.phase == Phase.ACTIVE:
         return ""  # what was said there is about stopping it
-    return (report.unable if report else "") or (glance.unable if glance else "")
+    return (report.unable if report else "") or (preflight.unable if preflight else "")
 
 
 def _without_storage(state: State, group: str, view: NodeView) -> str | None:

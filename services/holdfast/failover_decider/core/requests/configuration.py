@@ -13,7 +13,7 @@ from holdfast.failover_decider.core.messages import Configured
 from holdfast.failover_decider.core.moves import writing
 from holdfast.failover_decider.core.nodes import device_checks
 from holdfast.failover_decider.core.state import GroupView, State
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.structs import replace
 from holdfast.wire.configurations import Configuration
@@ -44,7 +44,7 @@ def objection(state: State, own: ClusterFile, new: ClusterFile) -> str:
     found = [
         f"{node.node} runs an earlier version, which cannot load it: upgrade it first"
         for node in state.nodes.values()
-        if node.hands is not None and not node.hands.follows
+        if node.recovery is not None and not node.recovery.follows
     ]
     found += [f"{one.key} {one.problem}: {one.cure}" for one in fixed(own, new)]
     found += [f"{one.problem}: {one.cure}" for one in refused(new)]
@@ -100,24 +100,24 @@ def difference(wanted: Configuration, old: ClusterFile, new: ClusterFile) -> Con
     )
 
 
-def on_configured(turn: Turn, happened: Configured) -> None:
+def on_configured(step: Step, happened: Configured) -> None:
     """Judge by the new file from now on."""
-    state = turn.state
+    state = step.state
     cluster = with_live(state.cluster, happened.cluster)
     groups = {
         name: state.groups.get(name) or GroupView(name, OwnershipRecord(group=name))
         for name in cluster.groups
     }
-    turn.state = replace(
+    step.state = replace(
         state,
         cluster=cluster,
         configuration=happened.number,
-        configured_at=turn.now,
+        configured_at=step.now,
         groups=groups,
         windows=state.windows & groups.keys(),
         redundancy=replace(state.redundancy, review_at=0.0),
     )
     for node in happened.new_devices:
-        device_checks.on_new_devices(turn, node)
+        device_checks.on_new_devices(step, node)
     for seen in happened.records:
-        writing.on_record_seen(turn, seen)
+        writing.on_record_seen(step, seen)

@@ -15,7 +15,7 @@ from holdfast.failover_decider.core.messages import Answer, FenceAsked
 from holdfast.failover_decider.core.nodes import fencing
 from holdfast.failover_decider.core.nodes.restraint import restraint
 from holdfast.failover_decider.core.state import NodeView
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.step import Step
 from holdfast.rules import Rule
 from holdfast.structs import replace
 from holdfast.wire import Begun, FenceRequest, LeaseExpired, OperatorConfirmation, Refused
@@ -23,41 +23,41 @@ from holdfast.wire import Begun, FenceRequest, LeaseExpired, OperatorConfirmatio
 _RULES = {"confirm": Rule.OPERATOR_CONFIRM, "allow": Rule.OPERATOR_ALLOW}
 
 
-def on_fence_asked(turn: Turn, asked: FenceAsked) -> None:
+def on_fence_asked(step: Step, asked: FenceAsked) -> None:
     """Take an operator's word, or say why it is not taken."""
     request = asked.request
-    view = turn.state.nodes.get(request.node)
-    if not turn.state.leading or view is None:
+    view = step.state.nodes.get(request.node)
+    if not step.state.leading or view is None:
         unknown = f"there is no node {request.node} in the cluster file"
         reason = (
-            unknown if turn.state.leading else "this decider is no longer the leader: try again"
+            unknown if step.state.leading else "this decider is no longer the leader: try again"
         )
-        turn.do(Answer(asked.number, Refused(reason=reason)))
+        step.do(Answer(asked.number, Refused(reason=reason)))
         return
-    root = turn.emit(
+    root = step.emit(
         OperatorRequest(
             operator=request.operator,
             request=f"fence {request.action}",
             arguments={"node": request.node, "boot": request.boot, "key": request.key},
-            signed=text(request, turn.state.cluster.cluster.name),
+            signed=text(request, step.state.cluster.cluster.name),
             signature=request.signature,
         ),
         node_entity(request.node),
     )
     if _frees_its_lease(view, request):
-        turn.set_node(replace(view, off=request.boot))
-        turn.do(Answer(asked.number, Begun(incident=root.incident, target=None)))
+        step.set_node(replace(view, off=request.boot))
+        step.do(Answer(asked.number, Begun(incident=root.incident, target=None)))
         return
-    reason = _against(turn, view, request)
+    reason = _against(step, view, request)
     if reason:
         rule = _RULES[request.action]
         refused = DecisionRefused(group=None, node=view.node, rule=rule, reason=reason)
-        turn.emit(refused, node_entity(view.node), root)
-        turn.do(Answer(asked.number, Refused(reason=reason)))
+        step.emit(refused, node_entity(view.node), root)
+        step.do(Answer(asked.number, Refused(reason=reason)))
         return
     assert view.suspicion is not None
     if request.action == "allow":
-        turn.set_suspicion(view.node, replace(view.suspicion, allowed=True))
+        step.set_suspicion(view.node, replace(view.suspicion, allowed=True))
     else:
         proof = OperatorConfirmation(
             node=view.node,
@@ -66,19 +66,19 @@ def on_fence_asked(turn: Turn, asked: FenceAsked) -> None:
             key=request.key,
             event=root.cause,
         )
-        turn.set_suspicion(view.node, replace(view.suspicion, proof=proof, proof_trail=root))
-    turn.do(Answer(asked.number, Begun(incident=root.incident, target=None)))
-    fencing.on_tick(turn)
+        step.set_suspicion(view.node, replace(view.suspicion, proof=proof, proof_cause=root))
+    step.do(Answer(asked.number, Begun(incident=root.incident, target=None)))
+    fencing.on_tick(step)
 
 
 def _frees_its_lease(view: NodeView, request: FenceRequest) -> bool:
     """Whether the word is about the earlier boot for which voters keep a living node's lease."""
-    hands = view.hands
-    kept_for = hands.lease_kept_for if hands is not None and not hands.lease_valid else ""
+    recovery = view.recovery
+    kept_for = recovery.lease_kept_for if recovery is not None and not recovery.lease_valid else ""
     return request.action == "confirm" and bool(kept_for) and kept_for == request.boot
 
 
-def _against(turn: Turn, view: NodeView, request: FenceRequest) -> str:
+def _against(step: Step, view: NodeView, request: FenceRequest) -> str:
     """Why the word does not count; empty if it does."""
     suspicion = view.suspicion
     if request.boot != view.boot:
@@ -91,12 +91,12 @@ def _against(turn: Turn, view: NodeView, request: FenceRequest) -> str:
     if suspicion.proof is not None and not isinstance(suspicion.proof, LeaseExpired):
         return "it is proven off already"
     if request.action == "allow":
-        held = fencing.wanted_off(turn.state, view.node) and restraint(turn.state, view, turn.now)
+        held = fencing.wanted_off(step.state, view.node) and restraint(step.state, view, step.now)
         return "" if held else "no order to switch it off is held back"
-    silent = turn.now - view.heard
-    if suspicion.hands_only or silent < turn.state.timing.ttl:
+    silent = step.now - view.heard
+    if suspicion.recovery_only or silent < step.state.timing.ttl:
         return (
             f"its last pulse came {silent:.1f} s ago: switch it off first, and confirm when it has "
-            f"been silent for {turn.state.timing.ttl:g} s"
+            f"been silent for {step.state.timing.ttl:g} s"
         )
     return ""

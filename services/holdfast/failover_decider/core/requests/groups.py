@@ -21,8 +21,8 @@ from holdfast.failover_decider.core.rules.verdicts import (
     chosen,
     ordered_down,
 )
-from holdfast.failover_decider.core.state import GroupView, State, Trail
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.state import Cause, GroupView, State
+from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import Phase
 from holdfast.rules import Rule
 from holdfast.structs import replace
@@ -35,21 +35,21 @@ _RULES = {
 }
 
 
-def on_group_asked(turn: Turn, asked: GroupAsked) -> None:
+def on_group_asked(step: Step, asked: GroupAsked) -> None:
     """Decide on an operator's request and answer it."""
     request = asked.request
-    if not turn.state.leading:
+    if not step.state.leading:
         # The lease may have run out between the question and this step, e.g. during a pause.
-        turn.do(
+        step.do(
             Answer(asked.number, Refused(reason="this decider is no longer the leader: try again"))
         )
         return
-    view = turn.state.groups.get(request.group)
+    view = step.state.groups.get(request.group)
     if view is None:
         text = f"there is no group {request.group} in the cluster file"
-        turn.do(Answer(asked.number, Refused(reason=text)))
+        step.do(Answer(asked.number, Refused(reason=text)))
         return
-    root = turn.emit(
+    root = step.emit(
         OperatorRequest(
             operator=request.operator,
             request=request.action,
@@ -58,20 +58,20 @@ def on_group_asked(turn: Turn, asked: GroupAsked) -> None:
         group_entity(request.group),
     )
     if (starting := _starts_already(view, request)) is not None:
-        turn.do(Answer(asked.number, starting))
+        step.do(Answer(asked.number, starting))
         return
-    verdict = judge(turn.state, view, request, root, turn.now)
-    carry_out(turn, view, verdict)
+    verdict = judge(step.state, view, request, root, step.now)
+    carry_out(step, view, verdict)
     match verdict:
         case Decision():
-            turn.do(Answer(asked.number, Begun(incident=root.incident, target=verdict.target)))
+            step.do(Answer(asked.number, Begun(incident=root.incident, target=verdict.target)))
         case Refusal():
-            turn.do(Answer(asked.number, Refused(reason=verdict.reason)))
+            step.do(Answer(asked.number, Refused(reason=verdict.reason)))
 
 
 def _given(request: GroupRequest) -> dict[str, str]:
-    said = {"target": request.target or "", "reason": request.reason}
-    return {name: value for name, value in said.items() if value}
+    given = {"target": request.target or "", "reason": request.reason}
+    return {name: value for name, value in given.items() if value}
 
 
 def _starts_already(view: GroupView, request: GroupRequest) -> Begun | None:
@@ -86,7 +86,7 @@ def _starts_already(view: GroupView, request: GroupRequest) -> Begun | None:
 
 
 def judge(
-    state: State, view: GroupView, request: GroupRequest, root: Trail, now: float
+    state: State, view: GroupView, request: GroupRequest, root: Cause, now: float
 ) -> Decision | Refusal:
     """What follows from a request now; `root` is its event."""
     rule = _RULES[request.action]
@@ -114,7 +114,7 @@ def judge(
     return replace(decision, by_operator=True, wish=request.reason)
 
 
-def _stop(rule: Rule, view: GroupView, request: GroupRequest, root: Trail) -> Decision:
+def _stop(rule: Rule, view: GroupView, request: GroupRequest, root: Cause) -> Decision:
     """Stop it where it runs, or may run still after a stop that failed; else it is to stay down."""
     record, nowhere = view.record, Choice(target=None, alternatives=[])
     if record.owner is None:

@@ -8,12 +8,12 @@ import msgspec
 from holdfast.events.policies import Scope
 from holdfast.events.system import OperatorRequest
 from holdfast.failover_decider.core import overrides
-from holdfast.failover_decider.core.messages import Answer, StandingAsked
+from holdfast.failover_decider.core.messages import Answer, OverrideAsked
 from holdfast.failover_decider.core.moves.writing import write
 from holdfast.failover_decider.core.overrides import CATCHES_UP
 from holdfast.failover_decider.core.placement.placement import marked
-from holdfast.failover_decider.core.state import GroupView, State, Trail
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.state import Cause, GroupView, State
+from holdfast.failover_decider.core.step import Step
 from holdfast.overrides import Mark
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.structs import replace
@@ -21,42 +21,42 @@ from holdfast.wire import Begun, ClearRequest, MaintenanceRequest, Refused
 from holdfast.wire.leases import LONGEST_WORK
 
 
-def on_standing_asked(turn: Turn, asked: StandingAsked) -> None:
+def on_override_asked(step: Step, asked: OverrideAsked) -> None:
     """Begin what is asked, or refuse it."""
     request = asked.request
-    early = _too_early(turn, request)
-    reason = early or _impossible(turn, request)
+    early = _too_early(step, request)
+    reason = early or _impossible(step, request)
     if reason is not None:
-        turn.do(Answer(asked.number, Refused(reason=reason, transient=early is not None)))
+        step.do(Answer(asked.number, Refused(reason=reason, transient=early is not None)))
         return
-    root = turn.emit(_said(request), overrides.entity(Scope(request.scope), request.name))
+    root = step.emit(_request_event(request), overrides.entity(Scope(request.scope), request.name))
     match request:
         case MaintenanceRequest():
-            _maintain(turn, request, root)
+            _maintain(step, request, root)
         case ClearRequest():
-            _clear(turn, request, root)
-    turn.do(Answer(asked.number, Begun(incident=root.incident, target=None)))
+            _clear(step, request, root)
+    step.do(Answer(asked.number, Begun(incident=root.incident, target=None)))
 
 
-def _too_early(turn: Turn, request: MaintenanceRequest | ClearRequest) -> str | None:
-    state = turn.state
+def _too_early(step: Step, request: MaintenanceRequest | ClearRequest) -> str | None:
+    state = step.state
     if not state.leading:
         return "this decider is no longer the leader: try again"
-    if not overrides.ready(turn):
+    if not overrides.ready(step):
         return "another change of maintenance or quarantine is being stored: try again"
     if (
         isinstance(request, MaintenanceRequest)
         and request.action == "off"
         and not marked(state, "maintenance", request.scope, request.name)
-        and turn.now - state.leading_since < CATCHES_UP
+        and step.now - state.leading_since < CATCHES_UP
     ):
         # Most often right after work on the network, which has held up the watch of the bucket.
         return "the leader is new, and may not know of this maintenance yet: try again"
     return None
 
 
-def _impossible(turn: Turn, request: MaintenanceRequest | ClearRequest) -> str | None:
-    state = turn.state
+def _impossible(step: Step, request: MaintenanceRequest | ClearRequest) -> str | None:
+    state = step.state
     match request:
         case MaintenanceRequest(drain=True, scope=scope) if scope != Scope.NODE:
             return f"only a node can be drained, not a {scope}"
@@ -70,7 +70,7 @@ def _impossible(turn: Turn, request: MaintenanceRequest | ClearRequest) -> str |
         case MaintenanceRequest(action="on", scope=scope, name=name):
             if name not in _names(state, scope):
                 return f"there is no {scope} {name}"
-            return _in_the_way(turn, request)
+            return _in_the_way(step, request)
         case MaintenanceRequest(scope=scope, name=name):
             known = marked(state, "maintenance", scope, name)
             return None if known else f"{scope} {name} is not in maintenance"
@@ -81,14 +81,14 @@ def _impossible(turn: Turn, request: MaintenanceRequest | ClearRequest) -> str |
             return None if view and _forgiven(view) else f"{scope} {name} has no failures to clear"
 
 
-def _in_the_way(turn: Turn, request: MaintenanceRequest) -> str | None:
+def _in_the_way(step: Step, request: MaintenanceRequest) -> str | None:
     """Work on the network and a maintenance of the cluster are one mark, and each would end the
     other: the leases that last without the network, or the peace of what is worked on for longer.
     """
-    known = marked(turn.state, "maintenance", request.scope, request.name)
+    known = marked(step.state, "maintenance", request.scope, request.name)
     if known is None or known.network == request.network:
         return None
-    ends = overrides.left(turn.state.standing, known, turn.now)
+    ends = overrides.left(step.state.overrides, known, step.now)
     lasts = "until it is ended" if ends is None else f"for {ends / 60:.0f} min more"
     what = "the network is in maintenance" if known.network else "the cluster is in maintenance"
     return (
@@ -105,7 +105,7 @@ def _names(state: State, scope: Scope) -> set[str]:
     }[scope]
 
 
-def _said(request: MaintenanceRequest | ClearRequest) -> OperatorRequest:
+def _request_event(request: MaintenanceRequest | ClearRequest) -> OperatorRequest:
     given = {"scope": str(request.scope), "name": request.name}
     if isinstance(request, ClearRequest):
         return OperatorRequest(operator=request.operator, request="clear", arguments=given)
@@ -114,18 +114,18 @@ def _said(request: MaintenanceRequest | ClearRequest) -> OperatorRequest:
         given |= {"network": "yes"} if request.network else {}
         given |= {"reason": request.reason}
         given |= {"drain": "yes"} if request.drain else {}
-    said = f"maintenance {request.action}"
-    return OperatorRequest(operator=request.operator, request=said, arguments=given)
+    name = f"maintenance {request.action}"
+    return OperatorRequest(operator=request.operator, request=name, arguments=given)
 
 
-def _maintain(turn: Turn, request: MaintenanceRequest, root: Trail) -> None:
+def _maintain(step: Step, request: MaintenanceRequest, root: Cause) -> None:
     if request.action == "off":
-        known = marked(turn.state, "maintenance", request.scope, request.name)
+        known = marked(step.state, "maintenance", request.scope, request.name)
         assert known is not None, "it was looked for"
-        overrides.drop(turn, known, root, f"{request.operator} ended it")
+        overrides.drop(step, known, root, f"{request.operator} ended it")
         return
     overrides.put(
-        turn,
+        step,
         Mark(
             kind="maintenance",
             scope=request.scope,
@@ -141,14 +141,14 @@ def _maintain(turn: Turn, request: MaintenanceRequest, root: Trail) -> None:
     )
 
 
-def _clear(turn: Turn, request: ClearRequest, root: Trail) -> None:
-    known = marked(turn.state, "quarantine", Scope(request.scope), request.name)
+def _clear(step: Step, request: ClearRequest, root: Cause) -> None:
+    known = marked(step.state, "quarantine", Scope(request.scope), request.name)
     if known is not None:
-        overrides.drop(turn, known, root, f"{request.operator} cleared it")
-    view = turn.state.groups.get(request.name) if request.scope == "group" else None
+        overrides.drop(step, known, root, f"{request.operator} cleared it")
+    view = step.state.groups.get(request.name) if request.scope == "group" else None
     forgiven = _forgiven(view) if view else None
     if view is not None and forgiven is not None:
-        write(turn, replace(view, done=root), forgiven)
+        write(step, replace(view, done=root), forgiven)
 
 
 def _forgiven(view: GroupView) -> OwnershipRecord | None:

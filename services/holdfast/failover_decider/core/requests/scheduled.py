@@ -16,8 +16,8 @@ from holdfast.failover_decider.core.moves.writing import carry_out
 from holdfast.failover_decider.core.requests import groups
 from holdfast.failover_decider.core.rules import maintenance
 from holdfast.failover_decider.core.rules.verdicts import Decision, Refusal
-from holdfast.failover_decider.core.state import State, Trail
-from holdfast.failover_decider.core.step import Turn
+from holdfast.failover_decider.core.state import Cause, State
+from holdfast.failover_decider.core.step import Step
 from holdfast.overrides import MAX_SWITCHOVERS, Switchover, utc
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.rules import Rule
@@ -28,54 +28,54 @@ GRACE = 600.0
 """Seconds by which it may begin late: what was meant for the night must not happen at noon."""
 
 
-def on_asked(turn: Turn, asked: ScheduleAsked) -> None:
+def on_asked(step: Step, asked: ScheduleAsked) -> None:
     """Schedule one, or call it off. It counts once it is stored, which `status` shows."""
-    if not overrides.ready(turn):
+    if not overrides.ready(step):
         reason = "another change is being stored, or the leader has changed: try again"
-        turn.do(Answer(asked.number, Refused(reason=reason, transient=True)))
+        step.do(Answer(asked.number, Refused(reason=reason, transient=True)))
         return
     request = asked.request
-    stored = turn.state.standing.stored.switchovers
+    stored = step.state.overrides.stored.switchovers
     known = next((one for one in stored if one.group == request.group), None)
-    if reason := _impossible(turn, request, known, asked.wall):
-        turn.do(Answer(asked.number, Refused(reason=reason)))
+    if reason := _impossible(step, request, known, asked.wall):
+        step.do(Answer(asked.number, Refused(reason=reason)))
         return
-    root = turn.emit(_said(request), group_entity(request.group))
+    root = step.emit(_request_event(request), group_entity(request.group))
     if request.at is None:
         assert known is not None, "it was looked for"
         why = ": ".join(filter(None, [f"{request.operator} called it off", request.reason]))
-        overrides.unschedule(turn, known, root, why)
+        overrides.unschedule(step, known, root, why)
     else:
         wanted = Switchover(
             id=root.cause,
             group=request.group,
-            source=turn.group(request.group).record.owner,
+            source=step.group(request.group).record.owner,
             target=request.target,
             at=request.at,
             operator=request.operator,
             reason=request.reason,
         )
-        overrides.schedule(turn, wanted)
-    turn.do(Answer(asked.number, Begun(incident=root.incident, target=request.target)))
+        overrides.schedule(step, wanted)
+    step.do(Answer(asked.number, Begun(incident=root.incident, target=request.target)))
 
 
-def on_wall_time(turn: Turn, wall: float) -> None:
+def on_wall_time(step: Step, wall: float) -> None:
     """Begin those that are due and can be begun; give up those that are too late."""
-    for one in turn.state.standing.stored.switchovers:
-        if wall >= one.at and overrides.ready(turn) and not _decided(turn.state, one):
-            _due(turn, one, late=wall - one.at > GRACE)
+    for one in step.state.overrides.stored.switchovers:
+        if wall >= one.at and overrides.ready(step) and not _decided(step.state, one):
+            _due(step, one, late=wall - one.at > GRACE)
 
 
-def remove_begun(turn: Turn) -> None:
+def remove_begun(step: Step) -> None:
     """After every step: a move that is rolled back must not be begun a second time."""
-    for one in turn.state.standing.stored.switchovers:
-        view = turn.state.groups.get(one.group)
-        if view is None or one.epoch is None or not overrides.ready(turn):
+    for one in step.state.overrides.stored.switchovers:
+        view = step.state.groups.get(one.group)
+        if view is None or one.epoch is None or not overrides.ready(step):
             continue
         if _holds(view.record, one):
-            overrides.unschedule(turn, one, _trail(one), "it has begun")
+            overrides.unschedule(step, one, _cause_of(one), "it has begun")
         elif view.record.epoch > one.epoch:
-            overrides.unschedule(turn, one, _trail(one), "the group has moved since it was due")
+            overrides.unschedule(step, one, _cause_of(one), "the group has moved since it was due")
 
 
 def obstacle(state: State, one: Switchover, now: float) -> str:
@@ -84,39 +84,39 @@ def obstacle(state: State, one: Switchover, now: float) -> str:
     return verdict.reason if isinstance(verdict, Refusal) else ""
 
 
-def _due(turn: Turn, one: Switchover, *, late: bool) -> None:
-    verdict = _judge(turn.state, one, turn.now)
-    if needless := _needless(turn.state, one):
-        overrides.unschedule(turn, one, _trail(one), needless)
+def _due(step: Step, one: Switchover, *, late: bool) -> None:
+    verdict = _judge(step.state, one, step.now)
+    if needless := _needless(step.state, one):
+        overrides.unschedule(step, one, _cause_of(one), needless)
     elif late:
         why = verdict.reason if isinstance(verdict, Refusal) else "no decider could act in time"
         reason = f"not begun within {GRACE / 60:.0f} min of {utc(one.at)}: {why}"[:1000]
         missed = DecisionRefused(
             group=one.group, node=None, rule=Rule.SCHEDULED_SWITCHOVER, reason=reason, evidence=[]
         )
-        said = turn.emit(missed, group_entity(one.group), _trail(one))
-        overrides.unschedule(turn, one, said, reason)
+        refused = step.emit(missed, group_entity(one.group), _cause_of(one))
+        overrides.unschedule(step, one, refused, reason)
     elif isinstance(verdict, Decision):
-        view = turn.group(one.group)
+        view = step.group(one.group)
         if one.epoch is None:
-            overrides.schedule(turn, replace(one, epoch=view.record.epoch))
+            overrides.schedule(step, replace(one, epoch=view.record.epoch))
         elif one.epoch == view.record.epoch:
-            answered = asked_first(turn, view, replace(verdict, rule=Rule.SCHEDULED_SWITCHOVER))
-            carry_out(turn, turn.group(one.group), answered)
+            answered = asked_first(step, view, replace(verdict, rule=Rule.SCHEDULED_SWITCHOVER))
+            carry_out(step, step.group(one.group), answered)
 
 
 def _judge(state: State, one: Switchover, now: float) -> Decision | Refusal:
     view = state.groups.get(one.group)
     if view is None:
         return Refusal(
-            Rule.SCHEDULED_SWITCHOVER, "the group is no longer in the cluster file", _trail(one)
+            Rule.SCHEDULED_SWITCHOVER, "the group is no longer in the cluster file", _cause_of(one)
         )
     if needless := _needless(state, one):
-        return Refusal(Rule.SCHEDULED_SWITCHOVER, needless, _trail(one))
+        return Refusal(Rule.SCHEDULED_SWITCHOVER, needless, _cause_of(one))
     # Unlike a switchover that is typed now, this one knows nothing of work that began since.
     if (mark := maintenance.over(state, view)) is not None:
         return Refusal(
-            Rule.SCHEDULED_SWITCHOVER, f"{mark.scope} {mark.name} is in maintenance", _trail(one)
+            Rule.SCHEDULED_SWITCHOVER, f"{mark.scope} {mark.name} is in maintenance", _cause_of(one)
         )
     request = GroupRequest(
         action="switchover",
@@ -125,7 +125,7 @@ def _judge(state: State, one: Switchover, now: float) -> Decision | Refusal:
         operator=one.operator,
         reason=one.reason,
     )
-    return groups.judge(state, view, request, _trail(one), now)
+    return groups.judge(state, view, request, _cause_of(one), now)
 
 
 def _needless(state: State, one: Switchover) -> str:
@@ -138,8 +138,8 @@ def _needless(state: State, one: Switchover) -> str:
     return f"it runs on {owner} already" if there else ""
 
 
-def _impossible(turn: Turn, request: ScheduleRequest, known: Switchover | None, wall: float) -> str:
-    state, name = turn.state, request.group
+def _impossible(step: Step, request: ScheduleRequest, known: Switchover | None, wall: float) -> str:
+    state, name = step.state, request.group
     if known is not None and _decided(state, known):
         return f"the scheduled switchover of {name} has just begun"
     if request.at is None:
@@ -152,12 +152,12 @@ def _impossible(turn: Turn, request: ScheduleRequest, known: Switchover | None, 
         return f"{request.target} is not among the nodes of {name}"
     if request.target is None and state.groups[name].record.phase != Phase.ACTIVE:
         return f"{name} does not run now: say where it shall move to, with --to"
-    if known is None and len(state.standing.stored.switchovers) >= MAX_SWITCHOVERS:
+    if known is None and len(state.overrides.stored.switchovers) >= MAX_SWITCHOVERS:
         return f"{MAX_SWITCHOVERS} switchovers are scheduled already: cancel one"
     return ""
 
 
-def _said(request: ScheduleRequest) -> OperatorRequest:
+def _request_event(request: ScheduleRequest) -> OperatorRequest:
     at = None if request.at is None else utc(request.at)
     given = {"at": at, "target": request.target, "reason": request.reason}
     return OperatorRequest(
@@ -176,5 +176,5 @@ def _holds(record: OwnershipRecord, one: Switchover) -> bool:
     return record.intent is not None and record.intent.incident == one.id
 
 
-def _trail(one: Switchover) -> Trail:
-    return Trail(one.id, one.id)
+def _cause_of(one: Switchover) -> Cause:
+    return Cause(one.id, one.id)

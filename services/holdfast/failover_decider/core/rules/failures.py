@@ -31,7 +31,7 @@ from holdfast.failover_decider.core.rules.verdicts import (
     owner_of,
     why_down,
 )
-from holdfast.failover_decider.core.state import GroupView, NodeView, State, Trail
+from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, State
 from holdfast.ownership import Phase
 from holdfast.rules import Rule
 from holdfast.structs import replace
@@ -87,28 +87,28 @@ def owner_lost(state: State, view: GroupView, now: float) -> Verdict:
         return None
     if suspicion.proof is None and not silent_past_ttl(state, suspicion, now):
         return None
-    unended = hands_silent(state, owner)
+    unended = recovery_silent(state, owner)
     if unended:
         if watchdog.armed(state, owner) and now - suspicion.raised < state.timing.suspect_after:
             return None  # it ends the node about now
-        return Refusal(Rule.HANDS_SILENT, unended, suspicion.trail, [suspicion.signal])
+        return Refusal(Rule.HANDS_SILENT, unended, suspicion.cause, [suspicion.signal])
     unstopped = stop_failed(state, view)
     if unstopped:
-        return Refusal(Rule.STOP_FAILED, unstopped, suspicion.trail, [suspicion.signal])
+        return Refusal(Rule.STOP_FAILED, unstopped, suspicion.cause, [suspicion.signal])
     unmanaged_there = unmanaged.silent(state, view)
     if unmanaged_there:
         return Refusal(
-            Rule.UNMANAGED_AT_OWNER, unmanaged_there, suspicion.trail, [suspicion.signal]
+            Rule.UNMANAGED_AT_OWNER, unmanaged_there, suspicion.cause, [suspicion.signal]
         )
-    proven = suspicion.proof_trail is not None
+    proven = suspicion.proof_cause is not None
     kind, choice = onward(state, view, now)
     return Decision(
         rule=Rule.OWNER_PROVEN_DEAD if proven else Rule.OWNER_SILENT_PAST_TTL,
         kind=kind,
         phase=Phase.FENCING,
         target=choice.target,
-        after=suspicion.proof_trail or suspicion.trail,
-        evidence=[suspicion.signal, suspicion.trail.cause, *witnesses(state, owner.node)],
+        after=suspicion.proof_cause or suspicion.cause,
+        evidence=[suspicion.signal, suspicion.cause.cause, *witnesses(state, owner.node)],
         alternatives=choice.alternatives,
         reason=view.record.reason if proofs.stop_failed(view.record) else "",
         suspected_for=suspicion.raised - suspicion.since,
@@ -116,10 +116,10 @@ def owner_lost(state: State, view: GroupView, now: float) -> Verdict:
     )
 
 
-def hands_silent(state: State, owner: NodeView) -> str:
+def recovery_silent(state: State, owner: NodeView) -> str:
     """Why nothing ends a node whose hands alone are silent; empty if something can."""
     suspicion = owner.suspicion
-    if suspicion is None or not suspicion.hands_only or state.cluster.nodes[owner.node].fence:
+    if suspicion is None or not suspicion.recovery_only or state.cluster.nodes[owner.node].fence:
         return ""
     watched = owner.outlived or watchdog.armed(state, owner)
     means = (
@@ -148,7 +148,7 @@ def owner_rebooted(state: State, view: GroupView, now: float) -> Verdict:
     owner = owner_of(state, view)
     if not rebooted(owner, view.record) or not confirmed(owner, view.group):
         return None
-    after = owner.suspicion.trail if owner.seen is None and owner.suspicion else owner.seen
+    after = owner.suspicion.cause if owner.seen is None and owner.suspicion else owner.seen
     return _start_again(state, view, now, Rule.OWNER_REBOOTED, after) if after else None
 
 
@@ -157,7 +157,7 @@ def owner_stopped_it(state: State, view: GroupView, now: float) -> Verdict:
     report = current_report(state, view, now)
     if report is None or report.state != "stopped" or report.epoch != view.record.epoch:
         return None
-    return _start_again(state, view, now, Rule.OWNER_STOPPED_IT, _trail(state, view, report))
+    return _start_again(state, view, now, Rule.OWNER_STOPPED_IT, _cause_of(state, view, report))
 
 
 def owner_runs_it_still(state: State, view: GroupView, now: float) -> bool:
@@ -190,7 +190,7 @@ def stop_failed_there(state: State, view: GroupView, now: float) -> Verdict:
     report = current_report(state, view, now)
     if report is None or report.state != "unknown" or spared_because(state, view, now):
         return None
-    after = _trail(state, view, report)
+    after = _cause_of(state, view, report)
     kind, choice = onward(state, view, now)
     decision = chosen(Rule.STOP_FAILED_THERE, kind, Phase.FENCING, choice, after)
     return replace(decision, reason=f"stop failed: {report.reason}"[:1000])
@@ -219,7 +219,7 @@ def witnesses(state: State, node: str) -> list[str]:
     ][:8]
 
 
-def _start_again(state: State, view: GroupView, now: float, rule: Rule, after: Trail) -> Verdict:
+def _start_again(state: State, view: GroupView, now: float, rule: Rule, after: Cause) -> Verdict:
     """It surely stopped at its owner: on with it, unless that is what an operator wanted."""
     if view.record.ordered_down:
         kind, nobody = onward(state, view, now)
@@ -246,7 +246,7 @@ def _emptied(
     failed: list[str],
 ) -> Verdict:
     """Stop it at its owner, whatever it does there; then start it, not on boots it failed on."""
-    after = _trail(state, view, report)
+    after = _cause_of(state, view, report)
     missing = constraints.missing(state, view.group)
     if missing:
         return Refusal(Rule.REQUIRES, constraints.waits_for(missing), after, [after.cause])
@@ -259,10 +259,10 @@ def _emptied(
     return refusal or replace(decision, failure=f"{view.record.owner}: {report.reason}")
 
 
-def _trail(state: State, view: GroupView, report: GroupReport) -> Trail:
+def _cause_of(state: State, view: GroupView, report: GroupReport) -> Cause:
     """The event behind a report; failing that, the one that greeted the node."""
     if report.event and report.incident:
-        return Trail(report.incident, report.event)
+        return Cause(report.incident, report.event)
     owner = owner_of(state, view)
     assert owner.seen is not None, "a leader greets a node before it judges it"
     return owner.seen

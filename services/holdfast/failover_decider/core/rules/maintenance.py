@@ -30,8 +30,8 @@ def permitted(state: State, view: GroupView, verdict: Verdict) -> Verdict:
     if mark is None or verdict is None or not acts or mark.scope in BORNE.get(verdict.rule, ()):
         return verdict
     reason = f"{mark.scope} {mark.name} is in maintenance: {mark.reason}"
-    told = f"{verdict.rule} would apply, but {reason}"
-    return Refusal(Rule.IN_MAINTENANCE, told[:1000], verdict.after, verdict.evidence)
+    text = f"{verdict.rule} would apply, but {reason}"
+    return Refusal(Rule.IN_MAINTENANCE, text[:1000], verdict.after, verdict.evidence)
 
 
 def over(state: State, view: GroupView) -> Mark | None:

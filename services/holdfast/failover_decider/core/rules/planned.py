@@ -45,8 +45,8 @@ def misplaced(state: State, view: GroupView, now: float) -> Verdict:
     avoid = [*view.record.avoid, *filter(None, [owner.boot])]
     choice = choose(state, view.group, now, avoid, orderly=True)
     if choice.target is None:
-        told = f"{reason}; no node may run it instead: {choice.reasons()}"
-        return Refusal(Rule.MISPLACED, told[:1000], owner.seen, [owner.seen.cause])
+        text = f"{reason}; no node may run it instead: {choice.reasons()}"
+        return Refusal(Rule.MISPLACED, text[:1000], owner.seen, [owner.seen.cause])
     refusal = retry.too_often(state, view, now, owner.seen, healthy=True)
     after = state.nodes[choice.target].seen or owner.seen
     return refusal or chosen(Rule.MISPLACED, MoveKind.SWITCHOVER, Phase.STOPPING, choice, after)
@@ -110,8 +110,8 @@ def disabled(state: State, view: GroupView, now: float) -> Verdict:
     if report is None or report.state != "active" or owner.seen is None:
         return None
     if above := constraints.dependents(state, view.group):
-        told = f"{DISABLED}, but {', '.join(above)} requires it and runs"
-        return Refusal(Rule.DISABLED, told[:1000], owner.seen, [owner.seen.cause])
+        text = f"{DISABLED}, but {', '.join(above)} requires it and runs"
+        return Refusal(Rule.DISABLED, text[:1000], owner.seen, [owner.seen.cause])
     nowhere = Choice(target=None, alternatives=[])
     stop = chosen(Rule.DISABLED, MoveKind.STOP, Phase.STOPPING, nowhere, owner.seen)
     return replace(stop, by_file=True)

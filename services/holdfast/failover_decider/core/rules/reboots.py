@@ -21,12 +21,12 @@ from holdfast.failover_decider.core.rules.verdicts import (
     owner_of,
     why_down,
 )
-from holdfast.failover_decider.core.state import GroupView, NodeView, State, Trail
+from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, State
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.rules import Rule
 from holdfast.structs import replace
 
-HANDS_START = 20.0
+RECOVERY_START = 20.0
 """Seconds that hands may come up later than their monitor when a machine boots. What runs then is
 nothing of ours; to wait costs less than to switch off a machine that is about to answer."""
 
@@ -47,7 +47,7 @@ def reboot_unconfirmed(state: State, view: GroupView, now: float) -> Verdict:
     owner = owner_of(state, view)
     reason = unconfirmed(state, view, now)
     suspicion = owner.suspicion
-    after = suspicion.trail if suspicion is not None else owner.seen
+    after = suspicion.cause if suspicion is not None else owner.seen
     if after is None:
         return None
     if not reason:
@@ -65,7 +65,7 @@ def reboot_unconfirmed(state: State, view: GroupView, now: float) -> Verdict:
     )
 
 
-def owner_booting(state: State, view: GroupView, now: float, after: Trail) -> Refusal | None:
+def owner_booting(state: State, view: GroupView, now: float, after: Cause) -> Refusal | None:
     """The owner's new boot is slow, and cannot confirm yet that the group is stopped there."""
     owner = owner_of(state, view)
     waits = booting(owner, now)
@@ -80,14 +80,14 @@ def unconfirmed(state: State, view: GroupView, now: float) -> str:
     if not rebooted(owner, view.record) or confirmed(owner, view.group) or booting(owner, now):
         return ""
     ttl = state.timing.ttl
-    patience = ttl if owner.hands_heard else max(ttl, HANDS_START)
-    if owner.suspicion is None and now - owner.boot_since < patience:
+    allowed = ttl if owner.recovery_heard else max(ttl, RECOVERY_START)
+    if owner.suspicion is None and now - owner.boot_since < allowed:
         return ""
     report = owner.report(view.group)
-    said = f"recovery reports it as {report.state}" if report else "recovery does not report it"
+    reported = f"recovery reports it as {report.state}" if report else "recovery does not report it"
     silent = ", and it is silent" if owner.suspicion is not None else ""
     return (
-        f"{owner.node} runs boot {owner.boot}, {said}{silent}: "
+        f"{owner.node} runs boot {owner.boot}, {reported}{silent}: "
         "it is to be stopped there before it starts anywhere"
     )
 
@@ -99,7 +99,7 @@ def owner_leaves(state: State, view: GroupView, now: float) -> Verdict:
     about, whoever leads by then, and the group starts as soon as it can.
     """
     owner, record = owner_of(state, view), view.record
-    after = _trail(state, view)
+    after = _cause_of(state, view)
     if not stopped_with_it(owner, record) or after is None:
         return None
     nobody, kind = Choice(target=None, alternatives=[]), MoveKind.SWITCHOVER
@@ -122,7 +122,7 @@ def resumed_in_maintenance(state: State, view: GroupView, now: float) -> Verdict
     decision about it, and what somebody stopped by hand is his.
     """
     owner, record = owner_of(state, view), view.record
-    report, after = owner.report(view.group), _trail(state, view)
+    report, after = owner.report(view.group), _cause_of(state, view)
     if maintenance.over(state, view) is None or record.ordered_down or after is None:
         return None
     if report is None or not report.resumable or owner.seen is None:
@@ -137,10 +137,10 @@ def resumed_in_maintenance(state: State, view: GroupView, now: float) -> Verdict
     return chosen(Rule.RESUMED_IN_MAINTENANCE, MoveKind.START, Phase.STARTING, choice, after)
 
 
-def _trail(state: State, view: GroupView) -> Trail | None:
+def _cause_of(state: State, view: GroupView) -> Cause | None:
     """The event behind the owner's report; failing that, the one that greeted it."""
     owner = owner_of(state, view)
     report = owner.report(view.group)
     if report is not None and report.event and report.incident:
-        return Trail(report.incident, report.event)
+        return Cause(report.incident, report.event)
     return owner.seen or state.election

@@ -26,8 +26,8 @@ def next_epoch(state: State, view: GroupView) -> int:
         if isinstance(resource, VolumeResource)
     }
     copies = [one for node in state.nodes.values() for one in node.volumes if one.volume in volumes]
-    told_of = [report.epoch for _, report in of_group(state, view.group)]
-    return max([view.record.epoch, *told_of, *(one.epoch for one in copies)]) + 1
+    reported = [report.epoch for _, report in of_group(state, view.group)]
+    return max([view.record.epoch, *reported, *(one.epoch for one in copies)]) + 1
 
 
 def of_group(state: State, group: str) -> list[tuple[NodeView, GroupReport]]:
@@ -44,8 +44,8 @@ def above(state: State, view: GroupView) -> list[tuple[NodeView, GroupReport]]:
 
 def contradiction(state: State, view: GroupView) -> str:
     """The sentence about `above`."""
-    said = ", ".join(
+    text = ", ".join(
         f"{node.node} reports it as {report.state} at epoch {report.epoch}"
         for node, report in above(state, view)
     )
-    return f"its record says epoch {view.record.epoch}, but {said}"
+    return f"its record says epoch {view.record.epoch}, but {text}"

@@ -9,7 +9,7 @@ from holdfast.events.ownership import MoveKind
 from holdfast.events.policies import Scope
 from holdfast.failover_decider.core.placement.placement import Choice, choose, marked
 from holdfast.failover_decider.core.rules.verdicts import Decision, Refusal, chosen
-from holdfast.failover_decider.core.state import GroupView, State, Trail
+from holdfast.failover_decider.core.state import Cause, GroupView, State
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.rules import Rule
 from holdfast.structs import replace
@@ -27,7 +27,7 @@ begin anew a recovery after a crash takes as long again."""
 
 
 def too_often(
-    state: State, view: GroupView, now: float, after: Trail, *, healthy: bool = False
+    state: State, view: GroupView, now: float, after: Cause, *, healthy: bool = False
 ) -> Refusal | None:
     """The refusal to move the group again, when it is in quarantine or used up its moves. One that
     runs well, and would only run better elsewhere, is not quarantined for that: it may fail yet.
@@ -57,7 +57,7 @@ def _recent_moves(state: State, view: GroupView, now: float) -> int:
 
 
 def tried_again(
-    state: State, view: GroupView, now: float, after: Trail | None, phase: Phase
+    state: State, view: GroupView, now: float, after: Cause | None, phase: Phase
 ) -> Decision | None:
     """Each node was tried in vain, and the pause is over: where it ran last, or where it may."""
     if down_for(view, now) < pause(view.record):
@@ -74,7 +74,7 @@ def pause(record: OwnershipRecord) -> float:
     return _grown(FIRST, record.rounds, LONGEST)
 
 
-def held_back(state: State, view: GroupView, now: float, after: Trail) -> Refusal | None:
+def held_back(state: State, view: GroupView, now: float, after: Cause) -> Refusal | None:
     """The refusal to move a group that moved too often. One that is down is only made to wait."""
     refusal = too_often(state, view, now, after)
     if refusal is None:

@@ -12,7 +12,7 @@ from holdfast.failover_decider.core.placement.placement import choose
 from holdfast.failover_decider.core.placement.redundancy import homeless, placed_on
 from holdfast.failover_decider.core.rules import planned, reports, retry
 from holdfast.failover_decider.core.rules.verdicts import Refusal, Verdict, chosen, nowhere
-from holdfast.failover_decider.core.state import GroupView, State, Trail
+from holdfast.failover_decider.core.state import Cause, GroupView, State
 from holdfast.ownership import Phase
 from holdfast.rules import Rule
 from holdfast.structs import replace
@@ -23,13 +23,13 @@ WAIT_FOR_PREFERRED = 10.0
 """Seconds a new leader gives a group's first node to appear before it looks elsewhere."""
 
 
-def left_running(state: State, view: GroupView, after: Trail) -> Refusal | None:
+def left_running(state: State, view: GroupView, after: Cause) -> Refusal | None:
     """A group that never ran is not started while its resources may run under another name."""
     mine = state.cluster.groups[view.group].resources
     for node in state.nodes.values():
-        if node.hands is None or proofs.is_off(node.proof):
+        if node.recovery is None or proofs.is_off(node.proof):
             continue
-        for report in node.hands.groups:
+        for report in node.recovery.groups:
             names = ", ".join(name for name in report.left if name in mine)
             if names and report.group != view.group:
                 reason = (
@@ -46,13 +46,13 @@ def unprepared(state: State, group: str, now: float) -> str:
     if now - state.configured_at >= TAKEN_WITHIN:
         return ""
     for name in state.cluster.groups[group].nodes:
-        hands = state.nodes[name].hands
-        if hands is not None and hands.configuration < state.configuration:
+        recovery = state.nodes[name].recovery
+        if recovery is not None and recovery.configuration < state.configuration:
             return name
     return ""
 
 
-def not_admitted(state: State, group: str, target: str, now: float, after: Trail) -> Refusal | None:
+def not_admitted(state: State, group: str, target: str, now: float, after: Cause) -> Refusal | None:
     """A group that never ran must leave every loss as bearable as it was."""
     if state.cluster.cluster.admission != "enforce":
         return None
@@ -65,13 +65,13 @@ def not_admitted(state: State, group: str, target: str, now: float, after: Trail
     for node in state.nodes:
         known = homeless(replace(state, groups=before), node, now)
         without = homeless(replace(state, groups=there), node, now)
-        told = "; ".join(
+        text = "; ".join(
             why
             for name, why in without.items()
             if name not in known and state.cluster.groups[name].redundant
         )
-        if told:
-            reason = f"N+1: with it the cluster could not survive the loss of {node}: {told}"
+        if text:
+            reason = f"N+1: with it the cluster could not survive the loss of {node}: {text}"
             return Refusal(Rule.NOT_ADMITTED, reason[:1000], after, [after.cause])
     return None
 
@@ -131,12 +131,12 @@ def _requires(state: State, phase: Phase, missing: list[str]) -> Verdict:
     return Refusal(Rule.REQUIRES, constraints.waits_for(missing), state.election)
 
 
-def runs_elsewhere(where: str, after: Trail) -> Refusal:
+def runs_elsewhere(where: str, after: Cause) -> Refusal:
     """By the record nobody else runs it, and somebody else's hands do not say so."""
     return Refusal(Rule.RUNS_SOMEWHERE, f"it is started nowhere: {where}", after, [after.cause])
 
 
-def _what_it_waited_for(state: State, view: GroupView) -> Trail | None:
+def _what_it_waited_for(state: State, view: GroupView) -> Cause | None:
     """The start of the last group it requires, if this leader saw it."""
     required = [state.groups[other] for other in state.cluster.groups[view.group].requires]
     latest = max(required, key=lambda other: other.phase_since, default=None)

@@ -17,7 +17,7 @@ SETTLE = 10.0
 
 def managed(owner: NodeView, group: str) -> bool:
     """Whether the hands of this boot told of the group, or were not heard at all."""
-    return owner.hands is None or owner.report(group) is not None
+    return owner.recovery is None or owner.report(group) is not None
 
 
 def unmanaged_at_owner(state: State, view: GroupView, now: float) -> Verdict:
@@ -25,7 +25,7 @@ def unmanaged_at_owner(state: State, view: GroupView, now: float) -> Verdict:
     owner = owner_of(state, view)
     if owner.seen is None or owner.boot != view.record.boot or managed(owner, view.group):
         return None
-    if not alive(state, owner, now) or owner.hands_heard < view.phase_since + SETTLE:
+    if not alive(state, owner, now) or owner.recovery_heard < view.phase_since + SETTLE:
         return None
     return Refusal(Rule.UNMANAGED_AT_OWNER, because(owner), owner.seen, [owner.seen.cause])
 

@@ -6,7 +6,7 @@ import msgspec
 
 from holdfast.events.ownership import Alternative, MoveKind
 from holdfast.failover_decider.core.placement.placement import Choice, alive, choose
-from holdfast.failover_decider.core.state import GroupView, NodeView, State, Trail
+from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, State
 from holdfast.ownership import Phase
 from holdfast.rules import Rule
 from holdfast.wire import GroupReport
@@ -22,7 +22,7 @@ class Decision(msgspec.Struct, frozen=True):
     kind: MoveKind
     phase: Phase
     target: str | None
-    after: Trail
+    after: Cause
     evidence: list[str] = msgspec.field(default_factory=list)
     alternatives: list[Alternative] = msgspec.field(default_factory=list)
     reason: str = ""
@@ -51,7 +51,7 @@ class Refusal(msgspec.Struct, frozen=True):
 
     rule: Rule
     reason: str
-    after: Trail
+    after: Cause
     evidence: list[str] = msgspec.field(default_factory=list)
     outlook: str = ""
     """What becomes of it, for who waits."""
@@ -63,7 +63,7 @@ Verdict = Decision | Refusal | None
 RuleCheck = Callable[[State, GroupView, float], Verdict]
 
 
-def chosen(rule: Rule, kind: MoveKind, phase: Phase, choice: Choice, after: Trail) -> Decision:
+def chosen(rule: Rule, kind: MoveKind, phase: Phase, choice: Choice, after: Cause) -> Decision:
     """The decision for a choice of node, resting on the one event that called for it."""
     return Decision(
         rule=rule,
@@ -96,7 +96,7 @@ def onward(state: State, view: GroupView, now: float) -> tuple[MoveKind, Choice]
     return MoveKind.FAILOVER, choose(state, view.group, now, [])
 
 
-def nowhere(rule: Rule, choice: Choice, after: Trail) -> Refusal:
+def nowhere(rule: Rule, choice: Choice, after: Cause) -> Refusal:
     """There is no node for it."""
     return Refusal(rule, choice.nobody(), after, [after.cause])
 
@@ -112,4 +112,4 @@ def current_report(state: State, view: GroupView, now: float) -> GroupReport | N
     owner = owner_of(state, view)
     if owner.seen is None or not alive(state, owner, now) or owner.boot != view.record.boot:
         return None
-    return owner.report(view.group) if owner.hands_heard > view.phase_since else None
+    return owner.report(view.group) if owner.recovery_heard > view.phase_since else None

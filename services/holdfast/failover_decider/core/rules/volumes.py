@@ -21,7 +21,7 @@ from holdfast.failover_decider.core.rules.verdicts import (
     nowhere,
     owner_of,
 )
-from holdfast.failover_decider.core.state import GroupView, NodeView, State, Trail
+from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, State
 from holdfast.ownership import Phase
 from holdfast.probes import ProbeName
 from holdfast.rules import Rule
@@ -83,7 +83,7 @@ def volume_unserved(state: State, view: GroupView, now: float) -> Verdict:
     )
     if signal is None:
         return None
-    after = Trail(signal.incident, signal.event)
+    after = Cause(signal.incident, signal.event)
     there = [owner.boot] if owner.boot else []
     found = choose(state, view.group, now, there)
     choice = Choice(found.target, [_why_not(owner, signal, one) for one in found.alternatives])
