@@ -5,6 +5,7 @@ from collections.abc import Callable
 from typing import Any
 
 from holdfast.parsing import durations
+from holdfast.sections import MAX_PERCENT
 
 Schema = dict[str, Any]
 Cells = tuple[str, str, str]
@@ -36,6 +37,8 @@ def cells(field: Schema, definitions: dict[str, Schema], refer: Refer) -> Cells:
         return refer(name, definitions[name])
     if "enum" in field:
         return "one of", choices(field), field.get("description", "")
+    if field.get("format") == "percent":
+        field = {**field, "maximum": MAX_PERCENT}  # the type's own bound is for old files
     bounds = ", ".join(
         f"{sign} {_amount(field, field[key])}{unit}" for key, sign, unit in _BOUNDS if key in field
     )

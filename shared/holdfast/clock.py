@@ -50,11 +50,3 @@ def uptime() -> float | None:
     if os.environ.get("HOLDFAST_BOOT_ID"):
         return None
     return max(0.0, monotonic() - proctable.start_ticks(1) / os.sysconf("SC_CLK_TCK"))
-
-
-def process_start_ticks(pid: int) -> int:
-    """Start time of a process in clock ticks since boot; with the pid it identifies a process.
-
-    Raises FileNotFoundError or ProcessLookupError when there is no such process.
-    """
-    return proctable.start_ticks(pid)

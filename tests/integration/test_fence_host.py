@@ -13,8 +13,8 @@ from pathlib import Path
 
 import pytest
 
-from holdfast.fence_host.processes import Process, living_members, parse_stat, process
-from holdfast.local import pidfds
+from holdfast.fence_host.processes import living_members, process
+from holdfast.local import pidfds, proctable
 
 DEADLINE = 60.0
 AGENT = [sys.executable, "-m", "holdfast.fence_host"]
@@ -329,7 +329,9 @@ def test_the_metadata_names_every_key_and_action_that_works() -> None:
 @pytest.mark.parametrize("name", ["plain", "with space", "a) S 1 1 (b", ") ) R 7 7 7", "(", ""])
 def test_a_command_name_can_not_pretend_to_be_fields(name: str) -> None:
     rest = "S 1 40 50 0 -1 4194304 100 0 0 0 0 0 0 0 20 0 1 0 203634 3133440 413"
-    assert parse_stat(f"60 ({name}) {rest}\n") == Process(60, 50, 203634, dead=False)
+    stat = proctable.parse(f"60 ({name}) {rest}\n")
+    assert (stat.process, stat.name) == (proctable.Process(60, 203634), name)
+    assert (stat.session, stat.dead) == (50, False)
 
 
 def test_an_awkward_name_of_a_real_process(tmp_path: Path) -> None:

@@ -585,4 +585,10 @@ def test_the_default_names_exist_and_the_alarming_is_among_them() -> None:
     for kind in ("move_failed", "group_held", "lease_lost", "spool_set_aside"):
         assert notifications.notable(decode_data(examples()[f"holdfast.{kind}.v1"]), None)
     assert not notifications.notable(None, None)
-    assert [notifications.backoff(n) for n in (1, 2, 3, 20, 5000)] == [0.5, 1.0, 2.0, 10.0, 60.0]
+    assert [notifications.retry_pause(n) for n in (1, 2, 3, 20, 5000)] == [
+        0.5,
+        1.0,
+        2.0,
+        10.0,
+        60.0,
+    ]

@@ -15,9 +15,9 @@ from nats.aio.msg import Msg
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
 from holdfast.bus.streams import ensure_streams
-from holdfast.clock import process_start_ticks
 from holdfast.events import Envelope, decode_data, decode_envelope
 from holdfast.events.health import HealthSignal
+from holdfast.local import proctable
 from holdfast.wire import (
     Acknowledged,
     MonitorPulse,
@@ -191,5 +191,5 @@ def workload() -> Iterator["subprocess.Popen[bytes]"]:
 
 def watched(process: "subprocess.Popen[bytes]") -> WatchedResource:
     """A process, as recovery names it."""
-    instance = f"{process.pid}:{process_start_ticks(process.pid)}"
+    instance = f"{process.pid}:{proctable.start_ticks(process.pid)}"
     return WatchedResource(group="web", resource="server", instance=instance, pid=process.pid)

@@ -1,7 +1,6 @@
 """A simulated host: its record in host.json, whether it lives, and its end."""
 
 import contextlib
-import json
 import os
 import select
 import signal
@@ -9,6 +8,8 @@ import time
 from collections.abc import Collection
 from dataclasses import dataclass
 from pathlib import Path
+
+import orjson
 
 from holdfast.fence_host.api import FenceError
 from holdfast.fence_host.processes import Process, living_family, process
@@ -35,7 +36,7 @@ def read_host(run_dir: Path, plug: str) -> Host:
     cure = "start the host by its launcher, which writes this file; check run_dir and plug"
     try:
         with path.open("rb") as file:
-            fields = json.loads(file.read(_MAX_HOST_FILE_BYTES))
+            fields = orjson.loads(file.read(_MAX_HOST_FILE_BYTES))
     except OSError as error:
         problem = f"cannot read: {error.strerror}"
         raise FenceError(problem, place=str(path), cure=cure) from error

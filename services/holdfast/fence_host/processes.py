@@ -3,11 +3,9 @@
 import os
 from collections.abc import Collection
 from dataclasses import dataclass, field
-from pathlib import Path
 
 from holdfast.fence_host.api import FenceError
-
-_PROC = Path("/proc")
+from holdfast.local import proctable
 
 
 @dataclass(frozen=True, slots=True)
@@ -21,26 +19,15 @@ class Process:
     parent: int = field(default=0, compare=False)
 
 
-def parse_stat(text: str) -> Process:
-    """Reads a line of /proc/<pid>/stat. Raises ValueError."""
-    pid, _, rest = text.partition(" (")
-    # The command's name may itself hold spaces and parentheses: what counts follows the last one.
-    fields = rest.rpartition(") ")[2].split()
-    if len(fields) < 20:
-        raise ValueError(f"not a process state: {text[:80]!r}")
-    # A zombie is dead, unless only its first thread ended and others still run.
-    dead = fields[0] in ("Z", "X", "x") and int(fields[17]) <= 1
-    return Process(int(pid), int(fields[3]), int(fields[19]), dead, int(fields[1]))
-
-
 def process(pid: int) -> Process | None:
     """The process with that pid, or None if there is none. Raises FenceError if it is hidden."""
     try:
-        return parse_stat((_PROC / str(pid) / "stat").read_text("utf-8", errors="replace"))
+        stat = proctable.stat(pid)
     except (FileNotFoundError, ProcessLookupError):
         return None
     except (OSError, ValueError) as error:
         raise _unreadable(f"process {pid}: {error}") from error
+    return Process(pid, stat.session, stat.process.ticks, stat.dead, stat.parent)
 
 
 def living_members(session: int) -> list[Process]:
@@ -66,7 +53,7 @@ def living_family(session: int, known: Collection[Process] = ()) -> list[Process
 
 def _all() -> list[Process]:
     try:
-        pids = [int(name) for name in os.listdir(_PROC) if name.isdigit()]
+        pids = proctable.pids()
     except OSError as error:
         raise _unreadable(str(error)) from error
     # Process 1 always exists and is another user's in general: who sees it sees all (hidepid).
@@ -78,6 +65,6 @@ def _all() -> list[Process]:
 def _unreadable(problem: str) -> FenceError:
     return FenceError(
         problem,
-        place=str(_PROC),
+        place="/proc",
         cure="mount /proc without hidepid in the PID namespace of the hosts",
     )

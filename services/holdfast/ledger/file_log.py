@@ -13,6 +13,7 @@ from holdfast.ledger.errors import (
     StorageError,
     UnavailableError,
 )
+from holdfast.local.files import sync_folder
 
 FILE_NAME = "ledger.journal"
 MAX_JOURNAL_BYTES = 64 * 1024 * 1024
@@ -84,11 +85,7 @@ class FileLog:
         """Makes what was found durable: a predecessor may have died between write and fsync."""
         os.ftruncate(self._fd, self._end)
         os.fsync(self._fd)
-        directory = os.open(folder, os.O_RDONLY | os.O_DIRECTORY | os.O_CLOEXEC)
-        try:
-            os.fsync(directory)
-        finally:
-            os.close(directory)
+        sync_folder(folder)
 
     def _sync(self) -> None:
         try:

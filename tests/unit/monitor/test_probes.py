@@ -13,13 +13,14 @@ from hypothesis import strategies as st
 
 from holdfast.config.model import Thresholds
 from holdfast.events.fields import Health
+from holdfast.local import netlink
+from holdfast.local.netlink import LIST_ENDS, Change
 from holdfast.monitor.core import signals
 from holdfast.monitor.core.observation import Observation
-from holdfast.monitor.shell.probes import disk, host, netlink, pressure
+from holdfast.monitor.shell.probes import disk, host, pressure
 from holdfast.monitor.shell.probes.base import ProbeUnavailable, Threshold
 from holdfast.monitor.shell.probes.cluster_file import ClusterFileProbe
 from holdfast.monitor.shell.probes.links import Links
-from holdfast.monitor.shell.probes.netlink import LIST_ENDS, Change
 from holdfast.monitor.shell.probes.peers import Silence
 from holdfast.timing import PROFILES
 from tests.support.cluster_file import write_cluster_file

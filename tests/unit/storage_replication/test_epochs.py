@@ -9,6 +9,7 @@ from hypothesis import strategies as st
 
 from holdfast.events import Draft, Health
 from holdfast.events.health import HealthSignal
+from holdfast.local import mounts
 from holdfast.storage_replication.core.epochs import Mark, refusal
 from holdfast.storage_replication.core.signals import Observation, Signals
 from holdfast.storage_replication.shell.drivers.base import VolumeProblem
@@ -120,7 +121,7 @@ nas:/mounted /srv/mounted nfs defaults 0 0
     mounted = (
         "22 1 8:1 / / rw - ext4 /dev/sda1 rw\n30 22 0:40 / /srv/mounted rw - nfs nas:/mounted rw\n"
     )
-    assert missing(path, fstab, mounted) == point
+    assert missing(path, fstab, mounts.parse(mounted)) == point
 
 
 def test_memory_survives_and_is_never_guessed(tmp_path: Path) -> None:

@@ -9,6 +9,7 @@ from collections.abc import Mapping
 from typing import Any
 
 import msgspec
+import orjson
 from rich.console import Console
 from rich.text import Text
 
@@ -58,8 +59,8 @@ async def run(
 
 def _report(name: str, output: bytes) -> dict[str, Any]:
     try:
-        report = msgspec.json.decode(output)
-    except msgspec.DecodeError as error:
+        report = orjson.loads(output)
+    except orjson.JSONDecodeError as error:
         cure = "its messages are above; this is a defect, please report it"
         raise ProgramFailed("it ended without a report", place=name, cure=cure) from error
     assert isinstance(report, Mapping)

@@ -2,11 +2,12 @@
 
 import os
 from collections.abc import Iterator
-from contextlib import contextmanager, suppress
+from contextlib import contextmanager
 from pathlib import Path
 from typing import BinaryIO
 
 from holdfast.errors import HoldfastError
+from holdfast.local import files
 
 _GROUP_READS = 0o040
 
@@ -39,21 +40,14 @@ def replacing(path: Path, mode: int = 0o600, *, group: int | None = None) -> Ite
     """As `write`, for what is written piece by piece: the new file, which counts at the end."""
     partial = path.with_name(f".{path.name}.{os.getpid()}")
     try:
-        descriptor = os.open(partial, os.O_WRONLY | os.O_CREAT | os.O_TRUNC, mode)
-        with os.fdopen(descriptor, "wb") as file:
-            _keep_readers(descriptor, path, mode)
+        with files.replacing(path, sync=True, mode=mode, temporary=partial) as file:
+            _keep_readers(file.fileno(), path, mode)
             if group is not None:
-                os.fchown(descriptor, -1, group)
-                os.fchmod(descriptor, mode | _GROUP_READS)
+                os.fchown(file.fileno(), -1, group)
+                os.fchmod(file.fileno(), mode | _GROUP_READS)
             yield file
-            file.flush()
-            os.fsync(file.fileno())
-        partial.replace(path)
     except OSError as error:
         raise unwritable(path, error) from error
-    finally:
-        with suppress(OSError):
-            partial.unlink(missing_ok=True)
 
 
 def _keep_readers(descriptor: int, old: Path, mode: int) -> None:

@@ -6,17 +6,18 @@ until then (seen with nats-server 2.15.1, which says so only in /healthz).
 """
 
 import asyncio
-import json
 import shutil
 from collections.abc import Callable
 from pathlib import Path
 
+import orjson
+
 from holdfast.clock import monotonic
 from holdfast.config.model import Node, Witness
 from holdfast.console.provision.bus_config import monitor_host
+from holdfast.http_client import Address, Answer, NoAnswer, exchange
 
 TIMEOUT = 2.0
-MAX_ANSWER = 65_536
 ASK_EVERY = 1.0
 POLL_INTERVAL = 5.0
 AT_MOST_EVERY = 60.0
@@ -33,39 +34,32 @@ async def healthy(place: Node | Witness) -> bool:
 async def complaint(place: Node | Witness) -> str:
     """What /healthz says is wrong; "" if nothing is. No answer is a complaint, too."""
     try:
-        status, body = await _get(place, "/healthz")
-    except (OSError, TimeoutError) as error:
+        answer = await _get(place, "/healthz")
+    except (OSError, NoAnswer) as error:
         return f"no answer: {error or type(error).__name__}"
-    if " 200 " in status:
+    if answer.status == 200:
         return ""
     try:
-        return str(json.loads(body)["error"])
+        return str(orjson.loads(answer.body)["error"])
     except (ValueError, TypeError, KeyError):
-        return status or "no answer"
+        return f"HTTP status {answer.status}"
 
 
 async def answers(place: Node | Witness) -> bool:
     """Whether it says anything at all, whatever its JetStream waits for."""
     try:
-        status, _ = await _get(place, "/")
-    except (OSError, TimeoutError):
+        await _get(place, "/")
+    except (OSError, NoAnswer):
         return False
-    return bool(status)
+    return True
 
 
-async def _get(place: Node | Witness, path: str) -> tuple[str, bytes]:
-    """The status line and the body. Raises OSError, TimeoutError."""
-    host = monitor_host(place.address).strip("[]")
+async def _get(place: Node | Witness, path: str) -> Answer:
+    """Raises NoAnswer and OSError, also TimeoutError."""
+    host, port = monitor_host(place.address), place.bus.monitor_port
+    to = Address(host.strip("[]"), port, tls=False, named=f"{host}:{port}", target=path)
     async with asyncio.timeout(TIMEOUT):
-        reader, writer = await asyncio.open_connection(host, place.bus.monitor_port)
-        try:
-            writer.write(f"GET {path} HTTP/1.0\r\n\r\n".encode())
-            status, _, rest = (await reader.read(MAX_ANSWER)).partition(b"\r\n")
-            rest += await reader.read(MAX_ANSWER)
-        finally:
-            writer.close()
-            await writer.wait_closed()
-    return status.decode(errors="replace"), rest.rpartition(b"\r\n\r\n")[2]
+        return await exchange(to, "GET", {}, until=None)
 
 
 def needs_restart(complaint: str, *, was_well: bool, free: int, since_last: float) -> bool:

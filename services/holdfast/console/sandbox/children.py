@@ -13,6 +13,8 @@ import subprocess
 from collections.abc import Mapping, Sequence
 from pathlib import Path
 
+from holdfast.local import proctable
+
 _PR_SET_CHILD_SUBREAPER = 36
 MAX_LOG_BYTES = 4 * 1024 * 1024
 
@@ -88,19 +90,7 @@ class Children:
 
 def _children_of(parent: int) -> dict[int, str]:
     """Those that live, with their names."""
-    found = {}
-    for entry in os.listdir("/proc"):
-        if not entry.isdigit():
-            continue
-        try:
-            text = Path(f"/proc/{entry}/stat").read_text("utf-8", "replace")
-        except (FileNotFoundError, ProcessLookupError):
-            continue
-        name, _, rest = text.partition(" (")[2].rpartition(") ")
-        state, ppid = rest.split()[:2]
-        if int(ppid) == parent and state not in "ZX":
-            found[int(entry)] = name
-    return found
+    return {pid: one.name for pid, one in proctable.table().items() if one.parent == parent}
 
 
 def bound(log: Path) -> None:

@@ -10,7 +10,7 @@ from uuid import uuid4
 
 import msgspec
 
-from holdfast.clock import monotonic, process_start_ticks
+from holdfast.clock import monotonic
 from holdfast.config.model import ClusterFile
 from holdfast.console.provision import credentials
 from holdfast.console.provision.bus_config import ROUTES_FILE, render, render_routes
@@ -28,7 +28,7 @@ from holdfast.console.sandbox.supervision import (
     programs,
 )
 from holdfast.errors import HoldfastError
-from holdfast.local import shutdown
+from holdfast.local import proctable, shutdown
 from holdfast.local.heartbeat import ADDRESS, POLL_INTERVAL
 from holdfast.timing import PROFILES
 
@@ -142,7 +142,7 @@ class Host:
         record = {
             "boot_id": self._boot,
             "session": os.getsid(0),
-            "leader_start_ticks": process_start_ticks(os.getpid()),
+            "leader_start_ticks": proctable.start_ticks(os.getpid()),
         }
         write(self._state / RECORD, json.dumps(record))
 

@@ -10,7 +10,7 @@ from types import TracebackType
 import msgspec
 
 from holdfast.bus.bus import Bus
-from holdfast.clock import monotonic, process_start_ticks
+from holdfast.clock import monotonic
 from holdfast.config.load import load
 from holdfast.console.client.connection import CLUSTER_FILE, LocalState, connect, read_local_state
 from holdfast.console.config.validation import refuse_claims
@@ -21,6 +21,7 @@ from holdfast.console.sandbox.bus_health import healthy
 from holdfast.console.sandbox.host import groups_stop_within
 from holdfast.console.sandbox.local_place import LocalPlace
 from holdfast.console.sandbox.preflight import LaunchError
+from holdfast.local import proctable
 
 POLL = 0.1
 LAUNCHER_STOP = 10.0
@@ -88,7 +89,7 @@ class LocalCluster:
                 config=str(self.config),
                 secrets=str(self.secrets),
                 launcher=os.getpid() if self._waits else 0,
-                launcher_ticks=process_start_ticks(os.getpid()),
+                launcher_ticks=proctable.start_ticks(os.getpid()),
             )
             write(self.state / CLUSTER_FILE, msgspec.json.encode(here))
             await self._start_places()
@@ -132,7 +133,7 @@ class LocalCluster:
         except (OSError, OverflowError, ValueError):
             return  # it is gone, or an older version started this
         try:
-            if process_start_ticks(here.launcher) != here.launcher_ticks:
+            if proctable.start_ticks(here.launcher) != here.launcher_ticks:
                 return
             os.kill(here.launcher, signal.SIGTERM)
             _, waiting = await asyncio.wait([watched.ended], timeout=LAUNCHER_STOP)

@@ -15,11 +15,10 @@ from pathlib import Path
 
 import msgspec
 
-from holdfast.clock import process_start_ticks
 from holdfast.console.provision.files import folder, unwritable
 from holdfast.console.sandbox.host import RECORD, SERVICES_FILE, ServiceState
 from holdfast.console.sandbox.preflight import LaunchError
-from holdfast.local import cgroup, pidfds
+from holdfast.local import cgroup, pidfds, proctable
 
 AGENT_TIMEOUT = 15.0
 _OFF = 2
@@ -243,7 +242,7 @@ class LocalPlace:
             record = self.record()
             pid = int(record["session"])
             watched = Session(pid)
-            if process_start_ticks(pid) == record["leader_start_ticks"]:
+            if proctable.start_ticks(pid) == record["leader_start_ticks"]:
                 self._session = watched
                 return watched
             watched.close()

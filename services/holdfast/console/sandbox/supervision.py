@@ -7,6 +7,7 @@ from pathlib import Path
 import msgspec
 
 from holdfast.config.model import ClusterFile
+from holdfast.timing import backoff
 
 FIRST_DELAY = 0.2
 LONGEST_DELAY = 5.0
@@ -52,7 +53,7 @@ def after_exit(program: Program, code: int, *, ran: float, failures: int) -> Res
         )
     if ran >= STEADY_AFTER:
         failures = 0
-    delay = min(FIRST_DELAY * 2 ** min(failures, 10), LONGEST_DELAY)
+    delay = backoff(FIRST_DELAY, LONGEST_DELAY, failures)
     return Restart(after=delay, failures=failures + 1)
 
 

@@ -11,6 +11,7 @@ from holdfast import clock
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import Health
 from holdfast.monitor.shell.probes import Probe, Report
+from holdfast.timing import backoff
 from holdfast.wire import WatchedResource
 
 FIRST_BACKOFF = 1.0
@@ -23,7 +24,7 @@ STOP_TIMEOUT = 2.0
 
 async def supervise(probe: Probe, report: Report) -> None:
     """Run a probe until it has nothing left to see. Never raises for what the probe does."""
-    backoff = FIRST_BACKOFF
+    pause = FIRST_BACKOFF
     while True:
         started = clock.monotonic()
         try:
@@ -37,9 +38,9 @@ async def supervise(probe: Probe, report: Report) -> None:
             reason = f"the probe failed: {error!r}"
         report(probe.subject.seen(Health.UNKNOWN, reason))
         if clock.monotonic() - started > MAX_BACKOFF:
-            backoff = FIRST_BACKOFF
-        await asyncio.sleep(backoff)
-        backoff = min(backoff * 2, MAX_BACKOFF)
+            pause = FIRST_BACKOFF
+        await asyncio.sleep(pause)
+        pause = backoff(pause, MAX_BACKOFF)
 
 
 def _name(probe: Probe) -> str:

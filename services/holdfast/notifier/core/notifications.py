@@ -17,6 +17,7 @@ from holdfast.events.sentences import describe
 from holdfast.events.severity import command, severity
 from holdfast.events.standings import GroupState
 from holdfast.probes import ProbeName
+from holdfast.timing import backoff
 
 NOTABLE = frozenset(
     {
@@ -128,9 +129,9 @@ def queue_of(envelope: Envelope) -> str:
     return f"group/{rest.split('/')[0]}" if kind in ("group", "resource") else envelope.subject
 
 
-def backoff(attempt: int) -> float:
+def retry_pause(attempt: int) -> float:
     """Seconds to wait after the given attempt failed, counted from 1."""
-    return float(min(10.0, 0.25 * 2**attempt)) if attempt < LONG_AWAY else 60.0
+    return backoff(0.25, 10.0, attempt) if attempt < LONG_AWAY else 60.0
 
 
 def _serious(data: EventData) -> bool:

@@ -4,6 +4,7 @@ import os
 from pathlib import Path
 
 from holdfast.errors import HoldfastError
+from holdfast.local.files import replace_durably
 
 ID_LENGTH = 36
 REMEMBERED = 10_000
@@ -56,17 +57,7 @@ class Delivered:
         """Keep the latest ids only, replacing the file as a whole."""
         for old in list(self._ids)[: max(0, len(self._ids) - self._limit)]:
             del self._ids[old]
-        fresh = self._path.with_suffix(".new")
-        with fresh.open("wb") as file:
-            file.write("".join(f"{event}\n" for event in self._ids).encode("ascii"))
-            file.flush()
-            os.fsync(file.fileno())
-        fresh.replace(self._path)
-        folder = os.open(self._path.parent, os.O_RDONLY)
-        try:
-            os.fsync(folder)
-        finally:
-            os.close(folder)
+        replace_durably(self._path, "".join(f"{event}\n" for event in self._ids).encode("ascii"))
         self._lines = len(self._ids)
 
     def _lost(self, error: OSError) -> MemoryLost:

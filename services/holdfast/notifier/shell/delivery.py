@@ -8,7 +8,7 @@ from dataclasses import dataclass
 from holdfast import clock
 from holdfast.events import Envelope
 from holdfast.events.system import ChannelState, NotificationFailed, NotificationSent
-from holdfast.notifier.core.notifications import backoff, queue_of
+from holdfast.notifier.core.notifications import queue_of, retry_pause
 from holdfast.notifier.core.ordering import ChannelQueues, Entry
 from holdfast.notifier.shell.channels import Channel, SendFailed
 from holdfast.notifier.shell.delivered import Delivered
@@ -56,7 +56,7 @@ class Delivery:
         delivered: Delivered,
         report: Report,
         *,
-        wait: Callable[[int], float] = backoff,
+        wait: Callable[[int], float] = retry_pause,
         age: Callable[[Envelope], float] = age,
     ) -> None:
         """`wait`: seconds after the nth attempt failed. `age`: seconds since an event."""

@@ -11,6 +11,7 @@ from holdfast.recovery.core import jobs
 from holdfast.recovery.core.state import Job, Phase
 from holdfast.recovery.core.step import Step
 from holdfast.rules import Rule
+from holdfast.timing import backoff
 
 RETIRED = "the cluster file no longer runs it here, so it is not started again"
 
@@ -44,8 +45,9 @@ def judge(policy: LocalRecovery, attempts: tuple[float, ...], now: float) -> Res
             rule,
             f"{rule}: {recent} of {policy.attempts} restarts within {policy.window:g} s",
         )
-    delay = policy.backoff * policy.backoff_factor ** (recent - 1) if recent else 0.0
-    return Restart(Rule.RESTART_RESOURCE, recent + 1, min(delay, policy.window))
+    first, factor = policy.backoff, policy.backoff_factor
+    delay = backoff(first, policy.window, recent - 1, factor=factor) if recent else 0.0
+    return Restart(Rule.RESTART_RESOURCE, recent + 1, delay)
 
 
 def within(policy: LocalRecovery, attempts: tuple[float, ...], now: float) -> tuple[float, ...]:

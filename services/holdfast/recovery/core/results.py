@@ -17,6 +17,7 @@ from holdfast.recovery.core.messages import ActionDone
 from holdfast.recovery.core.state import Action, Job
 from holdfast.recovery.core.step import Step
 from holdfast.rules import Rule
+from holdfast.timing import backoff
 from holdfast.wire.pulses import Kill
 
 REPORTED_RETRIES = 6
@@ -114,7 +115,7 @@ def _stop_failed(
 
 def _retry_later(step: Step, job: Job, event: str | None, message: str) -> None:
     """Nobody repeats this stop, so it is tried again from here, ever more rarely."""
-    pause = min(RETRY_LONGEST, RETRY_FIRST * 2 ** min(job.attempt, 10))
+    pause = backoff(RETRY_FIRST, RETRY_LONGEST, job.attempt)
     step.set_job(attempt=job.attempt + 1, not_before=step.now + pause)
     step.set(action=0, phase="unknown", reason=message, event=event)
 

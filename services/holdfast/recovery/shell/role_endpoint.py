@@ -8,17 +8,18 @@ import contextlib
 import logging
 import re
 from collections.abc import Callable, Mapping
+from http import HTTPStatus
 
+import h11
 import msgspec
 
 TIMEOUT = 2.0
 MAX_REQUEST = 8192
 MAX_CONNECTIONS = 64
 AGAIN_AFTER = 5.0
-_REQUEST = re.compile(
-    rb"(GET|HEAD|OPTIONS) /groups/([A-Za-z0-9_-]{1,64})/?(?:\?[^ ]*)? HTTP/1\.[01]\r?\n"
-)
-_REASONS = {200: "OK", 400: "Bad Request", 404: "Not Found", 503: "Service Unavailable"}
+_METHODS = (b"GET", b"HEAD", b"OPTIONS")
+_TARGET = re.compile(rb"/groups/([A-Za-z0-9_-]{1,64})/?(?:\?.*)?")
+_USAGE = {"error": "ask for /groups/NAME"}
 _log = logging.getLogger("holdfast.recovery")
 
 States = Callable[[], Mapping[str, str]]
@@ -27,25 +28,40 @@ States = Callable[[], Mapping[str, str]]
 
 def answer(request: bytes, states: Mapping[str, str], node: str) -> bytes:
     """The whole response to the head of a request. Pure."""
-    asked = _REQUEST.match(request)
-    if asked is None:
-        document: dict[str, str] = {"error": "ask for /groups/NAME"}
-        return _response(404 if b" HTTP/1." in request.split(b"\n")[0] else 400, document)
-    group = asked[2].decode()
+    http = h11.Connection(h11.SERVER)
+    # Only the request line counts. Load balancers send HTTP/1.1 without Host, which h11 refuses.
+    line, end, _ = request.partition(b"\n")
+    http.receive_data(line + end + b"Host: any\r\n\r\n")
+    try:
+        asked = http.next_event()
+    except h11.RemoteProtocolError:
+        asked = h11.NEED_DATA
+    if not isinstance(asked, h11.Request) or not asked.http_version.startswith(b"1."):
+        return _response(h11.Connection(h11.SERVER), 400, _USAGE)
+    target = _TARGET.fullmatch(asked.target)
+    if target is None or asked.method not in _METHODS:
+        return _response(http, 404, _USAGE, asked.method)
+    group = target[1].decode()
     if group not in states:
-        return _response(404, {"error": f"{node} runs no group of this name"}, asked[1])
-    state = states[group]
-    document = {"group": group, "node": node, "state": state}
-    return _response(200 if state == "active" else 503, document, asked[1])
+        return _response(http, 404, {"error": f"{node} runs no group of this name"}, asked.method)
+    fields = {"group": group, "node": node, "state": states[group]}
+    return _response(http, 200 if states[group] == "active" else 503, fields, asked.method)
 
 
-def _response(status: int, document: dict[str, str], method: bytes = b"GET") -> bytes:
-    body = msgspec.json.encode(document) + b"\n"
-    head = (
-        f"HTTP/1.1 {status} {_REASONS[status]}\r\nContent-Type: application/json\r\n"
-        f"Content-Length: {len(body)}\r\nCache-Control: no-store\r\nConnection: close\r\n\r\n"
+def _response(
+    http: h11.Connection, status: int, fields: dict[str, str], method: bytes = b"GET"
+) -> bytes:
+    body = msgspec.json.encode(fields) + b"\n"
+    headers = [
+        ("Content-Type", "application/json"),
+        ("Content-Length", str(len(body))),
+        ("Cache-Control", "no-store"),
+        ("Connection", "close"),
+    ]
+    head = http.send(
+        h11.Response(status_code=status, reason=HTTPStatus(status).phrase, headers=headers)
     )
-    return head.encode() + (b"" if method == b"HEAD" else body)
+    return head if method == b"HEAD" else head + http.send(h11.Data(body))
 
 
 async def serve(addresses: list[str], port: int, node: str, states: States) -> None:

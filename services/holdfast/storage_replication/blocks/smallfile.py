@@ -6,8 +6,8 @@ import weakref
 from collections.abc import Callable
 from pathlib import Path
 
+from holdfast.local.files import replace_durably, sync_folder
 from holdfast.storage_replication.blocks.threads import Flusher
-from holdfast.storage_replication.files import replace_durably, sync_folder
 from holdfast.storage_replication.interfaces import BlockFile, Done, Extent
 
 

@@ -8,6 +8,7 @@ from functools import partial
 from holdfast.storage_replication.data_path.link import LIMIT, LinkConnection, LinkTls
 from holdfast.storage_replication.engine.frames import Frame
 from holdfast.storage_replication.engine.primary import Primary
+from holdfast.timing import backoff
 
 CONNECT = 5.0
 """Seconds for TCP and TLS."""
@@ -43,7 +44,7 @@ class Dial:
             _log.info("member %s at %s:%d: %s", self.name, *self.address, problem)
         self.problem = problem
         self._next = self._primary.now() + self._pause
-        self._pause = min(2 * self._pause, LONGEST_PAUSE)
+        self._pause = backoff(self._pause, LONGEST_PAUSE)
 
     def up(self, link: LinkConnection) -> None:
         """To the engine."""

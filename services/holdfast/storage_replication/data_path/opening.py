@@ -5,6 +5,7 @@ import os
 from pathlib import Path
 
 from holdfast.errors import HoldfastError
+from holdfast.local.files import sync_folder
 from holdfast.storage_replication.blocks import identity
 from holdfast.storage_replication.blocks.blank import is_blank
 from holdfast.storage_replication.blocks.rawfile import BackingError, RawFile
@@ -14,7 +15,6 @@ from holdfast.storage_replication.data_path.completion import ended
 from holdfast.storage_replication.disk import backing, superblock
 from holdfast.storage_replication.disk.member import MemberDisk, create, open_member
 from holdfast.storage_replication.disk.superblock import DiskRefused, Geometry
-from holdfast.storage_replication.files import sync_folder
 
 _log = logging.getLogger("holdfast.volume")
 

@@ -17,6 +17,7 @@ from holdfast.storage_replication.disk.bitmap import Bitmap
 from holdfast.storage_replication.disk.superblock import Geometry
 from holdfast.storage_replication.engine.digests import SIZE, differing, digests
 from holdfast.storage_replication.engine.pace import Progress
+from holdfast.timing import backoff
 
 MAX_ASIDE = 256
 """Chunks: a disk of which more cannot be read is not worth the reading."""
@@ -79,7 +80,7 @@ class Resync:
             return
         if not self._retry_at:
             self._retry_at = now + self._pause
-            self._pause = min(2 * self._pause, _LONGEST_PAUSE)
+            self._pause = backoff(self._pause, _LONGEST_PAUSE)
         elif now >= self._retry_at:
             self._again, self._retry_at = list(self._aside), 0.0
 

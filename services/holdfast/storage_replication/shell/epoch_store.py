@@ -5,8 +5,8 @@ from pathlib import Path
 import msgspec
 
 from holdfast.errors import HoldfastError
+from holdfast.local.files import replace_durably
 from holdfast.storage_replication.core.epochs import Mark
-from holdfast.storage_replication.files import replace_durably
 
 
 class EpochStoreFailed(HoldfastError):

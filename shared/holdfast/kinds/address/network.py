@@ -4,7 +4,6 @@ import asyncio
 import errno
 import os
 import socket
-import struct
 from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from concurrent.futures import ThreadPoolExecutor
 from contextlib import asynccontextmanager
@@ -13,20 +12,19 @@ from ipaddress import IPv4Interface, IPv6Interface, ip_interface
 from typing import Any, TypeVar
 
 from pyroute2 import AsyncIPRoute
-from pyroute2.netlink import NLM_F_ACK, NLM_F_REQUEST
 from pyroute2.netlink.exceptions import NetlinkDumpInterrupted, NetlinkError
 from pyroute2.netlink.rtnl import (
     RTM_DELADDR,
     RTM_DELLINK,
     RTM_NEWADDR,
     RTM_NEWLINK,
-    RTM_SETLINK,
     RTMGRP_IPV4_IFADDR,
     RTMGRP_IPV6_IFADDR,
     RTMGRP_LINK,
 )
 
 from holdfast.kinds.base import ActionFailed, Unable
+from holdfast.local import netlink
 
 T = TypeVar("T")
 Interface = IPv4Interface | IPv6Interface
@@ -37,7 +35,6 @@ stores a metric for both families; a label is for IPv4 only, and a protocol need
 DUMP_TRIES = 20
 _SECONDARY, _NO_DAD, _NO_PREFIX_ROUTE = 0x01, 0x02, 0x200
 _UP, _LOOPBACK, _NO_ARP = 0x1, 0x8, 0x80
-_AF_SPEC, _INET_CONF, _PROMOTE_SECONDARIES = 26, 1, 20
 _FAMILIES = {4: socket.AF_INET, 6: socket.AF_INET6}
 FALLBACK_POLL = 30.0
 """Seconds without news after which it is looked all the same: the kernel drops what overflows."""
@@ -176,8 +173,9 @@ class Network:
     async def remove(self, assigned: Assigned) -> None:
         """Take an address off, and no other with it; one that is gone is gone."""
         try:
-            if assigned.address.version == 4 and not assigned.secondary:
-                _promote_secondaries(assigned.link)
+            is_primary = assigned.address.version == 4 and not assigned.secondary
+            if is_primary and (code := netlink.promote_secondaries(assigned.link)):
+                raise NetlinkError(code, os.strerror(code))
             await self._netlink.addr(
                 "del",
                 index=assigned.link,
@@ -222,24 +220,6 @@ async def _dump(request: Callable[[AsyncIPRoute], Awaitable[Any]]) -> list[Any]:
     raise Interrupted(
         f"interfaces or addresses changed during each of {DUMP_TRIES} attempts to list them"
     )
-
-
-def _promote_secondaries(index: int) -> None:
-    """Without this setting the kernel removes the secondary addresses with their primary one.
-
-    By netlink, since /proc/sys is read-only in a container. Raises NetlinkError.
-    """
-    body = struct.pack("=I", 1)
-    for kind in (_PROMOTE_SECONDARIES, _INET_CONF, socket.AF_INET, _AF_SPEC):
-        body = struct.pack("=HH", 4 + len(body), kind) + body
-    body = struct.pack("=BxHiII", socket.AF_UNSPEC, 0, index, 0, 0) + body
-    head = struct.pack("=IHHII", 16 + len(body), RTM_SETLINK, NLM_F_REQUEST | NLM_F_ACK, 1, 0)
-    with socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE) as netlink:
-        netlink.send(head + body)
-        # The kernel has queued its reply when `send` returns.
-        (code,) = struct.unpack_from("=i", netlink.recv(4096, socket.MSG_DONTWAIT), 16)
-    if code:
-        raise NetlinkError(-code, os.strerror(-code))
 
 
 def _in_thread(work: Callable[[Network], Awaitable[T]]) -> T:

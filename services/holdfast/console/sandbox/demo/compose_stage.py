@@ -9,7 +9,7 @@ from collections.abc import Sequence
 from pathlib import Path
 from typing import Any
 
-import msgspec
+import orjson
 
 from holdfast.console.sandbox.demo.processes import DemoFailed, ask, run
 from holdfast.errors import HoldfastError
@@ -80,7 +80,7 @@ class Engine:
         ids = (await self.docker("ps", "-a", "-q", "--filter", self._label)).split()
         if not ids:
             return {}
-        inspected: list[Inspected] = msgspec.json.decode(await self.docker("inspect", *ids))
+        inspected: list[Inspected] = orjson.loads(await self.docker("inspect", *ids))
         return {one["Config"]["Labels"]["com.docker.compose.service"]: one for one in inspected}
 
 

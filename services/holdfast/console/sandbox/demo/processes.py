@@ -2,12 +2,12 @@
 
 import asyncio
 import contextlib
-import json
 from asyncio.subprocess import DEVNULL, PIPE
 from collections.abc import Callable
 from typing import Any, NamedTuple
 
 import msgspec
+import orjson
 
 from holdfast.events import MAX_EVENT_BYTES, Envelope, decode_envelope
 
@@ -45,7 +45,7 @@ class Observer:
         process.stdin.close()
         lines = [await _line(process, END_TIMEOUT)]
         await process.wait()
-        return json.loads(lines[-1])  # type: ignore[no-any-return]
+        return orjson.loads(lines[-1])  # type: ignore[no-any-return]
 
     async def kill(self) -> None:
         """End it, whatever it does."""
@@ -56,7 +56,7 @@ class Observer:
         assert process.stdin is not None
         process.stdin.write(line.encode() + b"\n")
         await process.stdin.drain()
-        return json.loads(await _line(process, LINE_TIMEOUT))  # type: ignore[no-any-return]
+        return orjson.loads(await _line(process, LINE_TIMEOUT))  # type: ignore[no-any-return]
 
     def _running(self) -> asyncio.subprocess.Process:
         assert self._process is not None, "start it first"
@@ -139,8 +139,8 @@ class Completed(NamedTuple):
     def json(self) -> Any:
         """The last line of its output. Raises DemoFailed if that is no JSON."""
         try:
-            return msgspec.json.decode(self.output.strip().rpartition("\n")[2])
-        except msgspec.DecodeError as error:
+            return orjson.loads(self.output.strip().rpartition("\n")[2])
+        except orjson.JSONDecodeError as error:
             text = (self.output + self.remarks).strip()[-1000:] or "nothing"
             raise DemoFailed(f"a command should have answered in JSON, and said: {text}") from error
 

@@ -10,8 +10,8 @@ import errno
 import socket
 
 from holdfast.events.fields import Health, Layer, node_entity
+from holdfast.local import netlink
 from holdfast.monitor.core.observation import Observation, Subject
-from holdfast.monitor.shell.probes import netlink
 from holdfast.monitor.shell.probes.base import ProbeUnavailable, Report
 from holdfast.probes import ProbeName
 
@@ -57,7 +57,7 @@ class LinksProbe:
 
 def _open() -> socket.socket:
     try:
-        found = socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE)
+        found = netlink.open_socket()
         found.setblocking(False)
         found.bind((0, netlink.LINK_GROUP))
     except OSError as error:

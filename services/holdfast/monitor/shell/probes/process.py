@@ -4,9 +4,8 @@ import asyncio
 import os
 import select
 
-from holdfast.clock import process_start_ticks
 from holdfast.events.fields import Health
-from holdfast.local import pidfds
+from holdfast.local import pidfds, proctable
 from holdfast.monitor.core.observation import Subject
 from holdfast.monitor.shell.probes.base import ProbeUnavailable, Report
 
@@ -44,7 +43,7 @@ class ProcessProbe:
 
     def _is_another(self, pidfd: int) -> bool:
         try:
-            return f"{self._pid}:{process_start_ticks(self._pid)}" != self.subject.instance
+            return f"{self._pid}:{proctable.start_ticks(self._pid)}" != self.subject.instance
         except (FileNotFoundError, ProcessLookupError):
             if _has_ended(pidfd):
                 return False

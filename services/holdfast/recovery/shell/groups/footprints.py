@@ -15,6 +15,7 @@ from holdfast.local import block_device, mounts
 from holdfast.local.mounts import Mount
 from holdfast.recovery.shell.journal import Journal, JournalError, StoredFootprint
 from holdfast.structs import replace
+from holdfast.timing import backoff
 from holdfast.workloads.footprint import Device, Footprint, Mounted, Traceable
 
 CLAIMS = ("address", "mountpoint")
@@ -182,7 +183,7 @@ class FootprintTracker:
         while True:
             await asyncio.sleep(pause)
             await self.trace(known)
-            pause = min(max(2 * pause, FIRST_PAUSE), longest)
+            pause = backoff(max(pause, FIRST_PAUSE / 2), longest)
 
     async def _claimed(self) -> Footprint:
         if not any(claim.type in CLAIMS for claim in self._claims):

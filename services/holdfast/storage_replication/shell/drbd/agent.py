@@ -13,9 +13,9 @@ from pathlib import Path
 from holdfast import clock
 from holdfast.errors import HoldfastError
 from holdfast.events.storage import VolumeDeposed
+from holdfast.local.files import replace_durably
 from holdfast.storage_replication.core.drbd_status import UP_TO_DATE, reports_split_brain
 from holdfast.storage_replication.drbd import fence_peer
-from holdfast.storage_replication.files import replace_durably
 from holdfast.storage_replication.shell.drbd import orders, requests
 from holdfast.storage_replication.shell.drbd.member import Member
 from holdfast.storage_replication.shell.drbd.reporter import Reporter

@@ -20,9 +20,9 @@ from holdfast.config.volume_check import address_of
 from holdfast.config.volumes import DrbdVolume
 from holdfast.errors import HoldfastError
 from holdfast.kinds.filesystem.programs import PATH
+from holdfast.local.files import replace_durably
 from holdfast.storage_replication.core import drbd_config, drbd_status
 from holdfast.storage_replication.core.drbd_status import Status
-from holdfast.storage_replication.files import replace_durably
 
 WITHIN = 25.0
 """Seconds for a command. A promotion waits for the `fence-peer` handler."""

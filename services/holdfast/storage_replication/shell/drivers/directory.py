@@ -13,8 +13,8 @@ from pathlib import Path
 
 import msgspec
 
+from holdfast.local.files import replace_durably
 from holdfast.storage_replication.core.epochs import Mark, refusal
-from holdfast.storage_replication.files import replace_durably
 from holdfast.storage_replication.shell.drivers.base import VolumeProblem
 from holdfast.storage_replication.shell.drivers.mounts import not_mounted
 

@@ -11,10 +11,10 @@ from holdfast.config.volume_check import address_of
 from holdfast.config.volumes import ReplicatedVolume, size_in_bytes
 from holdfast.ids import uuid7
 from holdfast.kinds.volume import served
+from holdfast.local.files import replace_durably
 from holdfast.storage_replication import control
 from holdfast.storage_replication.blocks.smallfile import FolderStore, SmallFile
 from holdfast.storage_replication.disk import backing, superblock
-from holdfast.storage_replication.files import replace_durably
 from holdfast.timing import PROFILES
 from holdfast.volumes import VolumeRecord
 

@@ -1,5 +1,10 @@
-"""The little of rtnetlink(7) that link events need: one request, one kind of message."""
+"""The rtnetlink(7) messages that Holdfast packs and parses itself: link events and one setting.
 
+The monitor reads link events with this module because importing pyroute2 would slow its start.
+The address kind uses pyroute2, except for `promote_secondaries`.
+"""
+
+import socket
 import struct
 from collections.abc import Iterator
 
@@ -12,10 +17,11 @@ _IFINFO = struct.Struct("=BxHiII")  # family, device type, index, flags, changed
 _ATTRIBUTE = struct.Struct("=HH")  # length, type
 
 _AF_UNSPEC = 0
-_NLMSG_DONE, _RTM_NEWLINK, _RTM_DELLINK, _RTM_GETLINK = 3, 16, 17, 18
-_NLM_F_REQUEST, _NLM_F_DUMP = 0x1, 0x300
+_NLMSG_DONE, _RTM_NEWLINK, _RTM_DELLINK, _RTM_GETLINK, _RTM_SETLINK = 3, 16, 17, 18, 19
+_NLM_F_REQUEST, _NLM_F_ACK, _NLM_F_DUMP = 0x1, 0x4, 0x300
 _IFF_UP, _IFF_LOOPBACK, _IFF_LOWER_UP = 0x1, 0x8, 0x10000
 _IFLA_IFNAME, _IFLA_MASTER, _IFLA_LINKINFO, _IFLA_INFO_KIND = 3, 10, 18, 1
+_IFLA_AF_SPEC, _IFLA_INET_CONF, _PROMOTE_SECONDARIES = 26, 1, 20
 _TYPE_MASK = 0x3FFF  # the two highest bits of an attribute's type are flags
 
 
@@ -40,11 +46,35 @@ LIST_ENDS = Change(name="")
 """Stands for the end of the answer to `list_request`."""
 
 
+def open_socket() -> socket.socket:
+    """A socket to the kernel's routing subsystem. Raises OSError."""
+    return socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE)
+
+
 def list_request() -> bytes:
     """Ask for all interfaces."""
-    body = _IFINFO.pack(0, 0, 0, 0, 0)
-    flags = _NLM_F_REQUEST | _NLM_F_DUMP
-    return _HEADER.pack(_HEADER.size + len(body), _RTM_GETLINK, flags, 1, 0) + body
+    return _request(_RTM_GETLINK, _NLM_F_DUMP)
+
+
+def promote_secondaries(index: int) -> int:
+    """Let an interface keep its secondary addresses when their primary one is removed.
+
+    By netlink, since /proc/sys is read-only in a container. Returns the kernel's error number,
+    0 for success. Raises OSError.
+    """
+    attributes = struct.pack("=I", 1)
+    for kind in (_PROMOTE_SECONDARIES, _IFLA_INET_CONF, socket.AF_INET, _IFLA_AF_SPEC):
+        attributes = _ATTRIBUTE.pack(_ATTRIBUTE.size + len(attributes), kind) + attributes
+    with open_socket() as kernel:
+        kernel.send(_request(_RTM_SETLINK, _NLM_F_ACK, index, attributes))
+        # The kernel has queued its reply when `send` returns.
+        (code,) = struct.unpack_from("=i", kernel.recv(4096, socket.MSG_DONTWAIT), _HEADER.size)
+    return -int(code)
+
+
+def _request(kind: int, flags: int, index: int = 0, attributes: bytes = b"") -> bytes:
+    body = _IFINFO.pack(_AF_UNSPEC, 0, index, 0, 0) + attributes
+    return _HEADER.pack(_HEADER.size + len(body), kind, _NLM_F_REQUEST | flags, 1, 0) + body
 
 
 def parse(data: bytes) -> list[Change]:
