@@ -15,6 +15,7 @@ from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.probes import ProbeName
 from holdfast.structs import replace
+from holdfast.timing import backoff
 from holdfast.wire import (
     FencedOff,
     LeaseExpired,
@@ -85,16 +86,11 @@ def pausing(state: State, suspicion: Suspicion, action: str, now: float) -> Susp
     """A fence run proved nothing: the same again later, and later each time."""
     if action == "off":
         failures = suspicion.failures + 1
-        pause = _doubled(failures, MAX_BACKOFF)
+        pause = backoff(ASK_AGAIN, MAX_BACKOFF, failures)
         return replace(suspicion, failures=failures, next_fence=now + pause)
     polls = suspicion.polls + silent_past_ttl(state, suspicion, now)
-    pause = _doubled(polls, POLL_AT_MOST)
+    pause = backoff(ASK_AGAIN, POLL_AT_MOST, polls)
     return replace(suspicion, polls=polls, next_poll=now + pause)
-
-
-def _doubled(times: int, at_most: float) -> float:
-    """ASK_AGAIN, doubled so often; after a night of failures the power alone would be no float."""
-    return min(ASK_AGAIN * 2.0 ** min(times, 16), at_most)
 
 
 def on_off(

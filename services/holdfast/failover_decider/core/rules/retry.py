@@ -13,6 +13,7 @@ from holdfast.failover_decider.core.state import Cause, GroupView, State
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.rules import Rule
 from holdfast.structs import replace
+from holdfast.timing import backoff
 
 FIRST, LONGEST = 10.0, 300.0
 """Seconds between two rounds; each pause is twice the one before."""
@@ -71,7 +72,7 @@ def tried_again(
 
 def pause(record: OwnershipRecord) -> float:
     """Seconds from its failure until it is tried again."""
-    return _grown(FIRST, record.rounds, LONGEST)
+    return backoff(FIRST, LONGEST, record.rounds)
 
 
 def held_back(state: State, view: GroupView, now: float, after: Cause) -> Refusal | None:
@@ -80,7 +81,7 @@ def held_back(state: State, view: GroupView, now: float, after: Cause) -> Refusa
     if refusal is None:
         return None
     over = _recent_moves(state, view, now) - state.cluster.groups[view.group].max_moves
-    wait = _grown(FIRST, max(0, over), LONGEST)
+    wait = backoff(FIRST, LONGEST, max(0, over))
     if down_for(view, now) >= wait:
         return None
     outlook = (
@@ -97,7 +98,7 @@ def extra_start_time(state: State, view: GroupView, now: float) -> float:
     if choose(state, view.group, now, [*tried, *here]).target is not None:
         return 0.0
     others = choose(state, view.group, now, here).target is not None
-    return _grown(MORE if others else ALONE, 2 * record.rounds, MOST)
+    return backoff(MORE if others else ALONE, MOST, 2 * record.rounds)
 
 
 def extra_time_over(state: State, view: GroupView, now: float) -> bool:
@@ -133,7 +134,3 @@ def outlook(state: State, view: GroupView, now: float) -> str:
 def down_for(view: GroupView, now: float) -> float:
     """Seconds since it failed where the record has it active, or since nobody runs it."""
     return now - (view.down_since or view.phase_since)
-
-
-def _grown(first: float, times: int, longest: float) -> float:
-    return float(min(longest, first * 2 ** min(times, 16)))
