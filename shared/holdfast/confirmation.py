@@ -1,8 +1,8 @@
-"""An operator's signed word about a node: who may give it, and what is signed.
+"""Signs and verifies an operator's confirmation about a node.
 
-The signature is by the nkey with which operators enter the bus. It covers the cluster, the boot
-that is meant, what is said of it and when, so it is worth nothing for another boot or another
-cluster, nor some minutes later. Wall time can make a word not count, and nothing else.
+The signature is by the nkey with which operators enter the bus. It covers the cluster, the boot,
+the statement and the time, so it is not valid for another boot or cluster, nor some minutes later.
+Wall time can invalidate a confirmation, and decides nothing else.
 """
 
 import base64
@@ -59,15 +59,15 @@ def sign(
     return msgspec.structs.replace(unsigned(key), signature=signature)
 
 
-def signed_with(seed: Path, words: Callable[[str], str]) -> tuple[str, str]:
-    """The public key of `seed`, and its signature of what `words` makes of that key.
+def signed_with(seed: Path, fields: Callable[[str], str]) -> tuple[str, str]:
+    """The public key of `seed`, and its signature of what `fields` makes of that key.
 
     Raises WordError when the seed cannot be read.
     """
     try:
         pair = nkeys.from_seed(bytearray(key_in(seed)))
         key = bytes(pair.public_key).decode()
-        return key, base64.b64encode(pair.sign(words(key).encode())).decode()
+        return key, base64.b64encode(pair.sign(fields(key).encode())).decode()
     except (OSError, nkeys.NkeysError, ValueError, TextError) as error:
         cure = "give the secrets folder that holds operator/operator.nk"
         raise ConfirmationError(
@@ -101,7 +101,7 @@ def verify(request: FenceRequest, *, cluster: str, secrets: Path, now: datetime)
 
 def text(request: FenceRequest, cluster: str) -> str:
     """What is signed: every word of it, in one order."""
-    words = [
+    fields = [
         cluster,
         request.action,
         request.node,
@@ -110,7 +110,7 @@ def text(request: FenceRequest, cluster: str) -> str:
         request.key,
         request.signed_at,
     ]
-    return msgspec.json.encode(["holdfast fence 2", *words]).decode()
+    return msgspec.json.encode(["holdfast fence 2", *fields]).decode()
 
 
 def fits(signed: str, *, key: str, signature: str) -> bool:

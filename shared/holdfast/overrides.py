@@ -1,6 +1,7 @@
-"""Standing orders: maintenance, quarantine and scheduled switchovers, in one compare-and-set entry.
+"""Operators' overrides: maintenance, quarantine and scheduled switchovers.
 
-It is in the ownership bucket, so that whoever has loaded the records has loaded these, too.
+They are one compare-and-set entry in the ownership bucket, so that whoever has loaded the ownership
+records has loaded the overrides too.
 """
 
 from datetime import UTC, datetime

@@ -13,7 +13,7 @@ from typing import TYPE_CHECKING, Any, NoReturn
 
 from holdfast import clock, ids
 from holdfast.applied.cluster_file import InUse, in_use
-from holdfast.applied.follower import Following
+from holdfast.applied.follower import ConfigFollower
 from holdfast.applied.stored import Home
 from holdfast.bus.bus import Bus
 from holdfast.bus.credentials import bus_of, path_of
@@ -61,7 +61,7 @@ class Runtime:
         """Why `cluster` is not what the cluster file says now; empty: it is."""
         self.config_file = settings.config
         self.home = home_of(settings)
-        self.following = Following(
+        self.following = ConfigFollower(
             self.home, folder.path, config, settings.place, contained=ADDRESS not in os.environ
         )
         self.configuration, self.config_text = config.number, config.text
@@ -79,7 +79,7 @@ class Runtime:
         self.stopping = asyncio.Event()
         self.before_stopping: Callable[[], Awaitable[None]] | None = None
         """What comes first when the service is told to end; it must bound its time itself."""
-        self._told_to_end = False
+        self._asked_to_end = False
         self.bus: Bus = bus_of(cluster, self.place, self.service, settings.secrets)
         self.paths = Paths(
             self.bus,
@@ -133,10 +133,10 @@ class Runtime:
 
     def end(self) -> None:
         """The service is told to end; a second time: at once."""
-        if self.before_stopping is None or self._told_to_end:
+        if self.before_stopping is None or self._asked_to_end:
             self.stopping.set()
             return
-        self._told_to_end = True
+        self._asked_to_end = True
         self.spawn(self._end_after(self.before_stopping), "before the end")
 
     async def _end_after(self, last: Callable[[], Awaitable[None]]) -> None:
@@ -228,7 +228,7 @@ async def _serve(
             if failure is not None:
                 rt.fail(failure)
             with contextlib.suppress(HoldfastError):
-                _say_stopped(rt)
+                _publish_stopped(rt)
             await rt.outbox.flush(FLUSH_DEADLINE)
     finally:
         await rt.cancel_tasks()
@@ -307,7 +307,7 @@ def _announce(rt: Runtime) -> None:
         rt.emit(data, entity=entity)
 
 
-def _say_stopped(rt: Runtime) -> None:
+def _publish_stopped(rt: Runtime) -> None:
     reason = f"failure: {rt.failure!r}"[:1000] if rt.failure else "asked to"
     stopped = ServiceStopped(service=rt.service, place=rt.place, reason=reason)
     rt.emit(stopped, entity=service_entity(rt.place, rt.service))

@@ -22,10 +22,10 @@ class Timing(msgspec.Struct, frozen=True, kw_only=True):
     suspect_after: float
     pulse_every: float
     order_expiry: float
-    """How long an order to a node's hands stays valid, on the receiving node's clock."""
+    """How long an order to a node's recovery stays valid, on the receiving node's clock."""
     frozen_after: float
     """A service that stands still this long, on a host that does not, is ended and started again.
-    Where leases last (`tolerant`), hands are then back before they would have to stop anything."""
+    Where leases last (`tolerant`), recovery is then back before it would have to stop anything."""
 
     @property
     def stall(self) -> float:

@@ -22,7 +22,7 @@ from holdfast.events.fields import Epoch, NodeName, VolumeName
 
 _PREFIX = f"$KV.{VOLUMES_BUCKET}."
 Members = Annotated[list[NodeName], Meta(max_length=MAX_MEMBERS)]
-WORD_HOLDS = 600.0
+LOSS_VALID_FOR = 600.0
 """Seconds for which an accepted loss counts. What it says was true when it was said: a primary that
 still serves, or comes back, goes on acknowledging, and then more is lost than was accepted."""
 
@@ -55,7 +55,7 @@ class AcceptedLoss(msgspec.Struct, frozen=True, kw_only=True):
     stated: Annotated[str, Meta(max_length=1000)]
     """What the operator was told would be lost."""
     at: Annotated[str, Meta(max_length=40)] = ""
-    """Wall time (RFC 3339) of its node, which alone may go by it: it holds `WORD_HOLDS`."""
+    """Wall time (RFC 3339) of its node, which alone may go by it: it holds `LOSS_VALID_FOR`."""
 
 
 class VolumeRecord(msgspec.Struct, frozen=True, kw_only=True):

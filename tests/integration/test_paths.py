@@ -66,7 +66,7 @@ async def two(make_nats: MakeServers, make_bus: MakeBus) -> AsyncIterator[TwoPla
     made = TwoPlaces(here, there, servers)
     tasks: list[asyncio.Task[None]] = []
     made.paths.start(lambda work, name: tasks.append(asyncio.create_task(work, name=name)))
-    await made.listener.hear(made.heard.append)
+    await made.listener.subscribe_pulses(made.heard.append)
     await there.flush()
     await until(made.all_up, what="both paths are up")
     yield made

@@ -54,7 +54,7 @@ async def test_a_service_outlives_its_certificates_once_they_are_renewed(
     await bus.connect()
     await asyncio.sleep(SHORT)
     (first, *_) = ending(alpha, datetime.now(UTC), within=0)
-    assert "has expired" in first.words(datetime.now(UTC))
+    assert "has expired" in first.describe(datetime.now(UTC))
     server.kill()
     server.start()
     await until(lambda: not bus.connected)

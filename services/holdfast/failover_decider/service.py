@@ -138,7 +138,7 @@ class Decider:
         if not votes(self._state):
             _log.info("this place has no vote: it never leads, and only receives configurations")
         self._rt.paths.start(self._rt.spawn)
-        await self._rt.paths.hear(self._on_pulse)
+        await self._rt.paths.subscribe_pulses(self._on_pulse)
         await bus.serve(subjects.admin("decider"), AdminRequest, self._admin.asked)
         self._rt.spawn(self._fences.check_devices(), "check fence devices")
         self._rt.spawn(self._voter.vote(), "vote")

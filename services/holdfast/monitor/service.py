@@ -82,7 +82,7 @@ class Monitor:
         if rt.cluster.networks:
             self._supervisor.start([PathsProbe(rt.place, rt.paths.up, rt.timing)])
         try:
-            await rt.paths.hear(self._on_pulse)
+            await rt.paths.subscribe_pulses(self._on_pulse)
             await rt.bus.serve(self._commands, Watch, self._watch)
             while not rt.stopping.is_set():
                 self._spool()

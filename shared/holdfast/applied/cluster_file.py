@@ -1,4 +1,4 @@
-"""The cluster file as a service uses it, on the day on which somebody saved a mistake in it, too.
+"""Chooses the cluster file that a service runs with, and falls back to the last valid one.
 
 What was loaded last is kept, whole, in the service's state folder. A service that starts while the
 file cannot be used goes on with that: a typo must not cost what runs. Only a first start fails.
@@ -56,7 +56,7 @@ def in_use(
     try:
         used = _applied(home, own) or own
         if used is not None and wrong is not None:
-            used = msgspec.structs.replace(used, problem=in_words(wrong))
+            used = msgspec.structs.replace(used, problem=one_line(wrong))
         if used is not None:
             _has(used.cluster, place, str(file), on_hosts=on_hosts)
     except HoldfastError as error:
@@ -145,7 +145,7 @@ def _last(folder: Path, error: HoldfastError) -> InUse | None:
     if kept is None:
         return None
     _log.critical("%s. It continues with the last valid cluster file", error)
-    return InUse(kept, in_words(error), _bytes(folder / KEPT))
+    return InUse(kept, one_line(error), _bytes(folder / KEPT))
 
 
 def _although(own: InUse | None, error: HoldfastError) -> InUse:
@@ -153,7 +153,7 @@ def _although(own: InUse | None, error: HoldfastError) -> InUse:
     if own is None:
         raise error
     _log.critical("%s. It begins with the place's own cluster file", error)
-    return msgspec.structs.replace(own, problem=in_words(error))
+    return msgspec.structs.replace(own, problem=one_line(error))
 
 
 def usable(file: Path, place: str, *, on_hosts: bool = False) -> ClusterFile:
@@ -194,7 +194,7 @@ class Watched:
 
     def problem(self) -> str:
         """What is wrong with it, or which restarts are outstanding, and the cure; else empty."""
-        seen = (*self._look(), *(self._home.look() if self._home else ()))
+        seen = (*self._version(), *(self._home.version() if self._home else ()))
         if seen != self._seen:
             try:
                 cluster, text = _whole(self._file, self._place, on_hosts=self._on_hosts)
@@ -202,7 +202,7 @@ class Watched:
                 used = self._in_use(own)
                 self._problem = self._edited(own, used) or _conflict(used.cluster)
             except HoldfastError as error:
-                self._problem = f"{in_words(error)}; {MEANWHILE}"
+                self._problem = f"{one_line(error)}; {MEANWHILE}"
             self._seen = seen
         return self._problem or (outstanding(self._home.state) if self._home else "")
 
@@ -227,7 +227,7 @@ class Watched:
             "prints the one in use"
         )
 
-    def _look(self) -> tuple[int, ...]:
+    def _version(self) -> tuple[int, ...]:
         """What changes with its content."""
         try:
             found = self._file.stat()
@@ -248,7 +248,7 @@ def recall(folder: Path) -> ClusterFile | None:
         return None
 
 
-def in_words(error: HoldfastError) -> str:
+def one_line(error: HoldfastError) -> str:
     """The error on one line, for a reason."""
     return f"{error.place}: {error.problem}; {error.cure}"[:900].replace("\n", " ")
 

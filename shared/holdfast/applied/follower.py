@@ -1,4 +1,4 @@
-"""A service follows the configuration of its cluster while it runs."""
+"""Follows the applied configuration while a service runs, and passes each new one to it."""
 
 import asyncio
 import contextlib
@@ -10,7 +10,7 @@ import msgspec
 
 from holdfast import ids
 from holdfast.applied import restarts
-from holdfast.applied.cluster_file import InUse, in_words, keep, with_overrides
+from holdfast.applied.cluster_file import InUse, keep, one_line, with_overrides
 from holdfast.applied.signed import unpack
 from holdfast.applied.stored import Home
 from holdfast.config.live import differing, layout, needing_restart, read_at_start
@@ -22,7 +22,7 @@ POLL_INTERVAL = 0.5
 _log = logging.getLogger("holdfast.config")
 
 
-class Following:
+class ConfigFollower:
     """What the place keeps, held against what the service uses."""
 
     def __init__(
@@ -39,8 +39,8 @@ class Following:
         """Why it does not use what the place keeps."""
         self._considered = self._read = max(used.number, used.over)
         """The highest that was taken over, or found not to be usable here; and that was read."""
-        self._turn = asyncio.Lock()
-        self._looked = asyncio.Event()
+        self._lock = asyncio.Lock()
+        self._polled = asyncio.Event()
         """Set with the end of the next look."""
 
     async def run(self, take: Callable[[InUse], None]) -> None:
@@ -66,15 +66,15 @@ class Following:
 
     async def once(self, take: Callable[[InUse], None]) -> None:
         """Look now."""
-        async with self._turn:
-            newer = await asyncio.to_thread(self.look)
+        async with self._lock:
+            newer = await asyncio.to_thread(self.poll)
             if newer is not None:
-                self._hand_over(newer, take)
+                self._deliver(newer, take)
             self._considered = self._read
-            self._looked.set()
-            self._looked = asyncio.Event()
+            self._polled.set()
+            self._polled = asyncio.Event()
 
-    def _hand_over(self, newer: InUse, take: Callable[[InUse], None]) -> None:
+    def _deliver(self, newer: InUse, take: Callable[[InUse], None]) -> None:
         """A defect there must not end a service on which groups rest that are well."""
         try:
             take(newer)
@@ -90,18 +90,18 @@ class Following:
     async def until(self, number: int) -> None:
         """Wait until that configuration, or a later one, is in use or found not to be usable."""
         while self._considered < number:
-            await self._looked.wait()
+            await self._polled.wait()
 
-    def look(self) -> InUse | None:
+    def poll(self) -> InUse | None:
         """One that is newer than the one in use, if there is any that can be used."""
-        seen = self._home.look()
+        seen = self._home.version()
         if seen == self._seen:
             return None
         self._seen = seen
         try:
             newer = self._newer()
         except HoldfastError as error:
-            self.problem = in_words(error)
+            self.problem = one_line(error)
             _log.error("the cluster's configuration is not loaded: %s", error)
             return None
         self.problem = ""

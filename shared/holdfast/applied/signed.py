@@ -1,5 +1,4 @@
-"""A cluster file that an operator signed: packing it, signing it, and whether it counts. Pure, but
-for reading the key.
+"""Packs, signs and verifies an applied configuration. Pure, except for reading the key.
 
 A configuration names the programs that recovery runs, mostly as root. So no place takes one over
 because of where it comes from: each verifies that an operator of this cluster signed it, its text,
@@ -87,9 +86,9 @@ def sign(
 def signed(configuration: Configuration) -> str:
     """What is signed: every word of it, the text by its digest."""
     one = configuration
-    words = [one.cluster, one.number, one.digest, one.replaces]
+    fields = [one.cluster, one.number, one.digest, one.replaces]
     whose = [one.operator, one.reason, one.key, one.signed_at]
-    return msgspec.json.encode(["holdfast config 1", *words, *whose]).decode()
+    return msgspec.json.encode(["holdfast config 1", *fields, *whose]).decode()
 
 
 def verified(configuration: Configuration, operators: Collection[str] | None) -> Read:
@@ -112,8 +111,8 @@ def authentic(configuration: Configuration, operators: Collection[str] | None) -
             cure="copy this place's folder from `holdfast init`, with the lines of former "
             "operators in public_keys.json, and restart its services",
         )
-    said = signed(configuration)
-    if not fits(said, key=configuration.key, signature=configuration.signature):
+    message = signed(configuration)
+    if not fits(message, key=configuration.key, signature=configuration.signature):
         raise _damaged("has an invalid signature", named(configuration))
     text = unpack(configuration.packed)
     if digest(text) != configuration.digest:

@@ -1,7 +1,7 @@
-"""The configuration that a place keeps: its decider writes it, its services follow it.
+"""The applied configuration on a place's disk: its decider writes it, its services read it.
 
-It lies in the place's state folder, which all of them share. So a place takes a configuration over
-as a whole, or, if its disk has no room, not at all; and each service finds it at its next start.
+The file is in the place's state folder, which all services share. So a place adopts a configuration
+as a whole or, if its disk is full, not at all; and each service finds it at its next start.
 """
 
 from pathlib import Path
@@ -36,7 +36,7 @@ class Home(msgspec.Struct, frozen=True, kw_only=True):
     state: Path
     secrets: Path
 
-    def look(self) -> tuple[int, ...]:
+    def version(self) -> tuple[int, ...]:
         """What changes with it; empty: there is none."""
         try:
             found = (self.state / FILE).stat()

@@ -17,7 +17,7 @@ URGENT_DAYS = 14
 CURE = "`holdfast init --renew` makes new ones (docs/operate.md, Renew the certificates)"
 SOON = 5.0
 """Seconds between two handshakes of which the first did not lead to a connection."""
-TELL_EVERY = 3600.0
+LOG_EVERY = 3600.0
 _PARTS = ("ca.pem", "client.pem", "client.key")
 _log = logging.getLogger("holdfast.bus")
 
@@ -36,7 +36,7 @@ class Validity(msgspec.Struct, frozen=True, kw_only=True):
         """How many are left; negative: it ran out so long ago."""
         return (self.ends - now).total_seconds() / 86400
 
-    def words(self, now: datetime) -> str:
+    def describe(self, now: datetime) -> str:
         """Its end as a sentence without a full stop."""
         left, on = self.days(now), f"{self.ends:%Y-%m-%d %H:%M} UTC"
         if left <= 0:
@@ -71,7 +71,7 @@ class RenewedContext(ssl.SSLContext):
     _folder: Path
     _seen: tuple[tuple[int, int], ...] = ()
     _tried = float("-inf")
-    _told = float("-inf")
+    _logged = float("-inf")
 
     @classmethod
     def of(cls, folder: Path) -> "RenewedContext":
@@ -97,9 +97,9 @@ class RenewedContext(ssl.SSLContext):
             _log.warning("renewed certificates in %s cannot be used yet: %s", self._folder, error)
         now = clock.monotonic()
         # Whoever tries again at once was not let in. Only then it is worth to load what reads them.
-        if now - self._tried < SOON and now - self._told >= TELL_EVERY:
-            self._told = now
-            self._tell()
+        if now - self._tried < SOON and now - self._logged >= LOG_EVERY:
+            self._logged = now
+            self._log_expiry()
         self._tried = now
         return super().wrap_bio(*arguments, **options)
 
@@ -111,11 +111,11 @@ class RenewedContext(ssl.SSLContext):
             self.load_cert_chain(self._folder / "client.pem", self._folder / "client.key")
             self._seen = seen
 
-    def _tell(self) -> None:
+    def _log_expiry(self) -> None:
         """Say in the log what has run out, for no connection will tell."""
         now = datetime.now(UTC)
         for one in ending(self._folder, now, within=0):
-            _log.error("%s. Cure: %s", one.words(now), CURE)
+            _log.error("%s. Cure: %s", one.describe(now), CURE)
 
 
 def expired(error: BaseException | None) -> bool:

@@ -1,4 +1,4 @@
-"""Decoding of untrusted bytes: a value, or what is wrong with them."""
+"""Decodes untrusted messages from the bus, and counts and logs the rejected ones."""
 
 import logging
 from collections.abc import Callable, Mapping

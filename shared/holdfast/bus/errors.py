@@ -1,4 +1,4 @@
-"""What can go wrong on the bus, by what the caller may conclude from it."""
+"""The errors of the bus, grouped by what the caller may conclude from each."""
 
 from holdfast.errors import HoldfastError
 

@@ -57,8 +57,8 @@ async def leave_to_voters(cluster: ClusterFile, servers: list[str], secrets: Pat
                 # At once, whatever the others do: a majority of members must live.
                 body = orjson.dumps({"peer": name})
                 answer = await client.request(REMOVE, body, timeout=ANSWER_WITHIN)
-                said = answer.data.decode()
-                _log.warning("%s has no vote and keeps no streams: %s", name, said)
+                report = answer.data.decode()
+                _log.warning("%s has no vote and keeps no streams: %s", name, report)
         if waiting := [name for name in strangers if name in storing]:
             raise BusUnavailable(
                 "the nats-server has no vote and keeps streams",
@@ -122,11 +122,11 @@ async def _members(client: Client) -> tuple[dict[str, bool], set[str]]:
             answer: dict[str, Any] = orjson.loads(
                 (await inbox.next_msg(timeout=ANSWER_WITHIN)).data
             )
-            name, said = answer["server"]["name"], answer.get("data", {})
+            name, report = answer["server"]["name"], answer.get("data", {})
             alive.add(name)
-            if said.get("disabled"):
+            if report.get("disabled"):
                 disabled.add(name)
-            meta = said.get("meta_cluster") or {}
+            meta = report.get("meta_cluster") or {}
             if meta.get("leader") == name:  # who does not lead knows less of the others
                 members = {name: True}
                 for other in meta.get("replicas") or []:

@@ -100,7 +100,9 @@ class Paths:
                 sends.append(self._send(path.bus, subject, pulse, within))
         await asyncio.gather(*sends)
 
-    async def hear(self, handler: Callable[[MonitorPulse | RecoveryPulse], None]) -> None:
+    async def subscribe_pulses(
+        self, handler: Callable[[MonitorPulse | RecoveryPulse], None]
+    ) -> None:
         """Call `handler` for every pulse, once, and never for one older than the last."""
         if not self._paths:
             await self._bus.subscribe(subjects.PULSES, Pulse, handler)

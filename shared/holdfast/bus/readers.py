@@ -1,10 +1,10 @@
-"""What the programs of others read: the last values, and the record by a consumer of their own.
+"""What external programs read: a consumer of the event log for each, and the last values.
 
-The leading decider makes both, because a user who may make consumers may have the server send
-anything anywhere.
+The leading decider creates the consumers, because a user who may create them can have the server
+send anything anywhere.
 
-Only the leading decider writes, by compare-and-set, so one that was deposed and does not know it
-yet changes nothing. Readers take them with one direct get; nothing decides by them.
+Only the leading decider writes last values, by compare-and-set, so one that was deposed and does
+not know it yet changes nothing. Readers fetch them with one direct get; no decision uses them.
 """
 
 import base64

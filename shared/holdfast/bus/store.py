@@ -3,7 +3,7 @@
 Ownership is never read to decide anything, only compared-and-set; `watch` keeps a picture that may
 be late. JetStream API used (a bus user needs these and no others):
   ensure_streams       $JS.API.STREAM.{INFO,CREATE,UPDATE}.{HA_EVENTS,KV_ha_ownership,KV_ha_volumes}
-  compare_and_set      $KV.ha_ownership.<group>; set_standing: $KV.ha_ownership._standing
+  compare_and_set      $KV.ha_ownership.<group>; set_overrides: $KV.ha_ownership._standing
   set_configuration    $KV.ha_ownership._configuration-<slot>
   watch                $JS.API.CONSUMER.CREATE.KV_ha_ownership.*
   move_stream_leaders  $JS.API.STREAM.{INFO,LEADER.STEPDOWN} of the same
@@ -32,12 +32,12 @@ _CONFIGURATION = "_configuration-"
 
 
 class OwnershipStore:
-    """The bucket `ha_ownership`: one record per group, and the standing orders."""
+    """The bucket `ha_ownership`: one record per group, and the overrides."""
 
     def __init__(self, bus: Bus) -> None:
         self._bus = bus
         self._decoder = msgspec.json.Decoder(OwnershipRecord)
-        self._standing_decoder = msgspec.json.Decoder(Overrides)
+        self._overrides_decoder = msgspec.json.Decoder(Overrides)
         self._configuration_decoder = msgspec.json.Decoder(Configuration)
 
     async def compare_and_set(
@@ -51,9 +51,9 @@ class OwnershipStore:
         """
         return await self._set(record.group, record, revision, timeout)
 
-    async def set_overrides(self, standing: Overrides, revision: int, *, timeout: float) -> int:
-        """Write the standing orders if they still stand at `revision`; as `compare_and_set`."""
-        return await self._set(OVERRIDES_KEY, standing, revision, timeout)
+    async def set_overrides(self, overrides: Overrides, revision: int, *, timeout: float) -> int:
+        """Write the overrides if they still stand at `revision`; as `compare_and_set`."""
+        return await self._set(OVERRIDES_KEY, overrides, revision, timeout)
 
     async def set_configuration(
         self, configuration: Configuration, revision: int, *, timeout: float
@@ -81,7 +81,7 @@ class OwnershipStore:
         handler: Callable[[OwnershipRecord, int], None],
         loaded: Callable[[], None],
         spoiled: Callable[[str, int], None] = lambda _group, _revision: None,
-        standing: Callable[[Overrides | None, int], None] = lambda _standing, _revision: None,
+        overrides: Callable[[Overrides | None, int], None] = lambda _overrides, _revision: None,
         configuration: Callable[
             [int, Configuration | None, int], None
         ] = lambda _slot, _one, _revision: None,
@@ -89,7 +89,7 @@ class OwnershipStore:
         """Call `handler(record, revision)` for every current record, then for every change.
 
         `spoiled(group, revision)` is called for what is no record of its group, once rejected.
-        `standing` takes the standing orders, or None for what is none in their place;
+        `overrides` takes the overrides, or None for what is none in their place;
         `configuration` each one that was applied, whoever signed it, with its slot.
         `loaded` is called whenever there is nothing more to show for now, so also the first time.
 
@@ -98,8 +98,8 @@ class OwnershipStore:
 
         def receive(key: str, value: bytes, revision: int) -> None:
             if key == OVERRIDES_KEY:
-                orders = decode(value, self._standing_decoder)
-                standing(None if isinstance(orders, Bad) else orders, revision)
+                orders = decode(value, self._overrides_decoder)
+                overrides(None if isinstance(orders, Bad) else orders, revision)
                 return
             if key.startswith(_CONFIGURATION):
                 applied = decode(value, self._configuration_decoder)
@@ -121,7 +121,7 @@ class OwnershipStore:
 
         def deleted(key: str, revision: int) -> None:
             if key == OVERRIDES_KEY:
-                standing(None, revision)
+                overrides(None, revision)
             elif key.startswith(_CONFIGURATION):
                 configuration(_slot(key), None, revision)
             else:
@@ -132,5 +132,5 @@ class OwnershipStore:
 
 def _slot(key: str) -> int:
     """That of a configuration's key; -1 for a key that has none."""
-    said = key.removeprefix(_CONFIGURATION)
-    return int(said) if said.isdecimal() else -1
+    number = key.removeprefix(_CONFIGURATION)
+    return int(number) if number.isdecimal() else -1

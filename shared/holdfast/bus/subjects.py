@@ -30,7 +30,7 @@ def state(entity: str) -> str:
 
 
 def pulse(node: str) -> str:
-    """Heartbeats of one node, from its monitor and from its hands."""
+    """Heartbeats of one node, from its monitor and from its recovery service."""
     return f"ha.pulse.{node}"
 
 

@@ -14,7 +14,7 @@ from holdfast.checks.result import CheckResult, despite, inconclusive, unconnect
 from holdfast.checks.tcp import connect
 from holdfast.config.model import HttpCheck
 from holdfast.http_client import MAX_BODY, Address, Answer, NoAnswer, address, exchange
-from holdfast.local.threads import PatientCall
+from holdfast.local.threads import SharedCall
 from holdfast.structs import replace
 
 MAX_CA_FILES = 256
@@ -97,7 +97,7 @@ def _problem(check: HttpCheck, answer: Answer) -> str:
 
 
 @functools.lru_cache(MAX_CA_FILES)
-def _authorities(ca_file: str | None) -> PatientCall[ssl.SSLContext]:
+def _authorities(ca_file: str | None) -> SharedCall[ssl.SSLContext]:
     """Reads the CAs anew for each check, so a replaced file counts at once."""
 
     def load() -> ssl.SSLContext:
@@ -105,7 +105,7 @@ def _authorities(ca_file: str | None) -> PatientCall[ssl.SSLContext]:
         context.verify_flags |= ssl.VERIFY_X509_PARTIAL_CHAIN  # the file may hold no root
         return context
 
-    return PatientCall(load)
+    return SharedCall(load)
 
 
 def _unverified() -> ssl.SSLContext:

@@ -12,7 +12,7 @@ from typing import Any
 from urllib.parse import urlsplit
 
 from holdfast.config.model import Check, ClusterFile, HttpCheck, TcpCheck
-from holdfast.local.threads import PatientCall
+from holdfast.local.threads import SharedCall
 
 MAX_NAMES = 1024
 REFRESH_EVERY = 60.0
@@ -24,7 +24,7 @@ Addresses = list[tuple[socket.AddressFamily, tuple[Any, ...]]]
 
 class _Name:
     def __init__(self, host: str) -> None:
-        self.look_up = PatientCall(lambda: _addresses(host))
+        self.look_up = SharedCall(lambda: _addresses(host))
         self.last: Addresses = []
 
 

@@ -1,7 +1,7 @@
-"""Addresses of places and receivers that cannot be right, whatever runs there. Pure.
+"""Checks of the addresses and networks in a cluster file. Pure.
 
-They are told before a file is put to use, and never refused when a service loads it: a cluster may
-run well with one place that nobody reaches.
+An address that cannot be right is refused in a new file, never when a service loads one: a cluster
+may run well with one place that nobody reaches.
 """
 
 import re

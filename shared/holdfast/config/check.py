@@ -1,4 +1,4 @@
-"""What types cannot say about a cluster file: references, counts, collisions. Pure."""
+"""Checks of a cluster file that types cannot express: references, counts, fencing. Pure."""
 
 from collections.abc import Iterator
 from pathlib import PurePosixPath
@@ -122,8 +122,8 @@ def problems(cluster: ClusterFile) -> list[Problem]:
         *vm_problems(cluster),
         *(one for name, group in cluster.groups.items() for one in _group(cluster, name, group)),
     ]
-    told = {one.key for one in found}
-    return found + [one for one in claims.never_accepted(cluster) if one.key not in told]
+    reported = {one.key for one in found}
+    return found + [one for one in claims.never_accepted(cluster) if one.key not in reported]
 
 
 def percent_problems(cluster: ClusterFile) -> Iterator[Problem]:

@@ -62,14 +62,16 @@ class _Held:
 def problems(cluster: ClusterFile, known: Mapping[str, list[str]] | None = None) -> list[Problem]:
     """Every claim that breaks the rule. `known`: the addresses of the places' host names."""
     held = list(_held(cluster))
-    return _one_per_key([*_of_places(cluster, held, known or {}), *map(_told, _conflicts(held))])
+    return _one_per_key(
+        [*_of_places(cluster, held, known or {}), *map(_problem_of, _conflicts(held))]
+    )
 
 
 def never_accepted(cluster: ClusterFile) -> list[Problem]:
     """The conflicts that no running cluster can have."""
     held = [one for one in _held(cluster) if one.written is not None]
     pairs = (pair for pair in _conflicts(held) if pair[0].written == pair[1].written)
-    return _one_per_key(map(_told, pairs))
+    return _one_per_key(map(_problem_of, pairs))
 
 
 def _one_per_key(found: Iterable[Problem]) -> list[Problem]:
@@ -220,7 +222,7 @@ def _may_contain(outer: _Held, inner: _Held) -> bool:
     return outer.claim.provides and not inner.claim.provides
 
 
-def _told(pair: tuple[_Held, _Held]) -> Problem:
+def _problem_of(pair: tuple[_Held, _Held]) -> Problem:
     one, other = pair
     noun = _NOUNS.get(other.claim.type)
     whose = f"the {noun} of `{other.holder}`" if noun else f"`{other.key}`"

@@ -1,4 +1,4 @@
-"""The tree of a TOML file as the types want it, read as it is meant; and every reason why not.
+"""Converts a TOML tree to the values that the types expect, and lists every mismatch.
 
 msgspec stops at the first error and says little of where. This walks values and msgspec's own
 description of the types together; what it returns still goes through msgspec. Pure.
@@ -47,11 +47,6 @@ def fit(tree: Any, kind: Any, typed: Typed = lambda _: "") -> Fitted:
     return Fitted(value if reader.whole else None, reader.problems)
 
 
-def misfits(tree: Any, kind: Any) -> list[Problem]:
-    """Every reason why a tree is not a `kind`; none when it is."""
-    return fit(tree, kind).problems
-
-
 @cache
 def _described(kind: Any) -> inspect.Type:
     return inspect.type_info(kind)
@@ -83,10 +78,10 @@ class _Reader:
         except Misfit as misfit:
             # Nothing else depends on how long something lasts: its default will do.
             harmless = misfit.meant is not None or form in ("duration", "percent")
-            self._say(key, misfit.problem, misfit.cure, harmless=harmless)
+            self._report(key, misfit.problem, misfit.cure, harmless=harmless)
             return _NONE if misfit.meant is None else misfit.meant
 
-    def _say(self, key: str, problem: str, cure: str, *, harmless: bool = False) -> Any:
+    def _report(self, key: str, problem: str, cure: str, *, harmless: bool = False) -> Any:
         self.problems.append(Problem(key=key, problem=problem, cure=_CURES.get(key, cure)))
         self.whole &= harmless
         return _NONE
@@ -107,15 +102,15 @@ class _Reader:
     ) -> Any:
         """A table whose type is chosen by one of its keys."""
         name = str(next(iter(tagged.values())).tag_field)
-        said, where = value.get(name), _join(key, name)
-        if not isinstance(said, str):
+        written, where = value.get(name), _join(key, name)
+        if not isinstance(written, str):
             choices = ", ".join(tagged)
-            return self._say(where, "missing or not text", f"add `{name}`, one of: {choices}")
-        tag: str | None = plain(said).lower()
+            return self._report(where, "missing or not text", f"add `{name}`, one of: {choices}")
+        tag: str | None = plain(written).lower()
         if tag not in tagged:
-            tag = closest(said, tagged)
-            problem = f"there is no {name} `{said[:80]}`"
-            self._say(where, problem, did_you_mean(said, tagged), harmless=tag is not None)
+            tag = closest(written, tagged)
+            problem = f"there is no {name} `{written[:80]}`"
+            self._report(where, problem, did_you_mean(written, tagged), harmless=tag is not None)
         return _NONE if tag is None else self._struct({**value, name: tag}, tagged[tag], key)
 
     def _struct(self, value: Any, kind: inspect.StructType, key: str) -> Any:
@@ -132,7 +127,7 @@ class _Reader:
             if name not in fields:
                 if key in self._named and (dotted := _dotted(item, fields, where)):
                     return self._no_dots(key, dotted)
-                self._say(where, "unknown key", _known_elsewhere(name, fields), harmless=True)
+                self._report(where, "unknown key", _known_elsewhere(name, fields), harmless=True)
                 meant = closest(name, [one for one in fields if one not in given])
             if meant is None:
                 continue
@@ -144,13 +139,13 @@ class _Reader:
             if described.required and name not in given:
                 table = isinstance(described.type, inspect.StructType | inspect.DictType)
                 what = f"a table `[{_join(key, name)}]`" if table else f"`{name}`"
-                self._say(_join(key, name), "missing", f"add {what}")
+                self._report(_join(key, name), "missing", f"add {what}")
         return read
 
     def _no_dots(self, key: str, name: str) -> Any:
         """A table `[nodes.pve1.example.org]` is one in three others."""
         short = key.rpartition(".")[2]
-        return self._say(
+        return self._report(
             name,
             "a name has no dots: they divide keys of this file, and subjects of the bus",
             f"write `[{key}]` and call it `{short}` everywhere; the whole host name may be its "
@@ -167,12 +162,14 @@ class _Reader:
             where = _join(key, name)
             if name in inside and not isinstance(item, dict):
                 table = f"{key}.<name>"
-                self._say(where, "a key outside of its table", f"write it below `[{table}]`")
+                self._report(where, "a key outside of its table", f"write it below `[{table}]`")
                 continue
             self._named.add(where)
             known = self.read(name, kind.key_type, where)
             if known in read:
-                self._say(where, "another way to write a name that is there", "keep one of the two")
+                self._report(
+                    where, "another way to write a name that is there", "keep one of the two"
+                )
             read[name if known is _NONE else known] = self.read(item, kind.value_type, where, form)
         self._count(read, kind, key, "entries")
         return read
@@ -195,7 +192,7 @@ class _Reader:
         if isinstance(value, str) and getattr(item, "pattern", None) == NAME_PATTERN:
             return [word for word in re.split(r"[\s,;]+", value) if word]
         problem = f"{called(value)}, where a list is expected"
-        return self._say(key, problem, 'write it as `["...", "..."]`')
+        return self._report(key, problem, 'write it as `["...", "..."]`')
 
     def _command(self, value: str, key: str) -> Any:
         if not _FOR_A_SHELL.search(value):
@@ -204,7 +201,7 @@ class _Reader:
             except ValueError:
                 pass  # a quote without its other one
         name = key.rpartition(".")[2]
-        return self._say(
+        return self._report(
             key,
             "text that only a shell understands, where a list is expected",
             f'write `{name} = ["program", "argument"]`, or for a shell `["sh", "-c", "..."]`',
@@ -213,16 +210,16 @@ class _Reader:
     def _no_table(self, value: Any, key: str) -> Any:
         listed = isinstance(value, list) and all(isinstance(one, dict) for one in value)
         cure = f"write `[{key}]`, with one bracket" if listed else f"write it as table `[{key}]`"
-        return self._say(key, f"{called(value)}, where a table is expected", cure)
+        return self._report(key, f"{called(value)}, where a table is expected", cure)
 
     def _count(
         self, read: Any, kind: inspect.ListType | inspect.DictType, key: str, what: str
     ) -> None:
         low, high = kind.min_length or 0, kind.max_length
         if len(read) < low:
-            self._say(key, f"{len(read)} {what}", f"give at least {low}")
+            self._report(key, f"{len(read)} {what}", f"give at least {low}")
         elif high is not None and len(read) > high:
-            self._say(key, f"{len(read)} {what}", f"give at most {high}")
+            self._report(key, f"{len(read)} {what}", f"give at most {high}")
 
 
 def _dotted(value: Any, fields: dict[str, Any], key: str) -> str:

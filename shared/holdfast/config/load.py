@@ -16,7 +16,7 @@ from holdfast.config.check import percent_problems, problems, secret_files
 from holdfast.config.decode import fit
 from holdfast.config.model import ClusterFile
 from holdfast.config.problem import ConfigError, Problem
-from holdfast.config.toml_locations import DEEPEST, Places, places
+from holdfast.config.toml_locations import DEEPEST, Locations, locate
 from holdfast.config.toml_tokens import ordinary
 from holdfast.parsing.text import SAVE_AS, TextError, decoded_loosely
 
@@ -41,7 +41,7 @@ class TomlFile:
     def __init__(self, raw: bytes, place: str) -> None:
         """Raises NotToml, and TextError for what is no text."""
         self._text, self._saved = decoded_loosely(raw, place)
-        self._places: Places | None = None
+        self._locations: Locations | None = None
         self.tree = self._tree()
 
     @property
@@ -61,13 +61,13 @@ class TomlFile:
         found = self._where().at.get(key)
         return found.text if found else ""
 
-    def _where(self) -> Places:
-        if self._places is None:
-            self._places = places(ordinary(self._text).text)
-        return self._places
+    def _where(self) -> Locations:
+        if self._locations is None:
+            self._locations = locate(ordinary(self._text).text)
+        return self._locations
 
     def _tree(self) -> dict[str, Any]:
-        if _MANY_PARTS.search(self._text) and (too_much := places(self._text).too_much):
+        if _MANY_PARTS.search(self._text) and (too_much := locate(self._text).too_much):
             raise NotToml(too_much)
         if not _NOT_UTF8.search(self._text):
             try:

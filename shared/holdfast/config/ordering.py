@@ -1,4 +1,4 @@
-"""In which order the resources of a group start. They stop in reverse. Pure."""
+"""The start order of a group's resources, and the search for dependency cycles. Pure."""
 
 from collections.abc import Mapping, Sequence
 

@@ -129,20 +129,22 @@ def _in_range(number: int | float, kind: Numeric, form: str) -> None:
     too_low = low is not None and (number < low or (kind.gt is not None and number == low))
     if not too_low and (high is None or number <= high):
         return
-    say = durations.spelled if form == "duration" else _digits
+    spell = durations.spelled if form == "duration" else _digits
     bounds = []
     if low is not None:
-        bounds.append(f"more than {say(low)}" if kind.gt is not None else f"at least {say(low)}")
+        bounds.append(
+            f"more than {spell(low)}" if kind.gt is not None else f"at least {spell(low)}"
+        )
     if high is not None:
-        bounds.append(f"at most {say(high)}")
+        bounds.append(f"at most {spell(high)}")
     raise Misfit(f"too {'small' if too_low else 'large'}", f"give {', '.join(bounds)}")
 
 
 def _truth(value: Any) -> bool:
-    said = plain(str(value)).lower()
-    if said not in (*_TRUE, *_FALSE):
+    text = plain(str(value)).lower()
+    if text not in (*_TRUE, *_FALSE):
         raise Misfit("neither true nor false", "write `true` or `false`")
-    return said in _TRUE
+    return text in _TRUE
 
 
 def _choice(value: Any, choices: list[str]) -> str:

@@ -1,4 +1,4 @@
-"""Where each key of a TOML file is, and why a file is none, in words for people. Pure."""
+"""Finds the line of each key in a TOML file, and explains syntax errors. Pure."""
 
 import re
 from collections.abc import Iterator
@@ -18,7 +18,7 @@ _SCALAR = re.compile(
     r"|(?:0|[1-9][0-9_]*)(?:\.[0-9_]+)?(?:[eE][+-]?[0-9_]+)?)"
     r"|[0-9]{4}-[0-9]{2}-[0-9]{2}[-+0-9:.TtZz ]*|[0-9]{2}:[0-9]{2}[0-9:.]*"
 )
-_WORDS = {"yes": "true", "on": "true", "no": "false", "off": "false"}
+_BOOLEANS = {"yes": "true", "on": "true", "no": "false", "off": "false"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,7 +30,7 @@ class Spelled:
 
 
 @dataclass(slots=True)
-class Places:
+class Locations:
     """What is where. Keys are written as in problems: `groups.shop.resources.web.checks[0].url`.
 
     `wrong` is why tomllib refuses the file, as far as that is certain. `too_much` is what it must
@@ -54,8 +54,8 @@ class Places:
         return None
 
 
-def places(text: str) -> Places:
-    """Read the text for `Places`."""
+def locate(text: str) -> Locations:
+    """Read the text for `Locations`."""
     reader = _Reader(tokens(text))
     try:
         while reader.here.kind != _END:
@@ -75,7 +75,7 @@ class _Reader:
     def __init__(self, read: Iterator[Token]) -> None:
         self._following = read
         self.here = Token(LINE, "\n", 1)
-        self.found = Places()
+        self.found = Locations()
         self._lists: dict[str, int] = {}
         """How many tables each `[[list]]` has up to here."""
         self._table = ""
@@ -87,7 +87,7 @@ class _Reader:
         elif self.here.kind != LINE and (
             self._key_and_value(self._table, 1) and self.here.kind not in (LINE, _END)
         ):
-            self._say(
+            self._report(
                 self.here,
                 "",
                 "something follows the value",
@@ -112,7 +112,7 @@ class _Reader:
         names = self._key(begin, "]")
         if names is None or not names:
             cure = "write it as `[groups.shop]`"
-            self._say(begin, "", "this is not a table name", cure)
+            self._report(begin, "", "this is not a table name", cure)
             return
         key = ""
         for number, name in enumerate(names, 1):
@@ -135,7 +135,7 @@ class _Reader:
         names: list[str] = []
         while self.here.kind in (BARE, TEXT):
             token = self.here
-            self._look(token)
+            self._check_characters(token)
             if token.kind == TEXT:
                 names.append(token.text[1:-1])
             else:
@@ -154,7 +154,7 @@ class _Reader:
                 cure = "write it as `key = value`; a `#` begins a comment"
                 if begin.text.endswith(":"):
                     cure = "TOML has `key = value`, and a table as `[cluster]`"
-                self._say(begin, table, "this is neither a key with a value nor a table", cure)
+                self._report(begin, table, "this is neither a key with a value nor a table", cure)
             return False
         self._go_on()
         key = _join(table, ".".join(names))
@@ -171,7 +171,7 @@ class _Reader:
             return self._several(key, depth, "}")
         if token.kind == OPEN:
             cure = f"close it with {token.text[0]}"
-            self._say(token, key, "text without a closing quote", cure)
+            self._report(token, key, "text without a closing quote", cure)
             self._go_on()
             return False
         words = []
@@ -179,7 +179,7 @@ class _Reader:
             words.append(self.here)
             self._go_on()
         if not words:
-            self._say(token, key, "no value", "write one after the `=`, or remove the key")
+            self._report(token, key, "no value", "write one after the `=`, or remove the key")
             return False
         if words[0].kind == BARE:
             text = " ".join(word.text for word in words)
@@ -213,25 +213,25 @@ class _Reader:
                 comma = self.here
                 self._go_on()
                 if end == "}" and self.here.text == end:
-                    self._say(comma, key, "a comma before `}`", "remove it")
+                    self._report(comma, key, "a comma before `}`", "remove it")
             elif self.here.text != end:
                 cure = f"put commas between its parts and `{end}` at its end"
-                self._say(begin, key, f"`{begin.text}` is never closed", cure)
+                self._report(begin, key, f"`{begin.text}` is never closed", cure)
                 return False
 
     def _on_one_line(self, key: str) -> None:
         if self.here.kind == LINE:
             problem = "a table in braces continues on another line"
-            self._say(self.here, key, problem, f"write it on one line, or below `[{key}]`")
+            self._report(self.here, key, problem, f"write it on one line, or below `[{key}]`")
 
     def _scalar(self, token: Token, key: str, text: str) -> bool:
         if len(text) > LONGEST_NUMBER and text[:1] in "+-0123456789":
             self._stop(token, f"a number of {len(text)} characters")
-        if self._look(token) and not _SCALAR.fullmatch(text):
-            self._say(token, key, *_bare(text, key.rpartition(".")[2]))
+        if self._check_characters(token) and not _SCALAR.fullmatch(text):
+            self._report(token, key, *_bare(text, key.rpartition(".")[2]))
         return True
 
-    def _look(self, token: Token) -> bool:
+    def _check_characters(self, token: Token) -> bool:
         """Whether a part outside of strings has only characters that may be there."""
         odd = next((one for one in token.text if not one.isascii() or not one.isprintable()), None)
         if odd is None or token.kind != BARE:
@@ -242,18 +242,18 @@ class _Reader:
             cure = "write an ordinary -"
         else:
             cure = 'remove it, or put the text between quotes: "'
-        self._say(token, "", f"{character_name(odd)} outside of text", cure)
+        self._report(token, "", f"{character_name(odd)} outside of text", cure)
         return False
 
     def _note(self, key: str, token: Token) -> None:
         earlier = self.found.at.get(key)
         if earlier is not None:
             problem = f"given twice: also in line {earlier.line}"
-            self._say(token, key, problem, "keep one of the two")
+            self._report(token, key, problem, "keep one of the two")
         else:
             self.found.at[key] = Spelled(token.line)
 
-    def _say(self, token: Token, key: str, problem: str, cure: str) -> None:
+    def _report(self, token: Token, key: str, problem: str, cure: str) -> None:
         """One problem a line: the others follow from it."""
         if not self.found.wrong or self.found.wrong[-1].line != token.line:
             one = Problem(key=key, problem=problem, cure=cure, line=token.line)
@@ -267,8 +267,8 @@ class _Reader:
 
 def _bare(text: str, key: str) -> tuple[str, str]:
     """Problem and cure of a value that is neither number, date nor truth. It may be a secret."""
-    if text.lower() in ("true", "false", *_WORDS):
-        right = _WORDS.get(text.lower(), text.lower())
+    if text.lower() in ("true", "false", *_BOOLEANS):
+        right = _BOOLEANS.get(text.lower(), text.lower())
         return "no value without quotes", f"write `{right}`, or with quotes if it is text"
     with_unit = durations.in_seconds(text) is not None or sizes.in_bytes(text) is not None
     if with_unit and text[-1].isalpha():

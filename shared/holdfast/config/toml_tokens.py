@@ -1,4 +1,4 @@
-"""The text of a TOML file in parts, so that what is outside of strings and comments can be told.
+"""Splits TOML text into tokens, to tell strings and comments from the rest. Pure.
 
 tomllib reads the file; this only knows where things are in it. It also takes what is no TOML, and
 every step is linear in the length of the text. Pure.

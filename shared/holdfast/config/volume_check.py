@@ -1,4 +1,4 @@
-"""What can be wrong with the volumes of a cluster file. Pure."""
+"""Checks of the volumes in a cluster file, in general and for each driver. Pure."""
 
 import re
 from collections.abc import Iterator

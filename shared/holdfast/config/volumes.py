@@ -71,7 +71,7 @@ class NasVolume(Section, frozen=True, kw_only=True, tag_field="driver", tag="nas
         return server.strip("[]") if found else ""
 
     @property
-    def patience(self) -> float:
+    def request_timeout(self) -> float:
         """Seconds of silence after which a request is given up (soft) or reported (hard)."""
         return self.timeout or 30.0
 
@@ -79,7 +79,7 @@ class NasVolume(Section, frozen=True, kw_only=True, tag_field="driver", tag="nas
     def takes(self) -> float:
         """Seconds to activate or release it. Without its server, an unmount waits for several
         requests to fail, one after the other."""
-        return 8 * self.patience
+        return 8 * self.request_timeout
 
 
 class MaxLag(Section, frozen=True, kw_only=True):

@@ -109,13 +109,13 @@ def _missing(agent: Agent, given: set[str], key: str) -> Iterator[Problem]:
 
 
 def _value(parameter: Parameter, value: str, where: str) -> Iterator[Problem]:
-    said = value.lower()
+    lowered = value.lower()
     cure = ""
     if "\n" in value or "\r" in value:
         cure = "write it on one line: a line is an option to an agent"
-    elif parameter.name == "missing_as_off" and said in _YES:
+    elif parameter.name == "missing_as_off" and lowered in _YES:
         cure = "remove it: a misspelt plug would then be the proof that a node is off"
-    elif parameter.kind == "boolean" and said not in (*_YES, *_NO):
+    elif parameter.kind == "boolean" and lowered not in (*_YES, *_NO):
         cure = "give 1 or 0"
     elif parameter.kind in ("integer", "second") and not value.removeprefix("-").isdecimal():
         cure = "give a whole number"

@@ -24,7 +24,7 @@ _known: dict[tuple[str, int, int], Agent] = {}
 """Metadata by program, time and size: one entry for each agent of the cluster file."""
 Answer = Literal["off", "on", "failed"]
 EXIT_ON, EXIT_OFF = 0, 2
-_SAYS_OFF = re.compile(r"\b(?:status|state|power)\W*(?::|=|\bis\b)\s*\W?off(?![-\w])", re.I)
+_REPORTS_OFF = re.compile(r"\b(?:status|state|power)\W*(?::|=|\bis\b)\s*\W?off(?![-\w])", re.I)
 """As the agents' library puts it, `Status: OFF`; others say that the power is off."""
 _ONLY_OFF = re.compile(r"\s*(?:(?:shut|powered)\s+)?off\W*|\s*", re.I)
 
@@ -125,13 +125,13 @@ async def _talk(process: asyncio.subprocess.Process, order: bytes) -> bytes:
     return kept
 
 
-def power_status(code: int, said: str, *, after_off: bool) -> Answer:
+def power_status(code: int, output: str, *, after_off: bool) -> Answer:
     """`after_off`: an `off` of this device succeeded just before. Then one that says nothing, or
     just the word, need only agree; else its words have to say that the node is off."""
-    says_off = _SAYS_OFF.search(said) is not None
+    reports_off = _REPORTS_OFF.search(output) is not None
     if code == EXIT_ON:
-        return "failed" if says_off else "on"
+        return "failed" if reports_off else "on"
     if code != EXIT_OFF:
         return "failed"
-    agrees = after_off and _ONLY_OFF.fullmatch(said) is not None
-    return "off" if says_off or agrees else "failed"
+    agrees = after_off and _ONLY_OFF.fullmatch(output) is not None
+    return "off" if reports_off or agrees else "failed"

@@ -1,4 +1,4 @@
-"""Promises that last longer than a ttl: until announced work on the network is over.
+"""Lease extensions: promises that outlast a ttl, until announced network maintenance ends.
 
 Each is to one boot, and binds against every other one. What ends it: its time, that boot itself,
 a proof that the boot is over, or a majority that agreed to somebody else, which needs one of these.
@@ -68,9 +68,9 @@ def unended(promises: Promises, now: float) -> Promises:
     return {lease: boots for lease, boots in left.items() if boots}
 
 
-def learnt(promises: Promises, told: Seconds, now: float) -> Promises:
+def learnt(promises: Promises, reported: Seconds, now: float) -> Promises:
     """What another voter still promises, this one may have promised with it, and forgotten."""
-    for lease, boots in told.items():
+    for lease, boots in reported.items():
         for boot, seconds in boots.items():
             mine = promises.get(lease, {}).get(boot, Lasting(0.0))
             longer = Lasting(

@@ -61,13 +61,13 @@ def learn(
     terms, promises = dict(state.terms), state.lasting
     for reply in replies.values():
         promises = extension.learnt(promises, reply.promised, now)
-        for told in reply.terms:
-            known = terms.get(told.lease, LeaseTerm(lease=told.lease))
-            if told.term > known.term:
-                terms[told.lease] = told
-            elif told.term == known.term and told != known:
+        for reported in reply.terms:
+            known = terms.get(reported.lease, LeaseTerm(lease=reported.lease))
+            if reported.term > known.term:
+                terms[reported.lease] = reported
+            elif reported.term == known.term and reported != known:
                 # We may have voted for either. This keeps us from voting for the other as well.
-                terms[told.lease] = LeaseTerm(lease=told.lease, term=told.term + 1)
+                terms[reported.lease] = LeaseTerm(lease=reported.lease, term=reported.term + 1)
     steps = [(reply.step, reply.electorate) for reply in replies.values() if not reply.blank]
     step, electorate = max(steps, default=(state.step, state.electorate))
     state = replace(state, step=step, electorate=electorate, stepped_at=now)

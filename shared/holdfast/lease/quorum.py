@@ -7,7 +7,7 @@ LEADER_LEASE = "decider"
 
 
 def node_lease(node: str) -> str:
-    """The lease without which a node's hands may run nothing."""
+    """The lease without which a node may run nothing."""
     return f"node/{node}"
 
 

@@ -1,4 +1,4 @@
-"""How voters go from one list to another while leases are held: by joint majorities.
+"""Changes the list of voters while leases are held, by joint majorities.
 
 A majority of the old list and one of the new list need not share a voter. So every holder first
 asks for both, and each voter then takes two durable steps:
@@ -50,15 +50,17 @@ def advance(
     if state.blank or arrived(state) or now >= asked_at + state.max_ttl / 2:
         return state
     old, new = lists(state.wanted)[0], lists(state.wanted)[-1]
-    told = [one for one in replies.values() if one.voter in members(old) and not one.blank]
-    ahead = [one for one in told if one.step > state.step and covers(state.wanted, one.electorate)]
+    answers = [one for one in replies.values() if one.voter in members(old) and not one.blank]
+    ahead = [
+        one for one in answers if one.step > state.step and covers(state.wanted, one.electorate)
+    ]
     if ahead:
         first = max(ahead, key=lambda one: one.step)
         return _stepped(state, first.electorate, first.step, [first], now)
     if state.electorate == old and not awaited(state, replies, nodes):
         return _stepped(state, state.wanted, state.step + 1, [], now)
     if state.electorate == state.wanted:
-        level = [one for one in told if (one.step, one.electorate) == (state.step, state.wanted)]
+        level = [one for one in answers if (one.step, one.electorate) == (state.step, state.wanted)]
         done = {one.voter for one in level if one.drained}
         if carries(old, done | ({state.name} if drained(state, asked_at) else set())):
             return _stepped(state, new, state.step + 1, level, now)
@@ -86,10 +88,12 @@ def progress(state: VoterState, replies: dict[str, Terms], nodes: Iterable[str])
 
 
 def _stepped(
-    state: VoterState, electorate: str, step: int, told: list[Terms], now: float
+    state: VoterState, electorate: str, step: int, answers: list[Terms], now: float
 ) -> VoterState:
     terms = dict(state.terms)
-    for theirs in sorted((term for one in told for term in one.terms), key=lambda one: -one.term):
+    for theirs in sorted(
+        (term for one in answers for term in one.terms), key=lambda one: -one.term
+    ):
         terms[theirs.lease] = _above(terms.get(theirs.lease, theirs), theirs)
     return replace(state, electorate=electorate, step=step, stepped_at=now, terms=terms)
 

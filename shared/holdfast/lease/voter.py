@@ -124,7 +124,7 @@ def another_electorate(state: VoterState, named: str) -> str:
 def settled(state: VoterState, now: float) -> VoterState:
     """Forget the longer ttl of an earlier profile, once no promise of that length is outstanding.
 
-    Until then it is still granted: so hands that have the old profile keep their lease. What was
+    Until then it is still granted: so a node that has the old profile keeps its lease. What was
     promised for work on the network is forgotten when it is over.
     """
     unended = extension.unended(state.lasting, now)

@@ -50,11 +50,11 @@ def log_to_stderr(settings: Settings) -> None:
 
 def log_level() -> int:
     """Of HOLDFAST_LOG, in any case; a word that names none costs no service its start."""
-    said = os.environ.get("HOLDFAST_LOG", "").strip()
+    setting = os.environ.get("HOLDFAST_LOG", "").strip()
     levels = logging.getLevelNamesMapping()
-    if said and said.upper() not in levels:
-        sys.stderr.write(f"HOLDFAST_LOG={said}: not a level; use one of: {', '.join(levels)}\n")
-    return levels.get(said.upper(), logging.INFO)
+    if setting and setting.upper() not in levels:
+        sys.stderr.write(f"HOLDFAST_LOG={setting}: not a level; use one of: {', '.join(levels)}\n")
+    return levels.get(setting.upper(), logging.INFO)
 
 
 class OneLine(logging.Formatter):

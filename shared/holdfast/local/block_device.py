@@ -1,7 +1,8 @@
-"""What the kernel knows of a block device, by its `major:minor`: links in /dev come and go.
+"""Block devices by `major:minor` (links in /dev come and go), and the I/O flusher flag.
 
-Without the flag, an allocation of that process may wait for write-back that only the process itself
-can do. The flag belongs to a thread; threads and programs that the thread starts inherit it.
+A process that serves a block device needs that flag: without it, an allocation may wait for
+write-back that only the process itself can do. The flag belongs to a thread; threads and programs
+that the thread starts inherit it.
 """
 
 import contextlib

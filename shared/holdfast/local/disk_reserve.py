@@ -1,4 +1,4 @@
-"""Room on the disk that is kept for us: what must be written is written though others filled it.
+"""Reserves disk space, so that state can be written after others have filled the disk.
 
 A small file is two: the one that counts, and one beside it, `.new`, over which the next state is
 written before they change places. Neither ever gives its blocks back. A file that grows has blocks

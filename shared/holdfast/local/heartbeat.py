@@ -1,4 +1,4 @@
-"""Ends a service whose event loop stands still, and tells its supervisor that it runs.
+"""Ends a service whose event loop hangs, and sends heartbeats to its supervisor.
 
 A thread of its own watches the loop; while that turns, it beats by systemd's notification protocol
 (`NOTIFY_SOCKET`; READY=1, then WATCHDOG=1 twice a second), which `holdfast up` understands, too.
@@ -23,7 +23,7 @@ OWN_STALL = 2.0
 maybe with it, as on a host that stalls: it counts anew."""
 ADDRESS = "NOTIFY_SOCKET"
 READY, BEAT = b"READY=1", b"WATCHDOG=1"
-LAST_WORDS = 2
+EXIT_WITHIN = 2
 """Seconds for the stack to reach the log; whoever reads the log may be what hangs."""
 
 
@@ -32,14 +32,14 @@ class Standstill:
 
     def __init__(self, limit: float) -> None:
         self._limit = limit
-        self._turns = -1
-        self._since = self._looked = 0.0
+        self._ticks = -1
+        self._since = self._polled = 0.0
 
-    def look(self, turns: int, now: float) -> bool:
+    def poll(self, ticks: int, now: float) -> bool:
         """Whether the counter has stood for `limit` seconds; to be asked every POLL_INTERVAL."""
-        if turns != self._turns or now - self._looked > OWN_STALL:
-            self._turns, self._since = turns, now
-        self._looked = now
+        if ticks != self._ticks or now - self._polled > OWN_STALL:
+            self._ticks, self._since = ticks, now
+        self._polled = now
         return now - self._since >= self._limit
 
 
@@ -51,34 +51,34 @@ class Heartbeat:
         self._address = os.environ.pop(ADDRESS, "").replace("@", "\0", 1)
         self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
         self._limit = limit
-        self._turns = 0
+        self._ticks = 0
 
     def start(self) -> None:
         """Watch the running loop until the process ends: its teardown must not hang either."""
-        self._turn(asyncio.get_running_loop())
+        self._tick(asyncio.get_running_loop())
         threading.Thread(target=self._run, name="heartbeat", daemon=True).start()
 
-    def _turn(self, loop: asyncio.AbstractEventLoop) -> None:
-        self._turns += 1
-        loop.call_later(POLL_INTERVAL, self._turn, loop)
+    def _tick(self, loop: asyncio.AbstractEventLoop) -> None:
+        self._ticks += 1
+        loop.call_later(POLL_INTERVAL, self._tick, loop)
 
     def _run(self) -> None:
         judge = Standstill(self._limit)
-        self._tell(READY)
-        while not judge.look(self._turns, monotonic()):
-            self._tell(BEAT)
+        self._notify(READY)
+        while not judge.poll(self._ticks, monotonic()):
+            self._notify(BEAT)
             time.sleep(POLL_INTERVAL)
         self._end()
 
-    def _tell(self, what: bytes) -> None:
+    def _notify(self, what: bytes) -> None:
         if self._address:
             with contextlib.suppress(OSError):  # nobody listens, or not fast enough
                 self._socket.sendto(what, self._address)
 
     def _end(self) -> None:
         """Past every lock that a thread may hold: no logging, no buffers, no handlers at exit."""
-        signal.alarm(LAST_WORDS)
-        said = f"{wall_time()} CRITICAL the event loop has hung for {self._limit} s: exiting\n"
-        os.write(2, said.encode())
+        signal.alarm(EXIT_WITHIN)
+        message = f"{wall_time()} CRITICAL the event loop has hung for {self._limit} s: exiting\n"
+        os.write(2, message.encode())
         faulthandler.dump_traceback(2)
         os._exit(1)

@@ -9,7 +9,7 @@ from pathlib import Path
 
 SIOCGIFADDR = 0x8915
 """ioctl number of linux/sockios.h."""
-MAX_WORDS = 300
+MAX_DESCRIPTION = 300
 _REQUEST = struct.Struct("16sH14s")
 
 
@@ -17,7 +17,7 @@ _REQUEST = struct.Struct("16sH14s")
 def described() -> str:
     """Host name, machine id and addresses, as they were when this process first asked."""
     parts = [socket.gethostname(), f"machine id {_machine_id()}", *_addresses()]
-    return ", ".join(filter(None, parts))[:MAX_WORDS]
+    return ", ".join(filter(None, parts))[:MAX_DESCRIPTION]
 
 
 def _machine_id() -> str:

@@ -1,4 +1,4 @@
-"""The mount table: the one truth about what is mounted. Reading it never waits for a disk."""
+"""The mount table, read from /proc, and queries on it. Reading never waits for a disk."""
 
 import os
 import re

@@ -30,13 +30,13 @@ async def under_way(*, asked_to_end: bool = False) -> bool:
 
     Where nobody can tell it does not: then what runs is left to run.
     """
-    said = os.environ.get(VARIABLE)
-    if said == ALWAYS:
+    text = os.environ.get(VARIABLE)
+    if text == ALWAYS:
         return asked_to_end
-    if said:
-        return _holds_our_boot(Path(said))
-    patience = ANSWER_AT_THE_END_WITHIN if asked_to_end else ANSWER_WITHIN
-    return await systemctl("is-system-running", patience=patience) == "stopping"
+    if text:
+        return _holds_our_boot(Path(text))
+    timeout = ANSWER_AT_THE_END_WITHIN if asked_to_end else ANSWER_WITHIN
+    return await systemctl("is-system-running", timeout=timeout) == "stopping"
 
 
 def _on_systemd() -> bool:
@@ -51,23 +51,23 @@ def _holds_our_boot(file: Path) -> bool:
         return False
 
 
-async def systemctl(*words: str, patience: float = ANSWER_WITHIN) -> str | None:
+async def systemctl(*arguments: str, timeout: float = ANSWER_WITHIN) -> str | None:
     """The output of a query, which needs no message bus; None if no systemd answers."""
     if not _on_systemd():
         return None
     process = None
     try:
-        async with asyncio.timeout(patience):
+        async with asyncio.timeout(timeout):
             process = await asyncio.create_subprocess_exec(
-                *("systemctl", *words),
+                *("systemctl", *arguments),
                 stdin=asyncio.subprocess.DEVNULL,
                 stdout=asyncio.subprocess.PIPE,
                 stderr=asyncio.subprocess.DEVNULL,
             )
-            said, _ = await process.communicate()
-        return said.decode(errors="replace").strip()
+            text, _ = await process.communicate()
+        return text.decode(errors="replace").strip()
     except (OSError, TimeoutError) as error:
-        _log.warning("systemd does not answer `systemctl %s`: %r", words[0], error)
+        _log.warning("systemd does not answer `systemctl %s`: %r", arguments[0], error)
         return None
     finally:
         if process is not None and process.returncode is None:

@@ -45,7 +45,7 @@ def in_thread(call: Callable[[], T]) -> "Future[T]":
     return future
 
 
-class PatientCall(Generic[T]):
+class SharedCall(Generic[T]):
     """A repeated question that uses one thread at most: while a call hangs, callers share it."""
 
     def __init__(self, call: Callable[[], T]) -> None:

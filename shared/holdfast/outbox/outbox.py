@@ -54,7 +54,7 @@ class Outbox:
         self._source, self._bus, self._observe = source, bus, observe
         self._work = asyncio.Event()
         self._empty = asyncio.Event()
-        self._full_said = False
+        self._full_logged = False
         self._read: tuple[Path, int] = (folder, 0)
         self._note_depth()
 
@@ -122,11 +122,11 @@ class Outbox:
         try:
             self._spool.append(envelope, raw)
         except SpoolFull as error:
-            if not self._full_said:
+            if not self._full_logged:
                 _log.critical("events are no longer recorded: %s", error)
-            self._full_said = True
+            self._full_logged = True
             raise
-        self._full_said = False
+        self._full_logged = False
 
     async def _publish_batch(self) -> None:
         durable = self._spool.head.sequence

@@ -3,11 +3,11 @@
 Segment files `NNNNNNNN.seg` hold one record a line: CRC-32 in hex, a space, the envelope's JSON.
 A record is written with one `write` before `append` returns, so a killed process loses nothing;
 `sync` makes what was written survive a power cut, and must come before publishing. The cursor
-(`holdfast.cursor`) says how far the events are acknowledged. Reading back, and what becomes of
-damaged files, is in `holdfast.spool_reader`.
+records how far the events are acknowledged. Reading back, and what becomes of
+damaged files, is in `holdfast.outbox.spool_reader`.
 
-Writing the slots in turn means that one of them is whole whatever happens during a write. The head
-stands here beside the records so that damaged records never make a producer fork its chain.
+The cursor has two slots, written alternately, so one is whole whatever happens during a write. It
+holds the chain's head, so that damaged records never make a producer fork its chain.
 """
 
 import errno

@@ -1,9 +1,9 @@
-"""Bytes of a text file that people wrote, as text, however an editor saved it.
+"""Decodes text files however an editor saved them, and normalises look-alike characters.
 
 A byte-order mark says which of Unicode's forms it is in; without one it is UTF-8. Line ends become
 line feeds. A Windows code page cannot be told from another one, so it is never guessed.
 
-Pure. Which of them may stand for an ordinary one is up to who reads.
+The caller decides which look-alike may stand for an ordinary character.
 """
 
 import codecs
@@ -55,8 +55,8 @@ def encoding(beginning: bytes, place: str) -> Encoding:
         if beginning.startswith(mark):
             return Encoding(codec, name, len(mark))
     if 0 in beginning[:4]:
-        looks = "it is saved as UTF-16 without a byte-order mark, or is no text at all"
-        raise TextError(looks, place=place, cure=SAVE_AS)
+        problem = "it is saved as UTF-16 without a byte-order mark, or is no text at all"
+        raise TextError(problem, place=place, cure=SAVE_AS)
     return Encoding("utf-8", "UTF-8", 0)
 
 

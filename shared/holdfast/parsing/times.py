@@ -38,7 +38,7 @@ def moment(text: str, now: datetime) -> datetime | None:
     return _date(text)
 
 
-def coming(text: str, now: datetime) -> datetime | None:
+def future_time(text: str, now: datetime) -> datetime | None:
     """The same of the future: `02:00`, `tomorrow 02:00`, `sunday 02:00`, `in 2h`, or with a date.
 
     A time without a date is the next that comes. A day without a time is not certain. A local time

@@ -84,9 +84,9 @@ class Telemetry:
             self._traces.add_span_processor(
                 BatchSpanProcessor(
                     OTLPSpanExporter(endpoint=to.traces, timeout=_timeout("TRACES")),
-                    max_queue_size=_or_said(QUEUE_SPANS, "OTEL_BSP_MAX_QUEUE_SIZE"),
-                    schedule_delay_millis=_or_said(SPANS_EVERY_MS, "OTEL_BSP_SCHEDULE_DELAY"),
-                    export_timeout_millis=_or_said(
+                    max_queue_size=_unless_set(QUEUE_SPANS, "OTEL_BSP_MAX_QUEUE_SIZE"),
+                    schedule_delay_millis=_unless_set(SPANS_EVERY_MS, "OTEL_BSP_SCHEDULE_DELAY"),
+                    export_timeout_millis=_unless_set(
                         EXPORT_TIMEOUT * 1000, "OTEL_BSP_EXPORT_TIMEOUT"
                     ),
                 )
@@ -96,10 +96,10 @@ class Telemetry:
             readers.append(
                 PeriodicExportingMetricReader(
                     OTLPMetricExporter(endpoint=to.metrics, timeout=_timeout("METRICS")),
-                    export_interval_millis=_or_said(
+                    export_interval_millis=_unless_set(
                         METRICS_EVERY_MS, "OTEL_METRIC_EXPORT_INTERVAL"
                     ),
-                    export_timeout_millis=_or_said(
+                    export_timeout_millis=_unless_set(
                         EXPORT_TIMEOUT * 1000, "OTEL_METRIC_EXPORT_TIMEOUT"
                     ),
                 )
@@ -192,14 +192,14 @@ class Telemetry:
         return verdict.decision is Decision.RECORD_AND_SAMPLE
 
 
-def _or_said(value: int, *variables: str) -> int | None:
+def _unless_set(value: int, *variables: str) -> int | None:
     """None, which has the SDK read the variable, if one of them is set."""
     return None if any(os.environ.get(name) for name in variables) else value
 
 
 def _timeout(signal: str) -> int | None:
     general = "OTEL_EXPORTER_OTLP_TIMEOUT"
-    return _or_said(EXPORT_TIMEOUT, general, f"OTEL_EXPORTER_OTLP_{signal}_TIMEOUT")
+    return _unless_set(EXPORT_TIMEOUT, general, f"OTEL_EXPORTER_OTLP_{signal}_TIMEOUT")
 
 
 def _made(draft: Draft) -> int:

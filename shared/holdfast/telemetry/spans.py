@@ -1,4 +1,4 @@
-"""From the events of one service to the spans that it sends. Pure: times are arguments.
+"""Derives trace spans from the events of one service. Pure: times are arguments.
 
 A move of a group is one trace. Its root, `failover web`, comes from the decider when the move has
 ended; below it are the steps: detect, decide and fence from the decider's account of time, promote,
@@ -234,8 +234,8 @@ def _root(
     attributes = _attributes(data, incident)
     if course.decision is not None and not part:
         decision = course.decision
-        told = {"from": decision.source, "to": getattr(data, "node", None), "rule": decision.rule}
-        attributes |= {f"holdfast.{key}": value for key, value in told.items() if value}
+        fields = {"from": decision.source, "to": getattr(data, "node", None), "rule": decision.rule}
+        attributes |= {f"holdfast.{key}": value for key, value in fields.items() if value}
         attributes["holdfast.kind"] = str(decision.kind)
     # A group that is tried again after it was held has its root already.
     own, parent = (None, root_span(trace)) if course.rooted else (root_span(trace), None)

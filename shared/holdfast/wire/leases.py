@@ -1,4 +1,4 @@
-"""Votes on leases: `ha.lease.<voter>`."""
+"""Lease requests and votes on `ha.lease.<voter>`, and the proofs that a node is fenced."""
 
 from typing import Annotated
 

@@ -58,7 +58,7 @@ class PreflightRequest(Message, frozen=True, kw_only=True, tag="look"):
 
 
 class PreflightReply(Message, frozen=True, kw_only=True, tag="looked"):
-    """What the hands found. Without a reason, nothing speaks against it, as far as can be seen."""
+    """What recovery found. Without a reason, nothing speaks against it, as far as can be seen."""
 
     unable: Reason = ""
     report: GroupReport | None = None
@@ -68,7 +68,7 @@ class PreflightReply(Message, frozen=True, kw_only=True, tag="looked"):
 
 
 class Suspend(Message, frozen=True, kw_only=True, tag="suspend"):
-    """Groups in maintenance: hands do not restart what fails in them. Whole each time, repeated.
+    """Groups in maintenance: recovery restarts nothing in them. Whole each time, repeated.
 
     It is over when it says so, or when nothing was heard until `not_after`. No reply.
     """
@@ -99,7 +99,7 @@ class OrderReply(Message, frozen=True, kw_only=True, tag="order_reply"):
     runs_on: bool = False
     """The error is that of a stop that had no effect: the group runs as well as before."""
     takes: Annotated[float, Meta(ge=0, description="seconds")] = 0.0
-    """How long it may take, from its acceptance, by what the hands know of the group: their cluster
+    """How long it may take, from its acceptance, by what recovery knows of the group: its cluster
     file may be another one than the decider's."""
     kill: Kill | None = None
     """As in the group's report."""

@@ -66,7 +66,7 @@ class Kill(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class GroupReport(msgspec.Struct, frozen=True, kw_only=True):
-    """What the hands say of one group: `state` as they know it, never as they hope."""
+    """What recovery reports of one group: the known `state`, never the expected one."""
 
     group: GroupName
     epoch: Epoch

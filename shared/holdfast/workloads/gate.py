@@ -20,7 +20,7 @@ LATE = b"late"
 NUMBER_BYTES = 8
 NEVER = 2**63 - 1
 IGNORED = (signal.SIGPIPE, signal.SIGXFSZ, signal.SIGHUP, signal.SIGINT, signal.SIGQUIT)
-"""By the interpreter, and by whoever started the hands with `nohup` or in the background."""
+"""By the interpreter, and by whoever started recovery with `nohup` or in the background."""
 
 
 def number(value: int) -> bytes:

@@ -1,4 +1,4 @@
-"""Bringing the programs of one resource to life, so that what is given up executes nothing later.
+"""Starts the programs of one resource, so that an abandoned start executes nothing later.
 
 What may hang before a child can be seen (opening its log, forking) is done in a thread, one per
 resource at most: storage that hangs stalls no other resource, and no journal. What may hang later
@@ -59,16 +59,16 @@ class Gated:
         """What became of the word: nothing (executed, or killed before), LATE, or an errno."""
         loop = asyncio.get_running_loop()
         over: asyncio.Future[bytes] = loop.create_future()
-        said = b""
+        reply = b""
 
-        def hear() -> None:
-            nonlocal said
+        def receive() -> None:
+            nonlocal reply
             part = os.read(self._answers, 64)
-            said += part
+            reply += part
             if not part and not over.done():
-                over.set_result(said)
+                over.set_result(reply)
 
-        loop.add_reader(self._answers, hear)
+        loop.add_reader(self._answers, receive)
         try:
             return await over
         finally:
@@ -90,21 +90,21 @@ def make_gated(
     with ExitStack() as ours, ExitStack() as theirs:
         output = theirs.enter_context(open_log(log))
         log_keeping.ensure(log.parent)
-        hears, orders = os.pipe()
-        theirs.callback(os.close, hears)
+        commands, orders = os.pipe()
+        theirs.callback(os.close, commands)
         ours.callback(os.close, orders)
-        answers, says = os.pipe()
+        answers, replies = os.pipe()
         ours.callback(os.close, answers)
-        theirs.callback(os.close, says)
+        theirs.callback(os.close, replies)
         popen = subprocess.Popen(
-            [sys.executable, "-I", "-S", gate.__file__, str(hears), str(says)],
+            [sys.executable, "-I", "-S", gate.__file__, str(commands), str(replies)],
             env=marks,
             cwd="/",
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=subprocess.STDOUT,
             process_group=0,
-            pass_fds=(hears, says),
+            pass_fds=(commands, replies),
         )
         ours.callback(popen.wait)
         ours.callback(popen.kill)
@@ -124,11 +124,11 @@ def _enter(cgroup: Cgroup, pid: int) -> None:
     try:
         cgroup.enter(pid)
     except OSError as error:
-        _say_weaker(error.strerror or str(error))
+        _warn_weaker(error.strerror or str(error))
 
 
 @functools.cache
-def _say_weaker(why: str) -> None:
+def _warn_weaker(why: str) -> None:
     """Once."""
     _log.warning(
         "control groups cannot be used (%s): a stop may miss a process that leaves its process "
@@ -211,18 +211,18 @@ class Launcher:
             raise
         child = Child(made.popen, made.process)
         try:
-            said = await self._let_go(made, not_after(), born)
+            reply = await self._let_go(made, not_after(), born)
         except BaseException:
             processes.kill(Workload(made.process, "", cgroup=cgroup))
             raise
         finally:
             made.close()
-        if not said:
+        if not reply:
             return child
         await child.ended.wait()
-        if said == gate.LATE:
+        if reply == gate.LATE:
             raise ActionFailed(LATE)
-        raise OSError(int(said), os.strerror(int(said)), command[0])
+        raise OSError(int(reply), os.strerror(int(reply)), command[0])
 
     async def _let_go(
         self, made: Gated, not_after: float, born: Callable[[Process], None]

@@ -1,7 +1,7 @@
 """Keeps what workloads write to their logs within bounds, for as long as they write.
 
 They write to files, which neither block them nor end them, whoever is dead. So somebody who
-outlives the hands must make room: a program of its own, run without `site`, that nothing depends
+outlives recovery must make room: a program of its own, run without `site`, that nothing depends
 on. It ends when nobody has a log open to write any more.
 
 A log that has grown beyond LIMIT is copied, the last of it, to `<name>.log.1`, and begins anew.
@@ -21,7 +21,7 @@ LIMIT = 4 * 1024 * 1024
 KEPT = LIMIT
 CALM, BUSY = 0.1, 0.005
 """Seconds between being told that somebody writes and looking how much: less at a flood."""
-LOOK_WHETHER_NEEDED = 30.0
+CHECK_WRITERS_EVERY = 30.0
 _IN_MODIFY = 0x2
 _LONGEST_LINE = 64 * 1024
 LOCK = "keeper"
@@ -105,8 +105,8 @@ def main(logs: Path) -> None:
                 busy |= bound(log)
         pause = max(BUSY, pause / 4) if busy else min(CALM, pause * 2)
         time.sleep(pause)
-        if not poll.poll(LOOK_WHETHER_NEEDED * 1000 if writes >= 0 else 0) or (
-            time.monotonic() > asked + LOOK_WHETHER_NEEDED
+        if not poll.poll(CHECK_WRITERS_EVERY * 1000 if writes >= 0 else 0) or (
+            time.monotonic() > asked + CHECK_WRITERS_EVERY
         ):
             asked = time.monotonic()
             if not any(map(written, logs_in(logs))):

@@ -1,4 +1,4 @@
-"""Seeing to it that a log keeper runs while somebody writes to a log. It outlives this service."""
+"""Starts the log keeper, which outlives this service, while somebody writes to a log."""
 
 import contextlib
 import fcntl

@@ -9,7 +9,7 @@ from hypothesis import strategies as st
 
 from holdfast.console.client.arguments import duration, parse_since
 from holdfast.errors import HoldfastError
-from holdfast.parsing.times import coming, moment, shown
+from holdfast.parsing.times import future_time, moment, shown
 
 LONGEST = 31 * 86_400
 
@@ -97,4 +97,4 @@ def test_durations() -> None:
 def test_a_time_that_the_clocks_skip_or_repeat_is_never_early(monkeypatch, now, text, meant):
     monkeypatch.setenv("TZ", "CET-1CEST,M3.5.0,M10.5.0/3")
     time.tzset()
-    assert coming(text, datetime.fromisoformat(now)).isoformat(timespec="minutes") == meant
+    assert future_time(text, datetime.fromisoformat(now)).isoformat(timespec="minutes") == meant

@@ -12,7 +12,7 @@ from holdfast.events.policies import SwitchoverUnscheduled
 from holdfast.failover_decider.core.messages import ScheduleAsked, WallTime
 from holdfast.failover_decider.core.requests.scheduled import GRACE, RULE
 from holdfast.failover_decider.status.reply import status
-from holdfast.parsing.times import coming
+from holdfast.parsing.times import future_time
 from holdfast.wire import ScheduleRequest
 from tests.support.decider_world import World, cluster
 
@@ -158,6 +158,6 @@ def test_a_weekday_is_its_next_one_in_any_zone():
     for _ in range(300):
         now = THURSDAY + timedelta(minutes=draw.randrange(600_000))
         hour, zone = draw.randrange(24), draw.randint(-12, 14)
-        found = coming(f"sunday {hour}:30{zone:+03}:00", now)
+        found = future_time(f"sunday {hour}:30{zone:+03}:00", now)
         assert (found.weekday(), found.hour) == (6, hour)
         assert now < found <= now + timedelta(days=7)

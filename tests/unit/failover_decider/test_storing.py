@@ -9,7 +9,7 @@ from typing import Any
 import pytest
 
 from holdfast.applied.cluster_file import in_use
-from holdfast.applied.follower import Following
+from holdfast.applied.follower import ConfigFollower
 from holdfast.applied.signed import digest, sign
 from holdfast.applied.stored import Home
 from holdfast.bus.bus import BusTimeout
@@ -49,7 +49,7 @@ async def test_a_write_without_an_answer(
 
     runtime: Any = SimpleNamespace(
         home=home,
-        following=Following(home, tmp_path, used, "alpha"),
+        following=ConfigFollower(home, tmp_path, used, "alpha"),
         cluster=used.cluster,
         config_text=used.text,
         config_file=tmp_path / "cluster.toml",
@@ -85,7 +85,7 @@ async def test_after_a_lost_bucket_no_number_is_given_that_a_node_uses(tmp_path:
     world.run(2.0)
     runtime: Any = SimpleNamespace(
         home=home,
-        following=Following(home, tmp_path, used, "alpha"),
+        following=ConfigFollower(home, tmp_path, used, "alpha"),
         config_text=used.text,
         config_file=tmp_path / "cluster.toml",
         configuration=0,

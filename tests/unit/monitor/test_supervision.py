@@ -6,7 +6,7 @@ import threading
 import pytest
 
 from holdfast.events.fields import Health, Layer
-from holdfast.local.threads import PatientCall
+from holdfast.local.threads import SharedCall
 from holdfast.monitor.core.observation import Observation, Subject
 from holdfast.monitor.shell import supervisor
 from holdfast.monitor.shell.probes.base import Probe, ProbeUnavailable, Report
@@ -95,7 +95,7 @@ async def test_a_call_that_hangs_is_not_repeated_and_its_late_answer_counts() ->
         release.wait(30)
         return len(calls)
 
-    call = PatientCall(hang)
+    call = SharedCall(hang)
     for _ in range(3):
         with pytest.raises(TimeoutError):
             await call(0.02)
@@ -114,7 +114,7 @@ async def test_a_call_that_raises_is_asked_anew() -> None:
             raise given
         return given
 
-    call = PatientCall(answer)
+    call = SharedCall(answer)
     with pytest.raises(FileNotFoundError):
         await call(10)
     assert await call(10) == 7

@@ -12,7 +12,7 @@ LIMIT = 10.0
 def first_verdict(judge: Standstill, *, since: float, turns: int = 1) -> float:
     """When a counter that has stopped is called still, looked at every second."""
     now = since
-    while not judge.look(turns, now):
+    while not judge.poll(turns, now):
         now += POLL_INTERVAL
         assert now < since + 10 * LIMIT
     return now
@@ -21,22 +21,22 @@ def first_verdict(judge: Standstill, *, since: float, turns: int = 1) -> float:
 def test_it_stands_still_once_the_limit_has_passed_without_a_turn() -> None:
     judge = Standstill(LIMIT)
     for second in range(100):
-        assert not judge.look(second, 50.0 + second)
+        assert not judge.poll(second, 50.0 + second)
     assert first_verdict(judge, since=150.0, turns=99) == 149.0 + LIMIT
 
 
 def test_one_turn_just_before_the_limit_is_enough() -> None:
     judge = Standstill(LIMIT)
     for now in range(10):
-        assert not judge.look(1, now)
-    assert not judge.look(2, 10.0)
+        assert not judge.poll(1, now)
+    assert not judge.poll(2, 10.0)
     assert first_verdict(judge, since=11.0, turns=2) == 10.0 + LIMIT
 
 
 def test_time_in_which_the_observer_stood_still_itself_does_not_count() -> None:
     judge = Standstill(LIMIT)
-    assert not judge.look(1, 0.0)
-    assert not judge.look(1, 1.0)
+    assert not judge.poll(1, 0.0)
+    assert not judge.poll(1, 1.0)
     woken = 1.0 + 3 * LIMIT
     assert first_verdict(judge, since=woken) == woken + LIMIT
 
@@ -44,7 +44,7 @@ def test_time_in_which_the_observer_stood_still_itself_does_not_count() -> None:
 def test_a_slow_observer_still_judges() -> None:
     judge = Standstill(LIMIT)
     now = 0.0
-    while not judge.look(1, now):
+    while not judge.poll(1, now):
         now += OWN_STALL
     assert now < 2 * LIMIT
 

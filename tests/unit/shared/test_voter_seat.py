@@ -3,16 +3,16 @@
 from holdfast.lease import Seat
 from holdfast.structs import replace
 
-PATIENCE = 6.5
+TTL = 6.5
 
 
 def settled(boot: str = "first", now: float = 100.0) -> Seat:
     """One that has been here for long and just looked."""
-    return Seat(boot=boot, patience=PATIENCE, since=0.0).alone(now)
+    return Seat(boot=boot, ttl=TTL, since=0.0).alone(now)
 
 
 def fresh(now: float = 100.0) -> Seat:
-    return Seat(boot="copy", patience=PATIENCE, since=now)
+    return Seat(boot="copy", ttl=TTL, since=now)
 
 
 def test_nobody_votes_before_he_has_looked() -> None:
@@ -27,7 +27,7 @@ def test_a_newcomer_makes_way_and_the_other_one_goes_on() -> None:
     assert (first.objection(100.6), first.other) == ("", "copy")
     assert "another voter of this name is heard, boot first" in copy.objection(100.6)
     copy = copy.alone(101.0)
-    assert copy.objection(100.5 + PATIENCE - 0.1)
+    assert copy.objection(100.5 + TTL - 0.1)
     assert copy.alone(108.0).objection(108.0) == "", "the first one is gone for long enough"
 
 
@@ -40,8 +40,8 @@ def test_of_two_that_sat_here_both_make_way() -> None:
 def test_one_that_stood_still_looks_before_it_votes_and_is_no_longer_settled() -> None:
     """A newcomer that heard nobody meanwhile may have sat down."""
     seat = settled(now=100.0)
-    assert "has yet to check" in seat.objection(100.0 + PATIENCE)
-    woken = seat.alone(100.0 + PATIENCE + 1.0)
+    assert "has yet to check" in seat.objection(100.0 + TTL)
+    woken = seat.alone(100.0 + TTL + 1.0)
     assert woken.objection(108.0) == ""
     assert not woken.settled(108.0)
-    assert replace(woken, looked=115.0).settled(115.0)
+    assert replace(woken, checked=115.0).settled(115.0)

@@ -78,7 +78,7 @@ async def test_a_flood_leaves_room_whoever_is_killed(logs: Path) -> None:
 def test_it_ends_when_nobody_writes(logs: Path) -> None:
     program = (
         "import sys, pathlib; from holdfast.workloads import log_keeper as k; "
-        "k.LOOK_WHETHER_NEEDED = 0.2; k.main(pathlib.Path(sys.argv[1]))"
+        "k.CHECK_WRITERS_EVERY = 0.2; k.main(pathlib.Path(sys.argv[1]))"
     )
     with (logs / "web.server.log").open("ab") as log:
         keeper = subprocess.Popen([sys.executable, "-c", program, str(logs)])

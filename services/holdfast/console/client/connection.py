@@ -96,7 +96,7 @@ def _raise_if_expired(bus: Bus, keys: Path, error: TimeoutError) -> None:
     now = datetime.now(UTC)
     ended = ending(keys, now, within=0)
     if ended:
-        raise Unreachable(ended[0].words(now), place=str(keys), cure=CURE) from error
+        raise Unreachable(ended[0].describe(now), place=str(keys), cure=CURE) from error
     if expired(bus.last_error):
         raise Unreachable(
             "the certificate of its nats-server has expired",

@@ -12,7 +12,7 @@ from holdfast.clock import monotonic
 from holdfast.console.client.findings import describe_switchover, kills
 from holdfast.console.client.leader import ask, ask_with_retries, status_where
 from holdfast.errors import HoldfastError
-from holdfast.parsing.times import coming
+from holdfast.parsing.times import future_time
 from holdfast.wire import (
     Begun,
     GroupRequest,
@@ -176,7 +176,7 @@ async def _under_way(bus: Bus, request: GroupRequest) -> bool:
 
 def due_time(text: str, now: datetime) -> float:
     """The Unix time that `--at` means. Raises HoldfastError."""
-    found = coming(text, now)
+    found = future_time(text, now)
     if found is not None and now < found <= now + FURTHEST:
         return found.timestamp()
     raise HoldfastError(

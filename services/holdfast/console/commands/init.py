@@ -149,7 +149,7 @@ def warn_of_ends(folder: Path) -> None:
     ends = ending(folder, now)
     console = Console(stderr=True, highlight=False, soft_wrap=True)
     for one in ends:
-        console.print(Text(f"warning: {one.words(now)}", "yellow"))
+        console.print(Text(f"warning: {one.describe(now)}", "yellow"))
     if ends:
         console.print(Text(f"cure: {CURE}"))
 

@@ -95,7 +95,7 @@ async def _channels(
 def _own_keys(folder: Path) -> list[Finding]:
     """That the operator's own certificates end soon; nobody else sees them."""
     now = datetime.now(UTC)
-    return [Finding(f"{one.words(now)}; {CURE}", wrong=False) for one in ending(folder, now)]
+    return [Finding(f"{one.describe(now)}; {CURE}", wrong=False) for one in ending(folder, now)]
 
 
 def _json(reply: StatusReply, found: list[Finding], reports: list[channels.ChannelReport]) -> str:

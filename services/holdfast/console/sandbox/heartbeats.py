@@ -51,7 +51,7 @@ class Heartbeats:
 
     def still(self, now: float) -> list[int]:
         """The processes that stand still; to be asked every POLL_INTERVAL seconds."""
-        return [pid for pid, judge in self._judges.items() if judge.look(self._heard[pid], now)]
+        return [pid for pid, judge in self._judges.items() if judge.poll(self._heard[pid], now)]
 
     def _read(self) -> None:
         for _ in range(AT_ONCE):

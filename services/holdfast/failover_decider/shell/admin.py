@@ -14,7 +14,7 @@ from typing import Protocol
 
 from holdfast import clock
 from holdfast.applied import restarts
-from holdfast.applied.cluster_file import in_words
+from holdfast.applied.cluster_file import one_line
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.config import ClusterFile
@@ -144,7 +144,7 @@ async def answer_place(rt: Runtime, request: PlaceRequest) -> PlaceReply:
         if instances := [services[name].instance for name in request.restart if name in services]:
             await asyncio.to_thread(restarts.request, rt.home.state, instances)
     except HoldfastError as error:
-        problems.append(in_words(error))
+        problems.append(one_line(error))
     except OSError as error:
         problems.append(f"{rt.home.state} cannot be written: {error.strerror}; free space there")
     return PlaceReply(services=services, problems=[one[:900] for one in problems[:MOST_PROBLEMS]])

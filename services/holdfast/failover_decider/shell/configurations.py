@@ -11,7 +11,7 @@ import logging
 from collections.abc import Callable
 from datetime import UTC, datetime
 
-from holdfast.applied.cluster_file import in_words
+from holdfast.applied.cluster_file import one_line
 from holdfast.applied.signed import NotApplicable, digest, named, pack, without_text
 from holdfast.applied.stored import Kept
 from holdfast.bus import subjects
@@ -96,7 +96,7 @@ class Configurations:
             subject = f"$KV.{subjects.OWNERSHIP_BUCKET}"
             self._rt.rejects.reject(subject, "forged", f"{error.place} {error.problem}")
             if configuration.number > max(self._known, default=0):
-                self.rejected = in_words(error)
+                self.rejected = one_line(error)
             return
         known = {**self._known, configuration.number: configuration}
         oldest = max(known) - SLOTS

@@ -39,7 +39,7 @@ class DuplicateDetector:
         report: Callable[[str], None],
     ) -> None:
         self._bus, self._place, self._report = bus, place, report
-        self._seat = Seat(boot=boot, patience=patience, since=clock.monotonic())
+        self._seat = Seat(boot=boot, ttl=patience, since=clock.monotonic())
         self._problem = ""
         self.yielded: Callable[[], None] = lambda: None
         self.settled: Callable[[], Awaitable[None]] = _nobody
@@ -49,7 +49,7 @@ class DuplicateDetector:
     def resume(self, boot: str) -> None:
         """The seat was this boot's before this service was restarted: it is no newcomer."""
         if boot == self._seat.boot:
-            long_since = self._seat.since - self._seat.patience
+            long_since = self._seat.since - self._seat.ttl
             self._seat, self._noted = replace(self._seat, since=long_since), True
 
     @property
@@ -68,7 +68,7 @@ class DuplicateDetector:
             if not self._noted and self._seat.settled(clock.monotonic()):
                 self._noted = True
                 await self.settled()
-            await asyncio.sleep(max(0.0, self._seat.patience / POLLS - WITHIN))
+            await asyncio.sleep(max(0.0, self._seat.ttl / POLLS - WITHIN))
 
     def questioned(self, question: Learn) -> Terms | None:
         """Somebody asks under this voter's own name: itself, or another one, who is answered."""

@@ -13,7 +13,7 @@ from typing import NamedTuple
 from holdfast.errors import HoldfastError
 from holdfast.structs import replace
 from holdfast.timing import wall_seconds
-from holdfast.volumes import WORD_HOLDS, AcceptedLoss, MemberRecord, VolumeRecord
+from holdfast.volumes import LOSS_VALID_FOR, AcceptedLoss, MemberRecord, VolumeRecord
 
 
 class ChangeRefused(HoldfastError):
@@ -149,7 +149,7 @@ def holding(record: VolumeRecord, node: str, at: str) -> AcceptedLoss | None:
     word = record.accepted
     if word is None or word.node != node or not "" < word.at <= at:
         return None
-    return word if wall_seconds(word.at, at) <= WORD_HOLDS else None
+    return word if wall_seconds(word.at, at) <= LOSS_VALID_FOR else None
 
 
 def _loss(record: VolumeRecord, node: str, max_lag: str, at: str) -> str:

@@ -137,7 +137,7 @@ class Copy:
             now, patience = service.clock(), self._world.timing.ttl
             # The original voted in this boot before; its copy is new.
             since = now if service is self.voter else now - patience
-            seat = Seat(boot=service.place.boot, patience=patience, since=since)
+            seat = Seat(boot=service.place.boot, ttl=patience, since=since)
             self._seats[service] = seat
             self._meet(service)
         return self._seats[service]

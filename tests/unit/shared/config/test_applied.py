@@ -12,7 +12,7 @@ from hypothesis import strategies as st
 
 from holdfast.applied import restarts
 from holdfast.applied.cluster_file import InUse, Watched, in_use
-from holdfast.applied.follower import Following
+from holdfast.applied.follower import ConfigFollower
 from holdfast.applied.signed import NotApplicable, digest, pack, sign, unpack, verified
 from holdfast.applied.stored import FILE, Home, Kept
 from holdfast.config.load import understood
@@ -122,8 +122,8 @@ def test_an_edit_of_an_old_file_overrides_that_setting_alone(place: Place, keep)
     assert (used.number, used.over, used.overridden) == (0, 1, ("cluster.profile",))
     assert used.cluster == understood(fast(place.with_shop()) + VOLUME, "").cluster
     assert understood(used.text, "").cluster == used.cluster
-    following = Following(place.home, place.service, used, "alpha")
-    assert following.look() is None
+    following = ConfigFollower(place.home, place.service, used, "alpha")
+    assert following.poll() is None
     assert following.problem == "", "somebody wanted it so"
 
 
@@ -151,9 +151,9 @@ def test_the_places_are_those_of_the_file_and_the_groups_those_applied(place: Pl
 
 def test_a_host_that_is_new_in_the_file_follows_what_does_not_know_it_yet(place: Place) -> None:
     place.file.write_bytes(place.own + GAMMA)
-    fresh = Following(place.home, place.service, place.used(), "gamma")
+    fresh = ConfigFollower(place.home, place.service, place.used(), "gamma")
     place.keep(place.with_shop())
-    newer = fresh.look()
+    newer = fresh.poll()
     assert newer is not None
     assert (list(newer.cluster.groups), fresh.problem) == (["shop"], "")
     assert in_use(place.file, "gamma", place.service, home=place.home).cluster == newer.cluster
@@ -211,16 +211,16 @@ def test_nothing_that_is_packed_wrongly_does_harm(packed: bytes) -> None:
 
 
 def test_a_service_follows_what_its_place_keeps(place: Place) -> None:
-    following = Following(place.home, place.service, place.used(), "alpha")
-    assert following.look() is None
+    following = ConfigFollower(place.home, place.service, place.used(), "alpha")
+    assert following.poll() is None
     place.keep(place.with_shop())
-    newer = following.look()
+    newer = following.poll()
     assert newer is not None
     assert newer.number == 1
     assert "shop" in newer.cluster.groups
-    assert following.look() is None
+    assert following.poll() is None
     place.keep(place.with_shop(1002), number=2)
-    assert following.look() is not None
+    assert following.poll() is not None
 
 
 async def test_a_service_ends_for_a_restart_only_if_it_needs_one_and_is_asked(
@@ -237,7 +237,7 @@ async def test_a_service_ends_for_a_restart_only_if_it_needs_one_and_is_asked(
         await until(found, within=10, what=f"configuration {number} is loaded")
         return found()[0]
 
-    following = Following(place.home, place.service, place.used(), "alpha")
+    following = ConfigFollower(place.home, place.service, place.used(), "alpha")
     running = asyncio.create_task(following.run(taken.append))
     place.keep(fast(place.with_shop()))
     first = await loaded(1)
@@ -255,14 +255,14 @@ async def test_a_service_ends_for_a_restart_only_if_it_needs_one_and_is_asked(
 
 
 def test_what_this_version_cannot_read_is_said_and_left(place: Place) -> None:
-    following = Following(place.home, place.service, place.used(), "alpha")
+    following = ConfigFollower(place.home, place.service, place.used(), "alpha")
     place.keep(place.own + b'[groups.shop]\nkind = "from a newer version"', number=3)
-    assert following.look() is None
+    assert following.poll() is None
     assert "groups.shop" in following.problem
 
 
 async def test_a_defect_in_taking_it_over_ends_no_service_and_is_said(place: Place) -> None:
-    following = Following(place.home, place.service, place.used(), "alpha")
+    following = ConfigFollower(place.home, place.service, place.used(), "alpha")
 
     def take(_newer: InUse) -> None:
         raise KeyError("shop")

@@ -11,7 +11,7 @@ from hypothesis import strategies as st
 
 from holdfast.config.load import MAX_BYTES, NotToml, TomlFile, load
 from holdfast.config.problem import ConfigError
-from holdfast.config.toml_locations import places
+from holdfast.config.toml_locations import locate
 
 TOO_MUCH = {
     "deep lists": "a = " + "[" * 50_000,
@@ -68,7 +68,7 @@ def test_every_key_is_found_in_its_line(tree: dict[str, dict[str, Any]]) -> None
     assert file.tree == tree
     if len(lines) == len({*lines, *tree}) - len(tree):  # dots in names can make two keys one
         assert {key: file.line(key) for key in lines} == lines
-    assert not places(text).too_much
+    assert not locate(text).too_much
 
 
 @given(st.text(alphabet="ab.=[]{},\"'#\n\\ 01“\u00a0", max_size=40))

@@ -58,9 +58,9 @@ def judge(place: str, what: str, certificate: Validity, now: datetime) -> Observ
     left = certificate.days(now)
     step = min((days for days in STEPS if left <= days), default=None)
     if step is None:
-        return _subject(place, what).seen(Health.OK, certificate.words(now))
+        return _subject(place, what).seen(Health.OK, certificate.describe(now))
     state = Health.FAILED if step <= URGENT_DAYS else Health.DEGRADED
-    reason = f"{certificate.words(now)}; cure: {CURE}"
+    reason = f"{certificate.describe(now)}; cure: {CURE}"
     return _subject(place, what, f"{step} days").seen(state, reason, {"days_left": left})
 
 

@@ -10,7 +10,7 @@ from pathlib import Path
 from holdfast.applied.cluster_file import Watched
 from holdfast.applied.stored import Home
 from holdfast.events.fields import Health, Layer, node_entity
-from holdfast.local.threads import PatientCall
+from holdfast.local.threads import SharedCall
 from holdfast.monitor.core.observation import Subject
 from holdfast.monitor.shell.probes.base import Report
 from holdfast.probes import ProbeName
@@ -29,7 +29,7 @@ class ClusterFileProbe:
             layer=Layer.APPLICATION,
             probe=ProbeName.CLUSTER_FILE,
         )
-        self._problem = PatientCall(Watched(file, node, on_hosts=True, home=home).problem)
+        self._problem = SharedCall(Watched(file, node, on_hosts=True, home=home).problem)
 
     async def run(self, report: Report) -> None:
         """Look at it, and report whether it can be used."""

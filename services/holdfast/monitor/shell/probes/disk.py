@@ -6,7 +6,7 @@ from pathlib import Path
 from holdfast.config.model import ClusterFile
 from holdfast.config.volumes import DirectoryVolume, ReplicatedVolume
 from holdfast.events.fields import Layer, volume_entity
-from holdfast.local.threads import PatientCall
+from holdfast.local.threads import SharedCall
 from holdfast.monitor.core.observation import Subject
 from holdfast.monitor.shell.probes.base import (
     Probe,
@@ -51,7 +51,7 @@ class _Measure:
 
     def __init__(self, path: Path, deadline: float) -> None:
         self._path, self._deadline = path, deadline
-        self._statvfs = PatientCall(lambda: os.statvfs(path))
+        self._statvfs = SharedCall(lambda: os.statvfs(path))
 
     async def __call__(self) -> Sample:
         try:

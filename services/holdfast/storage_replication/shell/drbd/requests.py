@@ -12,7 +12,7 @@ from holdfast.storage_replication.shell.drbd.member import Member
 from holdfast.storage_replication.shell.drbd.orders import demote
 from holdfast.storage_replication.shell.drbd.resource import NoMetadata
 from holdfast.storage_replication.shell.reports import Cause
-from holdfast.volumes import WORD_HOLDS
+from holdfast.volumes import LOSS_VALID_FOR
 from holdfast.wire.volumes import (
     AcceptLoss,
     ChangeMember,
@@ -175,7 +175,7 @@ async def _accept_loss(member: Member, request: AcceptLoss, trail: Cause) -> str
         lambda old: transitions.accept_loss(old, node, request.operator, request.stated, at=now),
         trail,
     )
-    return f"{node} may be promoted within {WORD_HOLDS / 60:g} minutes"
+    return f"{node} may be promoted within {LOSS_VALID_FOR / 60:g} minutes"
 
 
 def _refused(member: Member, problem: str, cure: str) -> ChangeRefused:

@@ -106,7 +106,7 @@ class NasDriver:
             device=config.export,
             type="nfs",
             options=mount_options(config, fenced=fenced),
-            stop_timeout=2 * config.patience,
+            stop_timeout=2 * config.request_timeout,
         ).commands()
         self._mounting = threading.Lock()
         """A mount that comes late must not follow the unmount that was to undo it."""
@@ -153,7 +153,7 @@ class NasDriver:
 
         If the server does not let this node read the mark, `grant` alone can compare the epochs.
         """
-        mount, within, known = self._mount, self._config.patience, Mark()
+        mount, within, known = self._mount, self._config.request_timeout, Mark()
         borrowed = self._there() is None
         with suppress(VolumeProblem, OSError):
             if borrowed:
@@ -201,7 +201,7 @@ def mount_options(config: NasVolume, *, fenced: bool) -> str:
         f"port={config.port}",
         "proto=tcp6" if ":" in config.server else "proto=tcp",
         *([] if chosen else [default]),
-        f"timeo={round(config.patience * 10 / TRIES)},retrans={TRIES - 1},retry=0",
+        f"timeo={round(config.request_timeout * 10 / TRIES)},retrans={TRIES - 1},retry=0",
         # Else the cache outlives an unmount while another folder of that file system is mounted.
         "nosharecache",
     ]

@@ -11,7 +11,7 @@ from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.storage_replication.shell.replicated.agent import Agent
 from holdfast.storage_replication.shell.replicated.client import Client
 from holdfast.storage_replication.shell.reports import Cause
-from holdfast.volumes import WORD_HOLDS, VolumeRecord
+from holdfast.volumes import LOSS_VALID_FOR, VolumeRecord
 from holdfast.wire.volumes import (
     AcceptLoss,
     ChangeMember,
@@ -229,7 +229,7 @@ async def _accept_loss(agent: Agent, request: AcceptLoss) -> str:
         ),
         within=WITHIN,
     )
-    return f"{node} may be promoted within {WORD_HOLDS / 60:g} minutes"
+    return f"{node} may be promoted within {LOSS_VALID_FOR / 60:g} minutes"
 
 
 def _primary(agent: Agent) -> tuple[State, Client, VolumeRecord]:

@@ -225,7 +225,7 @@ class Supervisor:
         limit = self._place.frozen_after
         judge = Standstill(limit)
         while not hearing.done():
-            if judge.look(self._heard, monotonic()):
+            if judge.poll(self._heard, monotonic()):
                 return f"it hung for {limit:g} s"
             record = self._register.record(self._place.volume)
             unfit = self._failures.due(self.state, record, self._place.node, monotonic())
