@@ -53,7 +53,7 @@ LONG = (
     "test_kinds.py",
     "test_recovery_retired.py",
     "test_volume_membership.py",
-    "test_volume_founding.py",
+    "test_volume_creation.py",
     "test_volumes.py",
     "test_subscribers.py",
     "test_data_path_replicated.py",

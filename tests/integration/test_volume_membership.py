@@ -40,8 +40,10 @@ async def half_removed(alpha: Host, beta: Host) -> None:
         VOLUME, lambda now: membership.remove_member(now, "alpha", 1, "beta"), within=WITHIN
     )
     await alpha.stop()
-    await until(lambda: beta.agent.paths.client is None, within=WITHIN, what="beta is let go")
-    await until(lambda: "not a member" in beta.agent.paths.problem, within=WITHIN, what="its end")
+    await until(lambda: beta.agent.supervisor.client is None, within=WITHIN, what="beta is let go")
+    await until(
+        lambda: "not a member" in beta.agent.supervisor.problem, within=WITHIN, what="its end"
+    )
 
 
 async def same(alpha: Host, beta: Host) -> None:
@@ -58,7 +60,7 @@ async def test_a_blank_disk_is_not_taken_for_the_one_that_was_removed(
     await half_removed(alpha, beta)
     replace_disk(beta)
     alpha.start()
-    await until(alpha.agent.paths.ready.is_set, within=WITHIN, what="its data path is found")
+    await until(alpha.agent.supervisor.ready.is_set, within=WITHIN, what="its data path is found")
     answer = await alpha.change("add", "beta")
     assert answer.ok, answer.text
     await same(alpha, beta)
@@ -77,7 +79,7 @@ async def test_what_is_known_of_a_removed_copy_is_not_believed_of_the_next_one(
     await beta.register.change(
         VOLUME, lambda now: membership.add_member(now, "alpha", 1, "beta"), within=WITHIN
     )
-    await until(beta.agent.paths.ready.is_set, within=WITHIN, what="the next copy runs")
+    await until(beta.agent.supervisor.ready.is_set, within=WITHIN, what="the next copy runs")
     log = alpha.place.folder / LOG
 
     def refused() -> bool:
@@ -166,7 +168,7 @@ async def test_a_record_that_was_lost_and_made_anew_takes_no_old_copy_for_its_ow
     assert answer.ok, answer.text
     await beta.lead(2)
     problem = "under a record that is not there any more"
-    await until(lambda: problem in alpha.agent.paths.problem, within=WITHIN, what="alpha's no")
+    await until(lambda: problem in alpha.agent.supervisor.problem, within=WITHIN, what="alpha's no")
     assert "alpha" not in beta.record.in_sync
     order = VolumeOrder(
         action="activate", volume=VOLUME, node="alpha", boot=BOOT, epoch=3,

@@ -20,7 +20,7 @@ async def test_a_copy_that_a_record_of_the_past_counts_on_is_compared_whole(
     assert alpha.disk.read_bytes() != beta.disk.read_bytes()
     await alpha.register.change(VOLUME, lambda _: past, within=WITHIN)
     beta.start()
-    await until(beta.agent.paths.ready.is_set, within=WITHIN, what="its data path runs")
+    await until(beta.agent.supervisor.ready.is_set, within=WITHIN, what="its data path runs")
     await alpha.lead(3)
     await alpha.counts("alpha", "beta")
     assert beta.disk.read_bytes() == alpha.disk.read_bytes()

@@ -25,11 +25,11 @@ async def frozen(host: Host) -> AsyncIterator[None]:
     """Its data path stands still; on return it is taken out of the record."""
 
     def whole() -> bool:
-        state = host.agent.paths.state
+        state = host.agent.supervisor.state
         return state is not None and not state.resyncing
 
     await until(whole, within=WITHIN, what="its data path says that it has everything")
-    state = host.agent.paths.state
+    state = host.agent.supervisor.state
     assert state is not None
     os.kill(state.pid, signal.SIGSTOP)
     try:
@@ -64,13 +64,13 @@ async def test_what_a_data_path_asked_is_void_once_its_successor_has_the_role(
         monkeypatch.setattr(store, "compare_and_set", no_leader)
     async with asyncio.timeout(WITHIN):
         await asked.wait()
-    first = alpha.agent.paths.state
+    first = alpha.agent.supervisor.state
     assert first is not None
     alpha.place.hosts["beta"] = ("127.0.0.1", 1)  # and the link fails at that moment
     os.kill(first.pid, signal.SIGKILL)
 
     def led_again() -> bool:
-        state = alpha.agent.paths.state
+        state = alpha.agent.supervisor.state
         return state is not None and state.pid != first.pid and state.role == "primary"
 
     await until(led_again, within=WITHIN, what="alpha's next data path leads")
@@ -80,7 +80,7 @@ async def test_what_a_data_path_asked_is_void_once_its_successor_has_the_role(
         VOLUME, lambda now: transitions.still(now, node="alpha", epoch=1), within=WITHIN
     )
     assert alpha.register._seen[VOLUME][1] > seen
-    assert not alpha.agent._asks._waiting
+    assert not alpha.agent._set_changes._waiting
     assert record.in_sync == ["alpha"]
     await asyncio.to_thread(alpha.write, 8 << 20, b"acknowledged")
     await alpha.end()
@@ -94,7 +94,7 @@ async def test_whom_the_record_counts_and_its_primary_does_not_is_taken_out(
     alpha, beta = two
 
     def uncounted() -> bool:
-        state = alpha.agent.paths.state
+        state = alpha.agent.supervisor.state
         return state is not None and not state.members["beta"].counts
 
     async with frozen(beta):
@@ -114,7 +114,7 @@ async def test_a_fallback_that_is_refused_changes_nothing_for_who_serves(
     two: tuple[Host, Host],
 ) -> None:
     alpha, beta = two
-    client, state = alpha.agent.paths.client, beta.agent.paths.state
+    client, state = alpha.agent.supervisor.client, beta.agent.supervisor.state
     assert client is not None
     assert state is not None
     cut_off = {n: replace(m, port=1) for n, m in alpha.place.others(alpha.record).items()}
@@ -124,7 +124,7 @@ async def test_a_fallback_that_is_refused_changes_nothing_for_who_serves(
     before = alpha.record
 
     def back() -> bool:
-        now = beta.agent.paths.state
+        now = beta.agent.supervisor.state
         return now is not None and now.pid != state.pid and not now.connected
 
     await until(back, within=WITHIN, what="beta's next data path runs")

@@ -23,7 +23,7 @@ def main(device: str, action: str, node: str, epoch: str) -> int:
             driver.activate(mark, marked=False)
         elif action == "probe":
             driver.probe(mark)
-        print(driver.look())  # noqa: T201
+        print(driver.inspect())  # noqa: T201
     except (VolumeProblem, OSError) as error:
         print(error)  # noqa: T201
         return 1

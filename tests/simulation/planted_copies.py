@@ -63,14 +63,14 @@ def told_before_recorded() -> Any:
     """The data path leads before the record says so, which is written beside it."""
     real = role.Role._recorded
 
-    async def recorded(self: Any, epoch: int, state: Any, trail: Any) -> Any:
+    async def recorded(self: Any, epoch: int, state: Any, cause: Any) -> Any:
         async def write() -> None:
             with contextlib.suppress(HoldfastError):
-                await real(self, epoch, state, trail)
+                await real(self, epoch, state, cause)
 
-        record = self._register.record(self._volume)
+        record = self._record_store.record(self._volume)
         self.writing = asyncio.create_task(write())
-        return replace(record, epoch=epoch, primary=self._place.node, loss=""), 0
+        return replace(record, epoch=epoch, primary=self._copy.node, loss=""), 0
 
     return patch.object(role.Role, "_recorded", recorded)
 
@@ -100,9 +100,9 @@ def lost_files_not_noticed() -> Any:
     real = supervisor.Supervisor._unfit
 
     async def unfit(self: Any, record: Any) -> str:
-        known = record.members.get(self._place.node)
-        if known is not None and known.instance not in ("", self._place.instance()):
-            self._place.copy.store.replace("instance", known.instance.encode())
+        known = record.members.get(self._copy.node)
+        if known is not None and known.instance not in ("", self._copy.instance()):
+            self._copy.copy.store.replace("instance", known.instance.encode())
         return await real(self, record)
 
     return patch.object(supervisor.Supervisor, "_unfit", unfit)

@@ -12,9 +12,9 @@ from holdfast.clock import monotonic
 from holdfast.storage_replication import control
 from holdfast.storage_replication.control import (
     Ask,
+    DataPathEvent,
     Done,
     Failed,
-    Happened,
     Message,
     Order,
     State,
@@ -43,7 +43,7 @@ class Node:
         self.host = volume.lab.address(name) if volume.lab else "127.0.0.1"
         self.port = 0
         self.state: State | None = None
-        self.events: list[Happened] = []
+        self.events: list[DataPathEvent] = []
         self.told: list[tuple[float, State]] = []
         """What it said of itself since it was attached, and when that arrived."""
         self.replies: dict[int, Done | Failed] = {}
@@ -171,7 +171,7 @@ class Node:
             case State():
                 self.state = message
                 self.told.append((monotonic(), message))
-            case Happened():
+            case DataPathEvent():
                 self.events.append(message)
             case Ask():
                 self.volume.asked(self, message)

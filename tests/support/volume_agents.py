@@ -76,7 +76,7 @@ class Host:
 
     async def stop(self) -> None:
         """The service, as if killed; its data path goes on."""
-        state = self.agent.paths.state
+        state = self.agent.supervisor.state
         self.pid = state.pid if state is not None else 0
         tasks, self._tasks = self._tasks, []
         await end(*tasks)
@@ -113,8 +113,8 @@ class Host:
         """Service and data path."""
         await self.stop()
         with contextlib.suppress(OSError):
-            await self.agent.paths.end_unheard()
-        if (child := self.agent.paths._process) is not None:  # it may not listen yet
+            await self.agent.supervisor.end_unheard()
+        if (child := self.agent.supervisor._process) is not None:  # it may not listen yet
             child._popen.kill()
             await until(child.ended.is_set, within=WITHIN, what="its data path is reaped")
 
@@ -132,7 +132,7 @@ class Host:
 
     async def lead(self, epoch: int) -> None:
         """As recovery orders it."""
-        await until(self.agent.paths.ready.is_set, within=WITHIN, what="its data path runs")
+        await until(self.agent.supervisor.ready.is_set, within=WITHIN, what="its data path runs")
         answer = await self.agent.order(self.activate(epoch))
         assert answer.ok, answer.error
 
@@ -157,7 +157,7 @@ class Host:
         """Who is in sync, exactly; as its primary knows it, too."""
 
         def so() -> bool:
-            state, record = self.agent.paths.state, self.register.record(VOLUME)
+            state, record = self.agent.supervisor.state, self.register.record(VOLUME)
             if state is None or record is None or set(record.in_sync) != set(names):
                 return False
             streaming = {n for n, one in state.members.items() if one.phase == "streaming"}

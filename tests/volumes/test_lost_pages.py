@@ -86,10 +86,10 @@ async def test_who_has_it_open_from_before_is_told_of_what_another_one_lost(disk
     assert (await asyncio.to_thread(subprocess.run, command, stderr=subprocess.DEVNULL)).returncode
     late = LostPages(disk.device, lambda: noted.append(False))
     await late.listen()
-    assert not await late.look(), "the kernel tells nobody who comes later"
-    assert await pages.look()
+    assert not await late.check(), "the kernel tells nobody who comes later"
+    assert await pages.check()
     assert noted == [True]
-    assert not await pages.look(), "once"
+    assert not await pages.check(), "once"
     late.close()
 
 

@@ -72,16 +72,16 @@ class Storage:
         """Load the memory. Raises MemoryFailed."""
         self._rt = rt
         self._subject = subjects.command(rt.place, "storage_replication")
-        self._memory = EpochStore(rt.state)
+        self._epoch_store = EpochStore(rt.state)
         self._changed = asyncio.Event()
-        self._fleet = ReplicatedVolumes(rt, self._memory, self._changed.set)
-        self._folders = SharedRecords(self._fleet.register)
-        self._keepers: dict[str, SharedVolumeAgent] = {}
+        self._replicated = ReplicatedVolumes(rt, self._epoch_store, self._changed.set)
+        self._shared_records = SharedRecords(self._replicated.record_store)
+        self._shared_volumes: dict[str, SharedVolumeAgent] = {}
         self._drbd: dict[str, DrbdAgent] = {}
         self._orders = OrdersInProgress(self._obey)
-        self._reports = self._fleet.reports
+        self._reports = self._replicated.reports
         self._tasks: set[asyncio.Task[None]] = set()
-        self._follows = self._tells = False
+        self._follows = self._inspects = False
         """The records of volumes; and, of folders, what is seen here."""
 
     async def run(self) -> None:
@@ -91,7 +91,7 @@ class Storage:
         try:
             await rt.bus.serve(self._subject, VolumeOrder | NodeLease, self._ordered)
             await rt.bus.serve(subjects.storage_admin(rt.place), VolumeRequest, self._asked)
-            await self._keep(list(self._fleet.agents))
+            await self._keep(list(self._replicated.agents))
             rt.reconfigured = self._reconfigured
             self._reconfigured()
             await rt.stopping.wait()
@@ -101,7 +101,7 @@ class Storage:
 
     def _reconfigured(self) -> None:
         """The cluster file may have new volumes, new sizes, or fewer volumes."""
-        self._run(self._keep(self._fleet.look()), "new volumes")
+        self._run(self._keep(self._replicated.configure()), "new volumes")
 
     def _run(self, work: Coroutine[Any, Any, None], name: str) -> asyncio.Task[None]:
         task = self._rt.spawn(work, name)
@@ -114,22 +114,22 @@ class Storage:
         taken out of it is kept until the next start: it may be in use."""
         cluster = self._rt.cluster
         for name, config in cluster.volumes.items():
-            if isinstance(config, SharedVolume) and name not in self._keepers:
+            if isinstance(config, SharedVolume) and name not in self._shared_volumes:
                 made = driver_for(name, config, cluster, self._rt.place)
-                keeper = SharedVolumeAgent(
-                    name, config, made, self._memory, self._folders, self._emit
+                shared_volume = SharedVolumeAgent(
+                    name, config, made, self._epoch_store, self._shared_records, self._emit
                 )
-                self._keepers[name] = keeper
-                self._run(self._watch(keeper), f"volume {name}")
+                self._shared_volumes[name] = shared_volume
+                self._run(self._watch(shared_volume), f"volume {name}")
             elif isinstance(config, DrbdVolume) and self._rt.place in config.members:
                 self._keep_drbd(name, config)
         if self._known() and not self._follows:
             self._follows = True
-            self._run(self._fleet.register.run(), "records")
-        if self._keepers and not self._tells:
-            self._tells = True
-            self._run(self._folders.run(), "folders")
-        self._fleet.start(replicated, self._run)
+            self._run(self._replicated.record_store.run(), "records")
+        if self._shared_volumes and not self._inspects:
+            self._inspects = True
+            self._run(self._shared_records.run(), "folders")
+        self._replicated.start(replicated, self._run)
         if replicated:
             self._changed.set()
 
@@ -143,20 +143,20 @@ class Storage:
             Resource(rt.cluster, name, config, rt.place),
             node=rt.place,
             boot=rt.boot,
-            register=self._fleet.register,
-            memory=self._memory,
+            record_store=self._replicated.record_store,
+            epoch_store=self._epoch_store,
             reports=self._reports,
         )
         self._drbd[name] = DrbdAgent(member, self._changed.set)
         self._run(self._drbd[name].run(), f"volume {name}")
 
     def _known(self) -> set[str]:
-        return {*self._keepers, *self._drbd, *self._fleet.agents}
+        return {*self._shared_volumes, *self._drbd, *self._replicated.agents}
 
     async def _asked(self, request: VolumeRequest) -> VolumeAnswer:
         if request.volume not in self._known():
             await self._rt.catch_up()
-        answer = await self._drbd.get(request.volume, self._fleet).asked(request)
+        answer = await self._drbd.get(request.volume, self._replicated).asked(request)
         if answer.ok and isinstance(request, ResizeVolume) and request.volume in self._drbd:
             return await self._drbd_resized(request.volume, answer)
         return answer
@@ -176,7 +176,7 @@ class Storage:
 
     async def _ordered(self, order: VolumeOrder | NodeLease) -> Acknowledged | None:
         if isinstance(order, NodeLease):
-            self._fleet.lease(order)
+            self._replicated.lease(order)
             for agent in self._drbd.values():
                 agent.lease(order)
             return None
@@ -191,14 +191,16 @@ class Storage:
         if order.volume not in self._known():
             return self._unknown(order)
         try:
-            if order.volume in self._fleet.agents:
-                return await self._fleet.order(order, self._run)
+            if order.volume in self._replicated.agents:
+                return await self._replicated.order(order, self._run)
             return await self._orders.answer(order)
         except HoldfastError as error:
             return Acknowledged(ok=False, error=f"it cannot be recorded: {error.problem}")
 
     async def _obey(self, order: VolumeOrder) -> Acknowledged:
-        return await (self._drbd.get(order.volume) or self._keepers[order.volume]).order(order)
+        return await (self._drbd.get(order.volume) or self._shared_volumes[order.volume]).order(
+            order
+        )
 
     def _misdirected(self, order: VolumeOrder) -> tuple[str, str]:
         if order.node != self._rt.place:
@@ -208,7 +210,7 @@ class Storage:
         return "", ""
 
     def _unknown(self, order: VolumeOrder) -> Acknowledged:
-        known = self._memory.volumes.get(order.volume)
+        known = self._epoch_store.volumes.get(order.volume)
         if order.action == "release" and known is not None and not known.active:
             return Acknowledged(ok=True)  # a removed volume, and its release is repeated
         problem = (
@@ -217,20 +219,20 @@ class Storage:
         )
         return Acknowledged(ok=False, error=problem)
 
-    async def _watch(self, keeper: SharedVolumeAgent) -> None:
+    async def _watch(self, shared_volume: SharedVolumeAgent) -> None:
         """Probe the volume for as long as it is active in this boot."""
         while True:
-            remembered = keeper.remembered
+            remembered = shared_volume.remembered
             if remembered.active and remembered.mark.boot == self._rt.boot:
-                problem = await keeper.probe()
-                if keeper.remembered == remembered:
-                    self._reports.own(keeper.volume, remembered.mark.epoch, problem)
+                problem = await shared_volume.probe()
+                if shared_volume.remembered == remembered:
+                    self._reports.own(shared_volume.volume, remembered.mark.epoch, problem)
             else:
-                self._reports.forget(keeper.volume)
-            shown = self._rt.place in reached_by(self._rt.cluster, keeper.volume)
-            if shown and await keeper.look():
+                self._reports.forget(shared_volume.volume)
+            shown = self._rt.place in reached_by(self._rt.cluster, shared_volume.volume)
+            if shown and await shared_volume.inspect():
                 self._changed.set()
-            await asyncio.sleep(keeper.config.probe_interval)
+            await asyncio.sleep(shared_volume.config.probe_interval)
 
     async def _pulses(self) -> None:
         """At once on a change, and every `pulse_every` while there is something to say."""
@@ -255,9 +257,11 @@ class Storage:
                 await self._rt.bus.publish(subjects.pulse(self._rt.place), pulse)
 
     def _volumes(self) -> list[VolumePulse]:
-        shared = (keeper.pulse(self._rt.boot) for keeper in self._keepers.values())
+        shared = (
+            shared_volume.pulse(self._rt.boot) for shared_volume in self._shared_volumes.values()
+        )
         drbd = (agent.pulse() for agent in self._drbd.values())
-        return [*self._fleet.pulses(), *(one for one in (*shared, *drbd) if one is not None)]
+        return [*self._replicated.pulses(), *(one for one in (*shared, *drbd) if one is not None)]
 
     def _emit(self, data: EventData, order: VolumeOrder) -> str:
         return self._rt.emit(

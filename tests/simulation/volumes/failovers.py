@@ -141,7 +141,7 @@ class Decider:
         def stop(_error: int) -> None:
             if machine.process is not primary:
                 return
-            complete = primary.counting.complete()
+            complete = primary.counted.complete()
             world.report_lag(machine, primary)
             machine.demote()
             world.service.complete(machine, complete)

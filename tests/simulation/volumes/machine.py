@@ -127,9 +127,9 @@ class Machine:
         """As a replica."""
         assert self.disk is not None
         self.growth = None
-        self.process = Replica(self.disk, self._event, self.enlarge, self._turns())
+        self.process = Replica(self.disk, self._event, self.enlarge, self._slices())
 
-    def _turns(self) -> TimeSlices:
+    def _slices(self) -> TimeSlices:
         """So small that many a zeroing takes several."""
         return TimeSlices(lambda then: self.later(0.0, then), 2 * SECTOR)
 
@@ -147,7 +147,7 @@ class Machine:
             now=lambda: self.loop.now,
             ask=lambda member, counts, ticket: self.world.service.ask(self, member, counts, ticket),
             report=self._event,
-            turns=self._turns(),
+            slices=self._slices(),
         )
         primary = promote(self.disk, ports, settings, order)
         self.process = primary

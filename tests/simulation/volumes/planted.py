@@ -157,7 +157,7 @@ def lease_ignored() -> Any:
     """It goes on until somebody tells it."""
 
     def renew(self: Any, _valid_until: float) -> None:
-        self.answers.valid_until = float("inf")
+        self.replies.valid_until = float("inf")
         self._advance()
 
     return patch.object(Primary, "renew", renew)

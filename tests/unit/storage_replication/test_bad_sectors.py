@@ -125,7 +125,7 @@ def test_a_member_that_counts_is_taken_out_if_it_cannot_be_compared() -> None:
     b.die(False)
     world.reports.clear()
     for _ in range(1000):
-        if not leader.counting.blocked:
+        if not leader.counted.blocked:
             world.loop.run(world.loop.now + 0.01)
     world.loop.run(world.loop.now + 10.0)
     assert failed(world) == []

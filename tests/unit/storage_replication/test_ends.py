@@ -41,7 +41,7 @@ def test_a_disk_that_fails_while_a_member_is_forgotten_fails_for_good() -> None:
     leader.members.peers["b"].counts = False
     leader.members.leave("b")
     assert DiskFailed(errno.EIO) in world.reports
-    assert [peer.name for peer in leader.counting.waited] == ["c"]
+    assert [peer.name for peer in leader.counted.waited] == ["c"]
 
 
 def test_links_that_end_with_the_role_are_not_lost_members() -> None:

@@ -374,7 +374,7 @@ async def test_clients_see_the_size_also_if_it_came_after_the_order(
     told: list[int] = []
     node: Any = SimpleNamespace(
         primary=leader, role=leader, growth=None, enlarge=world.machines["a"].enlarge,
-        door=SimpleNamespace(resize=told.append),
+        nbd=SimpleNamespace(resize=told.append),
     )  # fmt: skip
     with pytest.raises(NotNow, match="the resize continues"):
         await orders.Orders(node).carry_out(Resize(id=1, size=GROWN))

@@ -217,11 +217,11 @@ async def test_what_was_undone_has_the_request_as_its_cause_however_long_it_took
     events: list[Any] = []
     node = node_of(tmp_path, disk, events)
     asked = Reports("b", said.append, lambda: None).asked("v", "ana", "fall_back_volume")
-    order = FallBack(id=1, epoch=0, incident=asked.incident, cause=asked.cause)
+    order = FallBack(id=1, epoch=0, incident=asked.incident, cause=asked.event)
     await Orders(node).carry_out(order)
     node.leave()
     # The service that asked for it is another one by now.
     publish_event(Reports("b", said.append, lambda: None), "v", "b", events[-1])
     fell_back = said[-1]
     assert isinstance(fell_back.data, VolumeFellBack)
-    assert (fell_back.cause, fell_back.incident) == (asked.cause, asked.incident)
+    assert (fell_back.cause, fell_back.incident) == (asked.event, asked.incident)

@@ -303,7 +303,7 @@ def test_a_wrong_magic_ends_the_connection() -> None:
     assert world.aborted
 
 
-requests = st.builds(
+any_request = st.builds(
     lambda command, offset, length, flags, cookie, data: (
         request(command, offset, len(data) or length, flags=flags, cookie=cookie) + data
     ),
@@ -317,7 +317,7 @@ requests = st.builds(
 
 
 @given(
-    st.lists(st.one_of(requests, st.binary(max_size=60)), max_size=12),
+    st.lists(st.one_of(any_request, st.binary(max_size=60)), max_size=12),
     st.integers(1, 200),
     st.booleans(),
     st.booleans(),

@@ -49,7 +49,7 @@ def test_an_epoch_of_another_volume_ends_nobodys_role(uuid: str, deposed: int) -
     leader.members.lose(leader.members.peers["b"], "the ports were exchanged")
     leader.link_up("b", wire)
     leader.frame_received("b", wire, frame, payload)
-    assert leader.counting.deposed == deposed
+    assert leader.counted.deposed == deposed
 
 
 def test_a_member_that_refuses_for_the_same_reason_again_and_again_is_told_of_once() -> None:

@@ -203,7 +203,7 @@ def test_clients_wait_for_one_in_a_resync_no_longer_than_for_a_silent_one(
     for _ in range(2000):
         leader.write(64 * SECTOR, content(1) * (size // SECTOR), False, answered.append)
     world.loop.run(world.loop.now + 0.2)
-    assert leader.counting.flooded
+    assert leader.counted.flooded
     assert 0 < len(answered) < 2000
     world.loop.run(world.loop.now + world.settings.member_timeout + 0.2)
     lost = [event.reason for event in world.reports if isinstance(event, MemberLost)]

@@ -9,7 +9,7 @@ from holdfast.config.load import load
 from holdfast.config.volumes import ReplicatedVolume, VolumeMember
 from holdfast.events import Draft, Health
 from holdfast.events.health import HealthSignal
-from holdfast.storage_replication.control import Happened, MemberState
+from holdfast.storage_replication.control import DataPathEvent, MemberState
 from holdfast.storage_replication.core.pulse import lacking
 from holdfast.storage_replication.engine.ports import MemberLost, MemberSilent
 from holdfast.storage_replication.shell.replicated.events import publish_event
@@ -25,8 +25,8 @@ RECORD = VolumeRecord(
 )  # fmt: skip
 
 
-def _happened(number: int, what: MemberSilent | MemberLost) -> Happened:
-    return Happened(number=number, time="2026-01-01T00:00:00Z", epoch=3, what=what)
+def _happened(number: int, what: MemberSilent | MemberLost) -> DataPathEvent:
+    return DataPathEvent(number=number, time="2026-01-01T00:00:00Z", epoch=3, what=what)
 
 
 def _member(silent: float) -> MemberState:

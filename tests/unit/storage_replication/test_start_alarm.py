@@ -28,7 +28,7 @@ async def test_a_start_is_no_alarm(tmp_path: Path, monkeypatch: pytest.MonkeyPat
     agent = Agent(place, "boot", known, EpochStore(tmp_path), reports)  # type: ignore[arg-type]
 
     def look(frozen: str) -> list[str]:
-        agent._look(said(frozen))
+        agent._on_state(said(frozen))
         return [signal.reason for signal in reports.failing]
 
     assert look("b: away") == look("") == look("b: away") == []

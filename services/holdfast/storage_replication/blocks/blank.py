@@ -13,13 +13,13 @@ _STEP = 1 << 20
 def is_blank(fd: int) -> bool:
     """Nothing but zeroes and holes, as far as it is looked at. Raises OSError."""
     end = os.lseek(fd, 0, os.SEEK_END)
-    _, something = look_on(fd, 0, READ)
+    _, something = scan_from(fd, 0, READ)
     return not something and not any(
         _something(fd, at) for at in range(max(0, end - TAIL), end, _STEP)
     )
 
 
-def look_on(fd: int, at: int, most: int) -> tuple[int, bool]:
+def scan_from(fd: int, at: int, most: int) -> tuple[int, bool]:
     """Look at `most` bytes from `at` on, holes left out: where to go on, and whether there is
     something. Raises OSError."""
     end = os.lseek(fd, 0, os.SEEK_END)

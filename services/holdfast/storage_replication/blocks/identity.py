@@ -12,7 +12,7 @@ MARK = "user.holdfast.copy"
 """Extended attribute of a file. A copy of the file is another one, also if the copy has it: the
 inode is another one then."""
 _NO_MARKS = (errno.EOPNOTSUPP, errno.ENODATA, errno.EPERM)
-_TOLD = ("wwid", "device/wwid", "serial", "device/serial", "device/cid", "dm/uuid", "md/uuid")
+_ID_FILES = ("wwid", "device/wwid", "serial", "device/serial", "device/cid", "dm/uuid", "md/uuid")
 """Of a whole device, in sysfs: by its maker, the device mapper, md; the first that is told."""
 
 
@@ -56,17 +56,17 @@ def identity(fd: int) -> str:
 def of_device(folder: Path) -> str:
     """By its folder in sysfs. A partition is where it begins on its disk."""
     folder = folder.resolve()
-    if start := _told(folder / "start"):
+    if start := _sysfs_value(folder / "start"):
         disk = of_device(folder.parent)
         return f"{disk}, from sector {start}" if disk else ""
-    if image := _told(folder / "loop/backing_file"):
+    if image := _sysfs_value(folder / "loop/backing_file"):
         return f"device over {image}"
-    names = (_told(folder / name) for name in _TOLD)
+    names = (_sysfs_value(folder / name) for name in _ID_FILES)
     name = next((name for name in names if name), "")
     return f"device {name}" if name else ""
 
 
-def _told(path: Path) -> str:
+def _sysfs_value(path: Path) -> str:
     try:
         return " ".join(path.read_text(encoding="utf-8", errors="replace").split())
     except OSError:

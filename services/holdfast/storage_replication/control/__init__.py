@@ -29,11 +29,11 @@ from holdfast.storage_replication.control.messages import (
     Ask,
     Bounds,
     Comparison,
+    DataPathEvent,
     Demote,
     Done,
     Failed,
     FallBack,
-    Happened,
     Lease,
     Member,
     MemberState,
@@ -57,13 +57,13 @@ __all__ = [
     "BadControl",
     "Bounds",
     "Comparison",
+    "DataPathEvent",
     "Demote",
     "Done",
     "Failed",
     "FallBack",
     "FromDataPath",
     "FromService",
-    "Happened",
     "Lease",
     "Member",
     "MemberState",
@@ -93,7 +93,7 @@ class BadControl(HoldfastError):
 
 
 FromService = Promote | Demote | SetMembers | Resize | Verify | FallBack | Lease | Answer
-FromDataPath = State | Ask | Happened | Done | Failed
+FromDataPath = State | Ask | DataPathEvent | Done | Failed
 
 _encoder = msgspec.json.Encoder()
 _from_service: msgspec.json.Decoder[FromService] = msgspec.json.Decoder(FromService)

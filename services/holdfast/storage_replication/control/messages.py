@@ -117,7 +117,7 @@ class Resize(Order, frozen=True, kw_only=True, tag="resize"):
 
 class Verify(Order, frozen=True, kw_only=True, tag="verify"):
     """Compare a member in the background. Primary only, the member in sync. Done: it has begun;
-    `State` tells how far it is, `Happened(Differences)` what was found."""
+    `State` tells how far it is, `DataPathEvent(Differences)` what was found."""
 
     member: str
     repair: bool = False
@@ -127,13 +127,13 @@ class Verify(Order, frozen=True, kw_only=True, tag="verify"):
 class FallBack(Order, frozen=True, kw_only=True, tag="fall_back"):
     """Undo an unfinished resync: back to the last consistent state. A replica only, on which the
     record does not count. Done: durable; or, with a `Done.warning`, it goes on, for hours
-    perhaps: `State.going_back` tells how far it is, `Happened(FellBack)` the end."""
+    perhaps: `State.going_back` tells how far it is, `DataPathEvent(FellBack)` the end."""
 
     epoch: int
     """Of the member when the record was asked. At a later one it may have been taken in since."""
     incident: str = ""
     cause: str = ""
-    """The request for it, for `Happened(FellBack)`: who asked may have died by then."""
+    """The request for it, for `DataPathEvent(FellBack)`: who asked may have died by then."""
 
 
 class Lease(Message, frozen=True, kw_only=True, tag="lease"):
@@ -208,7 +208,7 @@ What = (
 )
 
 
-class Happened(Message, frozen=True, kw_only=True, tag="happened"):
+class DataPathEvent(Message, frozen=True, kw_only=True, tag="happened"):
     """Once each; at a crash of the service perhaps never."""
 
     number: int

@@ -25,7 +25,7 @@ class Copy(Protocol):
 
 
 def pulse(
-    place: Copy,
+    copy: Copy,
     record: VolumeRecord | None,
     state: State | None,
     problem: str,
@@ -34,7 +34,7 @@ def pulse(
 ) -> VolumePulse:
     """`problem`: why there is no data path, if there is none. `now`: wall time. `blank`: if there
     is no record, and the copy here holds nothing."""
-    volume, node = place.volume, place.node
+    volume, node = copy.volume, copy.node
     served = state is not None and state.role == "primary"
     return VolumePulse(
         volume=volume,
@@ -55,7 +55,7 @@ def pulse(
             if record is None or name in record.members
         ],
         clients=state.clients if state else 0,
-        socket=str(place.socket) if served else "",
+        socket=str(copy.socket) if served else "",
         export=volume if served else "",
     )
 

@@ -146,16 +146,16 @@ def still(record: VolumeRecord, *, node: str, epoch: int) -> VolumeRecord:
 
 def holding(record: VolumeRecord, node: str, at: str) -> AcceptedLoss | None:
     """The word by which `node` may be promoted at the wall time `at`, if there is one."""
-    word = record.accepted
-    if word is None or word.node != node or not "" < word.at <= at:
+    accepted = record.accepted
+    if accepted is None or accepted.node != node or not "" < accepted.at <= at:
         return None
-    return word if wall_seconds(word.at, at) <= LOSS_VALID_FOR else None
+    return accepted if wall_seconds(accepted.at, at) <= LOSS_VALID_FOR else None
 
 
 def _loss(record: VolumeRecord, node: str, max_lag: str, at: str) -> str:
     """What is lost if a member that is not in sync is promoted. Raises ChangeRefused."""
-    if word := holding(record, node, at):
-        return f"{word.operator} accepts: {word.stated}"
+    if accepted := holding(record, node, at):
+        return f"{accepted.operator} accepts: {accepted.stated}"
     if node in record.following and max_lag:
         return f"it follows, within {max_lag}"
     whole = ", ".join(record.in_sync)
@@ -259,8 +259,8 @@ def accept_loss(
             place=f"volume {record.volume}",
             cure=f"choose one of {', '.join(record.members)}",
         )
-    word = AcceptedLoss(node=node, operator=operator, stated=stated[:1000], at=at)
-    return replace(record, accepted=word)
+    accepted = AcceptedLoss(node=node, operator=operator, stated=stated[:1000], at=at)
+    return replace(record, accepted=accepted)
 
 
 def require_primary(record: VolumeRecord, node: str, epoch: int) -> None:

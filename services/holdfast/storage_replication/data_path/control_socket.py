@@ -12,9 +12,9 @@ from holdfast.storage_replication.control import (
     MAX_KEPT,
     MAX_LINE,
     BadControl,
+    DataPathEvent,
     Failed,
     FromService,
-    Happened,
     Message,
 )
 from holdfast.storage_replication.nbd.server import unix_socket
@@ -61,7 +61,7 @@ class Service(asyncio.Protocol):
         self.open = False
         self._desk.left(self)
 
-    def say(self, message: Message) -> None:
+    def send(self, message: Message) -> None:
         """Dropped if it is gone."""
         if not self.open:
             return
@@ -86,7 +86,7 @@ class Service(asyncio.Protocol):
 
     def _refuse(self, problem: str) -> None:
         _log.error("a line on the control socket is refused: %s", problem)
-        self.say(
+        self.send(
             Failed(
                 id=0,
                 problem=problem,
@@ -102,7 +102,7 @@ class ControlSocket:
     def __init__(self, receive: Receive, greeted: Callable[[], None]) -> None:
         self.receive, self._greeted = receive, greeted
         self._service: Service | None = None
-        self._kept: deque[Happened] = deque(maxlen=MAX_KEPT)
+        self._kept: deque[DataPathEvent] = deque(maxlen=MAX_KEPT)
         self._server: asyncio.Server
         self._path: Path
 
@@ -113,11 +113,11 @@ class ControlSocket:
             lambda: Service(self), sock=unix_socket(path)
         )
 
-    def say(self, message: Message) -> None:
+    def send(self, message: Message) -> None:
         """To the service if there is one. What happened is kept for the next, the last of it."""
         if self._service is not None and self._service.open:
-            self._service.say(message)
-        elif isinstance(message, Happened):
+            self._service.send(message)
+        elif isinstance(message, DataPathEvent):
             self._kept.append(message)
 
     def close(self) -> None:
@@ -133,7 +133,7 @@ class ControlSocket:
             self._service.close()
         self._service = service
         while self._kept:
-            service.say(self._kept.popleft())
+            service.send(self._kept.popleft())
         self._greeted()
 
     def left(self, service: Service) -> None:

@@ -69,7 +69,7 @@ class Member:
         self._settings, self._file, self._node = settings, file, node
         self._orders = Orders(node)
         self.port = 0
-        self._told = 0.0
+        self._state_sent_at = 0.0
         self._superblock = node.disk.superblock
         self._timer: asyncio.TimerHandle | None = None
         self.control: ControlSocket
@@ -83,14 +83,14 @@ class Member:
         tls = link_tls(settings.secrets)
         file, disk = open_disk(settings.file, given, clock.boot_id())
         await confirmed(disk)
-        door = NbdListener(
+        nbd = NbdListener(
             settings.volume, settings.unix, settings.tcp, tls.accepting if tls else None
         )
-        said: list[ControlSocket] = []
-        node = Node(disk, file.grow, door, tls, lambda message: said[0].say(message))
+        sockets: list[ControlSocket] = []
+        node = Node(disk, file.grow, nbd, tls, lambda message: sockets[0].send(message))
         member = cls(settings, file, node)
         member.control = ControlSocket(member._receive, member._greet)
-        said.append(member.control)
+        sockets.append(member.control)
         if disk.undo_rotted:
             node.report(FallbackLost())
         member.port = await member.listener.listen(*given.listen, tls)
@@ -102,8 +102,8 @@ class Member:
         self._timer = asyncio.get_running_loop().call_later(TICK, self.tick)
         self._node.tick()
         changed = self._node.changed or self._node.disk.superblock is not self._superblock
-        if changed or clock.monotonic() - self._told >= STATE_EVERY:
-            self._tell()
+        if changed or clock.monotonic() - self._state_sent_at >= STATE_EVERY:
+            self._send_state()
 
     async def end(self) -> int:
         """Demote, make all durable and remember that; the exit code."""
@@ -129,12 +129,12 @@ class Member:
         self._orders.receive(service, message)
 
     def _greet(self) -> None:
-        self._tell()
+        self._send_state()
         self._node.ask_again()
 
-    def _tell(self) -> None:
-        self._told = clock.monotonic()
+    def _send_state(self) -> None:
+        self._state_sent_at = clock.monotonic()
         self._node.disk.note_failure()
         self._node.changed = False
         self._superblock = self._node.disk.superblock
-        self.control.say(state(self._node, self._settings.volume, self.port))
+        self.control.send(state(self._node, self._settings.volume, self.port))

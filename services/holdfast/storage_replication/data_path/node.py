@@ -13,7 +13,7 @@ from holdfast.storage_replication.control import (
     Answer,
     Ask,
     Bounds,
-    Happened,
+    DataPathEvent,
     Member,
     Message,
     Promote,
@@ -60,8 +60,8 @@ class SetChangeRequests:
     question of an earlier role, or process, is never taken for one of this.
     """
 
-    def __init__(self, say: Callable[[Message], None]) -> None:
-        self._say = say
+    def __init__(self, send: Callable[[Message], None]) -> None:
+        self._send = send
         self._asked = int(clock.monotonic() * 1000)
         self._open: dict[str, SetChangeRequest] = {}
 
@@ -69,7 +69,7 @@ class SetChangeRequests:
         """Perhaps nobody hears it: it is asked again."""
         self._asked += 1
         self._open[member] = SetChangeRequest(self._asked, primary, counts, ticket)
-        self._say(
+        self._send(
             Ask(
                 ask=self._asked,
                 epoch=primary.disk.superblock.epoch,
@@ -100,19 +100,19 @@ class NotNow(HoldfastError):
 
 
 class Node:
-    """`say` tells the service; `enlarge` makes the data file larger, raises OSError."""
+    """`send` tells the service; `enlarge` makes the data file larger, raises OSError."""
 
     def __init__(
         self,
         disk: MemberDisk,
         enlarge: Callable[[int], None],
-        door: NbdListener,
+        nbd: NbdListener,
         tls: LinkTls | None,
-        say: Callable[[Message], None],
+        send: Callable[[Message], None],
     ) -> None:
-        self.disk, self.door = disk, door
+        self.disk, self.nbd = disk, nbd
         self.enlarge = enlarge
-        self._tls, self._say = tls, say
+        self._tls, self._send = tls, send
         self.settings = Settings()
         self.role: Primary | Replica | None = None
         """None: nobody may use the disk just now."""
@@ -124,9 +124,9 @@ class Node:
         self.changed = True
         """Since the service was told."""
         self.on_event: Callable[[Event], None] = lambda _event: None
-        self._happened = 0
-        self.questions = SetChangeRequests(say)
-        self._turns = TimeSlices(asyncio.get_running_loop().call_soon)
+        self._events_sent = 0
+        self.questions = SetChangeRequests(send)
+        self._slices = TimeSlices(asyncio.get_running_loop().call_soon)
         self.follow()
 
     @property
@@ -155,12 +155,12 @@ class Node:
 
     def follow(self) -> None:
         """As a replica. The disk is nobody's."""
-        self.role = Replica(self.disk, self.report, self.enlarge, self._turns)
+        self.role = Replica(self.disk, self.report, self.enlarge, self._slices)
         self.changed = True
 
     def leave(self) -> None:
         """No role any more; clients are cut off, not answered: they come back and repeat."""
-        self.door.cut()
+        self.nbd.cut()
         if self.dialer is not None:
             self.dialer.close()
         if self.role is not None:
@@ -173,7 +173,7 @@ class Node:
         """As the primary. Raises PromotionRefused, CannotListen, OSError; then as a replica."""
         self.leave()
         self.settings = _settings(order.bounds)
-        ports = Ports(clock.monotonic, self._ask, self.report, self._turns)
+        ports = Ports(clock.monotonic, self._ask, self.report, self._slices)
         others = {n: Other(m.counts, m.asynchronous, m.before) for n, m in order.members.items()}
         promotion = Promotion(
             order.epoch, order.counted, order.kept_from, others, order.accept_loss
@@ -187,7 +187,7 @@ class Node:
             self.dialer = Dialer(primary, self._tls, lag)
             self.reach(order.members)
             primary.renew(order.valid_until)
-            await self.door.open(primary)
+            await self.nbd.open(primary)
             if self.role is not primary:
                 raise NotNow(
                     "another primary came meanwhile",
@@ -222,8 +222,8 @@ class Node:
         if self.dialer is not None:
             self.dialer.know({name: (m.host, m.port) for name, m in members.items() if m.host})
 
-    async def go_back(self, told: FellBack) -> None:
-        """To the last consistent state of an unfinished resync; `told` is reported then. Raises
+    async def go_back(self, message: FellBack) -> None:
+        """To the last consistent state of an unfinished resync; `message` is reported then. Raises
         FallbackRefused, OSError."""
         self.leave()
         try:
@@ -234,7 +234,7 @@ class Node:
                 raise refused(self.disk)
             if error:
                 raise OSError(error, os.strerror(error))
-            self.report(told)
+            self.report(message)
         finally:
             self.going_back = None
             self.follow()
@@ -256,10 +256,10 @@ class Node:
         """To the service."""
         _log.info("%s", event)
         self.changed = True
-        self._happened += 1
-        self._say(
-            Happened(
-                number=self._happened,
+        self._events_sent += 1
+        self._send(
+            DataPathEvent(
+                number=self._events_sent,
                 time=clock.wall_time(),
                 epoch=self.disk.superblock.epoch,
                 what=event,  # type: ignore[arg-type]
@@ -271,7 +271,7 @@ class Node:
 
     def _step_down(self) -> None:
         """Somebody else is primary: follow, so that it can bring us up to date."""
-        if isinstance(self.role, Primary) and self.role.counting.deposed:
+        if isinstance(self.role, Primary) and self.role.counted.deposed:
             self.leave()
             self.follow()
 
@@ -291,9 +291,9 @@ class Node:
         return isinstance(self.role, Replica) and self.role.follows(link)
 
     def _rival(self, link: LinkConnection, frame: Frame, payload: memoryview) -> None:
-        told = handshake.parse_hello(payload)
-        if reason := handshake.refusal(self.disk, frame.epoch, told):
-            handshake.refuse(link, self.disk, told, reason)
+        message = handshake.parse_hello(payload)
+        if reason := handshake.refusal(self.disk, frame.epoch, message):
+            handshake.refuse(link, self.disk, message, reason)
             return
         _log.warning("there is a primary at epoch %d: this one ends", frame.epoch)
         self.report(Deposed(frame.epoch))

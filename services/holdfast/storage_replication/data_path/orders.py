@@ -75,7 +75,7 @@ class Orders:
             error = NotNow(
                 f"{MAX_ORDERS} orders are open", place="control.sock", cure="wait for answers"
             )
-            service.say(_failed(message.id, error))
+            service.send(_failed(message.id, error))
         else:
             task = asyncio.get_running_loop().create_task(self._answer(service, message))
             self._tasks.add(task)
@@ -85,12 +85,12 @@ class Orders:
         try:
             ended = await self.carry_out(order)
         except HoldfastError as error:
-            service.say(_failed(order.id, error))
+            service.send(_failed(order.id, error))
         except OSError as error:
             _log.error("%s failed: %s", type(order).__name__, error)
-            service.say(_failed(order.id, _disk_error(self._node, error)))
+            service.send(_failed(order.id, _disk_error(self._node, error)))
         else:
-            service.say(Done(id=order.id, warning=ended.warning, complete=ended.complete))
+            service.send(Done(id=order.id, warning=ended.warning, complete=ended.complete))
         self._node.changed = True
 
     def end(self) -> None:
@@ -143,7 +143,7 @@ class Orders:
             if node.disk.failed:
                 raise OSError(node.disk.failed, os.strerror(node.disk.failed))
             same = order.epoch == node.disk.superblock.epoch
-            if isinstance(node.role, Primary) and same and not node.role.counting.deposed:
+            if isinstance(node.role, Primary) and same and not node.role.counted.deposed:
                 node.role.renew(order.valid_until)
             else:
                 await node.lead(order)
@@ -159,7 +159,7 @@ class Orders:
             warning, flushed = "", False
             try:
                 async with asyncio.timeout(deadline):
-                    await node.door.close(deadline / 2)
+                    await node.nbd.close(deadline / 2)
                     error = await ended(primary.flush)
                     flushed = not error
                     error = error or await ended(primary.drain)
@@ -168,7 +168,7 @@ class Orders:
                 what = "a member did not get all" if flushed else "the last flush did not end"
                 warning = f"{what} within {deadline:g} s"
             # Nothing is awaited from here on: what is complete now stays so.
-            complete = primary.counting.complete() if flushed and node.role is primary else []
+            complete = primary.counted.complete() if flushed and node.role is primary else []
             if node.role is primary:
                 node.leave()
                 node.follow()
@@ -213,17 +213,17 @@ class Orders:
         if node.growth is not None and node.growth.size != size and size >= primary.size:
             node.growth = None  # as after a crash: members that have grown keep zeroes there
         if size == primary.size:
-            node.door.resize(size)
+            node.nbd.resize(size)
             return
         if node.growth is None or node.growth.ended:
             growing: asyncio.Future[int] = asyncio.get_running_loop().create_future()
-            told = resolver(growing)
+            on_done = resolver(growing)
 
             def grown(error: int) -> None:
                 # Perhaps long after the order: a member had no room at first.
                 if not error and node.role is primary:
-                    node.door.resize(primary.size)
-                told(error)
+                    node.nbd.resize(primary.size)
+                on_done(error)
 
             node.growth = Growth(primary, size, node.enlarge, grown)
             self._growing = growing

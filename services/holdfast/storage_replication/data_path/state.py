@@ -25,8 +25,8 @@ def state(node: Node, volume: str, port: int) -> State:
         size=own.size,
         frozen=_frozen(primary, node) if primary is not None else "",
         members=_members(primary) if primary is not None else {},
-        clients=node.door.clients,
-        nbd_port=node.door.port,
+        clients=node.nbd.clients,
+        nbd_port=node.nbd.port,
         port=port,
         connected=isinstance(role, Replica) and bool(role.followed),
         intact=own.intact,
@@ -38,19 +38,19 @@ def state(node: Node, volume: str, port: int) -> State:
 
 
 def _frozen(primary: Primary, node: Node) -> str:
-    counting, now = primary.counting, primary.now()
-    if counting.deposed:
-        return f"there is a primary at epoch {counting.deposed}"
+    counted, now = primary.counted, primary.now()
+    if counted.deposed:
+        return f"there is a primary at epoch {counted.deposed}"
     if node.disk.failed:
         return f"the disk failed: {os.strerror(node.disk.failed)}"
-    if now >= primary.answers.valid_until:
+    if now >= primary.replies.valid_until:
         return "the node's lease has run out"
-    if counting.blocked:
-        missing = (p for p in counting.waited if not p.caught_up)
+    if counted.blocked:
+        missing = (p for p in counted.waited if not p.caught_up)
         waits = "; ".join(f"{peer.name}: {_why(peer)}" for peer in missing)
         return f"a member that counts does not have everything: {waits}"
-    if counting.following and counting.exceeded(now):
-        behind = ", ".join(p.name for p in counting.following if p.lag and p.lag.exceeded(now))
+    if counted.following and counted.exceeded(now):
+        behind = ", ".join(p.name for p in counted.following if p.lag and p.lag.exceeded(now))
         return f"over the bound that may be lost: {behind}"
     return ""
 

@@ -23,7 +23,7 @@ class ActivityLog:
         self._next: list[tuple[list[int], Callable[[], None]]] = []
         self._entering: set[int] = set()
         self._batch: list[tuple[list[int], Callable[[], None]]] = []
-        self._telling: list[tuple[list[int], Callable[[], None]]] = []
+        self._notifying: list[tuple[list[int], Callable[[], None]]] = []
 
     @property
     def pressed(self) -> bool:
@@ -48,7 +48,7 @@ class ActivityLog:
         # Somebody was promised these, and is told when the disk has them.
         kept = {
             extent
-            for extents, _ in (*self._telling, *self._batch, *self._next)
+            for extents, _ in (*self._notifying, *self._batch, *self._next)
             for extent in extents
         }
         for extent in [e for e, last in self.active.items() if last <= seq and e not in kept]:
@@ -112,8 +112,8 @@ class ActivityLog:
                     self._entering.discard(extent)
                     self.active.setdefault(extent, 0)
         # Whoever is told may clean, or activate more: the others keep what they were promised.
-        self._telling += batch
-        while self._telling:
-            self._telling.pop(0)[1]()
+        self._notifying += batch
+        while self._notifying:
+            self._notifying.pop(0)[1]()
         if not error:
             self._save()

@@ -27,7 +27,7 @@ MOST_FLUSHES = 4096
 
 
 class Entry(NamedTuple):
-    """One of them: its range, and the bytes that it counts for."""
+    """A waiting write: its range, and the bytes that it counts for."""
 
     offset: int
     end: int
@@ -39,7 +39,7 @@ class Entry(NamedTuple):
 
 
 class UnappliedWrites:
-    """At most `limit` bytes in all."""
+    """The ranges of all waiting writes, of at most `limit` bytes in all."""
 
     def __init__(self, limit: int) -> None:
         self._limit, self._kept, self._last = limit, 0, 0
@@ -101,7 +101,7 @@ class UnappliedWrites:
 
 
 class HeldRequests:
-    """Writes are bounded by `Coming`, flushes here: clients that go leave theirs behind."""
+    """Writes are bounded by `UnappliedWrites`, flushes here: a client may leave some behind."""
 
     def __init__(self) -> None:
         self._queue: deque[tuple[Callable[[], None], Done]] = deque()
@@ -176,12 +176,12 @@ class Applied(NamedTuple):
 
 
 class Admission(NamedTuple):
-    """What they wait for, and whom to tell. `ended`: the error of a role that is over, or 0."""
+    """What waiting writes need of the primary. `ended`: the error of an ended role, or 0."""
 
-    coming: UnappliedWrites
+    unapplied: UnappliedWrites
     held: HeldRequests
     stream: Stream
-    turns: TimeSlices
+    slices: TimeSlices
     now: Callable[[], float]
     shut: Callable[[], bool]
     ended: Callable[[], int]
@@ -189,57 +189,57 @@ class Admission(NamedTuple):
 
 
 class QueuedWrite:
-    """One of them on its way, numbered by `Coming`, in pieces, each in its turn."""
+    """One waiting write, numbered by `UnappliedWrites`, applied in pieces, one a time slice."""
 
-    def __init__(self, door: Admission, late: DeferredWrite, number: int) -> None:
-        self._door, self._late, self._number = door, late, number
+    def __init__(self, admission: Admission, late: DeferredWrite, number: int) -> None:
+        self._admission, self._late, self._number = admission, late, number
         self._piece = late.piece or late.length
         self._at, self._end = late.offset, late.offset + late.length
         self._left = -(-late.length // self._piece)
         self._piece_done = all_done(self._left, late.done)
 
-    def come(self) -> None:
+    def submit(self) -> None:
         """Go in, perhaps now."""
-        if self._door.held or self._door.shut():
-            self._door.held.add(self._enter, self._refused)
+        if self._admission.held or self._admission.shut():
+            self._admission.held.add(self._enter, self._refused)
         else:
             self._enter()
 
     def _enter(self) -> None:
         """Behind whatever overlaps it and came earlier, and when its extents are active."""
-        door, began = self._door, self._door.now()
-        if error := door.ended():
+        admission, began = self._admission, self._admission.now()
+        if error := admission.ended():
             self._refused(error)
-        elif door.coming.behind(self._number, self._enter):
+        elif admission.unapplied.behind(self._number, self._enter):
             return
-        elif door.stream.ready(self._at, self._length()):
+        elif admission.stream.ready(self._at, self._length()):
             self._ready(began)
         else:
-            door.stream.activate(self._at, self._length(), partial(self._ready, began))
+            admission.stream.activate(self._at, self._length(), partial(self._ready, began))
 
     def _ready(self, began: float) -> None:
-        door, length = self._door, self._length()
-        if error := door.ended():
+        admission, length = self._admission, self._length()
+        if error := admission.ended():
             self._refused(error)
-        elif door.shut():
+        elif admission.shut():
             # So many may have waited for their extents that the bounds are reached meanwhile.
-            door.held.add(self._enter, self._refused)
-        elif not self._late.piece or door.turns.spend(length, self._enter):
+            admission.held.add(self._enter, self._refused)
+        elif not self._late.piece or admission.slices.spend(length, self._enter):
             self._apply(length, began)
 
     def _apply(self, length: int, began: float) -> None:
         late, offset = self._late, self._at
         self._at, self._left = offset + length, self._left - 1
-        behind = [] if self._left else self._door.coming.leave(self._number)
+        behind = [] if self._left else self._admission.unapplied.leave(self._number)
         seq = late.apply(offset, length, began)
-        self._door.applied(Applied(offset, length, late.fua, self._piece_done, began, seq))
+        self._admission.applied(Applied(offset, length, late.fua, self._piece_done, began, seq))
         if self._left:
             self._enter()
         for then in behind:
             then()
 
     def _refused(self, error: int) -> None:
-        behind = self._door.coming.leave(self._number)
+        behind = self._admission.unapplied.leave(self._number)
         for _ in range(self._left):
             self._piece_done(error)
         for then in behind:

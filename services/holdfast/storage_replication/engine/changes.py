@@ -60,7 +60,7 @@ def repair(primary: Primary, member: str, ranges: list[tuple[int, int]]) -> None
 class Growth:
     """Makes a volume larger: first all who count, then here. Driven by `tick` until it is done.
 
-    What is new is zero at each of them before its size is durable (`growing`), and nobody can
+    What is new is zero at each of them before its size is durable (`growth`), and nobody can
     write there before that.
     """
 

@@ -67,25 +67,25 @@ def hello(stream: Stream, peer: Peer) -> None:
     own = stream.disk.superblock
     # It takes over this size with its WELCOME; what it had before is of no account.
     peer.size, peer.greeted = 0, own.size
-    told = Hello(
+    message = Hello(
         uuid=own.uuid,
         primary=own.member,
         member=peer.name,
         size=own.size,
         instance=peer.instance,
     )
-    stream.send(peer, Kind.HELLO, payload=msgspec.msgpack.encode(told))
+    stream.send(peer, Kind.HELLO, payload=msgspec.msgpack.encode(message))
 
 
 def welcome(stream: Stream, peer: Peer, payload: bytes) -> Welcome | None:
     """Take over what the member says may differ; None: that makes no sense."""
     superblock = stream.disk.superblock
     count = superblock.geometry.extents(superblock.size)
-    told, inflating = decode(payload, Welcome), zlib.decompressobj()
-    if told is None:
+    message, inflating = decode(payload, Welcome), zlib.decompressobj()
+    if message is None:
         return None
     try:
-        active = inflating.decompress(told.active, count // 8 + 2)
+        active = inflating.decompress(message.active, count // 8 + 2)
     except zlib.error:
         return None
     if len(active) > (count + 7) // 8 or not inflating.eof or inflating.unused_data:
@@ -97,13 +97,13 @@ def welcome(stream: Stream, peer: Peer, payload: bytes) -> Welcome | None:
         if active[extent >> 3 : (extent >> 3) + 1] and active[extent >> 3] & (1 << (extent & 7)):
             mark(stream, peer, extent)
     peer.size = peer.greeted
-    return told
+    return message
 
 
 def read_refusal(payload: bytes) -> str:
     """Why a member does not take part."""
-    told = decode(payload, Refusal)
-    return (told and told.reason[:_MAX_REASON]) or "it gave no reason"
+    message = decode(payload, Refusal)
+    return (message and message.reason[:_MAX_REASON]) or "it gave no reason"
 
 
 def mark_active(stream: Stream, peer: Peer) -> None:
@@ -135,40 +135,44 @@ def parse_hello(payload: memoryview) -> Hello | None:
     return decode(payload, Hello)
 
 
-def refusal(disk: MemberDisk, epoch: int, told: Hello | None) -> str:
+def refusal(disk: MemberDisk, epoch: int, message: Hello | None) -> str:
     """Why this primary is not accepted; empty if it is."""
     own = disk.superblock
-    if told is None:
+    if message is None:
         return "its HELLO is invalid"
-    if told.protocol != PROTOCOL:
-        return f"it speaks protocol {told.protocol}, this node {PROTOCOL}: upgrade the older one"
-    if told.uuid != own.uuid:
-        return f"it serves volume {told.uuid}, this is a member of {own.uuid}: check the addresses"
-    if told.member != own.member or told.primary == own.member:
-        return f"{told.primary} takes this node for {told.member}, it is {own.member}"
-    if told.instance and told.instance != disk.instance:
-        return f"it means copy {told.instance} of {own.member}, this is {disk.instance or 'none'}"
-    if told.size <= 0:
+    if message.protocol != PROTOCOL:
+        return f"it speaks protocol {message.protocol}, this node {PROTOCOL}: upgrade the older one"
+    if message.uuid != own.uuid:
+        return (
+            f"it serves volume {message.uuid}, this is a member of {own.uuid}: check the addresses"
+        )
+    if message.member != own.member or message.primary == own.member:
+        return f"{message.primary} takes this node for {message.member}, it is {own.member}"
+    if message.instance and message.instance != disk.instance:
+        return (
+            f"it means copy {message.instance} of {own.member}, this is {disk.instance or 'none'}"
+        )
+    if message.size <= 0:
         return "its volume has no size"
     if epoch < own.epoch:
         return f"epoch {epoch} is past: {own.primary} is primary at epoch {own.epoch}"
-    if epoch == own.epoch and told.primary != own.primary:
+    if epoch == own.epoch and message.primary != own.primary:
         return f"epoch {epoch} belongs to {own.primary}"
     return ""
 
 
-def refuse(link: Link, disk: MemberDisk, told: Hello | None, reason: str) -> None:
+def refuse(link: Link, disk: MemberDisk, message: Hello | None, reason: str) -> None:
     """Say why. A higher epoch ends the role of whoever hears it; one of another volume must not."""
     own = disk.superblock
-    epoch = own.epoch if told is not None and told.uuid == own.uuid else 0
+    epoch = own.epoch if message is not None and message.uuid == own.uuid else 0
     payload = msgspec.msgpack.encode(Refusal(reason=reason))
     link.send(encode(Kind.REFUSED, epoch, payload=payload), payload)
 
 
-def accept(disk: MemberDisk, epoch: int, told: Hello) -> None:
+def accept(disk: MemberDisk, epoch: int, message: Hello) -> None:
     """Durably, before anything of it is applied (V2). Raises OSError.
 
     Its size counts: if ours is larger, a primary died while it grew, or a loss was accepted, and
     nobody was told of anything there. Then we grow with it when it does.
     """
-    disk.shrink(told.size, epoch=epoch, primary=told.primary)
+    disk.shrink(message.size, epoch=epoch, primary=message.primary)

@@ -26,7 +26,7 @@ class Links:
     def up(self, name: str, link: Link) -> None:
         """A connection to a member is open."""
         peer = self._members.peers.get(name)
-        if peer is None or self._members.counting.deposed:
+        if peer is None or self._members.counted.deposed:
             link.close()
             return
         if peer.link is not None:
@@ -82,9 +82,9 @@ class Links:
     def _refused(self, peer: Peer, frame: Frame, payload: bytes) -> None:
         reason = peer.refusal = handshake.read_refusal(payload)
         if frame.epoch > self._stream.epoch:
-            self._members.counting.deposed = frame.epoch
+            self._members.counted.deposed = frame.epoch
             self._ports.report(Deposed(frame.epoch))
-        if reason != peer.told:  # it is asked every few seconds
+        if reason != peer.reported_refusal:  # it is asked every few seconds
             self._ports.report(MemberRefused(peer.name, reason))
-        peer.told = reason
+        peer.reported_refusal = reason
         self._members.lose(peer, reason)

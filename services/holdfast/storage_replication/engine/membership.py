@@ -34,7 +34,7 @@ class Membership:
         self._changed = changed
         self._ticket = 0
         self.peers = stream.peers
-        self.counting = CountedMembers(stream, ports)
+        self.counted = CountedMembers(stream, ports)
         self.window = settings.resync_window
         """Chunks that a member is asked about at a time."""
         self.compared = 0.0, 0.0
@@ -42,9 +42,9 @@ class Membership:
 
     def recount(self) -> None:
         """To be called when a phase, or what counts, has changed."""
-        self.counting.recount()
+        self.counted.recount()
         # What a follower that is away lacks stays active: its bound is the limit then.
-        lacking = any(not peer.caught_up for peer in self.counting.following)
+        lacking = any(not peer.caught_up for peer in self.counted.following)
         self._stream.disk.activity.bound(0 if lacking else self._settings.hot_extents)
         self._stream.relieve()
         self._changed()
@@ -87,7 +87,7 @@ class Membership:
         if welcome is None:
             self.lose(peer, "its WELCOME is invalid")
             return
-        peer.refusal = peer.told = ""
+        peer.refusal = peer.reported_refusal = ""
         # In place only what is consistent in any mixture: a member that has all that was
         # acknowledged. An async one is not, nor one that lost its memory after we fed it.
         in_place = peer.lag is None and (welcome.intact or not peer.seen)

@@ -28,14 +28,14 @@ class TimeSlices:
         another try. Who waits is served in order."""
         if not self._due:
             self._due = True
-            self._soon(self._turn)
+            self._soon(self._next_slice)
         if self._left <= 0 or (self._waiting and not self._serving):
             self._waiting.append(again)
             return False
         self._left -= size
         return True
 
-    def _turn(self) -> None:
+    def _next_slice(self) -> None:
         self._due, self._left = False, self.most
         self._serving = True
         try:
@@ -47,7 +47,7 @@ class TimeSlices:
             self._serving = False
         if self._waiting and not self._due:
             self._due = True
-            self._soon(self._turn)
+            self._soon(self._next_slice)
 
 
 class Settings(msgspec.Struct, frozen=True, kw_only=True):
@@ -199,4 +199,4 @@ class Ports:
     """Monotonic seconds (holdfast.clock.monotonic)."""
     ask: Ask
     report: Callable[[Event], None]
-    turns: TimeSlices
+    slices: TimeSlices

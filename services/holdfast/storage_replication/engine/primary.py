@@ -31,17 +31,17 @@ class Primary:
         self.now = ports.now
         self.stream = Stream(disk, disk.superblock.epoch, ports, self._advance)
         self.members = Membership(self.stream, ports, settings, self._advance)
-        self.counting = self.members.counting
+        self.counted = self.members.counted
         self._links = Links(self.stream, self.members, ports, self._advance)
         self.upkeep = Upkeep(self.stream, self.members, ports, settings)
-        self._coming = UnappliedWrites(settings.held)
-        self.answers = Replies(disk, self.counting, self._coming, self.now, self.upkeep.latency)
+        self._unapplied = UnappliedWrites(settings.held)
+        self.replies = Replies(disk, self.counted, self._unapplied, self.now, self.upkeep.latency)
         self._held = HeldRequests()
-        self._door = Admission(
-            self._coming,
+        self._admission = Admission(
+            self._unapplied,
             self._held,
             self.stream,
-            ports.turns,
+            ports.slices,
             self.now,
             lambda: self._shut(self.now()),
             lambda: self._ended,
@@ -61,11 +61,11 @@ class Primary:
         per_extent = self.disk.geometry.extent // self.disk.geometry.chunk
         for peer in self.members.peers.values():
             if peer.counts and peer.lag is None:
-                self.answers.reads.suspect({chunk // per_extent for chunk in peer.dirty})
+                self.replies.reads.suspect({chunk // per_extent for chunk in peer.dirty})
 
     def renew(self, valid_until: float) -> None:
         """The node's lease lasts until then."""
-        self.answers.valid_until = valid_until
+        self.replies.valid_until = valid_until
         self._advance()
 
     def tick(self) -> None:
@@ -97,10 +97,10 @@ class Primary:
         if self._refused(offset, length, done):
             return
         now = self.now()
-        late = self._held or self._shut(now) or self._coming.over(offset, length)
+        late = self._held or self._shut(now) or self._unapplied.over(offset, length)
         if not late and self.stream.ready(offset, length):
             # Alone it leaves at once; what comes while others are under way is collected.
-            seq = self.stream.write(offset, data, now, at_once=not self.answers.pending)
+            seq = self.stream.write(offset, data, now, at_once=not self.replies.pending)
             self._applied(Applied(offset, length, fua, done, now, seq))
             return
         copy = bytes(data)
@@ -122,7 +122,7 @@ class Primary:
         part_done = all_done(len(starts), done)
         for start in starts:
             size = min(MAX_LENGTH, offset + length - start)
-            late = DeferredWrite(start, size, fua, part_done, apply, self._ports.turns.most)
+            late = DeferredWrite(start, size, fua, part_done, apply, self._ports.slices.most)
             self._later(late, kept=0)
 
     def flush(self, done: Done) -> None:
@@ -137,7 +137,7 @@ class Primary:
     def drain(self, done: Done) -> None:
         """A flush that waits for connected async members, too. To be called when nothing is written
         any more."""
-        self.counting.draining = True
+        self.counted.draining = True
         self.members.recount()
         self.flush(done)
 
@@ -148,11 +148,11 @@ class Primary:
         elif length <= 0 or offset < 0 or offset + length > self.size:
             done(errno.EINVAL, b"")
         else:
-            self.answers.reads.read(offset, length, done)
+            self.replies.reads.read(offset, length, done)
 
     def extents(self, offset: int, length: int) -> list[Extent]:
         """As `Volume.extents`. What is not settled yet is told as data."""
-        if self.answers.reads.must_wait(offset, length):
+        if self.replies.reads.must_wait(offset, length):
             return [(length, False, False)]
         return self.disk.file.extents(offset, length)
 
@@ -170,18 +170,18 @@ class Primary:
     def _shut(self, now: float) -> bool:
         """Whether new writes must wait."""
         return (
-            self.counting.blocked
-            or now >= self.answers.valid_until
-            or self.answers.pending.bytes > self._settings.window
-            or (bool(self.counting.following) and self.counting.exceeded(now))
-            or (bool(self.counting.backlogs) and self.counting.flooded)
+            self.counted.blocked
+            or now >= self.replies.valid_until
+            or self.replies.pending.bytes > self._settings.window
+            or (bool(self.counted.following) and self.counted.exceeded(now))
+            or (bool(self.counted.backlogs) and self.counted.flooded)
         )
 
     def _later(self, late: DeferredWrite, kept: int) -> None:
         """Apply it when it may be let in; perhaps now."""
-        number = self._coming.enter(late.offset, late.length, kept)
+        number = self._unapplied.enter(late.offset, late.length, kept)
         if number:
-            QueuedWrite(self._door, late, number).come()
+            QueuedWrite(self._admission, late, number).submit()
         else:
             late.done(errno.ENOBUFS)
 
@@ -190,10 +190,10 @@ class Primary:
             one.done(self._ended or errno.EIO)
             return
         done = None if one.fua else one.done
-        self.answers.pending.add(one.seq, one.offset, one.length, done, one.began)
+        self.replies.pending.add(one.seq, one.offset, one.length, done, one.began)
         if one.fua:
             self._flush(one.done, one.began)
-        elif not self.counting.waited:
+        elif not self.counted.waited:
             self._advance()
 
     def _flush(self, done: Done, began: float | None = None) -> None:
@@ -201,7 +201,7 @@ class Primary:
         # With nothing written since the last one, that one makes durable what this one is to.
         covered = stream.flushing > stream.written
         seq = stream.flushing if covered else stream.seq + 1
-        self.answers.flushes.append((seq, done, self.now() if began is None else began))
+        self.replies.flushes.append((seq, done, self.now() if began is None else began))
         if not covered:
             stream.barrier()
         self._advance()
@@ -212,14 +212,14 @@ class Primary:
             return
         self._advancing = True
         try:
-            answers, moved = self.answers, True
+            replies, moved = self.replies, True
             while moved and not self._ended:
-                acknowledged = answers.acknowledge()
-                moved = answers.answer_flushes()
-                moved |= answers.answer_reads()
+                acknowledged = replies.acknowledge()
+                moved = replies.answer_flushes()
+                moved |= replies.answer_reads()
                 moved |= self._release()
                 # Whoever was told may have written more.
-                moved |= acknowledged and bool(answers.pending)
+                moved |= acknowledged and bool(replies.pending)
         finally:
             self._advancing = False
 
@@ -250,6 +250,6 @@ class Primary:
             if peer.verify is not None:
                 peer.verify = None
                 self._ports.report(VerifyCut(peer.name, why))
-        self.answers.end(error)
+        self.replies.end(error)
         self._held.end(error)
         self.disk.activity.abandon()

@@ -32,10 +32,10 @@ class Replica:
         disk: MemberDisk,
         report: Callable[[Event], None],
         enlarge: Callable[[int], None],
-        turns: TimeSlices,
+        slices: TimeSlices,
     ) -> None:
         self.disk = disk
-        self._report, self._enlarge, self._turns = report, enlarge, turns
+        self._report, self._enlarge, self._slices = report, enlarge, slices
         self._link: Link | None = None
         self._begun = False
         self._queue: deque[tuple[Frame, bytes]] = deque()
@@ -43,7 +43,7 @@ class Replica:
         self._resting = False
         """The next frame zeroes, and this turn of the loop has done enough of that."""
         self._gate = WriteGate(disk, report, self._opened)
-        self._applied = self._told = 0
+        self._applied = self._acknowledged = 0
         self._greeting: Hello | None = None
         """Of the primary that is accepted, while it waits for a WELCOME."""
         disk.on_failure, disk.on_cleared = self._failed, self._greet
@@ -92,8 +92,8 @@ class Replica:
 
     def acknowledge(self) -> None:
         """Tell the primary what was applied since it was told last."""
-        if self._applied > self._told and self._link is not None:
-            self._told = self._applied
+        if self._applied > self._acknowledged and self._link is not None:
+            self._acknowledged = self._applied
             self._send(Kind.APPLIED, self._applied)
 
     def close(self) -> None:
@@ -153,7 +153,7 @@ class Replica:
         self._queued = 0
         self._begun = self._resting = False
         self._greeting = None
-        self._applied = self._told = 0
+        self._applied = self._acknowledged = 0
         link, self._link = self._link, None
         if link is not None:
             link.close()
@@ -180,7 +180,7 @@ class Replica:
             if not self._ready(frame):
                 self._gate.prepare(queue)
                 continue
-            if frame.kind is Kind.ZERO and not self._turns.spend(frame.length, self._rested):
+            if frame.kind is Kind.ZERO and not self._slices.spend(frame.length, self._rested):
                 self._resting = True
                 return
             queue.popleft()
@@ -211,8 +211,8 @@ class Replica:
                 file.zero(frame.offset, frame.length, bool(frame.flags & PUNCH))
                 self._touch(frame)
             case Kind.FLUSH:
-                life = self._gate.life
-                file.sync(lambda error: self._flushed(life, frame.sequence, error))
+                generation = self._gate.generation
+                file.sync(lambda error: self._flushed(generation, frame.sequence, error))
             case Kind.HASH:
                 read = file.read_disk if frame.flags & VERIFY else file.pread
                 found = read_digests(read, frame.offset, frame.length, self.disk.geometry.block)
@@ -242,11 +242,11 @@ class Replica:
         if self._applied < seq:
             self._applied = seq
 
-    def _flushed(self, life: int, seq: int, error: int) -> None:
+    def _flushed(self, generation: int, seq: int, error: int) -> None:
         if error:
             self.disk.fail(error)
-        elif life == self._gate.life:
-            self._told = max(self._told, seq)
+        elif generation == self._gate.generation:
+            self._acknowledged = max(self._acknowledged, seq)
             self._send(Kind.FLUSHED, seq)
 
     def _opened(self) -> None:

@@ -72,11 +72,11 @@ class Reads:
     def __init__(
         self,
         disk: MemberDisk,
-        coming: UnappliedWrites,
+        unapplied: UnappliedWrites,
         pending: UnacknowledgedWrites,
         valid: Callable[[], bool],
     ) -> None:
-        self._disk, self._coming, self._pending, self._valid = disk, coming, pending, valid
+        self._disk, self._unapplied, self._pending, self._valid = disk, unapplied, pending, valid
         self._waiting: list[tuple[int, int, ReadDone]] = []
         self._suspects: set[int] = set()
 
@@ -92,7 +92,7 @@ class Reads:
         """Whether a range may not be answered now."""
         if not self._valid() or self._pending.over(offset, length):
             return True
-        if self._coming.over(offset, length):
+        if self._unapplied.over(offset, length):
             return True
         if not self._suspects:
             return False
@@ -144,34 +144,34 @@ class Replies:
     def __init__(
         self,
         disk: MemberDisk,
-        counting: CountedMembers,
-        coming: UnappliedWrites,
+        counted: CountedMembers,
+        unapplied: UnappliedWrites,
         now: Callable[[], float],
         latency: Callable[[float, float, bool], None],
     ) -> None:
         """`latency` is told when a write or a flush began and ended, in seconds of `now`, and
         whether it made something durable."""
-        self._counting, self._now, self._latency = counting, now, latency
+        self._counted, self._now, self._latency = counted, now, latency
         self.valid_until = 0.0
         """End of the node's lease, in seconds of `now`: later, nothing is answered."""
         self.pending = UnacknowledgedWrites()
         self.flushes: deque[tuple[int, Done, float]] = deque()
         """The number of each, whom to tell, and when it began."""
-        self.reads = Reads(disk, coming, self.pending, lambda: now() < self.valid_until)
+        self.reads = Reads(disk, unapplied, self.pending, lambda: now() < self.valid_until)
 
     def acknowledge(self) -> bool:
         """The writes that everybody who counts has applied."""
         pending = self.pending
-        if not pending or self._counting.blocked:
+        if not pending or self._counted.blocked:
             return False
-        committed = self._counting.committed()
+        committed = self._counted.committed()
         if pending.first() > committed:
             return False
         now = self._now()
         moved = False
         while pending and pending.first() <= committed:
             # Asked each time: whoever is told may do anything, and the lease may end meanwhile.
-            if self._counting.blocked or now >= self.valid_until:
+            if self._counted.blocked or now >= self.valid_until:
                 break
             _, _, _, done, began = pending.pop()
             moved = True
@@ -186,7 +186,7 @@ class Replies:
         moved = False
         while (
             self.flushes
-            and self.flushes[0][0] <= self._counting.flushed()
+            and self.flushes[0][0] <= self._counted.flushed()
             and self._now() < self.valid_until
         ):
             _, done, began = self.flushes.popleft()
@@ -197,7 +197,7 @@ class Replies:
 
     def answer_reads(self) -> bool:
         """Those that need not wait any more."""
-        if not self._counting.blocked:
+        if not self._counted.blocked:
             self.reads.trust()
         return self.reads.answer()
 

@@ -67,9 +67,9 @@ class Upkeep:
         passed, self._ticked = now - self._ticked, now
         if passed >= _STOOD_STILL:
             self._excuse(passed, now)
-        self._flooded |= self._members.counting.flooded
+        self._flooded |= self._members.counted.flooded
         for peer in list(self._members.peers.values()):
-            self._look_after(peer, now)
+            self._check_peer(peer, now)
             self._listen(peer, now)
         since = now - self._adjusted
         if since >= 1.0 or (since >= _SOON and self._hurts()):
@@ -88,13 +88,13 @@ class Upkeep:
         peer.verify = Verify(disk.geometry, disk.superblock.size)
         return True
 
-    def _look_after(self, peer: Peer, now: float) -> None:
+    def _check_peer(self, peer: Peer, now: float) -> None:
         settings = self._settings
         if peer.link is not None:
             if now - peer.heard_at >= settings.member_timeout:
                 self._members.lose(peer, f"silent for {now - peer.heard_at:.1f} s")
-            elif patience := self._stalled(peer, now):
-                self._members.lose(peer, f"alive, but made no progress for {patience:g} s")
+            elif limit := self._stalled(peer, now):
+                self._members.lose(peer, f"alive, but made no progress for {limit:g} s")
             elif now - peer.pinged_at >= settings.ping_interval:
                 peer.pinged_at = now
                 self._stream.send(peer, Kind.PING)
@@ -136,11 +136,11 @@ class Upkeep:
         # Clients who wait for one that nobody needs do not wait for longer than for a silent one.
         full = peer.backlog is not None and peer.backlog.full
         settings = self._settings
-        patience = min(settings.member_timeout, settings.stall) if full else settings.stall
+        limit = min(settings.member_timeout, settings.stall) if full else settings.stall
         done = (peer.applied, peer.flushed, 0 if resync is None else resync.progress.done)
         if not (behind or full) or done != peer.progress:
             peer.progress, peer.progress_at = done, now
-        return patience if now - peer.progress_at >= patience else 0.0
+        return limit if now - peer.progress_at >= limit else 0.0
 
     def _hurts(self) -> bool:
         """Whether more than one in a hundred writes is too slow: then a second is long."""
@@ -184,8 +184,8 @@ class Upkeep:
         self._members.pump(peer)
         if peer.verify is not None and peer.verify.done:
             found, peer.verify = peer.verify, None
-            told = Differences(peer.name, found.ranges, found.unreadable, found.complete)
-            self._ports.report(told)
+            event = Differences(peer.name, found.ranges, found.unreadable, found.complete)
+            self._ports.report(event)
 
     def _tidy(self, now: float) -> None:
         """Extents that are not written to any more become inactive, so that a crash costs less."""

@@ -37,12 +37,12 @@ class WriteGate:
     ) -> None:
         self._disk, self._report, self._opened = disk, report, opened
         self.closed = False
-        self.life = 0
+        self.generation = 0
         """Rises with each primary that is accepted; what began in an earlier one is void."""
 
     def reset(self) -> None:
         """Another primary is accepted, or nobody is followed any more."""
-        self.life += 1
+        self.generation += 1
         self.closed = False
 
     def begin(self, in_place: bool) -> None:
@@ -55,14 +55,14 @@ class WriteGate:
         elif not disk.superblock.resyncing:
             # What we may go back to must itself survive a power loss.
             self.closed = True
-            life = self.life
-            disk.file.sync(lambda error: self._consistent(life, error))
+            generation = self.generation
+            disk.file.sync(lambda error: self._consistent(generation, error))
 
-    def _consistent(self, life: int, error: int) -> None:
+    def _consistent(self, generation: int, error: int) -> None:
         disk = self._disk
         if error:
             disk.fail(error)
-        elif life == self.life and not disk.failed:
+        elif generation == self.generation and not disk.failed:
             try:
                 disk.drop_undo()
                 disk.change(resyncing=True, fallback=True, resyncs=disk.superblock.resyncs + 1)
@@ -81,15 +81,15 @@ class WriteGate:
     def prepare(self, queue: Iterable[tuple[Frame, bytes]]) -> None:
         """For the first frames of those that wait, which is not prepared."""
         self.closed = True
-        life = self.life
+        generation = self.generation
         extents, chunks = _wanted(self._disk, queue)
         if extents:
-            self._disk.activity.activate(extents, lambda: self._activated(life, chunks))
+            self._disk.activity.activate(extents, lambda: self._activated(generation, chunks))
         else:
-            self._activated(life, chunks)
+            self._activated(generation, chunks)
 
-    def _activated(self, life: int, chunks: list[int]) -> None:
-        if life != self.life or self._disk.failed:
+    def _activated(self, generation: int, chunks: list[int]) -> None:
+        if generation != self.generation or self._disk.failed:
             return
         undo = self._disk.undo
         new = [c for c in chunks if undo is not None and c not in undo.saved]
@@ -100,11 +100,11 @@ class WriteGate:
                 self._lose_fallback()
                 self._open()
             else:
-                undo.save(old, lambda error: self._saved(life, undo, error))
+                undo.save(old, lambda error: self._saved(generation, undo, error))
         except OSError as error:
             self._disk.fail(error.errno or 5)
 
-    def _saved(self, life: int, undo: UndoLog, error: int) -> None:
+    def _saved(self, generation: int, undo: UndoLog, error: int) -> None:
         try:
             # Also in a later life: what this log has lost would be missing when going back.
             if error and undo is self._disk.undo:
@@ -112,7 +112,7 @@ class WriteGate:
         except OSError as failed:
             self._disk.fail(failed.errno or 5)
             return
-        if life == self.life:
+        if generation == self.generation:
             self._open()
 
     def _lose_fallback(self) -> None:

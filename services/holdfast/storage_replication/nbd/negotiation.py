@@ -158,9 +158,9 @@ class Negotiation:
             return self._unknown(option)
         replies = []
         for kind in dict.fromkeys([Info.EXPORT, *asked, Info.BLOCK_SIZE]):
-            told = self._export.shown_as(name).info(kind, structured=self.structured)
-            if told is not None:
-                replies.append(option_reply(option, OptionReply.INFO, told))
+            context = self._export.shown_as(name).info(kind, structured=self.structured)
+            if context is not None:
+                replies.append(option_reply(option, OptionReply.INFO, context))
         replies.append(option_reply(option, OptionReply.ACK))
         if option == Option.INFO:
             return b"".join(replies), Next.OPTIONS
@@ -179,8 +179,8 @@ class Negotiation:
         reply = option_reply(option, OptionReply.ACK)
         if wanted:
             number = 0 if listing else ALLOCATION_ID
-            told = number.to_bytes(4, "big") + ALLOCATION
-            reply = option_reply(option, OptionReply.META_CONTEXT, told) + reply
+            context = number.to_bytes(4, "big") + ALLOCATION
+            reply = option_reply(option, OptionReply.META_CONTEXT, context) + reply
         if wanted and not listing:
             self._context = name
         return reply, Next.OPTIONS

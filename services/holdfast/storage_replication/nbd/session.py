@@ -21,7 +21,7 @@ MAX_REQUESTS = 256
 """Requests in flight on one connection; more wait in its socket."""
 MAX_BYTES = 8 * 1024 * 1024
 """Bytes that the requests in flight of one connection read or write."""
-TURN = 128
+REQUESTS_PER_SLICE = 128
 """Requests parsed before other connections have their turn; a BLOCK_STATUS counts as many."""
 STATUS_COST = 32
 
@@ -38,7 +38,7 @@ class Session:
         self._output = Output(wire, structured=structured)
         self._requests = 0
         self._bytes = 0
-        self._turn = 0
+        self._slice_left = 0
         self._payload: Payload | None = None
         self._long: LongRead | None = None
         self._parsing = False
@@ -52,7 +52,7 @@ class Session:
     def receive(self, data: memoryview) -> int:
         """Deal with what has arrived; how many bytes were. Never raises for any input."""
         self._parsing = True
-        self._turn = TURN
+        self._slice_left = REQUESTS_PER_SLICE
         self.stalled = False
         at = 0
         try:
@@ -85,7 +85,7 @@ class Session:
             return True
         if self._long is not None and not self._read_on(self._long):
             self.stalled = True
-        elif self._turn <= 0:
+        elif self._slice_left <= 0:
             self.stalled = True
             self._wire.wake()
         elif self.paused or self._requests >= MAX_REQUESTS or self._bytes >= MAX_BYTES:
@@ -109,7 +109,7 @@ class Session:
         refusal = self._rules.refusal(command, flags, offset, length)
         if command == Command.WRITE:
             return self._write(data, flags, cookie, offset, length, refusal)
-        self._turn -= STATUS_COST if command == Command.BLOCK_STATUS else 1
+        self._slice_left -= STATUS_COST if command == Command.BLOCK_STATUS else 1
         if refusal is not None:
             self._output.error(cookie, *refusal)
         else:
@@ -191,12 +191,12 @@ class Session:
         if refusal is None and 0 < length <= WHOLE:
             if len(data) < end:
                 return 0
-            self._turn -= 1
+            self._slice_left -= 1
             self._begin(length)
             done = partial(self._done, cookie, length)
             self._volume.write(offset, data[REQUEST.size : end], fua, done)
             return end
-        self._turn -= 1
+        self._slice_left -= 1
         if length == 0:
             self._answer(cookie, refusal)
             return REQUEST.size
@@ -215,7 +215,7 @@ class Session:
 
     def _take_payload(self, payload: Payload, data: memoryview) -> int:
         taken = payload.take(data, self._volume)
-        self._turn -= 1
+        self._slice_left -= 1
         if payload.arrived:
             self._payload = None
         return taken

@@ -52,7 +52,7 @@ class FilesystemGrowth:
     ) -> None:
         self._volume, self._node, self._socket = volume, node, socket
         self._cluster, self._size = cluster, size
-        self._slot = Worker(f"mount-{volume}")
+        self._worker = Worker(f"mount-{volume}")
         self.filled: int | None = None
         """As `VolumePulse.filled`."""
         self.problem = ""
@@ -90,6 +90,6 @@ class FilesystemGrowth:
             self.filled = note.filled if note is not None and note.mount is not None else None
 
         try:
-            await self._slot.run(read, READ_WITHIN)
+            await self._worker.run(read, READ_WITHIN)
         except (StillHanging, OSError, Problem):
             self.filled = None

@@ -21,10 +21,10 @@ _log = logging.getLogger("holdfast.storage")
 
 
 class Cause(NamedTuple):
-    """What the next event gives as incident and cause."""
+    """The incident of the next event, and the id of the event that caused it."""
 
     incident: str
-    cause: str
+    event: str
 
 
 class Reports:
@@ -40,7 +40,7 @@ class Reports:
         return self.signals.failing
 
     def set_changed(
-        self, record: VolumeRecord, node: str, change: str, member: str, trail: Cause | None
+        self, record: VolumeRecord, node: str, change: str, member: str, cause: Cause | None
     ) -> str:
         """The record was changed by `node`, about `member`; the event's id."""
         data = VolumeSetChanged(
@@ -53,7 +53,7 @@ class Reports:
             following=record.following,
             size=record.size,
         )
-        return self.say(record.volume, data, trail)
+        return self.publish(record.volume, data, cause)
 
     def observe(self, seen: Observation, problem: str) -> Cause | None:
         """One look; where its signal stands, if it is or just became not ok, or ok again."""
@@ -105,7 +105,7 @@ class Reports:
         data = OperatorRequest(
             operator=operator, request=request, arguments={"volume": volume, **arguments}
         )
-        event = self.say(volume, data, None)
+        event = self.publish(volume, data, None)
         return Cause(event, event)
 
     def request_received(self, request: VolumeRequest) -> Cause:
@@ -119,14 +119,14 @@ class Reports:
             about = {"discard": request.discard}
         return self.asked(request.volume, request.operator, name, **about)
 
-    def say(self, volume: str, data: EventData, after: Cause | None) -> str:
+    def publish(self, volume: str, data: EventData, cause: Cause | None) -> str:
         """Record an event; its id."""
         draft = Draft(
             id=uuid7(),
             data=data,
             entity=volume_entity(volume),
-            incident=after.incident if after else None,
-            cause=after.cause if after else None,
+            incident=cause.incident if cause else None,
+            cause=cause.event if cause else None,
         )
         self._record(draft)
         return draft.id

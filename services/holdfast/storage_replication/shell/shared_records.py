@@ -25,41 +25,41 @@ _log = logging.getLogger("holdfast.storage")
 class SharedRecords:
     """Of all nodes, as far as it is known here."""
 
-    def __init__(self, register: RecordStore) -> None:
-        self._register = register
-        self._told: dict[str, str] = {}
+    def __init__(self, record_store: RecordStore) -> None:
+        self._record_store = record_store
+        self._unwritten: dict[str, str] = {}
         self._news = asyncio.Event()
         self._ready = asyncio.Event()
 
     async def marked(self, volume: str) -> bool:
         """Whether some node found or made a mark on it."""
         await self._ready.wait()
-        return self._register.is_folder(volume)
+        return self._record_store.is_folder(volume)
 
     def number(self, volume: str) -> str:
         """Of the disk that it is; "": nobody knows, or it is a folder."""
-        return self._register.disk(volume)
+        return self._record_store.disk(volume)
 
-    def tell(self, volume: str, number: str) -> None:
+    def add(self, volume: str, number: str) -> None:
         """Its folder bears a mark, or it is the disk with this number."""
-        if not self._register.is_folder(volume):
-            self._told[volume] = number
+        if not self._record_store.is_folder(volume):
+            self._unwritten[volume] = number
             self._news.set()
 
     async def run(self) -> None:
         """Write down what was told, until cancelled."""
         try:
             async with asyncio.timeout(LOADED_WITHIN):
-                await self._register.loaded.wait()
+                await self._record_store.loaded.wait()
         except TimeoutError:
             _log.warning("the records of volumes are not there: going by what is known here")
         self._ready.set()
         while True:
             await self._news.wait()
             self._news.clear()
-            for volume, number in sorted(self._told.items()):
+            for volume, number in sorted(self._unwritten.items()):
                 await self._write(volume, number)
-            if self._told:
+            if self._unwritten:
                 await asyncio.sleep(AGAIN)
                 self._news.set()
 
@@ -68,10 +68,10 @@ class SharedRecords:
             volume=volume, uuid=uuid7(), size=1, in_sync=[], members={}, folder=True, disk=number
         )
         try:
-            await self._register.create(record, within=WITHIN)
+            await self._record_store.create(record, within=WITHIN)
         except ChangeRefused:
             pass  # another node was first, or it was a replicated volume once
         except HoldfastError as error:
             _log.warning("volume %s: that it bears a mark is not recorded: %s", volume, error)
             return
-        self._told.pop(volume, None)
+        self._unwritten.pop(volume, None)

@@ -36,14 +36,14 @@ class SharedVolumeAgent:
         volume: str,
         config: SharedVolume,
         driver: Driver,
-        memory: EpochStore,
-        folders: SharedRecords,
+        epoch_store: EpochStore,
+        shared_records: SharedRecords,
         emit: Emit,
     ) -> None:
         self.volume, self.config = volume, config
-        self._driver, self._memory, self._emit = driver, memory, emit
-        self._folders = folders
-        self._turn = asyncio.Lock()
+        self._driver, self._epoch_store, self._emit = driver, epoch_store, emit
+        self._shared_records = shared_records
+        self._lock = asyncio.Lock()
         self._access = Worker(f"access-{volume}")
         # Leaving a volume whose storage hangs must not wait for what hangs on it.
         self._leave = Worker(f"leave-{volume}")
@@ -55,27 +55,27 @@ class SharedVolumeAgent:
     @property
     def remembered(self) -> StoredEpoch:
         """What this node knows of the volume."""
-        return self._memory.of(self.volume)
+        return self._epoch_store.of(self.volume)
 
     async def order(self, order: VolumeOrder) -> Acknowledged:
         """Activate or release; a refusal is an answer, not an exception."""
-        async with self._turn:
+        async with self._lock:
             if order.action == "activate":
                 return await self._activate(order)
             return await self._release(order)
 
     async def probe(self) -> str:
         """Why the active volume fails its probe; empty if it passes."""
-        async with self._turn:
+        async with self._lock:
             self._lost = await self._probe(self.remembered.mark)
             return self._lost
 
-    async def look(self) -> bool:
+    async def inspect(self) -> bool:
         """See whether this node reaches it, used or not. True: `pulse` has something to tell."""
-        async with self._turn:
-            return await self._look()
+        async with self._lock:
+            return await self._inspect()
 
-    async def _look(self) -> bool:
+    async def _inspect(self) -> bool:
         driver = self._driver
         if not isinstance(driver, Inspectable):
             return False
@@ -90,7 +90,7 @@ class SharedVolumeAgent:
         return True
 
     def _see(self, driver: Inspectable) -> None:
-        self._seen = driver.look()
+        self._seen = driver.inspect()
 
     def pulse(self, boot: str) -> VolumePulse | None:
         """How it was when it was last looked at; None: its driver tells nothing, or not yet."""
@@ -115,7 +115,7 @@ class SharedVolumeAgent:
 
     def _use(self, wanted: Mark, *, marked: bool, number: str) -> None:
         if isinstance(self._driver, Inspectable):
-            self._seen = self._driver.look()
+            self._seen = self._driver.inspect()
             if number and self._seen.number != number:
                 raise VolumeProblem(
                     f"{self._driver.place} is disk {self._seen.number or 'without a number'} here, "
@@ -135,17 +135,19 @@ class SharedVolumeAgent:
         try:
             # Before the volume: an epoch we may have shown to it must never be forgotten by us.
             here = known.mark.epoch > 0 if known.marked is None else known.marked
-            self._memory.store(self.volume, StoredEpoch(mark=wanted, marked=here))
-            marked = here or await self._folders.marked(self.volume)
-            expected = self._folders.number(self.volume)
+            self._epoch_store.store(self.volume, StoredEpoch(mark=wanted, marked=here))
+            marked = here or await self._shared_records.marked(self.volume)
+            expected = self._shared_records.number(self.volume)
             problem = await self._attempt(
                 self._access, lambda: self._use(wanted, marked=marked, number=expected), self._takes
             )
             if problem:
-                await self._look()  # whoever decides what is next should know whether it is there
+                await (
+                    self._inspect()
+                )  # whoever decides what is next should know whether it is there
                 return self._refuse(order, problem)
-            self._memory.store(self.volume, StoredEpoch(mark=wanted, active=True, marked=True))
-            self._folders.tell(self.volume, self._seen.number if self._seen else "")
+            self._epoch_store.store(self.volume, StoredEpoch(mark=wanted, active=True, marked=True))
+            self._shared_records.add(self.volume, self._seen.number if self._seen else "")
         except HoldfastError as error:
             return self._refuse(order, error.problem)
         data = VolumeActivated(
@@ -168,17 +170,17 @@ class SharedVolumeAgent:
         if not known.active:
             return Acknowledged(ok=True)
         try:
-            self._memory.store(self.volume, StoredEpoch(mark=known.mark, marked=True))
+            self._epoch_store.store(self.volume, StoredEpoch(mark=known.mark, marked=True))
         except HoldfastError as error:
             return Acknowledged(ok=False, error=error.problem)
         data = VolumeReleased(volume=self.volume, node=order.node, epoch=known.mark.epoch)
         return Acknowledged(ok=True, event=self._emit(data, order))
 
-    async def _attempt(self, slot: Worker, work: Callable[[], None], within: float = 0.0) -> str:
+    async def _attempt(self, worker: Worker, work: Callable[[], None], within: float = 0.0) -> str:
         """Run blocking work, by default with a probe's deadline. Returns the problem, or ""."""
         within = within or self.config.probe_deadline
         try:
-            await slot.run(work, within)
+            await worker.run(work, within)
         except StillHanging:
             return "an earlier access still hangs: its storage does not answer"
         except TimeoutError:

@@ -31,7 +31,7 @@ STATE_EVERY = 0.9
 CHANGES = frozenset({Kind.WRITE, Kind.ZERO, Kind.FLUSH, Kind.SETTLED, Kind.CLEAN})
 
 
-class Door:
+class NbdListener:
     """Where clients find the volume: without NBD, which has tests of its own."""
 
     port = clients = 0
@@ -82,7 +82,7 @@ class DataPath(Service):
         self.copy: Copy = world.volumes.copies[place.name, volume]
         self.loop = VirtualLoop(self, world.volumes.wires)
         self.node: Followed | None = None
-        self._told = 0.0
+        self._state_sent_at = 0.0
         self.said: State | None = None
         """What its service was told last."""
         self._superblock: object = None
@@ -102,8 +102,8 @@ class DataPath(Service):
             copy.store, copy.data, place=self.place.name, boot=self.place.boot, undo_limit=UNDO
         )
         assert not await ended(disk.confirm)
-        door: Any = Door(self)
-        self.node = node = Followed(disk, lambda _: None, door, None, self._say)
+        nbd: Any = NbdListener(self)
+        self.node = node = Followed(disk, lambda _: None, nbd, None, self._send)
         node.path = self
         self._orders = Orders(node)
         self._control = ControlSocket(self._receive, self._greet)
@@ -125,43 +125,43 @@ class DataPath(Service):
         """What clients find here."""
         if self.node is None or not self.alive:
             return None
-        door: Any = self.node.door
-        volume: Volume | None = door.volume
+        nbd: Any = self.node.nbd
+        volume: Volume | None = nbd.volume
         return volume
 
     def _tick(self) -> None:
         self.after(TICK, self._tick)
-        self.loop.enter(self._look)
+        self.loop.enter(self._step)
 
-    def _look(self) -> None:
+    def _step(self) -> None:
         node = self.node
         assert node is not None
         node.tick()
         self.world.volumes.invariants.on_epoch(self)
         changed = node.changed or node.disk.superblock is not self._superblock
-        if changed or self.clock() - self._told >= STATE_EVERY:
-            self._tell()
+        if changed or self.clock() - self._state_sent_at >= STATE_EVERY:
+            self._send_state()
 
     def _receive(self, service: Connection, message: FromService) -> None:
         self._orders.receive(service, message)
 
     def _greet(self) -> None:
-        self._tell()
+        self._send_state()
         if self.node is not None:
             self.node.ask_again()
 
-    def _tell(self) -> None:
+    def _send_state(self) -> None:
         node = self.node
         assert node is not None
-        self._told = self.clock()
+        self._state_sent_at = self.clock()
         node.disk.note_failure()
         node.changed = False
         self._superblock = node.disk.superblock
         self.said = replace(state(node, self.volume, 0), pid=self._pid_of(self.loop))
-        self._say(self.said)
+        self._send(self.said)
 
-    def _say(self, message: Any) -> None:
-        self._control.say(message)
+    def _send(self, message: Any) -> None:
+        self._control.send(message)
 
 
 def slot(volume: str) -> str:

@@ -89,7 +89,7 @@ class StorageService(Service):
         self.agents: dict[str, Agent] = {}
 
     def start(self) -> None:
-        """As `Fleet.start` does."""
+        """As `ReplicatedVolumes.start` does."""
         self.loop.enter(self._begin)
 
     def _begin(self) -> None:
@@ -125,7 +125,13 @@ class StorageService(Service):
                 now=self.clock(),
                 signals=list(self.reports.failing),
                 volumes=[
-                    pulse(agent.place, agent.record, agent.paths.state, agent.paths.problem, now)
+                    pulse(
+                        agent.copy,
+                        agent.record,
+                        agent.supervisor.state,
+                        agent.supervisor.problem,
+                        now,
+                    )
                     for agent in self.agents.values()
                 ],
             )

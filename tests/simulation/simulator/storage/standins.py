@@ -48,7 +48,7 @@ def _mint() -> str:
 
 
 class Child:
-    """A data path that a supervisor started: `replicated.process.Process`."""
+    """A data path that a supervisor started: `supervisor.Process`."""
 
     def __init__(self, command: list[str], _log: Path) -> None:
         volume, uuid = (command[command.index(f) + 1] for f in ("--volume", "--uuid"))
@@ -67,7 +67,7 @@ class Child:
 
 
 class Sound:
-    """Disks lose nothing here: `blocks.lost_pages.LostPages`."""
+    """Disks lose nothing here: `lost_pages.LostPages`."""
 
     def __init__(self, _path: Path, _note: object) -> None:
         return
@@ -75,7 +75,7 @@ class Sound:
     async def listen(self) -> None:
         """To nothing."""
 
-    async def look(self) -> bool:
+    async def check(self) -> bool:
         """None."""
         return False
 

@@ -38,13 +38,13 @@ class DrbdAgent:
 
     def __init__(self, member: Member, changed: Callable[[], None]) -> None:
         self._member, self._changed = member, changed
-        self._teller = Reporter(member)
+        self._reporter = Reporter(member)
         self._news = asyncio.Event()
         self._handlers: asyncio.Server | None = None
         self._set_up_at = -math.inf
         self._unfrozen_at = clock.monotonic()
         self._connected_at = self._handler_at = -math.inf
-        self._looked = self._had_disk = self._workload_ended = self._abandoned = False
+        self._refreshed = self._had_disk = self._workload_ended = self._abandoned = False
 
     async def run(self) -> None:
         """Until cancelled. DRBD goes on as it is (I10)."""
@@ -76,29 +76,29 @@ class DrbdAgent:
 
     def pulse(self) -> VolumePulse | None:
         """None: DRBD has not been asked yet."""
-        return self._teller.pulse() if self._looked else None
+        return self._reporter.pulse() if self._refreshed else None
 
     async def _follow(self) -> None:
         while True:
             if self._member.status.role:
                 with contextlib.suppress(DrbdFailed):  # the next look says why
-                    await self._member.resource.follow(self._hear)
+                    await self._member.resource.follow(self._on_event)
             await asyncio.sleep(POLL_INTERVAL)
 
-    def _hear(self, event: str) -> None:
+    def _on_event(self, event: str) -> None:
         self._member.split |= reports_split_brain(event)
         self._news.set()
 
     async def _keep(self) -> None:
         while True:
             self._news.clear()
-            async with self._member.turn:
+            async with self._member.lock:
                 try:
                     await self._tend()
                 except DrbdFailed as error:
-                    self._teller.trouble = f"{error.problem}; {error.cure}"
-                    self._teller.unsafe = True
-                    self._teller.setup()
+                    self._reporter.trouble = f"{error.problem}; {error.cure}"
+                    self._reporter.unsafe = True
+                    self._reporter.setup()
                 except HoldfastError as error:
                     _log.warning("volume %s: %s", self._member.volume, error.problem)
             self._changed()
@@ -109,12 +109,12 @@ class DrbdAgent:
     def _pace(self, seconds: float) -> float:
         member = self._member
         counted = member.record and all(map(member.record.counts, member.config.members))
-        well = counted and member.status.mirrored and not self._teller.trouble
+        well = counted and member.status.mirrored and not self._reporter.trouble
         return CALM * seconds if well else seconds
 
     async def _tend(self) -> None:
         member, began = self._member, clock.monotonic()
-        status = await member.look()
+        status = await member.refresh()
         if status.connected:
             self._connected_at = began
         member.split &= not status.connected
@@ -124,8 +124,8 @@ class DrbdAgent:
         if clock.monotonic() >= self._set_up_at + self._pace(SET_UP_EVERY):
             self._set_up_at = clock.monotonic()
             await self._set_up()
-        self._looked = True
-        self._teller.tell()
+        self._refreshed = True
+        self._reporter.report()
         if member.deposed:
             await self._step_down()
         elif member.record is None:
@@ -135,9 +135,9 @@ class DrbdAgent:
             if member.status.frozen and clock.monotonic() >= self._unfrozen_at + HANDLER_FIRST:
                 await member.go_alone()
                 await member.resource.thaw()
-                if self._handler_at < self._connected_at and not self._teller.unsafe:
-                    self._teller.handler(heard=False)
-        self._teller.tell()
+                if self._handler_at < self._connected_at and not self._reporter.unsafe:
+                    self._reporter.handler(heard=False)
+        self._reporter.report()
 
     async def _set_up(self) -> None:
         """Note what is not as it should be. Only an unsafe setting ends the steps early."""
@@ -150,8 +150,8 @@ class DrbdAgent:
                 errors.append(error)
                 if isinstance(error, Unsafe):
                     break
-        self._teller.trouble = ". ".join(f"{error.problem}; {error.cure}" for error in errors)
-        self._teller.unsafe = any(isinstance(error, Unsafe) for error in errors)
+        self._reporter.trouble = ". ".join(f"{error.problem}; {error.cure}" for error in errors)
+        self._reporter.unsafe = any(isinstance(error, Unsafe) for error in errors)
 
     async def _bring_up(self) -> None:
         """A disk that failed is left to the operator."""
@@ -165,7 +165,7 @@ class DrbdAgent:
             await resource.connect()
 
     async def _check(self) -> None:
-        if (await self._member.look()).attached:
+        if (await self._member.refresh()).attached:
             await self._member.resource.require_settings()
             await self._member.resource.require_failover()
 
@@ -174,8 +174,13 @@ class DrbdAgent:
         member, status = self._member, self._member.status
         latest = status.connected and status.disk == UP_TO_DATE
         compared = status.peer_disk in (UP_TO_DATE, "Inconsistent")
-        if latest and compared and member.register.loaded.is_set() and not self._teller.trouble:
-            await member.found(self._teller.setup())
+        if (
+            latest
+            and compared
+            and member.record_store.loaded.is_set()
+            and not self._reporter.trouble
+        ):
+            await member.found(self._reporter.setup())
 
     async def _step_down(self) -> None:
         """Frozen writes keep the group from stopping here. Without a disk they fail, and this copy
@@ -193,7 +198,7 @@ class DrbdAgent:
         data = VolumeDeposed(
             volume=member.volume, node=member.node, epoch=epoch, successor=record.epoch
         )
-        member.reports.say(member.volume, data, None)
+        member.reports.publish(member.volume, data, None)
 
     async def _listen(self) -> None:
         if self._handlers is not None:
@@ -210,7 +215,7 @@ class DrbdAgent:
 
     async def _fence_peer(self, _: asyncio.StreamReader, handler: asyncio.StreamWriter) -> None:
         self._handler_at = clock.monotonic()
-        self._teller.handler(heard=True)
+        self._reporter.handler(heard=True)
         with contextlib.closing(handler):
             try:
                 await self._member.go_alone()

@@ -30,16 +30,16 @@ class Member:
         *,
         node: str,
         boot: str,
-        register: RecordStore,
-        memory: EpochStore,
+        record_store: RecordStore,
+        epoch_store: EpochStore,
         reports: Reports,
     ) -> None:
         self.volume, self.config, self.resource = volume, config, resource
         self.node, self.peer, self.boot = node, drbd_rules.peer_of(config, node), boot
-        self.register, self.memory, self.reports = register, memory, reports
+        self.record_store, self.epoch_store, self.reports = record_store, epoch_store, reports
         self.status = Status()
         self.split = False
-        self.turn = asyncio.Lock()
+        self.lock = asyncio.Lock()
         """Orders, requests and upkeep come one at a time. The `fence-peer` handler does not wait
         for it, because a promotion waits for the handler."""
         self.recording = asyncio.Lock()
@@ -49,12 +49,12 @@ class Member:
     @property
     def record(self) -> VolumeRecord | None:
         """The latest that was seen."""
-        return self.register.record(self.volume)
+        return self.record_store.record(self.volume)
 
     @property
     def remembered(self) -> StoredEpoch:
         """What this node knows by itself."""
-        return self.memory.of(self.volume)
+        return self.epoch_store.of(self.volume)
 
     @property
     def active(self) -> bool:
@@ -66,28 +66,28 @@ class Member:
         """Whether DRBD is Primary here, and the peer was promoted since."""
         return self.status.primary and self.record is not None and self.record.primary == self.peer
 
-    async def look(self) -> Status:
+    async def refresh(self) -> Status:
         """Ask the kernel."""
         self.status = await self.resource.status()
         return self.status
 
-    async def change(self, transition: Transition, trail: Cause | None) -> VolumeRecord:
+    async def change(self, transition: Transition, cause: Cause | None) -> VolumeRecord:
         """Compare and set, and tell who was taken in or out by it."""
         before = self.record
-        after = await self.register.change(self.volume, transition, within=WITHIN)
+        after = await self.record_store.change(self.volume, transition, within=WITHIN)
         for name in self.config.members:
             if before is not None and before.counts(name) != after.counts(name):
                 change = "taken_in" if after.counts(name) else "taken_out"
-                cause = trail or self.reports.member(
+                why = cause or self.reports.member(
                     self.volume, after.epoch, name, "it does not have all writes"
                 )
-                self.reports.set_changed(after, self.node, change, name, cause)
+                self.reports.set_changed(after, self.node, change, name, why)
         return after
 
     async def reconcile(self) -> None:
-        """Look, and make the record say which copies have every write."""
+        """Refresh the status, and make the record say which copies have every write."""
         async with self.recording:
-            status, now = await self.look(), clock.wall_time()
+            status, now = await self.refresh(), clock.wall_time()
             seen = partial(
                 drbd_rules.reconciled, config=self.config, node=self.node, status=status, at=now
             )
@@ -102,12 +102,12 @@ class Member:
         async with self.recording:
             await self.change(partial(alone, at=clock.wall_time()), None)
 
-    async def found(self, trail: Cause | None) -> None:
+    async def found(self, cause: Cause | None) -> None:
         """Make the first record: this copy has the content."""
         members = list(self.config.members)
         record = membership.create(self.volume, uuid7(), self.status.size, members, self.node)
-        await self.register.create(record, within=WITHIN)
+        await self.record_store.create(record, within=WITHIN)
         data = VolumeCreated(
             volume=self.volume, node=self.node, epoch=0, size=record.size, members=members
         )
-        self.reports.say(self.volume, data, trail)
+        self.reports.publish(self.volume, data, cause)

@@ -31,61 +31,63 @@ ASK_AGAIN = 0.25
 
 async def obey(member: Member, order: VolumeOrder) -> Acknowledged:
     """Activate or release. A refusal is an answer, not an exception."""
-    trail = Cause(order.incident, order.cause)
+    cause = Cause(order.incident, order.cause)
     try:
-        async with member.turn:
+        async with member.lock:
             work = _activate if order.action == "activate" else _release
-            return Acknowledged(ok=True, event=await work(member, order, trail))
+            return Acknowledged(ok=True, event=await work(member, order, cause))
     except HoldfastError as error:
         reason = f"{error.problem}; {error.cure}"[:1000]
     data = VolumeRefused(volume=order.volume, node=order.node, epoch=order.epoch, reason=reason)
-    return Acknowledged(ok=False, error=reason, event=member.reports.say(order.volume, data, trail))
+    return Acknowledged(
+        ok=False, error=reason, event=member.reports.publish(order.volume, data, cause)
+    )
 
 
-async def _activate(member: Member, order: VolumeOrder, trail: Cause) -> str | None:
+async def _activate(member: Member, order: VolumeOrder, cause: Cause) -> str | None:
     began, volume, node, epoch = clock.monotonic(), order.volume, order.node, order.epoch
     wanted = Mark(epoch=epoch, node=node, boot=order.boot)
     _require_current(member, wanted)
-    status = await member.look()
+    status = await member.refresh()
     if member.active and member.remembered.mark == wanted and status.primary and not member.deposed:
         return None
     while status.peer_role == "Primary" and clock.monotonic() < began + PEER_MISSED_WITHIN:
         await asyncio.sleep(ASK_AGAIN)
-        status = await member.look()
+        status = await member.refresh()
     if status.attached:
         await member.resource.require_settings()
-    member.memory.store(volume, StoredEpoch(mark=wanted))
+    member.epoch_store.store(volume, StoredEpoch(mark=wanted))
     async with member.recording:
-        status, now = await member.look(), clock.wall_time()
+        status, now = await member.refresh(), clock.wall_time()
         record = await member.change(
-            lambda old: drbd_rules.promote(old, member.config, node, epoch, status, at=now), trail
+            lambda old: drbd_rules.promote(old, member.config, node, epoch, status, at=now), cause
         )
-    member.reports.set_changed(record, node, "promoted", node, trail)
+    member.reports.set_changed(record, node, "promoted", node, cause)
     if record.loss:
         loss = VolumeLossAccepted(volume=volume, node=node, epoch=epoch, loss=record.loss)
-        member.reports.say(volume, loss, trail)
+        member.reports.publish(volume, loss, cause)
     await member.resource.promote(force=bool(record.loss) and status.disk == "Outdated")
-    await member.look()
-    member.memory.store(volume, StoredEpoch(mark=wanted, active=True))
+    await member.refresh()
+    member.epoch_store.store(volume, StoredEpoch(mark=wanted, active=True))
     took = clock.monotonic() - began
     data = VolumeActivated(volume=volume, node=node, epoch=epoch, driver="drbd", took=took)
-    return member.reports.say(volume, data, trail)
+    return member.reports.publish(volume, data, cause)
 
 
-async def _release(member: Member, order: VolumeOrder, trail: Cause) -> str | None:
+async def _release(member: Member, order: VolumeOrder, cause: Cause) -> str | None:
     """Whoever promoted it: a node that does not run the group is Secondary."""
     mark, active = member.remembered.mark, member.active
     if active:
         _require_current(member, Mark(epoch=order.epoch, node=order.node))
-    if (await member.look()).primary:
+    if (await member.refresh()).primary:
         await demote(member)
         if member.config.protocol != "C":
             await _hand_over(member)
     if not active:
         return None
-    member.memory.store(order.volume, StoredEpoch(mark=mark))
+    member.epoch_store.store(order.volume, StoredEpoch(mark=mark))
     data = VolumeReleased(volume=order.volume, node=order.node, epoch=mark.epoch)
-    return member.reports.say(order.volume, data, trail)
+    return member.reports.publish(order.volume, data, cause)
 
 
 async def demote(member: Member) -> None:
@@ -102,7 +104,7 @@ async def demote(member: Member) -> None:
                 problem = f"{device} is in use: {'; '.join(found)}"
                 raise DrbdFailed(problem, place=error.place, cure="end that") from error
             raise
-        await member.look()
+        await member.refresh()
         return
 
 

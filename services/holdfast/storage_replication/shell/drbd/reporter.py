@@ -29,7 +29,7 @@ class Reporter:
 
     def __init__(self, member: Member) -> None:
         self._member = member
-        self._told = Status()
+        self._reported = Status()
         self._resync = (0.0, 0)
         """When the last one began, and with how many bytes."""
         self.trouble = ""
@@ -37,28 +37,28 @@ class Reporter:
         self.unsafe = False
         """Whether the trouble forbids a promotion. A lost address or name server does not."""
 
-    def tell(self) -> None:
+    def report(self) -> None:
         """Signals and events for what has changed."""
         member, status = self._member, self._member.status
         volume, epoch, record = member.volume, member.remembered.mark.epoch, member.record
-        if status.resyncing and not self._told.resyncing:
+        if status.resyncing and not self._reported.resyncing:
             self._resync = (clock.monotonic(), status.out_of_sync)
         self.setup()
         self._degraded(ProbeName.SPLIT_BRAIN, self._split(), "the split brain is resolved")
-        trail = member.reports.own(volume, epoch, self._failure())
+        cause = member.reports.own(volume, epoch, self._failure())
         for name in member.config.members:
             lacks = record is not None and not record.counts(name)
             lost = name == member.peer and member.active and not status.connected
             why = "not connected" if lost else "it does not have all writes" if lacks else ""
             mine = record is not None and record.primary == member.node
-            trail = member.reports.member(volume, epoch, name, why if mine else "") or trail
-        for event in self._events(self._told, status, epoch):
-            member.reports.say(volume, event, trail)
-        self._told = status
+            cause = member.reports.member(volume, epoch, name, why if mine else "") or cause
+        for event in self._events(self._reported, status, epoch):
+            member.reports.publish(volume, event, cause)
+        self._reported = status
 
     def setup(self) -> Cause | None:
         """The signal for what keeps the volume from being used here."""
-        unrecorded = self._member.register.loaded.is_set() and self._member.record is None
+        unrecorded = self._member.record_store.loaded.is_set() and self._member.record is None
         problem = self.trouble or ("it is not on record yet" if unrecorded else "")
         return self._degraded(ProbeName.DRBD, problem, "it is set up")
 
@@ -131,7 +131,7 @@ class Reporter:
 
     def _peer(self, status: Status) -> MemberPulse:
         resync = None
-        if status.resyncing and self._told.resyncing:
+        if status.resyncing and self._reported.resyncing:
             began, total = self._resync
             done = max(0, total - status.out_of_sync)
             eta = status.out_of_sync * (clock.monotonic() - began) / done if done else None

@@ -30,39 +30,39 @@ ASK_AGAIN = 0.25
 
 async def carry_out(member: Member, request: VolumeRequest) -> VolumeAnswer:
     """A refusal is an answer, not an exception."""
-    trail = member.reports.request_received(request)
+    cause = member.reports.request_received(request)
     try:
         await _loaded(member)
-        async with member.turn:
-            await member.look()
-            ok, text = True, await _done(member, request, trail)
+        async with member.lock:
+            await member.refresh()
+            ok, text = True, await _done(member, request, cause)
     except HoldfastError as error:
         ok, text = False, f"{error.problem}; {error.cure}"
-    return VolumeAnswer(ok=ok, text=text[:1000], incident=trail.incident)
+    return VolumeAnswer(ok=ok, text=text[:1000], incident=cause.incident)
 
 
 async def _loaded(member: Member) -> None:
     """Until then a volume without a record need not be new."""
     try:
-        await asyncio.wait_for(member.register.loaded.wait(), WITHIN)
+        await asyncio.wait_for(member.record_store.loaded.wait(), WITHIN)
     except TimeoutError as error:
         cure = "is there a majority of nats-servers?"
         raise _refused(member, "its record cannot be read", cure) from error
 
 
-async def _done(member: Member, request: VolumeRequest, trail: Cause) -> str:
+async def _done(member: Member, request: VolumeRequest, cause: Cause) -> str:
     match request:
         case CreateVolume():
-            return await _create(member, trail)
+            return await _create(member, cause)
         case ChangeMember(action="add") if request.member == member.node:
-            await _attach(member, trail, overwrite=request.overwrite)
+            await _attach(member, cause, overwrite=request.overwrite)
             return f"the disk of {member.node} is attached"
         case ResolveSplit():
-            return await _resolve(member, request.discard, trail)
+            return await _resolve(member, request.discard, cause)
         case ResizeVolume():
             return await _resize(member)
         case AcceptLoss():
-            return await _accept_loss(member, request, trail)
+            return await _accept_loss(member, request, cause)
     raise _refused(member, "Holdfast leaves that to DRBD", "use `drbdadm`; see docs/drbd.md")
 
 
@@ -71,23 +71,23 @@ async def _resize(member: Member) -> str:
     if not member.status.connected:
         raise _refused(member, f"{member.peer} is not connected", "DRBD grows both copies at once")
     await member.resource.resize()
-    size = (await member.look()).size
+    size = (await member.refresh()).size
     return f"it has grown to {size} bytes" if size > before else ""
 
 
-async def _create(member: Member, trail: Cause) -> str:
+async def _create(member: Member, cause: Cause) -> str:
     if member.record is None:
-        await _attach(member, trail, overwrite=False)
+        await _attach(member, cause, overwrite=False)
         if member.status.disk == "Inconsistent":
             await _first_sync(member)
         if member.status.disk not in (UP_TO_DATE, "Consistent"):
             problem = f"DRBD has the copy on {member.node} as {member.status.disk}"
             raise _refused(member, problem, f"choose `--content-of {member.peer}`")
         try:
-            await member.found(trail)
+            await member.found(cause)
         except ChangeRefused:
             # A small volume is copied at once, and the peer then puts it on record by itself.
-            status = await member.look()
+            status = await member.refresh()
             if not (status.connected and status.disk == UP_TO_DATE):
                 raise
     elif member.node not in member.record.in_sync:
@@ -99,7 +99,7 @@ async def _create(member: Member, trail: Cause) -> str:
 async def _first_sync(member: Member) -> None:
     """Make this copy the source, but only if the peer says that it has no content either."""
     deadline = clock.monotonic() + WITHIN
-    while not (await member.look()).connected:
+    while not (await member.refresh()).connected:
         if clock.monotonic() > deadline:
             problem = f"DRBD does not reach {member.peer}"
             raise _refused(member, problem, "open its port between the two nodes")
@@ -109,7 +109,7 @@ async def _first_sync(member: Member) -> None:
         await demote(member)
 
 
-async def _attach(member: Member, trail: Cause, *, overwrite: bool) -> None:
+async def _attach(member: Member, cause: Cause, *, overwrite: bool) -> None:
     """Use the disk again, or for the first time."""
     if member.status.attached:
         return
@@ -122,10 +122,10 @@ async def _attach(member: Member, trail: Cause, *, overwrite: bool) -> None:
         if not overwrite:
             await _require_blank(member, await resource.backing())
         if member.record is not None:
-            await _discard(member, trail)
+            await _discard(member, cause)
         await resource.make_metadata()
         await resource.adjust()
-    await member.look()
+    await member.refresh()
 
 
 async def _require_blank(member: Member, disk: str) -> None:
@@ -146,14 +146,14 @@ async def _require_blank(member: Member, disk: str) -> None:
     )
 
 
-async def _resolve(member: Member, victim: str, trail: Cause) -> str:
+async def _resolve(member: Member, victim: str, cause: Cause) -> str:
     if victim == member.node:
         if member.status.primary:
             cure = f"stop its group, or else run `drbdadm secondary {member.resource.name}` there"
             raise _refused(member, f"DRBD is Primary on {victim}", cure)
         if member.status.connected:
             raise _refused(member, "its copies are connected", "there is nothing to resolve")
-        await _discard(member, trail)
+        await _discard(member, cause)
         await member.resource.connect(discard=True)
     elif member.status.connection == "StandAlone":
         await member.resource.connect()
@@ -163,17 +163,17 @@ async def _resolve(member: Member, victim: str, trail: Cause) -> str:
     return f"{member.node} sends its data to {victim}"
 
 
-async def _discard(member: Member, trail: Cause) -> None:
-    await member.change(lambda old: drbd_rules.discard(old, member.config, member.node), trail)
+async def _discard(member: Member, cause: Cause) -> None:
+    await member.change(lambda old: drbd_rules.discard(old, member.config, member.node), cause)
 
 
-async def _accept_loss(member: Member, request: AcceptLoss, trail: Cause) -> str:
+async def _accept_loss(member: Member, request: AcceptLoss, cause: Cause) -> str:
     if why := drbd_rules.unusable(member.status):
         raise _refused(member, why, f"bring {member.peer} back, or restore a backup")
     node, now = member.node, clock.wall_time()
     await member.change(
         lambda old: transitions.accept_loss(old, node, request.operator, request.stated, at=now),
-        trail,
+        cause,
     )
     return f"{node} may be promoted within {LOSS_VALID_FOR / 60:g} minutes"
 

@@ -55,19 +55,19 @@ class Resource:
         """As the kernel has it now."""
         if not _has_device(self._config.minor):
             return Status()
-        said = await self._run("drbdsetup", "events2", "--now", "--statistics", self.name)
-        found = drbd_status.parse(said)
+        output = await self._run("drbdsetup", "events2", "--now", "--statistics", self.name)
+        found = drbd_status.parse(output)
         # Commands go by the device's number: after a typo they would hit another resource.
         return found if found.minor == self._config.minor else Status()
 
-    async def follow(self, hear: Callable[[str], None]) -> None:
+    async def follow(self, on_event: Callable[[str], None]) -> None:
         """Pass on each of its events, for as long as `drbdsetup` tells them."""
         # It must not outlive a service that is killed: the unit lets its children live.
         command = ("setpriv", "--pdeathsig", "KILL", "drbdsetup", "events2", self.name)
         async with self._started(*command, errors=DEVNULL) as process:
             assert process.stdout is not None
             async for line in process.stdout:
-                hear(line.decode(errors="replace"))
+                on_event(line.decode(errors="replace"))
 
     async def configure(self) -> None:
         """Load the module, and write the resource's file unless it is the operator's."""
@@ -232,8 +232,8 @@ class Resource:
             raise self._failed(f"`{words}` hangs for {WITHIN:g} s", "see `dmesg`") from error
         if not process.returncode:
             return printed.decode(errors="replace")
-        said = printable(errors.decode(errors="replace"))
-        if re.search("No valid meta.data", said):
+        output = printable(errors.decode(errors="replace"))
+        if re.search("No valid meta.data", output):
             raise NoMetadata(
                 "its disk has no DRBD metadata",
                 place=f"volume {self._volume}",
@@ -241,9 +241,9 @@ class Resource:
                 f"`holdfast volume members add {self._volume} {self._node}`",
             )
         cure = "see /etc/drbd.d and `dmesg`"
-        if _NO_ADDRESS in said:
+        if _NO_ADDRESS in output:
             cure = "check the link to the peer, and keep the address while the link is down"
-        raise self._failed(f"`{words}`: {said}", cure)
+        raise self._failed(f"`{words}`: {output}", cure)
 
     @contextlib.asynccontextmanager
     async def _started(self, *command: str, errors: int = PIPE) -> AsyncIterator[Process]:

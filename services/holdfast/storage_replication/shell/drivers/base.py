@@ -51,6 +51,6 @@ class Driver(Protocol):
 class Inspectable(Driver, Protocol):
     """A driver whose volumes stand in `holdfast volume status`, whoever owns them."""
 
-    def look(self) -> ProbeResult:
+    def inspect(self) -> ProbeResult:
         """What this node sees of it; nothing is changed. Raises VolumeProblem or OSError."""
         ...

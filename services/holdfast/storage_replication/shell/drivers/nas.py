@@ -117,13 +117,13 @@ class NasDriver:
         with self._mounting:
             if self._config.grant is not None:
                 self._refuse_past(wanted)
-                told = {
+                environment = {
                     "HOLDFAST_VOLUME": self._volume,
                     "HOLDFAST_EXPORT": self._config.export,
                     "HOLDFAST_NODE": wanted.node,
                     "HOLDFAST_EPOCH": str(wanted.epoch),
                 }
-                _run("`grant`", self._config.grant, told, self._config.takes / 2)
+                _run("`grant`", self._config.grant, environment, self._config.takes / 2)
             _run("mounting", self._mount.start, self._mount.environment, self._config.takes)
         with self._mounted() as root:
             claim_mark(root, wanted, marked=marked)
@@ -140,7 +140,7 @@ class NasDriver:
             about = os.statvfs(root)
         self._size = about.f_blocks * about.f_frsize
 
-    def look(self) -> ProbeResult:
+    def inspect(self) -> ProbeResult:
         """Whether the server answers this node. The size is known where it has been mounted."""
         config = self._config
         if not any(Path(folder, "mount.nfs").exists() for folder in HELPERS):

@@ -13,7 +13,7 @@ from holdfast.events.storage import (
     VolumeReleased,
 )
 from holdfast.local.stopping import end
-from holdfast.storage_replication.control import Ask, Happened, Lease, State
+from holdfast.storage_replication.control import Ask, DataPathEvent, Lease, State
 from holdfast.storage_replication.core.epochs import Mark, refusal
 from holdfast.storage_replication.core.pulse import lacking
 from holdfast.storage_replication.core.transitions import ChangeRefused
@@ -45,47 +45,56 @@ class Agent:
 
     def __init__(
         self,
-        place: LocalCopy,
+        copy: LocalCopy,
         boot: str,
-        register: RecordStore,
-        memory: EpochStore,
+        record_store: RecordStore,
+        epoch_store: EpochStore,
         reports: Reports,
     ) -> None:
-        self.place, self.volume = place, place.volume
-        self._boot, self.register, self._memory = boot, register, memory
+        self.copy, self.volume = copy, copy.volume
+        self._boot, self.record_store, self._epoch_store = boot, record_store, epoch_store
         self.reports = reports
-        self._turn = asyncio.Lock()
-        self._tenancy = VolumeLease(self.volume, register, memory, self._turn, self._pass_on)
-        self._end_said = False
+        self._lock = asyncio.Lock()
+        self._lease = VolumeLease(self.volume, record_store, epoch_store, self._lock, self._pass_on)
+        self._end_reported = False
         self._unserved = ""
         """Why what is active here was not served again; empty: it is, or nothing is active."""
         self.changed: Callable[[], None] = lambda: None
         self._frozen_since: float | None = None
         self._again = asyncio.Event()
-        self.paths = Supervisor(
-            place, register, self._told, self._resume, self._ended, self._unable
+        self.supervisor = Supervisor(
+            copy, record_store, self._on_message, self._resume, self._ended, self._unable
         )
-        self._role = Role(place, register, self.paths, reports, lambda: self._tenancy.valid_until)
-        self._asks = SetChanges(place, register, self.paths, reports)
-        self.roster = MemberSync(place, register, self.paths)
-        self.growth = Growth(place, register, self.paths, reports)
+        self._role = Role(
+            copy, record_store, self.supervisor, reports, lambda: self._lease.valid_until
+        )
+        self._set_changes = SetChanges(copy, record_store, self.supervisor, reports)
+        self.member_sync = MemberSync(copy, record_store, self.supervisor)
+        self.growth = Growth(copy, record_store, self.supervisor, reports)
 
     @property
     def record(self) -> VolumeRecord | None:
         """As it was seen last."""
-        return self.register.record(self.volume)
+        return self.record_store.record(self.volume)
 
     @property
     def in_use(self) -> bool:
         """Whether the volume is active here, or an order is being carried out."""
-        known = self._memory.of(self.volume)
-        return self._turn.locked() or (known.active and known.mark.boot == self._boot)
+        known = self._epoch_store.of(self.volume)
+        return self._lock.locked() or (known.active and known.mark.boot == self._boot)
 
     async def run(self) -> None:
         """Until cancelled; the data path goes on (I10). Raises what any part does: one that ended
         unseen would answer nobody any more."""
-        parts = (self._asks.run(), self._tenancy.run(), self.roster.run(), self._resume_again())
-        tasks = [asyncio.create_task(one) for one in (self.paths.run(), *parts, self.growth.run())]
+        parts = (
+            self._set_changes.run(),
+            self._lease.run(),
+            self.member_sync.run(),
+            self._resume_again(),
+        )
+        tasks = [
+            asyncio.create_task(one) for one in (self.supervisor.run(), *parts, self.growth.run())
+        ]
         try:
             ended, _ = await asyncio.wait(tasks, return_when=asyncio.FIRST_COMPLETED)
             for one in ended:
@@ -95,18 +104,18 @@ class Agent:
 
     def lease(self, lease: NodeLease) -> None:
         """Recovery renewed this node's lease."""
-        self._tenancy.renew(lease)
+        self._lease.renew(lease)
 
     def _pass_on(self) -> None:
-        epoch = self._memory.of(self.volume).mark.epoch
+        epoch = self._epoch_store.of(self.volume).mark.epoch
         # A data path may not know yet that what it serves was released.
-        if self.paths.client is not None and self._serves(epoch):
-            lease = Lease(epoch=epoch, valid_until=self._tenancy.valid_until)
-            self.paths.client.say(lease)
+        if self.supervisor.client is not None and self._serves(epoch):
+            lease = Lease(epoch=epoch, valid_until=self._lease.valid_until)
+            self.supervisor.client.send(lease)
 
     async def order(self, order: VolumeOrder) -> Acknowledged:
         """Activate or release; a refusal is an answer, not an exception."""
-        async with self._turn:
+        async with self._lock:
             try:
                 if order.action == "activate":
                     return await self._activate(order)
@@ -118,16 +127,16 @@ class Agent:
 
     async def _activate(self, order: VolumeOrder) -> Acknowledged:
         began = clock.monotonic()
-        known = self._memory.of(self.volume)
+        known = self._epoch_store.of(self.volume)
         wanted = Mark(epoch=order.epoch, node=order.node, boot=order.boot)
         if problem := refusal(known.mark, wanted):
             return self._refuse(order, problem)
         if known.active and known.mark == wanted and self._serves(order.epoch):
-            await self._tenancy.confirm()
+            await self._lease.confirm()
             return Acknowledged(ok=True)
-        self._memory.store(self.volume, StoredEpoch(mark=wanted))
-        trail = Cause(order.incident, order.cause)
-        await self._take(wanted, trail)
+        self._epoch_store.store(self.volume, StoredEpoch(mark=wanted))
+        cause = Cause(order.incident, order.cause)
+        await self._take(wanted, cause)
         await self.growth.settled(within=GROW_FIRST)
         data = VolumeActivated(
             volume=self.volume,
@@ -137,22 +146,22 @@ class Agent:
             took=clock.monotonic() - began,
         )
         self.changed()
-        return Acknowledged(ok=True, event=self.reports.say(self.volume, data, trail))
+        return Acknowledged(ok=True, event=self.reports.publish(self.volume, data, cause))
 
-    async def _take(self, mark: Mark, trail: Cause | None) -> None:
-        since = self._tenancy.since
-        self._asks.void()
-        await self._role.take(mark.epoch, trail)
-        self._memory.store(self.volume, StoredEpoch(mark=mark, active=True, since=since))
+    async def _take(self, mark: Mark, cause: Cause | None) -> None:
+        since = self._lease.since
+        self._set_changes.void()
+        await self._role.take(mark.epoch, cause)
+        self._epoch_store.store(self.volume, StoredEpoch(mark=mark, active=True, since=since))
         self._unserved = ""
         self._pass_on()
 
     def _serves(self, epoch: int) -> bool:
-        state = self.paths.state
+        state = self.supervisor.state
         return state is not None and (state.role, state.epoch) == ("primary", epoch)
 
     async def _release(self, order: VolumeOrder) -> Acknowledged:
-        known = self._memory.of(self.volume)
+        known = self._epoch_store.of(self.volume)
         if order.epoch < known.mark.epoch and known.active:
             problem = f"epoch {order.epoch} is past: it is active at epoch {known.mark.epoch}"
             return self._refuse(order, problem)
@@ -160,41 +169,41 @@ class Agent:
         self._unserved = ""
         if not known.active:
             return Acknowledged(ok=True)
-        trail = Cause(order.incident, order.cause)
-        await self._role.complete(known.mark.epoch, complete, trail)
-        self._memory.store(self.volume, StoredEpoch(mark=known.mark))
-        if self.paths.state is None:
+        cause = Cause(order.incident, order.cause)
+        await self._role.complete(known.mark.epoch, complete, cause)
+        self._epoch_store.store(self.volume, StoredEpoch(mark=known.mark))
+        if self.supervisor.state is None:
             self.reports.forget(self.volume)  # no data path will say that it is well again
         data = VolumeReleased(volume=self.volume, node=order.node, epoch=known.mark.epoch)
         self.changed()
-        return Acknowledged(ok=True, event=self.reports.say(self.volume, data, trail))
+        return Acknowledged(ok=True, event=self.reports.publish(self.volume, data, cause))
 
     # From the data path.
 
-    def _told(self, message: State | Ask | Happened) -> None:
+    def _on_message(self, message: State | Ask | DataPathEvent) -> None:
         match message:
             case Ask():
-                self._asks.take(message)
-            case Happened():
-                publish_event(self.reports, self.volume, self.place.node, message)
+                self._set_changes.take(message)
+            case DataPathEvent():
+                publish_event(self.reports, self.volume, self.copy.node, message)
                 self.changed()
             case State():
-                self._look(message)
-                self.roster.look()
-                self.growth.look()
+                self._on_state(message)
+                self.member_sync.wake()
+                self.growth.wake()
 
-    def _look(self, state: State) -> None:
+    def _on_state(self, state: State) -> None:
         record = self.record
         problem = broken(state)
-        problem = problem or self._unserved or self._tenancy.problem or self._frozen(state)
+        problem = problem or self._unserved or self._lease.problem or self._frozen(state)
         self.reports.own(self.volume, state.epoch, problem)
         if state.role == "primary" and record is not None and record.epoch == state.epoch:
             for name in record.members:
-                if name != self.place.node:
+                if name != self.copy.node:
                     lacks = lacking(record, name, state.members.get(name))
                     self.reports.member(self.volume, state.epoch, name, lacks)
             self.reports.only_members(self.volume, state.epoch, record.members)
-            self._asks.look(record, state)
+            self._set_changes.reconcile(record, state)
         else:
             self.reports.forget_members(self.volume)
 
@@ -209,17 +218,17 @@ class Agent:
         return state.frozen if lasts else ""
 
     def _ended(self, reason: str) -> None:
-        self._end_said = True
-        epoch = self._memory.of(self.volume).mark.epoch
+        self._end_reported = True
+        epoch = self._epoch_store.of(self.volume).mark.epoch
         data = VolumeDataPathEnded(
-            volume=self.volume, node=self.place.node, epoch=epoch, reason=reason[:1000]
+            volume=self.volume, node=self.copy.node, epoch=epoch, reason=reason[:1000]
         )
-        self.reports.say(self.volume, data, None)
+        self.reports.publish(self.volume, data, None)
         self.changed()
 
     def _unable(self, problem: str) -> None:
         """Again and again no data path could be started; the signal says so if one is needed."""
-        known = self._memory.of(self.volume)
+        known = self._epoch_store.of(self.volume)
         if known.active and known.mark.boot == self._boot:
             self.reports.own(self.volume, known.mark.epoch, f"not served: {problem}")
 
@@ -229,20 +238,20 @@ class Agent:
             await self._again.wait()
             self._again.clear()
             await asyncio.sleep(RESUME_AGAIN)
-            if self._unserved and self.paths.client is not None:
+            if self._unserved and self.supervisor.client is not None:
                 await self._resume(again=True)
 
     async def _resume(self, *, again: bool = False) -> None:
         """A data path that died comes back in the role it had. `again`: the same, once more."""
-        async with self._turn:
-            known = self._memory.of(self.volume)
+        async with self._lock:
+            known = self._epoch_store.of(self.volume)
             mine = known.active and known.mark.boot == self._boot
-            said, self._end_said = self._end_said, False
+            reported, self._end_reported = self._end_reported, False
             if not mine or self._serves(known.mark.epoch):
                 return
-            if not (said or again):
+            if not (reported or again):
                 self._ended("while no storage service ran here")
-                self._end_said = False
+                self._end_reported = False
             try:
                 await self._take(known.mark, None)
             except HoldfastError as error:
@@ -259,9 +268,9 @@ class Agent:
         Removed and added again, perhaps in one look, is another membership.
         """
         self.changed()
-        self.paths.recorded()
-        self.roster.look()
-        client, member = self.paths.client, record.members.get(self.place.node)
+        self.supervisor.recorded()
+        self.member_sync.wake()
+        client, member = self.supervisor.client, record.members.get(self.copy.node)
         if client is not None and (member is None or not member.instance):
             client.close()
 
@@ -271,5 +280,5 @@ class Agent:
         data = VolumeRefused(
             volume=self.volume, node=order.node, epoch=order.epoch, reason=reason[:1000]
         )
-        event = self.reports.say(self.volume, data, Cause(order.incident, order.cause))
+        event = self.reports.publish(self.volume, data, Cause(order.incident, order.cause))
         return Acknowledged(ok=False, error=reason[:1000], event=event)

@@ -13,9 +13,9 @@ from holdfast.storage_replication.control import (
     MAX_LINE,
     Ask,
     BadControl,
+    DataPathEvent,
     Done,
     Failed,
-    Happened,
     Message,
     Order,
     State,
@@ -25,7 +25,7 @@ CONNECT_TIMEOUT = 2.0
 MAX_UNSENT = 1 << 20
 """Bytes that the data path has not read; with more it counts as hung."""
 
-Receive = Callable[[State | Ask | Happened], None]
+Receive = Callable[[State | Ask | DataPathEvent], None]
 
 
 class DataPathFailed(HoldfastError):
@@ -33,12 +33,12 @@ class DataPathFailed(HoldfastError):
 
 
 class Client:
-    """One connection. `told` gets what the data path says of itself, in order."""
+    """One connection. `receive` gets what the data path says of itself, in order."""
 
     def __init__(
-        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, told: Receive
+        self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter, receive: Receive
     ) -> None:
-        self._reader, self._writer, self._told = reader, writer, told
+        self._reader, self._writer, self._receive = reader, writer, receive
         self._open: dict[int, asyncio.Future[Done]] = {}
         self._next = 1
         peer: socket.socket = writer.get_extra_info("socket")
@@ -47,12 +47,12 @@ class Client:
         """Of the data path."""
 
     @classmethod
-    async def connect(cls, path: Path, told: Receive) -> "Client":
+    async def connect(cls, path: Path, receive: Receive) -> "Client":
         """Raises OSError (nobody is there), TimeoutError."""
         async with asyncio.timeout(CONNECT_TIMEOUT):
             with unix_path.address(path) as short:
                 reader, writer = await asyncio.open_unix_connection(short, limit=MAX_LINE)
-        return cls(reader, writer, told)
+        return cls(reader, writer, receive)
 
     async def run(self) -> None:
         """Hear it until the connection ends; orders that are open then fail."""
@@ -71,7 +71,7 @@ class Client:
             if not future.done():
                 future.set_exception(_failed("its connection ended"))
 
-    def say(self, message: Message) -> None:
+    def send(self, message: Message) -> None:
         """Without an answer. Dropped if it is gone; one that does not read is cut off."""
         if self._writer.is_closing():
             return
@@ -87,7 +87,7 @@ class Client:
         try:
             if self._writer.is_closing():
                 raise _failed("its connection ended")
-            self.say(make(number))
+            self.send(make(number))
             async with asyncio.timeout(within):
                 return await future
         except TimeoutError as error:
@@ -110,7 +110,7 @@ class Client:
                         DataPathFailed(message.problem, place=message.place, cure=message.cure)
                     )
             case _:
-                self._told(message)
+                self._receive(message)
 
 
 def _failed(problem: str) -> DataPathFailed:

@@ -22,7 +22,7 @@ from holdfast.events.health import HealthSignal
 from holdfast.events.storage import VolumeCreated
 from holdfast.ids import uuid7
 from holdfast.probes import ProbeName
-from holdfast.storage_replication.blocks.blank import is_blank, look_on
+from holdfast.storage_replication.blocks.blank import is_blank, scan_from
 from holdfast.storage_replication.core import membership
 from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.storage_replication.shell.epoch_store import EpochStore
@@ -55,54 +55,54 @@ class _Scanned(NamedTuple):
 class BlankScan:
     """Of the copy on this node. `problem`: why it is not known to be blank; empty: it is."""
 
-    def __init__(self, place: LocalCopy, memory: EpochStore) -> None:
-        self._place, self._memory = place, memory
-        self._path = Path(place.config.members[place.node].path)
-        self._slot = Worker(f"survey-{place.volume}")
+    def __init__(self, copy: LocalCopy, epoch_store: EpochStore) -> None:
+        self._copy, self._epoch_store = copy, epoch_store
+        self._path = Path(copy.config.members[copy.node].path)
+        self._worker = Worker(f"survey-{copy.volume}")
         self._seen: _Scanned | None = None
-        self._looked = -SCAN_AGAIN
+        self._scanned_at = -SCAN_AGAIN
         self.problem = "checking whether it is blank"
         self.unfinished = True
         """More of it is to be looked at, at once."""
 
-    async def look(self, *, now: bool = False) -> None:
+    async def scan(self, *, now: bool = False) -> None:
         """One piece of it, or all once more if that is due, or wanted `now`."""
-        if not (now or self.unfinished or monotonic() - self._looked >= SCAN_AGAIN):
+        if not (now or self.unfinished or monotonic() - self._scanned_at >= SCAN_AGAIN):
             return
         self.unfinished = False
         try:
-            self.problem = self._past() or await self._look()
+            self.problem = self._past() or await self._scan_copy()
         except HoldfastError as error:
             self.problem = error.problem
         except OSError as error:
             self.problem = f"{self._path} cannot be read: {error.strerror or error}"
-        self._looked = monotonic()
+        self._scanned_at = monotonic()
 
     def _past(self) -> str:
         """What says that there was a record once. Raises OSError, DiskRefused."""
-        place, mark = self._place, self._memory.of(self._place.volume).mark
+        copy, mark = self._copy, self._epoch_store.of(self._copy.volume).mark
         if mark.epoch:
             return (
-                f"{place.node} served it at epoch {mark.epoch}, and its record is not there any "
+                f"{copy.node} served it at epoch {mark.epoch}, and its record is not there any "
                 "more: see `Lost records` in docs/volumes.md"
             )
-        return place.of_another_record("")
+        return copy.of_another_record("")
 
-    async def _look(self) -> str:
+    async def _scan_copy(self) -> str:
         """Raises OSError."""
         found: list[_Scanned | str] = []
         before = self._seen
         try:
-            await self._slot.run(lambda: found.append(_scan(self._path, before)), SCAN_WITHIN)
+            await self._worker.run(lambda: found.append(_scan(self._path, before)), SCAN_WITHIN)
         except (TimeoutError, StillHanging):
             return f"{self._path} does not answer"
         seen = found[0]
         if isinstance(seen, str):
             return seen
         self._seen = seen
-        wanted = size_in_bytes(self._place.config.size)
+        wanted = size_in_bytes(self._copy.config.size)
         if seen.something:
-            volume, node = self._place.volume, self._place.node
+            volume, node = self._copy.volume, self._copy.node
             return (
                 f"it holds data: `holdfast volume create {volume} --content-of {node}` uses that "
                 "as the volume's content; for an empty volume, move it away"
@@ -143,7 +143,7 @@ def _scan(path: Path, before: _Scanned | None) -> _Scanned | str:
         upto = before.upto if before is not None and before.identity == identity else 0
         if upto >= size:
             return _Scanned(identity, size, size, not is_blank(fd))
-        upto, something = look_on(fd, upto, SCAN_AT_ONCE)
+        upto, something = scan_from(fd, upto, SCAN_AT_ONCE)
         os.posix_fadvise(fd, 0, upto, os.POSIX_FADV_DONTNEED)
         return _Scanned(identity, size, upto, something)
     finally:
@@ -157,46 +157,46 @@ class MemberReport(NamedTuple):
     at: float
 
 
-def waits_for(place: LocalCopy, own: BlankCopy, heard: Mapping[str, VolumePulse]) -> str:
+def waits_for(copy: LocalCopy, own: BlankCopy, pulses: Mapping[str, VolumePulse]) -> str:
     """Why a volume that is blank here is not made; empty: all copies are. Pure."""
-    for name in place.config.members:
-        if name == place.node:
+    for name in copy.config.members:
+        if name == copy.node:
             continue
-        said = heard.get(name)
-        if said is None:
+        reported = pulses.get(name)
+        if reported is None:
             return (
                 f"its copy on {name} is not heard, and may hold data: start {name}; or "
-                f"`holdfast volume create {place.volume}` begins with what {place.node} has"
+                f"`holdfast volume create {copy.volume}` begins with what {copy.node} has"
             )
-        if said.blank is None:
-            return f"{name}: {said.problem or 'it is not known yet what its copy holds'}"
-        if said.blank != own:
-            members = ", ".join(said.blank.members)
+        if reported.blank is None:
+            return f"{name}: {reported.problem or 'it is not known yet what its copy holds'}"
+        if reported.blank != own:
+            members = ", ".join(reported.blank.members)
             return (
-                f"the cluster file of {name} says {said.blank.size} bytes on {members}: "
+                f"the cluster file of {name} says {reported.blank.size} bytes on {members}: "
                 "give all places the same file"
             )
     return ""
 
 
 class AutoCreation:
-    """Of one volume on this node, while it has no record. `heard_for`: seconds for which a member
-    counts as heard; `changed` is called when the pulse has news."""
+    """Of one volume on this node, while it has no record. `pulse_valid_for`: seconds for which
+    a member's pulse counts; `changed` is called when this node's pulse has changed."""
 
     def __init__(
         self,
-        place: LocalCopy,
-        register: RecordStore,
-        memory: EpochStore,
+        copy: LocalCopy,
+        record_store: RecordStore,
+        epoch_store: EpochStore,
         reports: Reports,
         *,
-        heard_for: float,
+        pulse_valid_for: float,
         changed: Callable[[], None],
     ) -> None:
-        self._place, self._register, self._reports = place, register, reports
-        self._heard_for, self._changed = heard_for, changed
-        self._survey = BlankScan(place, memory)
-        self._heard: dict[str, MemberReport] = {}
+        self._copy, self._record_store, self._reports = copy, record_store, reports
+        self._pulse_valid_for, self._changed = pulse_valid_for, changed
+        self._survey = BlankScan(copy, epoch_store)
+        self._pulses: dict[str, MemberReport] = {}
         self._news = asyncio.Event()
         self._uuid = uuid7()
         self.blank: BlankCopy | None = None
@@ -206,23 +206,23 @@ class AutoCreation:
 
     @property
     def _own(self) -> BlankCopy:
-        config = self._place.config
+        config = self._copy.config
         return BlankCopy(size=size_in_bytes(config.size), members=sorted(config.members))
 
-    def hear(self, node: str, pulse: VolumePulse) -> None:
+    def on_pulse(self, node: str, pulse: VolumePulse) -> None:
         """What another member's storage service says."""
-        self._heard[node] = MemberReport(pulse, monotonic())
+        self._pulses[node] = MemberReport(pulse, monotonic())
         self._news.set()
 
     async def run(self) -> None:
         """Until there is a record, which this service or any other has made."""
-        await self._register.loaded.wait()
-        while self._register.record(self._place.volume) is None:
-            await self._survey.look()
-            self._say()
-            if not self.problem and self._place.node == self._own.members[0]:
-                await self._survey.look(now=True)
-                self._say()
+        await self._record_store.loaded.wait()
+        while self._record_store.record(self._copy.volume) is None:
+            await self._survey.scan()
+            self._report()
+            if not self.problem and self._copy.node == self._own.members[0]:
+                await self._survey.scan(now=True)
+                self._report()
                 if not self.problem and await self._make():
                     break
             self._news.clear()
@@ -232,21 +232,23 @@ class AutoCreation:
                         await self._news.wait()
         self.blank = None
 
-    def _say(self) -> None:
+    def _report(self) -> None:
         before = (self.blank, self.problem)
         self.blank = None if self._survey.problem else self._own
         now = monotonic()
-        heard = {n: one.pulse for n, one in self._heard.items() if now - one.at <= self._heard_for}
-        self.problem = self._survey.problem or waits_for(self._place, self._own, heard)
+        pulses = {
+            n: one.pulse for n, one in self._pulses.items() if now - one.at <= self._pulse_valid_for
+        }
+        self.problem = self._survey.problem or waits_for(self._copy, self._own, pulses)
         if (self.blank, self.problem) != before:
             self._changed()
 
     async def _make(self) -> bool:
         """Whether there is a record now."""
-        place, size, members = self._place, self._own.size, self._own.members
-        record = membership.create_blank(place.volume, self._uuid, size, members)
+        copy, size, members = self._copy, self._own.size, self._own.members
+        record = membership.create_blank(copy.volume, self._uuid, size, members)
         try:
-            await self._register.create(record, within=CREATE_WITHIN)
+            await self._record_store.create(record, within=CREATE_WITHIN)
         except ChangeRefused:
             return True  # somebody else was first
         except HoldfastError as error:
@@ -254,16 +256,16 @@ class AutoCreation:
             return False
         data = HealthSignal(
             layer=Layer.STORAGE,
-            node=place.node,
-            observer=place.node,
+            node=copy.node,
+            observer=copy.node,
             probe=ProbeName.NEW_VOLUME,
             state=Health.OK,
             previous=Health.UNKNOWN,
             reason=f"it is new: its copies on {', '.join(members)} hold nothing yet",
         )
-        seen = self._reports.say(place.volume, data, None)
+        seen = self._reports.publish(copy.volume, data, None)
         created = VolumeCreated(
-            volume=place.volume, node=place.node, epoch=0, size=size, members=members
+            volume=copy.volume, node=copy.node, epoch=0, size=size, members=members
         )
-        self._reports.say(place.volume, created, Cause(seen, seen))
+        self._reports.publish(copy.volume, created, Cause(seen, seen))
         return True

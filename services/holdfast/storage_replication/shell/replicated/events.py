@@ -19,7 +19,7 @@ from holdfast.events.storage import (
     VolumeVerifyCut,
 )
 from holdfast.probes import ProbeName
-from holdfast.storage_replication.control import Happened
+from holdfast.storage_replication.control import DataPathEvent
 from holdfast.storage_replication.engine.ports import (
     Deposed,
     Differences,
@@ -42,30 +42,30 @@ from holdfast.storage_replication.shell.reports import Cause, Reports
 _SHOWN = 16
 
 
-def publish_event(reports: Reports, volume: str, node: str, happened: Happened) -> None:
+def publish_event(reports: Reports, volume: str, node: str, reported: DataPathEvent) -> None:
     """Record it, with the signal that it belongs to as its cause."""
-    what, epoch = happened.what, happened.epoch
+    what, epoch = reported.what, reported.epoch
     member = getattr(what, "member", "")
-    after: Cause | None = None
+    cause: Cause | None = None
     if isinstance(what, MemberLost | MemberRefused):
-        after = reports.member(volume, epoch, member, what.reason)
+        cause = reports.member(volume, epoch, member, what.reason)
     elif isinstance(what, MemberSilent):
         reports.member(volume, epoch, member, f"silent for {what.seconds:.1f} s")
     elif isinstance(what, FellBack):
-        after = Cause(what.incident, what.cause) if what.cause else None
+        cause = Cause(what.incident, what.cause) if what.cause else None
     elif member:
         known = reports.signals.of(volume, ProbeName.REPLICA.of(member))
-        after = Cause(known.incident, known.event) if known else None
-    data = _event(volume, node, happened)
+        cause = Cause(known.incident, known.event) if known else None
+    data = _event(volume, node, reported)
     if data is not None:
-        reports.say(volume, data, after)
+        reports.publish(volume, data, cause)
     if isinstance(what, MemberJoined):
         reports.member(volume, epoch, member, "")
 
 
-def _event(volume: str, node: str, happened: Happened) -> EventData | None:
-    epoch = happened.epoch
-    match happened.what:
+def _event(volume: str, node: str, reported: DataPathEvent) -> EventData | None:
+    epoch = reported.epoch
+    match reported.what:
         case MemberLost(member, reason) | MemberRefused(member, reason):
             return VolumeMemberLost(
                 volume=volume, node=node, epoch=epoch, member=member, reason=reason[:1000]

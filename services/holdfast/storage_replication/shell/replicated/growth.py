@@ -29,16 +29,21 @@ class Growth:
     """Of one volume on this node."""
 
     def __init__(
-        self, place: LocalCopy, register: RecordStore, paths: Supervisor, reports: Reports
+        self, copy: LocalCopy, record_store: RecordStore, supervisor: Supervisor, reports: Reports
     ) -> None:
-        self._place, self._register, self._paths, self._reports = place, register, paths, reports
+        self._copy, self._record_store, self._supervisor, self._reports = (
+            copy,
+            record_store,
+            supervisor,
+            reports,
+        )
         self._news = asyncio.Event()
         self._tried = asyncio.Condition()
         self._problem = ""
         self._ordered = 0
         """The size of an order that the data path may still be working on; 0: none."""
-        self._trail: Cause | None = None
-        self._size_at_start = size_in_bytes(place.config.size)
+        self._cause: Cause | None = None
+        self._size_at_start = size_in_bytes(copy.config.size)
         self.unreported = False
         """The volume has grown to the size with which this service was started, and no `volume
         resize` has been told so: the procedure of earlier versions runs that after the restart."""
@@ -48,7 +53,7 @@ class Growth:
         """Why the volume does not have its size yet; empty: it has, or nothing has failed."""
         return self._problem if self._target() else ""
 
-    def look(self) -> None:
+    def wake(self) -> None:
         """The configuration, the record or the data path has news."""
         self._news.set()
 
@@ -63,7 +68,7 @@ class Growth:
             except HoldfastError as error:
                 problem = error.problem
                 if problem != self._problem:
-                    _log.warning("volume %s does not grow yet: %s", self._place.volume, problem)
+                    _log.warning("volume %s does not grow yet: %s", self._copy.volume, problem)
             self._problem = problem
             async with self._tried:
                 self._tried.notify_all()
@@ -72,7 +77,7 @@ class Growth:
 
     async def settled(self, *, within: float) -> bool:
         """Whether the volume has its size, now or within that many seconds."""
-        self.look()
+        self.wake()
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(within), self._tried:
                 await self._tried.wait_for(lambda: not self._target())
@@ -80,20 +85,20 @@ class Growth:
 
     def _target(self) -> int:
         """The size to order from the data path; 0: there is nothing to do here."""
-        state, record = self._paths.state, self._register.record(self._place.volume)
+        state, record = self._supervisor.state, self._record_store.record(self._copy.volume)
         if state is None or record is None or state.role != "primary":
             return 0
-        if (record.primary, record.epoch) != (self._place.node, state.epoch):
+        if (record.primary, record.epoch) != (self._copy.node, state.epoch):
             return 0
-        size = max(size_in_bytes(self._place.config.size), state.size, record.size)
+        size = max(size_in_bytes(self._copy.config.size), state.size, record.size)
         # A growth that cannot finish is called off when `size` is lowered again.
         return size if size > record.size or self._ordered > size else 0
 
     async def _grow(self) -> None:
         """Raises HoldfastError."""
-        size, state, client = self._target(), self._paths.state, self._paths.client
-        volume, node = self._place.volume, self._place.node
-        record = self._register.record(volume)
+        size, state, client = self._target(), self._supervisor.state, self._supervisor.client
+        volume, node = self._copy.volume, self._copy.node
+        record = self._record_store.record(volume)
         if not size or state is None or client is None or record is None:
             return
         self._ordered = max(size, self._ordered)
@@ -101,12 +106,12 @@ class Growth:
         self._ordered = 0
         if size == record.size:
             return
-        if self._trail is None:
-            self._trail = self._reports.asked(volume, "configuration", "resize_volume")
-        changed = await self._register.change(
+        if self._cause is None:
+            self._cause = self._reports.asked(volume, "configuration", "resize_volume")
+        changed = await self._record_store.change(
             volume,
             lambda now: membership.resize(now, node, state.epoch, size),
             within=CHANGE_WITHIN,
         )
-        self._reports.set_changed(changed, node, "resized", node, self._trail)
-        self._trail, self.unreported = None, size == self._size_at_start
+        self._reports.set_changed(changed, node, "resized", node, self._cause)
+        self._cause, self.unreported = None, size == self._size_at_start

@@ -22,19 +22,19 @@ CONFIRM_WITHIN = 3.0
 
 
 class VolumeLease:
-    """Of one volume on this node. `turn` keeps orders and this apart; `renewed` is called when what
+    """Of one volume on this node. `lock` keeps orders and this apart; `renewed` is called when what
     is active may be told of the lease's end."""
 
     def __init__(
         self,
         volume: str,
-        register: RecordStore,
-        memory: EpochStore,
-        turn: asyncio.Lock,
+        record_store: RecordStore,
+        epoch_store: EpochStore,
+        lock: asyncio.Lock,
         renewed: Callable[[], None],
     ) -> None:
-        self._volume, self._register, self._memory = volume, register, memory
-        self._turn, self._renewed = turn, renewed
+        self._volume, self._record_store, self._epoch_store = volume, record_store, epoch_store
+        self._lock, self._renewed = lock, renewed
         self._doubtful = asyncio.Event()
         self.problem = ""
         """Why what is active here is told of no lease; empty: it is."""
@@ -49,7 +49,7 @@ class VolumeLease:
             return  # late: of a lease that is over
         self.valid_until = max(self.valid_until, lease.valid_until)
         self.since = lease.since
-        known = self._memory.of(self._volume)
+        known = self._epoch_store.of(self._volume)
         if known.active and not self.holds(known):
             self._doubtful.set()
             return
@@ -62,7 +62,7 @@ class VolumeLease:
         seen."""
         if not known.active or known.since != self.since:
             return False
-        seen = self._register.record(self._volume)
+        seen = self._record_store.record(self._volume)
         return seen is None or (seen.primary, seen.epoch) == (known.mark.node, known.mark.epoch)
 
     async def run(self) -> None:
@@ -70,7 +70,7 @@ class VolumeLease:
         while True:
             await self._doubtful.wait()
             self._doubtful.clear()
-            async with self._turn:
+            async with self._lock:
                 try:
                     await self.confirm()
                     self.problem = ""
@@ -80,11 +80,11 @@ class VolumeLease:
     async def confirm(self) -> None:
         """What is active goes on under this lease. Raises HoldfastError: it is another's, or nobody
         can tell."""
-        known, since = self._memory.of(self._volume), self.since
+        known, since = self._epoch_store.of(self._volume), self.since
         if not known.active or self.holds(known):
             return
         still = partial(transitions.still, node=known.mark.node, epoch=known.mark.epoch)
-        await self._register.change(self._volume, still, within=CONFIRM_WITHIN)
-        self._memory.store(self._volume, replace(known, since=since))
-        if self.holds(self._memory.of(self._volume)):
+        await self._record_store.change(self._volume, still, within=CONFIRM_WITHIN)
+        self._epoch_store.store(self._volume, replace(known, since=since))
+        if self.holds(self._epoch_store.of(self._volume)):
             self._renewed()

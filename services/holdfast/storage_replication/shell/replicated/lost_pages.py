@@ -41,14 +41,14 @@ class LostPages:
         self._path, self._note = path, note
         self._fd: int | None = None
         self._unnoted = False
-        self._slot = Worker(f"lost-pages-{path.name}")
+        self._worker = Worker(f"lost-pages-{path.name}")
 
     async def listen(self) -> None:
         """From now on; of what cannot be opened a data path says why. Raises TimeoutError."""
         if self._fd is None:
             await self._run(self._open)
 
-    async def look(self) -> bool:
+    async def check(self) -> bool:
         """Once no data path has it: whether any were lost, which is noted then. Nothing is held
         open from here on. Raises TimeoutError, and what `note` raises; then it is to be repeated.
         """
@@ -56,7 +56,7 @@ class LostPages:
 
         def work() -> None:
             nonlocal found
-            found = self._look()
+            found = self._check()
 
         if self._fd is not None or self._unnoted:
             await self._run(work)
@@ -70,7 +70,7 @@ class LostPages:
 
     async def _run(self, work: Callable[[], None]) -> None:
         try:
-            await self._slot.run(work, WITHIN)
+            await self._worker.run(work, WITHIN)
         except StillHanging:
             raise TimeoutError("its disk does not answer") from None
 
@@ -78,7 +78,7 @@ class LostPages:
         with contextlib.suppress(OSError):
             self._fd = os.open(self._path, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
 
-    def _look(self) -> bool:
+    def _check(self) -> bool:
         if self._fd is not None:
             if _in_use(self._fd):
                 return False

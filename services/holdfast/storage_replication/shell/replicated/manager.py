@@ -76,7 +76,7 @@ def register_gauges(telemetry: "Telemetry", agents: Collection[Agent]) -> None:
 def _read_gauge(gauge: Gauge, agents: Collection[Agent]) -> Values:
     """From another thread: each attribute is looked at once, and a volume may be added."""
     for agent in list(agents):
-        state, record = agent.paths.state, agent.record
+        state, record = agent.supervisor.state, agent.record
         if state is None or record is None or state.role != "primary":
             continue
         for value, attributes in gauge.read(state, record):
@@ -86,25 +86,25 @@ def _read_gauge(gauge: Gauge, agents: Collection[Agent]) -> Values:
 class ReplicatedVolumes:
     """`changed` is called when the pulse has news."""
 
-    def __init__(self, rt: Runtime, memory: EpochStore, changed: Callable[[], None]) -> None:
-        self._rt, self._memory, self._changed = rt, memory, changed
+    def __init__(self, rt: Runtime, epoch_store: EpochStore, changed: Callable[[], None]) -> None:
+        self._rt, self._epoch_store, self._changed = rt, epoch_store, changed
         self.reports = Reports(rt.place, rt.outbox.emit, changed)
-        self.register = RecordStore(VolumeStore(rt.bus), self._recorded)
+        self.record_store = RecordStore(VolumeStore(rt.bus), self._recorded)
         self.agents: dict[str, Agent] = {}
-        self._founding: dict[str, AutoCreation] = {}
-        self._followers: dict[str, FilesystemGrowth] = {}
+        self._creations: dict[str, AutoCreation] = {}
+        self._filesystems: dict[str, FilesystemGrowth] = {}
         self._tasks: dict[str, list[asyncio.Task[None]]] = {}
-        self._heard: set[str] = set()
+        self._subscribed: set[str] = set()
         """Nodes whose pulses are heard."""
-        self.look()
-        for name, known in memory.volumes.items():
+        self.configure()
+        for name, known in epoch_store.volumes.items():
             active = known.active and known.mark.boot == rt.boot
-            if active and name not in self.agents and (place := removal.load_copy(rt.state / name)):
-                self._add(place)
+            if active and name not in self.agents and (copy := removal.load_copy(rt.state / name)):
+                self._add(copy)
         if rt.telemetry is not None:
             register_gauges(rt.telemetry, self.agents.values())
 
-    def look(self) -> list[str]:
+    def configure(self) -> list[str]:
         """Take over the configuration: sizes, and the volumes of this node that are new, whose
         names are returned."""
         rt, new = self._rt, []
@@ -113,36 +113,38 @@ class ReplicatedVolumes:
                 self._add(local_copy_of(rt.cluster, name, config, rt.place, rt.state, rt.secrets))
                 new.append(name)
             else:
-                agent.place.config = replace(agent.place.config, size=config.size)
-                agent.growth.look()
+                agent.copy.config = replace(agent.copy.config, size=config.size)
+                agent.growth.wake()
         return new
 
     def _configured(self) -> dict[str, ReplicatedVolume]:
         rt = self._rt
         return {n: one for n, one in replicated(rt.cluster).items() if rt.place in one.members}
 
-    def _add(self, place: LocalCopy) -> None:
-        rt, name = self._rt, place.volume
-        agent = self.agents[name] = Agent(place, rt.boot, self.register, self._memory, self.reports)
+    def _add(self, copy: LocalCopy) -> None:
+        rt, name = self._rt, copy.volume
+        agent = self.agents[name] = Agent(
+            copy, rt.boot, self.record_store, self._epoch_store, self.reports
+        )
         agent.changed = self._changed
-        self._founding[name] = AutoCreation(
-            place,
-            self.register,
-            self._memory,
+        self._creations[name] = AutoCreation(
+            copy,
+            self.record_store,
+            self._epoch_store,
             self.reports,
-            heard_for=rt.timing.suspect_after,
+            pulse_valid_for=rt.timing.suspect_after,
             changed=self._changed,
         )
 
         def served_size() -> int:
-            state = agent.paths.state
+            state = agent.supervisor.state
             return state.size if state is not None and state.role == "primary" else 0
 
-        self._followers[name] = FilesystemGrowth(
-            name, rt.place, str(place.socket), lambda: rt.cluster, served_size
+        self._filesystems[name] = FilesystemGrowth(
+            name, rt.place, str(copy.socket), lambda: rt.cluster, served_size
         )
         if agent.in_use:
-            removal.save_copy(place)
+            removal.save_copy(copy)
 
     def start(self, names: list[str], spawn: Spawn) -> None:
         """Keep the data paths of those volumes running, and end those of removed volumes."""
@@ -152,9 +154,9 @@ class ReplicatedVolumes:
                 earlier.cancel()
             self._tasks[name] = [
                 spawn(agent.run(), f"volume {name}"),
-                spawn(self._followers[name].run(), f"file system of {name}"),
+                spawn(self._filesystems[name].run(), f"file system of {name}"),
             ]
-            if (record := self.register.record(name)) is not None:
+            if (record := self.record_store.record(name)) is not None:
                 agent.recorded(record)
         if names:
             spawn(self._found(names, spawn), f"new volumes {' '.join(names)}")
@@ -167,7 +169,7 @@ class ReplicatedVolumes:
             if name in self._tasks and name not in configured and not agent.in_use:
                 for task in self._tasks.pop(name):
                     task.cancel()
-                del self.agents[name], self._founding[name], self._followers[name]
+                del self.agents[name], self._creations[name], self._filesystems[name]
                 self.reports.forget_members(name)
                 self.reports.forget(name)
                 self._changed()
@@ -180,7 +182,7 @@ class ReplicatedVolumes:
         """Activate or release one of `agents`."""
         agent = self.agents[order.volume]
         if order.action == "activate" and not agent.in_use:
-            removal.save_copy(agent.place)
+            removal.save_copy(agent.copy)
         try:
             return await agent.order(order)
         finally:
@@ -197,21 +199,21 @@ class ReplicatedVolumes:
 
     async def _found(self, names: list[str], spawn: Spawn) -> None:
         """Once the records are seen: make what is new. Others are heard for that only."""
-        await self.register.loaded.wait()
-        new = [name for name in names if name in self.agents and not self.register.record(name)]
-        others = {node for name in new for node in self.agents[name].place.config.members}
-        for node in sorted(others - {self._rt.place} - self._heard):
-            self._heard.add(node)
-            await self._rt.bus.subscribe(subjects.pulse(node), Pulse, self._hear)
+        await self.record_store.loaded.wait()
+        new = [name for name in names if name in self.agents and not self.record_store.record(name)]
+        others = {node for name in new for node in self.agents[name].copy.config.members}
+        for node in sorted(others - {self._rt.place} - self._subscribed):
+            self._subscribed.add(node)
+            await self._rt.bus.subscribe(subjects.pulse(node), Pulse, self._on_pulse)
         for name in new:
-            if name in self._founding:
-                self._tasks[name].append(spawn(self._founding[name].run(), f"new volume {name}"))
+            if name in self._creations:
+                self._tasks[name].append(spawn(self._creations[name].run(), f"new volume {name}"))
 
-    def _hear(self, pulse: MonitorPulse | RecoveryPulse) -> None:
+    def _on_pulse(self, pulse: MonitorPulse | RecoveryPulse) -> None:
         if isinstance(pulse, MonitorPulse):
             for one in pulse.volumes:
-                if one.volume in self._founding:
-                    self._founding[one.volume].hear(pulse.node, one)
+                if one.volume in self._creations:
+                    self._creations[one.volume].on_pulse(pulse.node, one)
 
     def pulses(self) -> list[VolumePulse]:
         """How the volumes stand."""
@@ -219,15 +221,15 @@ class ReplicatedVolumes:
         return [self._pulse(agent, now) for agent in self.agents.values()]
 
     def _pulse(self, agent: Agent, now: str) -> VolumePulse:
-        place, record = agent.place, agent.record
-        founding, follower = self._founding[place.volume], self._followers[place.volume]
-        problem = agent.paths.problem if record else founding.problem
-        outside = record is not None and place.node not in record.members
+        copy, record = agent.copy, agent.record
+        creation, filesystem = self._creations[copy.volume], self._filesystems[copy.volume]
+        problem = agent.supervisor.problem if record else creation.problem
+        outside = record is not None and copy.node not in record.members
         return replace(
-            pulse(place, record, agent.paths.state, problem, now, founding.blank),
-            filled=follower.filled,
-            not_grown=(agent.growth.problem or follower.problem)[:500],
-            never_member=outside and not os.path.exists(place.folder / INSTANCE),
+            pulse(copy, record, agent.supervisor.state, problem, now, creation.blank),
+            filled=filesystem.filled,
+            not_grown=(agent.growth.problem or filesystem.problem)[:500],
+            never_member=outside and not os.path.exists(copy.folder / INSTANCE),
         )
 
     def _recorded(self, record: VolumeRecord) -> None:

@@ -23,15 +23,15 @@ _log = logging.getLogger("holdfast.storage")
 class MemberSync:
     """Of one volume on this node."""
 
-    def __init__(self, place: LocalCopy, register: RecordStore, paths: Supervisor) -> None:
-        self._place, self._register, self._paths = place, register, paths
+    def __init__(self, copy: LocalCopy, record_store: RecordStore, supervisor: Supervisor) -> None:
+        self._copy, self._record_store, self._supervisor = copy, record_store, supervisor
         self._news = asyncio.Event()
-        self._look = asyncio.Condition()
+        self._changed = asyncio.Condition()
         self._problem = ""
-        self._told: tuple[int, dict[str, Member]] | None = None
+        self._sent: tuple[int, dict[str, Member]] | None = None
         """Which data path knows whom: one from before there were instances shows none."""
 
-    def look(self) -> None:
+    def wake(self) -> None:
         """The record, or the data path, says something new."""
         self._news.set()
 
@@ -41,48 +41,48 @@ class MemberSync:
             await self._news.wait()
             self._news.clear()
             if self._apart():
-                await self._tell()
+                await self._send()
                 await asyncio.sleep(PAUSE)
-            async with self._look:
-                self._look.notify_all()
+            async with self._changed:
+                self._changed.notify_all()
 
     async def settled(self, *, within: float) -> None:
         """Return once its data path knows whom the record names. Raises DataPathFailed."""
-        self.look()
+        self.wake()
         try:
-            async with asyncio.timeout(within), self._look:
-                await self._look.wait_for(lambda: not self._apart())
+            async with asyncio.timeout(within), self._changed:
+                await self._changed.wait_for(lambda: not self._apart())
         except TimeoutError as error:
             raise DataPathFailed(
                 f"its data path does not know its members yet: {self._problem or 'no answer'}",
-                place=f"volume {self._place.volume}",
+                place=f"volume {self._copy.volume}",
                 cure="the service keeps trying; repeat this command in a moment",
             ) from error
 
     def _apart(self) -> bool:
-        record, state = self._register.record(self._place.volume), self._paths.state
-        if record is None or state is None or not apart(self._place, record, state):
+        record, state = self._record_store.record(self._copy.volume), self._supervisor.state
+        if record is None or state is None or not apart(self._copy, record, state):
             return False
-        members = self._place.others(record)
-        return (state.pid, members) != self._told or members.keys() != state.members.keys()
+        members = self._copy.others(record)
+        return (state.pid, members) != self._sent or members.keys() != state.members.keys()
 
-    async def _tell(self) -> None:
-        record, client = self._register.record(self._place.volume), self._paths.client
+    async def _send(self) -> None:
+        record, client = self._record_store.record(self._copy.volume), self._supervisor.client
         if record is None or client is None:
             return
-        members = self._place.others(record)
+        members = self._copy.others(record)
         try:
             await client.order(lambda n: SetMembers(id=n, members=members), within=ORDER_WITHIN)
-            self._problem, self._told = "", (client.pid, members)
+            self._problem, self._sent = "", (client.pid, members)
         except HoldfastError as error:
             if error.problem != self._problem:
-                _log.warning("volume %s: its members: %s", self._place.volume, error.problem)
+                _log.warning("volume %s: its members: %s", self._copy.volume, error.problem)
             self._problem = error.problem
 
 
-def apart(place: LocalCopy, record: VolumeRecord, state: State) -> bool:
+def apart(copy: LocalCopy, record: VolumeRecord, state: State) -> bool:
     """Whether a primary knows other members, or other copies, than the record of its epoch."""
-    if state.role != "primary" or (record.primary, record.epoch) != (place.node, state.epoch):
+    if state.role != "primary" or (record.primary, record.epoch) != (copy.node, state.epoch):
         return False
-    named = {name: one.instance for name, one in record.members.items() if name != place.node}
+    named = {name: one.instance for name, one in record.members.items() if name != copy.node}
     return named != {name: one.instance for name, one in state.members.items()}

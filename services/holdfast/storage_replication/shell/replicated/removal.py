@@ -13,7 +13,7 @@ import msgspec
 
 from holdfast.local.files import replace_atomically
 from holdfast.storage_replication import control
-from holdfast.storage_replication.control import Ask, Happened, State
+from holdfast.storage_replication.control import Ask, DataPathEvent, State
 from holdfast.storage_replication.shell.replicated.client import Client
 from holdfast.storage_replication.shell.replicated.local_copy import REMOVED, LocalCopy
 from holdfast.storage_replication.shell.replicated.supervisor import kill
@@ -22,14 +22,14 @@ COPY_FILE = "place.json"
 _log = logging.getLogger("holdfast.storage")
 
 
-def save_copy(place: LocalCopy) -> None:
+def save_copy(copy: LocalCopy) -> None:
     """Write down how the volume is served here."""
     try:
-        place.folder.mkdir(parents=True, exist_ok=True)
-        text = msgspec.json.encode(place, enc_hook=str)
-        replace_atomically(place.folder / COPY_FILE, text, mode=0o600)
+        copy.folder.mkdir(parents=True, exist_ok=True)
+        text = msgspec.json.encode(copy, enc_hook=str)
+        replace_atomically(copy.folder / COPY_FILE, text, mode=0o600)
     except OSError as error:
-        _log.warning("%s cannot be written: %s", place.folder / COPY_FILE, error)
+        _log.warning("%s cannot be written: %s", copy.folder / COPY_FILE, error)
 
 
 def load_copy(folder: Path) -> LocalCopy | None:
@@ -47,13 +47,13 @@ async def end_data_path(folder: Path) -> None:
         (folder / REMOVED).touch()
     idle = asyncio.Event()
 
-    def hear(message: State | Ask | Happened) -> None:
+    def on_message(message: State | Ask | DataPathEvent) -> None:
         if isinstance(message, State) and message.role != "primary" and not message.connected:
             idle.set()
             client.close()
 
     try:
-        client = await Client.connect(folder / control.SOCKET, hear)
+        client = await Client.connect(folder / control.SOCKET, on_message)
     except OSError:
         return
     await client.run()

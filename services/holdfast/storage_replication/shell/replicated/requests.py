@@ -35,28 +35,28 @@ CREATE_WITHIN = 30.0
 
 async def carry_out(agent: Agent, request: VolumeRequest) -> VolumeAnswer:
     """To its end, or to where it goes on by itself. A refusal is an answer, not an exception."""
-    trail = agent.reports.request_received(request)
+    cause = agent.reports.request_received(request)
     try:
-        text = await _done(agent, request, trail)
+        text = await _done(agent, request, cause)
     except HoldfastError as error:
         return VolumeAnswer(
-            ok=False, text=f"{error.problem}; {error.cure}"[:1000], incident=trail.incident
+            ok=False, text=f"{error.problem}; {error.cure}"[:1000], incident=cause.incident
         )
-    return VolumeAnswer(ok=True, text=text[:1000], incident=trail.incident)
+    return VolumeAnswer(ok=True, text=text[:1000], incident=cause.incident)
 
 
-async def _done(agent: Agent, request: VolumeRequest, trail: Cause) -> str:
+async def _done(agent: Agent, request: VolumeRequest, cause: Cause) -> str:
     match request:
         case CreateVolume():
-            return await _create(agent, request, trail)
+            return await _create(agent, request, cause)
         case ChangeMember():
-            return await _member(agent, request, trail)
+            return await _member(agent, request, cause)
         case ResizeVolume():
             return await _resize(agent)
         case VerifyVolume():
             return await _verify(agent, request)
         case FallBackVolume():
-            return await _fall_back(agent, trail)
+            return await _fall_back(agent, cause)
         case AcceptLoss():
             return await _accept_loss(agent, request)
         case ResolveSplit():
@@ -64,40 +64,40 @@ async def _done(agent: Agent, request: VolumeRequest, trail: Cause) -> str:
             raise ChangeRefused("it has no split brain", place=place, cure="nothing is to be done")
 
 
-async def _create(agent: Agent, request: CreateVolume, trail: Cause) -> str:
-    place = agent.place
+async def _create(agent: Agent, request: CreateVolume, cause: Cause) -> str:
+    copy = agent.copy
     if (present := agent.record) is not None:
-        return _created(present, place.node, request)
-    if problem := place.of_another_record(""):
+        return _created(present, copy.node, request)
+    if problem := copy.of_another_record(""):
         raise ChangeRefused(
             problem,
             place=f"volume {agent.volume}",
             cure="if this copy has all, stop storage_replication and its data path here, delete "
-            f"{place.folder}, and create it again",
+            f"{copy.folder}, and create it again",
         )
     record = membership.create(
         agent.volume,
         uuid7(),
-        size_in_bytes(place.config.size),
-        list(place.config.members),
-        place.node,
+        size_in_bytes(copy.config.size),
+        list(copy.config.members),
+        copy.node,
         overwrite=request.overwrite,
     )
     try:
-        await agent.register.create(record, within=CREATE_WITHIN)
+        await agent.record_store.create(record, within=CREATE_WITHIN)
     except ChangeRefused:
         if (present := agent.record) is None:
             raise
-        return _created(present, place.node, request)
+        return _created(present, copy.node, request)
     data = VolumeCreated(
         volume=agent.volume,
-        node=place.node,
+        node=copy.node,
         epoch=0,
         size=record.size,
         members=list(record.members),
     )
-    agent.reports.say(agent.volume, data, trail)
-    return f"{record.size} bytes, with the content that {place.node} has"
+    agent.reports.publish(agent.volume, data, cause)
+    return f"{record.size} bytes, with the content that {copy.node} has"
 
 
 def _created(record: VolumeRecord, node: str, request: CreateVolume) -> str:
@@ -114,41 +114,41 @@ def _created(record: VolumeRecord, node: str, request: CreateVolume) -> str:
     return f"it exists already: {record.size} bytes, with the content that {whole} has"
 
 
-async def _member(agent: Agent, request: ChangeMember, trail: Cause) -> str:
+async def _member(agent: Agent, request: ChangeMember, cause: Cause) -> str:
     state, _, _ = _primary(agent)
-    node, member = agent.place.node, request.member
+    node, member = agent.copy.node, request.member
     if request.action == "add":
-        if member not in agent.place.hosts:
+        if member not in agent.copy.hosts:
             raise ChangeRefused(
                 f"the cluster file names no member {member}",
                 place=f"volume {agent.volume}",
                 cure=f"add `[volumes.{agent.volume}.members.{member}]` with `holdfast config edit`",
             )
-        await agent.roster.settled(within=WITHIN)  # of an earlier membership nothing is left
-        changed = await agent.register.change(
+        await agent.member_sync.settled(within=WITHIN)  # of an earlier membership nothing is left
+        changed = await agent.record_store.change(
             agent.volume,
             lambda now: membership.add_member(
                 now, node, state.epoch, member, overwrite=request.overwrite
             ),
             within=WITHIN,
         )
-        agent.reports.set_changed(changed, agent.place.node, "added", member, trail)
-        agent.roster.look()
+        agent.reports.set_changed(changed, agent.copy.node, "added", member, cause)
+        agent.member_sync.wake()
         return f"{member} gets a copy now; `holdfast volume status` shows how far it is"
-    changed = await agent.register.change(
+    changed = await agent.record_store.change(
         agent.volume,
         lambda now: membership.remove_member(now, node, state.epoch, member),
         within=WITHIN,
     )
-    agent.reports.set_changed(changed, agent.place.node, "removed", member, trail)
-    await agent.roster.settled(within=WITHIN)
+    agent.reports.set_changed(changed, agent.copy.node, "removed", member, cause)
+    await agent.member_sync.settled(within=WITHIN)
     return f"{member} keeps its data, but is no longer a copy of the volume"
 
 
 async def _resize(agent: Agent) -> str:
     """The volume grows by itself. This waits for that."""
     _, _, record = _primary(agent)
-    wanted, place = size_in_bytes(agent.place.config.size), f"volume {agent.volume}"
+    wanted, place = size_in_bytes(agent.copy.config.size), f"volume {agent.volume}"
     if wanted < record.size:
         raise ChangeRefused(
             f"it has {record.size} bytes, the cluster file says {wanted}",
@@ -179,31 +179,31 @@ async def _verify(agent: Agent, request: VerifyVolume) -> str:
     return "begun; `holdfast volume status` shows how far it is, `volume_verified` what was found"
 
 
-async def _fall_back(agent: Agent, trail: Cause) -> str:
-    client = agent.paths.client
-    state = agent.paths.state
+async def _fall_back(agent: Agent, cause: Cause) -> str:
+    client = agent.supervisor.client
+    state = agent.supervisor.state
     if client is None or state is None:
         raise _no_data_path(agent)
     if state.connected:
         raise ChangeRefused(
-            f"the primary keeps the copy on {agent.place.node} up to date",
+            f"the primary keeps the copy on {agent.copy.node} up to date",
             place=f"volume {agent.volume}",
             cure="let its resync end",
         )
     if not (state.resyncing and state.fallback):
         raise ChangeRefused(
-            f"the copy on {agent.place.node} "
+            f"the copy on {agent.copy.node} "
             + ("has nothing to go back to" if state.resyncing else "has no unfinished resync"),
             place=f"volume {agent.volume}",
             cure="let the resync end; if no other copy has the data, restore it from a backup"
             if state.resyncing
-            else f"start its group with `--on {agent.place.node} --accept-loss`, as a last resort",
+            else f"start its group with `--on {agent.copy.node} --accept-loss`, as a last resort",
         )
-    await agent.register.change(
-        agent.volume, lambda now: transitions.fall_back(now, agent.place.node), within=WITHIN
+    await agent.record_store.change(
+        agent.volume, lambda now: transitions.fall_back(now, agent.copy.node), within=WITHIN
     )
     done = await client.order(
-        lambda n: FallBack(id=n, epoch=state.epoch, incident=trail.incident, cause=trail.cause),
+        lambda n: FallBack(id=n, epoch=state.epoch, incident=cause.incident, cause=cause.event),
         within=FALL_BACK_WITHIN,
     )
     if done.warning:
@@ -212,8 +212,8 @@ async def _fall_back(agent: Agent, trail: Cause) -> str:
 
 
 async def _accept_loss(agent: Agent, request: AcceptLoss) -> str:
-    node = agent.place.node
-    state = agent.paths.state
+    node = agent.copy.node
+    state = agent.supervisor.state
     if state is None:
         raise _no_data_path(agent)
     if state.resyncing:
@@ -222,7 +222,7 @@ async def _accept_loss(agent: Agent, request: AcceptLoss) -> str:
             place=f"volume {agent.volume}",
             cure=f"`holdfast volume fallback {agent.volume} {node}` first",
         )
-    await agent.register.change(
+    await agent.record_store.change(
         agent.volume,
         lambda now: transitions.accept_loss(
             now, node, request.operator, request.stated, at=clock.wall_time()
@@ -234,10 +234,10 @@ async def _accept_loss(agent: Agent, request: AcceptLoss) -> str:
 
 def _primary(agent: Agent) -> tuple[State, Client, VolumeRecord]:
     """Raises ChangeRefused if the volume is not served here."""
-    state, client, record = agent.paths.state, agent.paths.client, agent.record
+    state, client, record = agent.supervisor.state, agent.supervisor.client, agent.record
     if state is None or client is None or record is None or state.role != "primary":
         raise ChangeRefused(
-            f"the volume is not served on {agent.place.node}",
+            f"the volume is not served on {agent.copy.node}",
             place=f"volume {agent.volume}",
             cure="ask the node that runs the group; start the group if none does",
         )
@@ -246,5 +246,5 @@ def _primary(agent: Agent) -> tuple[State, Client, VolumeRecord]:
 
 def _no_data_path(agent: Agent) -> ChangeRefused:
     return ChangeRefused(
-        agent.paths.problem, place=f"volume {agent.volume}", cure=f"see {agent.place.folder}"
+        agent.supervisor.problem, place=f"volume {agent.volume}", cure=f"see {agent.copy.folder}"
     )

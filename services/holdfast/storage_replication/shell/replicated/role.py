@@ -36,19 +36,19 @@ READY_WITHIN = 3.0
 _log = logging.getLogger("holdfast.storage")
 
 
-async def reachable_members(place: LocalCopy, record: VolumeRecord | None) -> set[str]:
+async def reachable_members(copy: LocalCopy, record: VolumeRecord | None) -> set[str]:
     """The other in-sync members whose data path takes connections."""
-    names = [name for name in (record.in_sync if record else []) if name != place.node]
-    answers = await asyncio.gather(*(_reachable(place, name) for name in names))
+    names = [name for name in (record.in_sync if record else []) if name != copy.node]
+    answers = await asyncio.gather(*(_reachable(copy, name) for name in names))
     return {name for name, answers_us in zip(names, answers, strict=True) if answers_us}
 
 
-async def _reachable(place: LocalCopy, name: str) -> bool:
-    if name not in place.hosts:
+async def _reachable(copy: LocalCopy, name: str) -> bool:
+    if name not in copy.hosts:
         return False
     try:
         async with asyncio.timeout(CONNECT_WITHIN):
-            _, writer = await asyncio.open_connection(*place.hosts[name])
+            _, writer = await asyncio.open_connection(*copy.hosts[name])
     except (OSError, TimeoutError):
         return False
     writer.close()
@@ -60,24 +60,24 @@ class Role:
 
     def __init__(
         self,
-        place: LocalCopy,
-        register: RecordStore,
-        paths: Supervisor,
+        copy: LocalCopy,
+        record_store: RecordStore,
+        supervisor: Supervisor,
         reports: Reports,
         valid_until: Callable[[], float],
     ) -> None:
-        self._place, self._volume = place, place.volume
-        self._register, self._paths, self._reports = register, paths, reports
+        self._copy, self._volume = copy, copy.volume
+        self._record_store, self._supervisor, self._reports = record_store, supervisor, reports
         self._valid_until = valid_until
 
-    async def take(self, epoch: int, trail: Cause | None) -> None:
+    async def take(self, epoch: int, cause: Cause | None) -> None:
         """Become the primary. Raises HoldfastError: it is none then."""
         state = await self._healthy()
-        record, kept_from = await self._recorded(epoch, state, trail)
-        client = self._paths.client
+        record, kept_from = await self._recorded(epoch, state, cause)
+        client = self._supervisor.client
         if client is None:
             raise DataPathFailed(
-                self._paths.problem, place=f"volume {self._volume}", cure="see its log"
+                self._supervisor.problem, place=f"volume {self._volume}", cure="see its log"
             )
         await client.order(
             lambda number: Promote(
@@ -85,26 +85,26 @@ class Role:
                 epoch=epoch,
                 counted=not record.loss,
                 kept_from=kept_from,
-                members=self._place.others(record),
+                members=self._copy.others(record),
                 accept_loss=bool(record.loss),
                 valid_until=self._valid_until(),
-                bounds=self._place.bounds(),
+                bounds=self._copy.bounds(),
             ),
             within=PROMOTE_WITHIN,
         )
 
     async def _recorded(
-        self, epoch: int, state: State, trail: Cause | None
+        self, epoch: int, state: State, cause: Cause | None
     ) -> tuple[VolumeRecord, int]:
         """The record that names this node, and `Promotion.kept_from`."""
-        place = self._place
-        present = await reachable_members(place, self._register.record(self._volume))
+        copy = self._copy
+        present = await reachable_members(copy, self._record_store.record(self._volume))
         found: list[tuple[VolumeRecord, Promoted]] = []
         at = clock.wall_time()
-        led = (state.epoch, state.primary) == (epoch, place.node)
+        led = (state.epoch, state.primary) == (epoch, copy.node)
 
         def transition(record: VolumeRecord) -> VolumeRecord:
-            if state.resyncing and place.node not in record.in_sync:
+            if state.resyncing and copy.node not in record.in_sync:
                 raise ChangeRefused(
                     "its resync is not complete: its data is inconsistent",
                     place=f"volume {self._volume}",
@@ -112,61 +112,61 @@ class Role:
                     "the last consistent state, if no other copy has a newer one",
                 )
             if led and not state.intact:
-                transitions.go_on(record, place.node)
-            asynchronous = place.config.mode == "async"
+                transitions.go_on(record, copy.node)
+            asynchronous = copy.config.mode == "async"
             own = transitions.promote(
-                distrust_if_restored(record, place.node, state.epoch),
-                place.node,
+                distrust_if_restored(record, copy.node, state.epoch),
+                copy.node,
                 epoch,
                 present,
-                place.max_lag(),
+                copy.max_lag(),
                 asynchronous=asynchronous,
                 intact=state.intact,
                 at=at,
             )
-            _require_known(place, own.record)
+            _require_known(copy, own.record)
             found.append((record, own))
             return own.record
 
-        record = await self._register.change(self._volume, transition, within=CHANGE_WITHIN)
+        record = await self._record_store.change(self._volume, transition, within=CHANGE_WITHIN)
         # Of several attempts the last one on an earlier epoch was written, with an answer or
         # without: had it not been, the next would have met an earlier epoch, too.
         replaced, own = next((one for one in reversed(found) if one[0].epoch < epoch), found[-1])
         if replaced.epoch < epoch:
-            self._say_promoted(record, trail)
+            self._publish_promoted(record, cause)
         return record, epoch if led else own.kept_from
 
     async def _healthy(self) -> State:
         """The data path, ready to be told. Raises DataPathFailed."""
-        paths = self._paths
+        supervisor = self._supervisor
         try:
             async with asyncio.timeout(READY_WITHIN):
-                await paths.ready.wait()
+                await supervisor.ready.wait()
         except TimeoutError:
             pass
-        state = paths.state
-        problem = paths.problem if state is None else broken(state)
+        state = supervisor.state
+        problem = supervisor.problem if state is None else broken(state)
         if state is None or problem:
             raise DataPathFailed(
                 problem,
-                place=f"volume {self._volume} on {self._place.node}",
-                cure=f"see {self._place.folder}",
+                place=f"volume {self._volume} on {self._copy.node}",
+                cure=f"see {self._copy.folder}",
             )
         return state
 
-    def _say_promoted(self, record: VolumeRecord, trail: Cause | None) -> None:
-        node = self._place.node
-        self._reports.set_changed(record, node, "promoted", node, trail)
+    def _publish_promoted(self, record: VolumeRecord, cause: Cause | None) -> None:
+        node = self._copy.node
+        self._reports.set_changed(record, node, "promoted", node, cause)
         if record.loss:
             data = VolumeLossAccepted(
                 volume=self._volume, node=node, epoch=record.epoch, loss=record.loss
             )
-            self._reports.say(self._volume, data, trail)
+            self._reports.publish(self._volume, data, cause)
 
     async def leave(self) -> list[str]:
         """On return nothing is served here; the async members that have everything. Raises
         DataPathFailed if that is not sure."""
-        client = self._paths.client
+        client = self._supervisor.client
         if client is None:
             await self._end_unheard()
             return []
@@ -189,22 +189,22 @@ class Role:
     async def _end_unheard(self) -> None:
         """One that runs may be the primary, whoever hears it; the next starts as a replica."""
         try:
-            await self._paths.end_unheard()
+            await self._supervisor.end_unheard()
         except OSError as error:
             raise DataPathFailed(
                 str(error) or "its control socket does not answer",
                 place=f"volume {self._volume}",
-                cure=f"end the process; its log is in {self._place.folder}",
+                cure=f"end the process; its log is in {self._copy.folder}",
             ) from error
 
-    async def complete(self, epoch: int, members: list[str], trail: Cause) -> None:
+    async def complete(self, epoch: int, members: list[str], cause: Cause) -> None:
         """Nothing is written any more, so async members that have everything are in sync: whoever
         is promoted next loses nothing. If it cannot be recorded, only an operator promotes them."""
         if not members:
             return
-        node = self._place.node
+        node = self._copy.node
         try:
-            record = await self._register.change(
+            record = await self._record_store.change(
                 self._volume,
                 lambda now: transitions.complete(now, node, epoch, members),
                 within=COMPLETE_WITHIN,
@@ -213,19 +213,19 @@ class Role:
             _log.warning("volume %s: %s has all, unrecorded: %s", self._volume, members, error)
             return
         for member in members:
-            self._reports.set_changed(record, node, "taken_in", member, trail)
+            self._reports.set_changed(record, node, "taken_in", member, cause)
 
 
-def _require_known(place: LocalCopy, record: VolumeRecord) -> None:
+def _require_known(copy: LocalCopy, record: VolumeRecord) -> None:
     """Raises ChangeRefused if this node's cluster file does not name a member that counts: it would
     be waited for and never reached, and the others know a newer file."""
-    unknown = [name for name in record.members if record.counts(name) and name not in place.hosts]
+    unknown = [name for name in record.members if record.counts(name) and name not in copy.hosts]
     if unknown:
         raise ChangeRefused(
-            f"the cluster file of {place.node} names no member {', '.join(unknown)}, and the "
+            f"the cluster file of {copy.node} names no member {', '.join(unknown)}, and the "
             "record counts on it",
-            place=f"volume {place.volume}",
-            cure=f"give {place.node} the cluster file of the others and restart "
+            place=f"volume {copy.volume}",
+            cure=f"give {copy.node} the cluster file of the others and restart "
             "storage_replication there",
         )
 

@@ -38,10 +38,10 @@ class SetChanges:
     """One after another, in the order of arrival; a later one about the same member replaces."""
 
     def __init__(
-        self, place: LocalCopy, register: RecordStore, paths: Supervisor, reports: Reports
+        self, copy: LocalCopy, record_store: RecordStore, supervisor: Supervisor, reports: Reports
     ) -> None:
-        self._volume, self._node = place.volume, place.node
-        self._register, self._paths, self._reports = register, paths, reports
+        self._volume, self._node = copy.volume, copy.node
+        self._record_store, self._supervisor, self._reports = record_store, supervisor, reports
         self._waiting: dict[str, _Question] = {}
         self._news = asyncio.Event()
         self._role = 0
@@ -49,14 +49,14 @@ class SetChanges:
     def take(self, ask: Ask) -> None:
         """A question came."""
         self._waiting.pop(ask.member, None)
-        self._waiting[ask.member] = _Question(ask, self._paths.client, self._role)
+        self._waiting[ask.member] = _Question(ask, self._supervisor.client, self._role)
         self._news.set()
 
     def void(self) -> None:
         """The data path is about to be told its role: what was asked before is asked no more."""
         self._role += 1
 
-    def look(self, record: VolumeRecord, state: State) -> None:
+    def reconcile(self, record: VolumeRecord, state: State) -> None:
         """Take out of the record of a primary whoever it does not count on, though the record does:
         it acknowledges without that member (V3). Nothing should bring that about."""
         for name, known in state.members.items():
@@ -80,7 +80,7 @@ class SetChanges:
             question = self._waiting.pop(next(iter(self._waiting)))
             answer = await self._answer(question)
             if question.asker is not None:
-                question.asker.say(answer)
+                question.asker.send(answer)
 
     async def _answer(self, question: _Question) -> Answer:
         node, ask = self._node, question.ask
@@ -102,17 +102,17 @@ class SetChanges:
             )
 
         try:
-            record = await self._register.change(self._volume, transition, within=WITHIN)
+            record = await self._record_store.change(self._volume, transition, within=WITHIN)
         except (ChangeRefused, ChangeUnknown) as error:
             return Answer(ask=ask.ask, agreed=False, reason=error.problem)
         if record != before[0]:
-            self._say(record, ask)
+            self._publish(record, ask)
         return Answer(ask=ask.ask, agreed=True)
 
     def _require_asked(self, question: _Question) -> None:
         """Raises ChangeRefused. Looked at before each attempt: one that is answered was made before
         the record of the next role was written."""
-        if (question.asker, question.role) != (self._paths.client, self._role):
+        if (question.asker, question.role) != (self._supervisor.client, self._role):
             raise ChangeRefused(
                 "the data path that asked it has ended, or has a new role",
                 place=f"volume {self._volume}",
@@ -121,16 +121,16 @@ class SetChanges:
 
     def _lag(self, member: str) -> float:
         """How long ago it had everything, in seconds, as far as its primary said."""
-        state = self._paths.state
+        state = self._supervisor.state
         known = state.members.get(member) if state is not None else None
         return max(known.lag_seconds, known.silent) if known is not None else 0.0
 
-    def _say(self, record: VolumeRecord, ask: Ask) -> None:
+    def _publish(self, record: VolumeRecord, ask: Ask) -> None:
         """With the signal about that member as its cause; there is one, or there is now."""
-        trail: Cause | None = self._reports.member(
+        cause: Cause | None = self._reports.member(
             self._volume, ask.epoch, ask.member, "it does not have all writes"
         )
         change = "taken_out" if ask.change == "take_out" else "taken_in"
-        self._reports.set_changed(record, self._node, change, ask.member, trail)
+        self._reports.set_changed(record, self._node, change, ask.member, cause)
         if change == "taken_in":
             self._reports.member(self._volume, ask.epoch, ask.member, "")

@@ -18,7 +18,7 @@ from holdfast.errors import HoldfastError
 from holdfast.local import pidfds
 from holdfast.local.child_log import last_line, open_log
 from holdfast.local.heartbeat import POLL_INTERVAL, Standstill
-from holdfast.storage_replication.control import Ask, Happened, State
+from holdfast.storage_replication.control import Ask, DataPathEvent, State
 from holdfast.storage_replication.core import membership
 from holdfast.storage_replication.core.restarts import RestartSchedule
 from holdfast.storage_replication.shell.record_store import RecordStore
@@ -42,7 +42,7 @@ until it must have said how it is."""
 POLL = 0.05
 CHANGE_WITHIN = 5.0
 _log = logging.getLogger("holdfast.storage")
-Receive = Callable[[State | Ask | Happened], None]
+Receive = Callable[[State | Ask | DataPathEvent], None]
 _STARTING = "its data path is being started"
 _NO_RECORD = "there is no record of it"
 
@@ -121,16 +121,16 @@ class Supervisor:
 
     def __init__(
         self,
-        place: LocalCopy,
-        register: RecordStore,
-        told: Receive,
+        copy: LocalCopy,
+        record_store: RecordStore,
+        receive: Receive,
         resume: Callable[[], Awaitable[None]],
         ended: Callable[[str], None],
         unable: Callable[[str], None],
     ) -> None:
         """`ended`: why a data path did; `unable`: why again and again there is none."""
-        self._place, self._register = place, register
-        self._told, self._resume, self._ended = told, resume, ended
+        self._copy, self._record_store = copy, record_store
+        self._receive, self._resume, self._ended = receive, resume, ended
         self._unable = unable
         self._process: Process | None = None
         self.client: Client | None = None
@@ -141,10 +141,10 @@ class Supervisor:
         self.ready = asyncio.Event()
         self._recorded = asyncio.Event()
         self._failures = RestartSchedule()
-        self._pages = LostPages(Path(place.config.members[place.node].path), place.doubt)
-        self._said_at: float | None = None
+        self._pages = LostPages(Path(copy.config.members[copy.node].path), copy.doubt)
+        self._last_message_at: float | None = None
         """When this one first said how it is."""
-        self._heard = 0
+        self._messages = 0
         """Messages of it. It says how it is at least once a second."""
 
     async def run(self) -> None:
@@ -157,22 +157,22 @@ class Supervisor:
     async def _keep_running(self) -> None:
         failures = 0
         while True:
-            self._said_at = None
+            self._last_message_at = None
             try:
                 self.problem = await self._once()
             except (OSError, TimeoutError) as error:
                 why = f"its data path cannot be started: {error or 'no answer'}"
-                self.problem = self._place.of_a_removed_volume() + why
+                self.problem = self._copy.of_a_removed_volume() + why
             except HoldfastError as error:
                 self.problem = error.problem
             # One that says nothing may take long to be given up: that is no good time.
-            said = self._said_at
-            lasted = said is not None and monotonic() - said > BACKOFF[-1]
+            last = self._last_message_at
+            lasted = last is not None and monotonic() - last > BACKOFF[-1]
             failures = 1 if lasted else failures + 1
             if failures > 1:
                 self._unable(self.problem)
             pause = BACKOFF[min(failures, len(BACKOFF)) - 1]
-            if self._register.record(self._place.volume) is not None:
+            if self._record_store.record(self._copy.volume) is not None:
                 await asyncio.sleep(pause)
                 continue
             self._recorded.clear()
@@ -188,7 +188,7 @@ class Supervisor:
 
     async def _once(self) -> str:
         """From finding or starting the data path to the end of the connection. Why it ended."""
-        record = self._register.record(self._place.volume)
+        record = self._record_store.record(self._copy.volume)
         if record is None:
             return _NO_RECORD
         if problem := await self._unfit(record):
@@ -196,7 +196,7 @@ class Supervisor:
         client = await self._connect(record)
         self.client, self.problem = client, ""
         with contextlib.suppress(OSError):
-            (self._place.folder / REMOVED).unlink()
+            (self._copy.folder / REMOVED).unlink()
         hearing = asyncio.create_task(client.run())
         try:
             with contextlib.suppress(TimeoutError):  # one that runs may serve all the same
@@ -222,13 +222,13 @@ class Supervisor:
         except TimeoutError:
             return f"it hung for {START_TIMEOUT:g} s"
         await self._resume()
-        limit = self._place.frozen_after
+        limit = self._copy.frozen_after
         judge = Standstill(limit)
         while not hearing.done():
-            if judge.poll(self._heard, monotonic()):
+            if judge.poll(self._messages, monotonic()):
                 return f"it hung for {limit:g} s"
-            record = self._register.record(self._place.volume)
-            unfit = self._failures.due(self.state, record, self._place.node, monotonic())
+            record = self._record_store.record(self._copy.volume)
+            unfit = self._failures.due(self.state, record, self._copy.node, monotonic())
             if unfit := unfit or self._elsewhere():
                 return unfit
             await asyncio.wait({hearing}, timeout=POLL_INTERVAL)
@@ -236,7 +236,7 @@ class Supervisor:
 
     def _elsewhere(self) -> str:
         """Why one that serves nobody is where the cluster file says no more; empty: it is not."""
-        state, port = self.state, self._place.hosts[self._place.node][1]
+        state, port = self.state, self._copy.hosts[self._copy.node][1]
         if state is None or state.role != "replica" or state.going_back is not None:
             return ""
         if not port or not state.port or state.port == port:
@@ -257,7 +257,7 @@ class Supervisor:
             process = self._process
             reason = process.how() if process and process.ended.is_set() else "not known why"
         with contextlib.suppress(OSError, HoldfastError):  # again before the next is started
-            if await self._pages.look():
+            if await self._pages.check():
                 reason += "; its disk lost some of what it was given"
         self._ended(reason)
         return f"its data path ended: {reason}"
@@ -268,27 +268,27 @@ class Supervisor:
         Only a member whose files are those of the record may: one that lost them does not know what
         it lacks, and would be taken for one that lacks nothing.
         """
-        place = self._place
-        known = record.members.get(place.node)
+        copy = self._copy
+        known = record.members.get(copy.node)
         if known is None:
             await self.end_unheard()  # it holds the disk, which may be about to be replaced
-            await self._pages.look()
-            return f"{place.node} is not a member: `holdfast volume members add` makes it one"
-        mine = place.instance()
+            await self._pages.check()
+            return f"{copy.node} is not a member: `holdfast volume members add` makes it one"
+        mine = copy.instance()
         if known.instance:
             if known.instance != mine:
-                return membership.lost_files(place.node)
+                return membership.lost_files(copy.node)
             return ""
-        if problem := place.of_another_record(record.uuid):
+        if problem := copy.of_another_record(record.uuid):
             return problem
-        if mine and (place.folder / SUPERBLOCK).exists():
+        if mine and (copy.folder / SUPERBLOCK).exists():
             await self.end_unheard()
-            place.forget()  # of an earlier membership, which ended
+            copy.forget()  # of an earlier membership, which ended
             mine = ""
-        instance = mine or place.make_instance()
-        await self._register.change(
-            place.volume,
-            lambda now: membership.started(now, place.node, instance),
+        instance = mine or copy.make_instance()
+        await self._record_store.change(
+            copy.volume,
+            lambda now: membership.started(now, copy.node, instance),
             within=CHANGE_WITHIN,
         )
         return ""
@@ -296,17 +296,17 @@ class Supervisor:
     async def _connect(self, record: VolumeRecord) -> Client:
         """To the one that runs, else to one that is started. Raises OSError, TimeoutError."""
         with contextlib.suppress(OSError, TimeoutError):
-            return await Client.connect(self._place.control_socket, self._hear)
-        log = self._place.folder / LOG
+            return await Client.connect(self._copy.control_socket, self._on_message)
+        log = self._copy.folder / LOG
         process = self._process
         if process is None or process.ended.is_set():
-            await self._pages.look()
+            await self._pages.check()
             await self._pages.listen()
-            process = self._process = Process(self._place.command(record), log)
+            process = self._process = Process(self._copy.command(record), log)
         async with asyncio.timeout(START_TIMEOUT):
             while not process.ended.is_set():
                 with contextlib.suppress(OSError):
-                    return await Client.connect(self._place.control_socket, self._hear)
+                    return await Client.connect(self._copy.control_socket, self._on_message)
                 await asyncio.sleep(POLL)
         raise OSError(f"{process.how()}: {last_line(log)}")
 
@@ -314,18 +314,18 @@ class Supervisor:
         """A data path that runs and that this service does not hear: of a membership that is over,
         or one whose record is not known yet. On return there is none. Raises OSError."""
         try:
-            client = await Client.connect(self._place.control_socket, self._hear)
+            client = await Client.connect(self._copy.control_socket, self._on_message)
         except (FileNotFoundError, ConnectionRefusedError):
             return
         client.close()
         if not await kill(client.pid):
             raise OSError("its data path does not end")
 
-    def _hear(self, message: State | Ask | Happened) -> None:
-        self._heard += 1
+    def _on_message(self, message: State | Ask | DataPathEvent) -> None:
+        self._messages += 1
         if isinstance(message, State):
             self.state = message
-            if self._said_at is None:
-                self._said_at = monotonic()
+            if self._last_message_at is None:
+                self._last_message_at = monotonic()
             self.ready.set()
-        self._told(message)
+        self._receive(message)

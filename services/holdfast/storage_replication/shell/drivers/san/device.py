@@ -116,7 +116,7 @@ class Disk:
 
     @contextmanager
     def unused(self) -> Iterator[None]:
-        """As `taking.Unused`. What was read before the others were put out is forgotten, too.
+        """As `reservations.Unused`. What was read before the others were put out is forgotten, too.
 
         The maps of a multipath disk's partitions have claimed the disk, and write nothing by
         themselves: they are claimed in its place.

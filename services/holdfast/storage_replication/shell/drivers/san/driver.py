@@ -36,7 +36,7 @@ class Reached(Protocol):
         ...
 
     def unused(self) -> AbstractContextManager[None]:
-        """As `taking.Unused`."""
+        """As `reservations.Unused`."""
         ...
 
 
@@ -76,7 +76,7 @@ class SanDriver:
         """The storage itself says whether this node may still write."""
         self._confirm(self._paths(), self._key(active))
 
-    def look(self) -> ProbeResult:
+    def inspect(self) -> ProbeResult:
         """Its size, the epoch of the keys on it, and which one it is.
 
         A node without a key cannot take a disk that is in use there, and says so beforehand.

@@ -50,10 +50,10 @@ class Map:
         A session that logs in late is a new path, which nobody could hold beforehand. multipathd
         registers only a key that the storage still lists. Raises VolumeProblem.
         """
-        said = self._daemon("setprkey", "map", self._name, "key", f"0x{key:x}:aptpl")
-        if said == "ok":
+        output = self._daemon("setprkey", "map", self._name, "key", f"0x{key:x}:aptpl")
+        if output == "ok":
             self._daemon("setprstatus", "map", self._name)
-        elif said.startswith("fail"):
+        elif output.startswith("fail"):
             _log.warning(
                 "multipathd takes no key for %s, so writes over a path that it adds can fail until "
                 "the next probe: set `reservation_key file` in /etc/multipath.conf",
@@ -77,10 +77,10 @@ class Map:
     def _daemon(self, *words: str) -> str:
         """multipathd's reply; "": it does not run."""
         done = self._run("multipathd", *words)
-        said = done.stdout.strip() if done else ""
-        if said.startswith("timeout"):
+        output = done.stdout.strip() if done else ""
+        if output.startswith("timeout"):
             raise VolumeProblem(f"multipathd is too busy for `{' '.join(words)}`: see its log")
-        return said
+        return output
 
     def _run(self, *command: str) -> "subprocess.CompletedProcess[str] | None":
         """None: the program is not installed."""

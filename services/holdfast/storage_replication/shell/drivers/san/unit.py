@@ -139,35 +139,35 @@ class LogicalUnit:
         self.name, self._path = path.name, path
 
     def keys(self) -> list[int]:
-        """As `taking.Unit`."""
+        """As `reservations.Unit`."""
         data = self._ask(scsi.READ_KEYS, _FIRST)
         if (whole := self._read(scsi.length, data)) > len(data):
             data = self._ask(scsi.READ_KEYS, min(whole, _MOST))
         return self._read(scsi.keys, data)
 
     def holder(self) -> scsi.Holder | None:
-        """As `taking.Unit`."""
+        """As `reservations.Unit`."""
         return self._read(scsi.holder, self._ask(scsi.READ_RESERVATION, _FIRST))
 
     def register(self, old: int, new: int) -> bool:
-        """As `taking.Unit`."""
+        """As `reservations.Unit`."""
         return self._order(scsi.REGISTER, old, new)
 
     def reserve(self, key: int) -> bool:
-        """As `taking.Unit`."""
+        """As `reservations.Unit`."""
         return self._order(scsi.RESERVE, key, 0)
 
     def preempt(self, key: int, other: int) -> bool:
-        """As `taking.Unit`."""
+        """As `reservations.Unit`."""
         return self._order(scsi.PREEMPT_AND_ABORT, key, other)
 
     def flush(self) -> None:
-        """As `taking.Unit`."""
+        """As `reservations.Unit`."""
         with contextlib.suppress(Unsupported):  # it has no cache
             self._write(scsi.FLUSH)
 
     def rewrite(self) -> None:
-        """As `taking.Unit`."""
+        """As `reservations.Unit`."""
         size = self._read(scsi.block, self._path.run(scsi.CAPACITY, room=scsi.CAPACITY_ROOM))
         found = self._path.run(scsi.READ_FIRST, room=size)
         if len(found) != size:

@@ -44,11 +44,11 @@ class New:
         host = self.host
         host.start()
         reports = Reports(host.node, host.events.append, lambda: None)
-        self.founding = AutoCreation(
+        self.creation = AutoCreation(
             host.place, host.register, EpochStore(host.folder), reports,
-            heard_for=HEARD_FOR, changed=lambda: None,
+            pulse_valid_for=HEARD_FOR, changed=lambda: None,
         )  # fmt: skip
-        self.tasks = [asyncio.create_task(one) for one in (self.founding.run(), self._speak())]
+        self.tasks = [asyncio.create_task(one) for one in (self.creation.run(), self._speak())]
 
     async def stop(self) -> None:
         tasks, self.tasks = self.tasks, []
@@ -58,20 +58,20 @@ class New:
 
     async def _speak(self) -> None:
         while True:
-            agent, founding = self.host.agent, self.founding
+            agent, creation = self.host.agent, self.creation
             said = pulse(
-                self.host.place, agent.record, agent.paths.state, founding.problem, wall_time(),
-                founding.blank,
+                self.host.place, agent.record, agent.supervisor.state, creation.problem,
+                wall_time(), creation.blank,
             )  # fmt: skip
             for other in self.others:
                 if other.tasks:
-                    other.founding.hear(self.host.node, said)
+                    other.creation.on_pulse(self.host.node, said)
             await asyncio.sleep(EVERY)
 
     async def waits(self, reason: str) -> None:
-        await until(lambda: reason in self.founding.problem, within=WITHIN, what=reason)
+        await until(lambda: reason in self.creation.problem, within=WITHIN, what=reason)
         await asyncio.sleep(2 * HEARD_FOR)  # nothing comes of it, for as long as that takes else
-        assert reason in self.founding.problem
+        assert reason in self.creation.problem
         assert self.host.register.record(VOLUME) is None
 
 
@@ -102,7 +102,9 @@ async def streams(nats_cluster: list[NatsServer], make_bus: MakeBus) -> Bus:
 
 async def made(*nodes: New) -> None:
     for node in nodes:
-        await until(node.host.agent.paths.ready.is_set, within=WITHIN, what="its data path runs")
+        await until(
+            node.host.agent.supervisor.ready.is_set, within=WITHIN, what="its data path runs"
+        )
         assert node.host.record.in_sync == ["alpha", "beta"]
 
 
@@ -142,7 +144,7 @@ async def test_a_copy_that_holds_something_is_an_operators_matter(
         await alpha.waits("`holdfast volume create v --content-of beta`")
         answer = await carry_out(beta.host.agent, CreateVolume(volume=VOLUME, operator="ann"))
         assert answer.ok, answer.text
-        await until(beta.host.agent.paths.ready.is_set, within=WITHIN, what="it runs")
+        await until(beta.host.agent.supervisor.ready.is_set, within=WITHIN, what="it runs")
         await beta.host.lead(1)
         await beta.host.counts("alpha", "beta")
         assert alpha.host.disk.read_bytes() == before
@@ -154,16 +156,18 @@ async def test_what_was_written_before_the_first_start_is_not_taken_for_nothing(
     """It was blank when that was said, and its service then died."""
     async with new_pair(streams, tmp_path) as (alpha, beta):
         beta.start()
-        await until(lambda: beta.founding.blank is not None, within=WITHIN, what="it is blank")
-        said = pulse(beta.host.place, None, None, "", "", beta.founding.blank)
+        await until(lambda: beta.creation.blank is not None, within=WITHIN, what="it is blank")
+        said = pulse(beta.host.place, None, None, "", "", beta.creation.blank)
         await beta.stop()
         beta.host.disk.write_bytes(b"precious" + bytes(SIZE - 8))
         alpha.start()
-        alpha.founding.hear("beta", said)
-        await until(alpha.host.agent.paths.ready.is_set, within=WITHIN, what="it is made")
+        alpha.creation.on_pulse("beta", said)
+        await until(alpha.host.agent.supervisor.ready.is_set, within=WITHIN, what="it is made")
         beta.start()
         problem = "holds data"
-        await until(lambda: problem in beta.host.agent.paths.problem, within=WITHIN, what=problem)
+        await until(
+            lambda: problem in beta.host.agent.supervisor.problem, within=WITHIN, what=problem
+        )
         assert beta.host.disk.read_bytes().startswith(b"precious")
 
 

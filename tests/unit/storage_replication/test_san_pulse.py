@@ -29,19 +29,19 @@ class Known:
     def number(self, _volume: str) -> str:
         return self.recorded
 
-    def tell(self, _volume: str, number: str) -> None:
+    def add(self, _volume: str, number: str) -> None:
         self.recorded = self.recorded or number
 
 
 class Node:
-    """The keeper of one node."""
+    """The agent of one node."""
 
     def __init__(self, name: str, target: Target, known: Known, state: Path) -> None:
         self.name, self.disk, self.events = name, Reached(target, name, 1), list[EventData]()
         driver = SanDriver("/dev/disk/by-id/x", self.disk, NAMES, name)
         config = SanVolume(device="/dev/disk/by-id/x")
         (state / name).mkdir()
-        self.keeper = SharedVolumeAgent(
+        self.agent = SharedVolumeAgent(
             "data", config, driver, EpochStore(state / name), known, self._emit
         )  # type: ignore[arg-type]
 
@@ -61,12 +61,12 @@ class Node:
             incident="i",
             cause="c",
         )
-        return (await self.keeper.order(order)).error
+        return (await self.agent.order(order)).error
 
     async def tells(self) -> VolumePulse:
         """After a look."""
-        assert await self.keeper.look()
-        pulse = self.keeper.pulse("boot")
+        assert await self.agent.inspect()
+        pulse = self.agent.pulse("boot")
         assert pulse is not None
         return pulse
 
@@ -92,7 +92,7 @@ async def test_who_was_put_out_says_who_has_it(nodes: list[Node]) -> None:
     alpha, beta = nodes
     assert not await alpha.order("activate", 3)
     assert not await beta.order("activate", 4)
-    assert "beta took it over at epoch 4" in await alpha.keeper.probe()
+    assert "beta took it over at epoch 4" in await alpha.agent.probe()
     assert "beta took it over at epoch 4" in (await alpha.tells()).problem
     assert "epoch 3 is past" in await alpha.order("activate", 3)
     assert not await alpha.order("release", 3)

@@ -26,7 +26,7 @@ def blocked() -> tuple[World, Primary]:
     world.service.stalled_until = world.loop.now + 10.0
     world.cuts.add(frozenset({"a", "b"}))
     world.loop.run(world.loop.now + 3 * world.settings.member_timeout)
-    assert leader.counting.blocked
+    assert leader.counted.blocked
     return world, leader
 
 

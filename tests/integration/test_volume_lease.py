@@ -38,13 +38,13 @@ class Node:
         self.register = RecordStore(VolumeStore(bus), lambda _: self.news.set())
         self.news = asyncio.Event()
         self.memory = EpochStore(folder)
-        self.turn = asyncio.Lock()
+        self.lock = asyncio.Lock()
         self.told: list[float] = []
         self.passed_on = asyncio.Event()
-        self.tenancy = VolumeLease("v", self.register, self.memory, self.turn, self._pass_on)
+        self.volume_lease = VolumeLease("v", self.register, self.memory, self.lock, self._pass_on)
 
     def _pass_on(self) -> None:
-        self.told.append(self.tenancy.valid_until)
+        self.told.append(self.volume_lease.valid_until)
         self.passed_on.set()
 
     async def sees(self, epoch: int) -> VolumeRecord:
@@ -61,7 +61,7 @@ async def serving(bus: Bus, folder: Path) -> AsyncIterator[Node]:
     """Alpha has served the volume since epoch 3, under the lease that it has held since 100."""
     await ensure_streams(bus, len(bus.servers))
     node = Node(bus, folder)
-    tasks = [asyncio.create_task(one) for one in (node.register.run(), node.tenancy.run())]
+    tasks = [asyncio.create_task(one) for one in (node.register.run(), node.volume_lease.run())]
     try:
         first = membership.create("v", "uuid", 1 << 20, ["alpha", "beta"], "alpha")
         await node.register.create(replace(first, primary="alpha", epoch=MARK.epoch), within=WITHIN)
@@ -81,22 +81,22 @@ async def node(
 
 async def test_a_lease_without_a_gap_is_passed_on_unasked(node: Node) -> None:
     before = await node.sees(3)
-    node.tenancy.renew(lease(100.0, 150.0))
-    node.tenancy.renew(lease(100.0, 151.0))
+    node.volume_lease.renew(lease(100.0, 150.0))
+    node.volume_lease.renew(lease(100.0, 151.0))
     assert node.told == [150.0, 151.0]
-    node.tenancy.renew(lease(90.0, 152.0))
+    node.volume_lease.renew(lease(90.0, 152.0))
     assert node.told == [150.0, 151.0], "late: of an earlier lease"
     assert node.register.record("v") is before
 
 
 async def test_after_a_gap_the_record_is_asked_first(node: Node) -> None:
     await node.sees(3)
-    node.tenancy.renew(lease(200.0, 206.0))
+    node.volume_lease.renew(lease(200.0, 206.0))
     assert node.told == []
     async with asyncio.timeout(WITHIN):
         await node.passed_on.wait()
     assert node.told == [206.0]
-    node.tenancy.renew(lease(200.0, 207.0))
+    node.volume_lease.renew(lease(200.0, 207.0))
     assert node.told == [206.0, 207.0], "once is enough"
     assert node.memory.of("v").since == 200.0, "also for the next process"
 
@@ -105,9 +105,9 @@ async def test_what_another_node_has_taken_over_stays_shut(
     node: Node, nats_cluster: list[NatsServer], make_bus: MakeBus, tmp_path: Path
 ) -> None:
     record = await node.sees(3)
-    async with asyncio.timeout(WITHIN), node.turn:
+    async with asyncio.timeout(WITHIN), node.lock:
         # Its answer will be as late as this order: the record has changed meanwhile.
-        node.tenancy.renew(lease(200.0, 206.0))
+        node.volume_lease.renew(lease(200.0, 206.0))
         other = Node(await make_bus(nats_cluster), tmp_path)
         watching = asyncio.create_task(other.register.run())
         try:
@@ -118,18 +118,18 @@ async def test_what_another_node_has_taken_over_stays_shut(
         finally:
             await end(watching)
     with pytest.raises(ChangeRefused, match="beta is its primary, at epoch 4"):
-        await node.tenancy.confirm()
-    node.tenancy.renew(lease(200.0, 207.0))
-    await until(lambda: "beta is its primary" in node.tenancy.problem, within=WITHIN)
+        await node.volume_lease.confirm()
+    node.volume_lease.renew(lease(200.0, 207.0))
+    await until(lambda: "beta is its primary" in node.volume_lease.problem, within=WITHIN)
     assert node.told == []
     assert node.memory.of("v").since == 100.0
 
 
 async def test_what_is_seen_to_be_another_s_is_told_of_no_lease(node: Node) -> None:
     await node.sees(3)
-    node.tenancy.renew(lease(100.0, 150.0))
+    node.volume_lease.renew(lease(100.0, 150.0))
     await node.register.change("v", lambda r: replace(r, primary="beta", epoch=4), within=WITHIN)
-    node.tenancy.renew(lease(100.0, 151.0))
+    node.volume_lease.renew(lease(100.0, 151.0))
     assert node.told == [150.0]
 
 
@@ -139,7 +139,7 @@ async def test_without_a_majority_nobody_can_tell(
     await node.sees(3)
     for server in nats_cluster[1:]:
         server.kill()
-    node.tenancy.renew(lease(200.0, 206.0))
+    node.volume_lease.renew(lease(200.0, 206.0))
     with pytest.raises(Exception, match="could not be changed"):
-        await node.tenancy.confirm()
+        await node.volume_lease.confirm()
     assert node.told == []
