@@ -16,7 +16,7 @@ from holdfast.bus.subjects import (
     STATES,
     VOLUMES_BUCKET,
 )
-from holdfast.config.voters import MAX_REPLICAS
+from holdfast.config.model import MAX_REPLICAS
 from holdfast.errors import HoldfastError
 from holdfast.events import MAX_EVENT_BYTES
 from holdfast.wire import MAX_MESSAGE_BYTES

@@ -1,12 +1,8 @@
-"""N+1 on paper: whether the groups of a cluster file fit, with all nodes and without any one. Pure.
-
-Groups are placed as a decider does when nothing is known but the file: one after another, each on
-the first of its nodes that has room and no group from which it is kept apart.
-"""
+"""Which losses a cluster file survives on paper: of any one node (N+1), and of voters. Pure."""
 
 from collections.abc import Mapping
 
-from holdfast.config.model import ClusterFile
+from holdfast.config.model import MAX_REPLICAS, ClusterFile
 from holdfast.config.problem import Problem
 
 
@@ -68,3 +64,16 @@ def _fits(cluster: ClusterFile, name: str, node: str, homes: dict[str, str | Non
     capacity = cluster.nodes[node].capacity
     used = sum(groups[other].load for other in there)
     return capacity is None or used + groups[name].load <= capacity
+
+
+def voter_weaknesses(cluster: ClusterFile) -> list[str]:
+    """One sentence each; none when the records outlive whatever loss the votes outlive."""
+    voters = len(cluster.cluster.voters)
+    if voters <= MAX_REPLICAS:
+        return []
+    borne = MAX_REPLICAS // 2
+    return [
+        f"the loss of {borne + 1} of {voters} voters may stop every failover: NATS keeps the "
+        f"records at {MAX_REPLICAS} of them at most; {MAX_REPLICAS} voters survive every loss of "
+        f"{borne}, and agree sooner"
+    ]

@@ -24,6 +24,9 @@ from holdfast.kinds.section import (
 from holdfast.kinds.volume.section import VolumeResource
 from holdfast.sections import ADDRESS, DURATION, PRIMARY, Percent, Port, Positive, Section
 
+MAX_REPLICAS = 5
+"""How many places can keep a stream: the most that JetStream has."""
+
 Period = Annotated[float, Meta(gt=0, le=31 * 86_400, extra_json_schema=DURATION)]
 Load = Annotated[float, Meta(ge=0, le=1e12)]
 Others = Annotated[list[Name], Meta(max_length=63)]

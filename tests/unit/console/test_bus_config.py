@@ -6,8 +6,8 @@ from pathlib import Path
 import msgspec
 import pytest
 
+from holdfast.config.capacity import voter_weaknesses
 from holdfast.config.model import ClusterFile
-from holdfast.config.voters import weaknesses
 from holdfast.console.provision import credentials
 from holdfast.console.provision.bus_config import (
     ROUTES_FILE,
@@ -145,4 +145,4 @@ def test_streams_live_where_the_votes_are() -> None:
 @pytest.mark.parametrize(("count", "weak"), [(3, False), (5, False), (7, True)])
 def test_more_voters_than_can_keep_the_records_are_told_of(count: int, weak: bool) -> None:
     many = replace(CLUSTER.cluster, voters=[f"v{number}" for number in range(count)])
-    assert bool(weaknesses(replace(CLUSTER, cluster=many))) == weak
+    assert bool(voter_weaknesses(replace(CLUSTER, cluster=many))) == weak

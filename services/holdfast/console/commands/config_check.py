@@ -8,8 +8,8 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from holdfast.config import addresses, volume_check, voters
-from holdfast.config.capacity import refused, weaknesses
+from holdfast.config import addresses, volume_check
+from holdfast.config.capacity import refused, voter_weaknesses, weaknesses
 from holdfast.config.load import in_order, read
 from holdfast.config.problem import ConfigError, Problem
 from holdfast.console.config import validation
@@ -63,7 +63,7 @@ def check(file: Path, /, *, explain: bool = False, json: bool = False) -> int:
         notes = [*text.notes, *devices.notes]
         weak = [
             *weaknesses(cluster),
-            *voters.weaknesses(cluster),
+            *voter_weaknesses(cluster),
             *volume_check.weaknesses(cluster),
             *addresses.weaknesses(cluster),
             *validation.unknown_names(known),

@@ -5,13 +5,13 @@ from pathlib import Path
 
 import msgspec
 import pytest
-from holdfast.console.config_check import check
-from holdfast.console.configuring.reading import read_new
 
 from holdfast.applied.cluster_file import in_use
 from holdfast.config import ClusterFile
 from holdfast.config.load import load
 from holdfast.config.problem import ConfigError
+from holdfast.console.commands.config_check import check
+from holdfast.console.config.validation import read_new
 
 KEYS = ["pressure_degraded", "memory_available_degraded", "disk_free_degraded"]
 
