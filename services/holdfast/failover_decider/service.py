@@ -232,7 +232,7 @@ class Decider:
             self._rt.emit(signal, entity=service_entity(self._rt.place, self._rt.service))
 
     def _signal_inputs(self, problem: str) -> None:
-        """Put on the record that inputs are recorded no more, or again. No reason to fail."""
+        """Log that inputs are recorded no more, or again. No reason to fail."""
         entity = service_entity(self._rt.place, self._rt.service)
         with contextlib.suppress(SpoolError):
             self._rt.emit(inputs_signal(self._rt.place, problem), entity=entity)

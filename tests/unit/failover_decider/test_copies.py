@@ -9,7 +9,7 @@ from holdfast.config.model import ClusterFile
 from holdfast.failover_decider.core.placement.placement import choose
 from holdfast.failover_decider.core.state import NodeView, State, initial
 from holdfast.failover_decider.status.reply import status
-from holdfast.failover_decider.status.summary import VolumeSummary, seen
+from holdfast.failover_decider.status.summary import VolumeSummary, summaries
 from holdfast.timing import PROFILES
 from holdfast.wire import RecoveryPulse
 from holdfast.wire.volumes import MemberPulse, VolumePulse
@@ -84,7 +84,7 @@ def test_status_believes_the_primary_over_a_copy_with_an_old_record(read: int, s
 def test_subscribers_are_not_told_the_view_of_a_deposed_primary_that_returns(read: int) -> None:
     old = copy("in_sync", role="primary", epoch=4, record=read, in_sync=["alpha", "beta"])
     new = copy("in_sync", role="primary", epoch=5, record=5, in_sync=["beta"])
-    *_, told = seen(state(cluster(), old, new), NOW)
+    *_, told = summaries(state(cluster(), old, new), NOW)
     assert told == VolumeSummary("v", "degraded", "beta", 5, ["beta"], ["alpha"])
 
 

@@ -19,15 +19,15 @@ from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.structs import replace
 from holdfast.wire import Begun, PreflightReply, WatchdogReport
 from tests.support.decider_world import cluster
-from tests.support.telling_world import Telling
+from tests.support.publishing_world import PublishingWorld
 from tests.unit.failover_decider import test_copies
 
-Harm = Callable[[Telling], None]
-Repair = Callable[[Telling], object]
+Harm = Callable[[PublishingWorld], None]
+Repair = Callable[[PublishingWorld], object]
 
 
-def started(**more: Any) -> Telling:
-    world = Telling(**more)
+def started(**more: Any) -> PublishingWorld:
+    world = PublishingWorld(**more)
     for host in world.hosts.values():
         host.watchdog = WatchdogReport(armed=True, timeout=4.0) if more.get("watchdog") else None
     world.run(15.0)
@@ -35,20 +35,20 @@ def started(**more: Any) -> Telling:
     return world
 
 
-def leader(world: Telling) -> Any:
+def leader(world: PublishingWorld) -> Any:
     return world.deciders[world.leader() or ""]
 
 
-def wrong(world: Telling) -> list[Finding]:
+def wrong(world: PublishingWorld) -> list[Finding]:
     return [one for one in findings(status(leader(world), world.now)) if one.wrong]
 
 
-def notified(world: Telling) -> list[EventData]:
+def notified(world: PublishingWorld) -> list[EventData]:
     events = [*(draft.data for _, _, draft in world.drafts), *world.published]
     return [one for one in events if notable(one, None)]
 
 
-def type_in(world: Telling, typed: str) -> None:
+def type_in(world: PublishingWorld, typed: str) -> None:
     match typed.split()[1:]:
         case ["fence", action, node]:
             answer = world.vouch(action, node)
@@ -63,63 +63,63 @@ def type_in(world: Telling, typed: str) -> None:
     assert isinstance(answer, Begun), answer
 
 
-def dark_board(world: Telling) -> None:
+def dark_board(world: PublishingWorld) -> None:
     world.fence_says["alpha"] = lambda _: ("failed", "no answer")
     world.kill("alpha")
 
 
-def stop_fails(world: Telling) -> None:
+def stop_fails(world: PublishingWorld) -> None:
     world.hosts["alpha"].stop_fails = True
     world.ask("switchover", "beta")
 
 
-def switch_off(world: Telling) -> None:
+def switch_off(world: PublishingWorld) -> None:
     world.kill("alpha")
     world.run(15.0)
 
 
-def starts_nowhere(world: Telling) -> None:
+def starts_nowhere(world: PublishingWorld) -> None:
     for host in world.hosts.values():
         host.start_fails = True
     world.report("alpha", "failed")
     world.run(80.0)  # the next round is then far away
 
 
-def starts_again(world: Telling) -> None:
+def starts_again(world: PublishingWorld) -> None:
     for host in world.hosts.values():
         host.start_fails = False
 
 
-def fails_without_a_standby(world: Telling) -> None:
+def fails_without_a_standby(world: PublishingWorld) -> None:
     world.kill("beta")
     world.run(15.0)
     world.report("alpha", "failed")
 
 
-def standby_is_drained(world: Telling) -> None:
+def standby_is_drained(world: PublishingWorld) -> None:
     world.maintain("node", "beta", drain=True)
     world.run(1.0)
     world.kill("alpha")
     world.run(10.0)
 
 
-def moves_too_often(world: Telling) -> None:
+def moves_too_often(world: PublishingWorld) -> None:
     world.report("alpha", "failed")
 
 
-def standby_does_not_start(world: Telling) -> None:
+def standby_does_not_start(world: PublishingWorld) -> None:
     world.hosts["beta"].start_fails = True
     world.ask("switchover", "beta")
     world.run(20.0)
 
 
-def only_the_copy_is_left(world: Telling) -> None:
+def only_the_copy_is_left(world: PublishingWorld) -> None:
     world.clone("alpha")
     world.run(5.0)
     world.kill("alpha")
 
 
-def standby_does_not_start_after_a_reboot(world: Telling) -> None:
+def standby_does_not_start_after_a_reboot(world: PublishingWorld) -> None:
     """The loss of redundancy is then on record already, without a command."""
     world.kill("beta")
     world.run(20.0)
@@ -129,7 +129,7 @@ def standby_does_not_start_after_a_reboot(world: Telling) -> None:
     standby_does_not_start(world)
 
 
-def nothing(_: Telling) -> None:
+def nothing(_: PublishingWorld) -> None:
     pass
 
 

@@ -20,7 +20,7 @@ from holdfast.failover_decider.core.messages import (
     RunFence,
 )
 from holdfast.failover_decider.core.nodes.fencing import stands
-from holdfast.failover_decider.core.nodes.silence import POLL_AGAIN_AT_MOST
+from holdfast.failover_decider.core.nodes.proofs import POLL_AT_MOST
 from holdfast.failover_decider.core.state import Cause, Fencing, Suspicion
 from holdfast.ownership import Intent, Phase
 from holdfast.structs import replace
@@ -241,7 +241,7 @@ def test_a_node_that_is_held_is_asked_for_its_status_with_growing_pauses(two_own
     asked = world.now
     world.run(600.0)
     for node in ("alpha", "beta"):
-        assert 55 <= looks(world, node, asked) <= 60, "about once in POLL_AGAIN_AT_MOST"
+        assert 55 <= looks(world, node, asked) <= 60, "about once in POLL_AT_MOST"
 
 
 def test_a_host_that_is_switched_off_by_hand_while_held_is_noticed_soon(two_owners: World) -> None:
@@ -249,7 +249,7 @@ def test_a_host_that_is_switched_off_by_hand_while_held_is_noticed_soon(two_owne
     world.run(600.0)
     world.kill("alpha")
     world.start_decider("alpha")
-    world.run(POLL_AGAIN_AT_MOST + 1.0)
+    world.run(POLL_AT_MOST + 1.0)
     assert "fenced_off" in [revoked.proof for revoked in world.emitted(LeaseRevoked)]
 
 

@@ -12,7 +12,7 @@ from holdfast.events.ownership import (
     OwnershipChanged,
 )
 from holdfast.failover_decider.core.messages import PulseHeard, RecordSeen
-from holdfast.failover_decider.core.rules.reboots import HANDS_START
+from holdfast.failover_decider.core.rules.reboots import RECOVERY_START
 from holdfast.lease import answer, node_lease
 from holdfast.ownership import Intent, OwnershipRecord, Phase
 from holdfast.structs import replace
@@ -83,7 +83,7 @@ def test_a_new_boot_that_proves_nothing_says_so_until_an_operator_vouches() -> N
 def test_a_new_boot_whose_hands_never_come_up_is_switched_off() -> None:
     world = made("device")
     reboot(world)
-    world.run(HANDS_START - 1.0)
+    world.run(RECOVERY_START - 1.0)
     assert world.hosts["alpha"].alive, "they may be on their way"
     world.run(20.0)
     assert not world.hosts["alpha"].alive

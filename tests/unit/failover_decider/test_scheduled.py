@@ -10,7 +10,8 @@ from holdfast.errors import HoldfastError
 from holdfast.events.ownership import DecisionMade, DecisionRefused, MoveCompleted
 from holdfast.events.policies import SwitchoverUnscheduled
 from holdfast.failover_decider.core.messages import ScheduleAsked, WallTime
-from holdfast.failover_decider.core.requests.scheduled import GRACE, RULE
+from holdfast.failover_decider.core.requests.scheduled import GRACE
+from holdfast.rules import Rule
 from holdfast.failover_decider.status.reply import status
 from holdfast.parsing.times import future_time
 from holdfast.wire import ScheduleRequest
@@ -35,7 +36,7 @@ def at(world, wall, ticks=30):
 
 
 def decisions(world):
-    return [d for *_, d in world.drafts if isinstance(d.data, DecisionMade) and d.data.rule == RULE]
+    return [d for *_, d in world.drafts if isinstance(d.data, DecisionMade) and d.data.rule == Rule.SCHEDULED_SWITCHOVER]
 
 
 def ending(world):
@@ -119,7 +120,7 @@ def test_it_waits_for_maintenance_but_not_for_long(world, late, owner):
     world.maintain("group", "g0", on=False)
     at(world, AT + late)
     assert world.record().owner == owner
-    told = [one.reason for one in world.emitted(DecisionRefused) if one.rule == RULE]
+    told = [one.reason for one in world.emitted(DecisionRefused) if one.rule == Rule.SCHEDULED_SWITCHOVER]
     assert told == ([ending(world)] if late > GRACE else [])
 
 

@@ -38,7 +38,7 @@ class Tick(msgspec.Struct, frozen=True):
 
 
 class PulseHeard(msgspec.Struct, frozen=True):
-    """A node's monitor, storage or hands beat."""
+    """A node's monitor, storage or recovery has sent a pulse."""
 
     pulse: MonitorPulse | RecoveryPulse
 
@@ -91,14 +91,14 @@ class WriteDone(msgspec.Struct, frozen=True):
 
 
 class OverridesSeen(msgspec.Struct, frozen=True):
-    """The ownership bucket shows the standing orders; None: something that is none."""
+    """The ownership bucket shows the overrides; None: something that is none."""
 
     overrides: Overrides | None = msgspec.field(name="standing")
     revision: int
 
 
 class OverridesWritten(msgspec.Struct, frozen=True):
-    """A compare-and-set of the standing orders ended, as WriteDone."""
+    """A compare-and-set of the overrides ended, as WriteDone."""
 
     overrides: Overrides = msgspec.field(name="standing")
     outcome: Literal["written", "conflict", "unknown"]
@@ -144,14 +144,14 @@ class DevicesChecked(msgspec.Struct, frozen=True):
 
 
 class OrderAnswered(msgspec.Struct, frozen=True):
-    """The hands answered an order."""
+    """Recovery answered an order."""
 
     order: Order
     reply: OrderReply
 
 
 class PreflightDone(msgspec.Struct, frozen=True):
-    """Hands were asked whether they could run a group, or stop it; None: they did not answer."""
+    """Recovery was asked whether it could run a group, or stop it; None: it did not answer."""
 
     group: str
     node: str
@@ -200,7 +200,7 @@ class WallTime(msgspec.Struct, frozen=True):
 
 
 class FenceAsked(msgspec.Struct, frozen=True):
-    """An operator's word about a node, its signature verified; ends in one Answer."""
+    """An operator's confirmation about a node, its signature verified; ends in one Answer."""
 
     number: int
     request: FenceRequest
@@ -237,7 +237,7 @@ Input = (
 
 
 class Emit(msgspec.Struct, frozen=True):
-    """Put an event on the record."""
+    """Append an event to the event log."""
 
     draft: Draft
 
@@ -256,14 +256,14 @@ class Write(msgspec.Struct, frozen=True):
 
 
 class WriteOverrides(msgspec.Struct, frozen=True):
-    """Compare-and-set the standing orders; ends in StandingWritten."""
+    """Compare-and-set the overrides; ends in OverridesWritten."""
 
     overrides: Overrides = msgspec.field(name="standing")
     revision: int
 
 
 class SuspendRecovery(msgspec.Struct, frozen=True):
-    """Tell a node's hands which groups are in maintenance. Repeated, so it may be lost."""
+    """Tell a node's recovery which groups are in maintenance. Repeated, so it may be lost."""
 
     suspend: Suspend
 
@@ -291,13 +291,13 @@ class CheckDevices(msgspec.Struct, frozen=True):
 
 
 class SendOrder(msgspec.Struct, frozen=True):
-    """Send an order to a node's hands; an answer comes back as OrderAnswered."""
+    """Send an order to a node's recovery; an answer comes back as OrderAnswered."""
 
     order: Order
 
 
 class RunPreflight(msgspec.Struct, frozen=True):
-    """Ask a node's hands whether they could run a group, or stop it; ends in HandsLooked."""
+    """Ask a node's recovery whether it could run a group, or stop it; ends in PreflightDone."""
 
     group: str
     node: str

@@ -270,7 +270,7 @@ def _set(step: Step, view: OverridesView) -> None:
 
 
 def suspend_recovery(step: Step) -> None:
-    """Repeat it while there is such a group, and for as long afterwards as the hands believe it."""
+    """Repeat it while there is such a group, and for as long afterwards as recovery believes it."""
     state, view = step.state, step.state.overrides
     if not (state.leading and state.records_loaded):
         return
@@ -316,7 +316,7 @@ def _announced_work(step: Step) -> float:
 
 
 def _has_long_lease(state: State, node: NodeView) -> bool:
-    """Whether its lease lasts longer than a ttl: its hands are told when that is needed no more."""
+    """Whether its lease lasts longer than a ttl: recovery is told when that need ends."""
     return (
         node.recovery is not None
         and node.recovery.lease_until > node.recovery.now + state.timing.ttl
@@ -324,5 +324,5 @@ def _has_long_lease(state: State, node: NodeView) -> bool:
 
 
 def _frees(node: NodeView) -> bool:
-    """Whether its hands lack the lease, and are told that a boot for which it is kept is off."""
+    """Whether its recovery lacks the lease, and is told that a boot for which it is kept is off."""
     return bool(node.off) and node.recovery is not None and not node.recovery.lease_valid

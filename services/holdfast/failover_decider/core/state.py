@@ -1,4 +1,4 @@
-"""What a decider knows. Immutable; `core.decide` makes the next one.
+"""What a decider knows. Immutable; `decide` makes the next one.
 
 Times are this place's own monotonic seconds. What must survive a decider is not here: it is in the
 ownership records and in the voters' terms. The input journal stores the state, so a renamed field
@@ -55,7 +55,7 @@ class Suspicion(msgspec.Struct, frozen=True):
     """When it was last heard."""
     raised: float
     recovery_only: bool = msgspec.field(name="hands_only", default=False)
-    """Its monitor still beats, but its hands, which alone could stop its groups, do not."""
+    """Its monitor still beats, but its recovery, which alone could stop its groups, does not."""
     fencing: Fencing | None = None
     next_fence: float = 0.0
     failures: int = 0
@@ -145,7 +145,7 @@ class NodeView(msgspec.Struct, frozen=True):
     recovery_heard: float = msgspec.field(name="hands_heard", default=0.0)
     monitor_heard: float = 0.0
     outlived: bool = False
-    """It was heard when its armed watchdog should have ended it; its hands were not, since."""
+    """It was heard when its armed watchdog should have ended it; its recovery was not, since."""
     signals: dict[str, tuple[SignalSummary, ...]] = msgspec.field(default_factory=dict)
     """By observing service."""
     volumes: tuple[VolumePulse, ...] = ()
@@ -156,7 +156,7 @@ class NodeView(msgspec.Struct, frozen=True):
     """Votes on taking this boot's lease away."""
     off: str = ""
     """An earlier boot that is proven to be off. Its lease, promised until work on the network ends,
-    is this boot's: the hands are told, and say so to the voters."""
+    is this boot's: recovery is told, and says so to the voters."""
     makes_way_until: float = 0.0
     """Until when they are not asked for: the lease is the new boot's to take."""
     revoked: Cause | None = None
@@ -178,7 +178,7 @@ class NodeView(msgspec.Struct, frozen=True):
         return self.suspicion.proof if self.suspicion is not None else None
 
     def report(self, group: str) -> GroupReport | None:
-        """What the node's hands last said of a group."""
+        """What the node's recovery last said of a group."""
         for report in self.recovery.groups if self.recovery else ():
             if report.group == group:
                 return report
@@ -186,7 +186,7 @@ class NodeView(msgspec.Struct, frozen=True):
 
 
 class Preflight(msgspec.Struct, frozen=True):
-    """A node's hands were asked whether they could run a group, or stop it."""
+    """A node's recovery was asked whether it could run a group, or stop it."""
 
     boot: str
     at: float
@@ -225,13 +225,13 @@ class GroupView(msgspec.Struct, frozen=True):
     order: Cause | None = None
     """The order_sent event of the current phase."""
     takes: float = 0.0
-    """How long the hands say that it may take."""
+    """How long recovery says that it may take."""
     not_taken: str = ""
-    """Why the hands did not take it, when they answered last."""
+    """Why recovery did not take it, when it answered last."""
     changed: Cause | None = None
     """The ownership_changed event that began the current phase."""
     done: Cause | None = None
-    """The event that ended the current phase: the hands' confirmation, or a failure."""
+    """The event that ended the current phase: recovery's confirmation, or a failure."""
     refused: tuple[str, str] = ("", "")
     """Rule and reason of the last refusal, which is said once."""
     moved_at: tuple[float, ...] = ()
@@ -241,7 +241,7 @@ class GroupView(msgspec.Struct, frozen=True):
     """By node."""
 
     def preflight(self, node: NodeView, now: float) -> Preflight | None:
-        """What the hands of the node's present boot were asked just now."""
+        """The preflight of the node's present boot, if it is recent."""
         known = self.preflights.get(node.node)
         fresh = known is not None and known.boot == node.boot and now - known.at < PREFLIGHT_LASTS
         return known if fresh else None
@@ -257,7 +257,7 @@ class DeviceAnswer(msgspec.Struct, frozen=True):
 
 
 class DeviceCheck(msgspec.Struct, frozen=True):
-    """What this place knows of a living node's fence devices (`fencing/device_checks.py`)."""
+    """What this place knows of a living node's fence devices (`nodes/device_checks.py`)."""
 
     due: float
     """When they are asked next."""
@@ -287,7 +287,7 @@ class OverridesView(msgspec.Struct, frozen=True):
     retry_at: float = 0.0
     written_at: float = 0.0
     announced: bool = msgspec.field(name="told", default=False)
-    """Whether the hands were told of groups in maintenance, so that they must be told the end."""
+    """Whether recovery was told of groups in maintenance, so that it must be told the end."""
     announce_at: float = msgspec.field(name="tell_at", default=0.0)
     work_ended: float = 0.0
     """When work on the network ended last: a silence before says nothing of a node."""

@@ -18,7 +18,7 @@ class Step(msgspec.Struct):
     effects: list[Effect] = msgspec.field(default_factory=list)
 
     def emit(self, data: EventData, entity: str, after: Cause | None = None) -> Cause:
-        """Emit an event caused by `after`, or the root of a new incident; returns its trail."""
+        """Emit an event caused by `after`, or the root of a new incident; returns it as a cause."""
         draft = Draft(
             id=self.mint(),
             data=data,

@@ -35,7 +35,7 @@ _log = logging.getLogger("holdfast.inputs")
 
 @dataclass(frozen=True, slots=True)
 class RecordedStep:
-    """One call of `core.decide`."""
+    """One call of `decide`."""
 
     before: State
     happened: Input

@@ -58,7 +58,7 @@ class Recorder:
         self._lost = 0
 
     def decide(self, state: State, happened: Input, now: float) -> tuple[State, list[Effect]]:
-        """`core.decide` with fresh ids, noted."""
+        """`decide` with fresh ids, noted."""
         minted: list[str] = []
 
         def mint() -> str:
@@ -102,7 +102,7 @@ class Recorder:
 
 
 def inputs_signal(place: str, problem: str) -> HealthSignal:
-    """What is put on the record when recording ends or, `problem` empty, goes on again."""
+    """The signal for when recording ends or, `problem` empty, goes on again."""
     failing = bool(problem)
     return HealthSignal(
         layer=Layer.STORAGE,

@@ -71,7 +71,7 @@ SURVEY_WITHIN = 45.0
 SILENT = "its recovery does not answer: is it up, and of this version? See `holdfast status`"
 UNANSWERED = PreflightReply(obstacles=["nothing was checked: recovery there did not answer"])
 Ask = Callable[[str, str, str], Awaitable[PreflightReply | None]]
-"""The hands of a node, thoroughly: group, node, boot."""
+"""A thorough preflight by recovery on a node: group, node, boot."""
 MOST_PROBLEMS = 10
 Applying = AppliedReply | ConfigurationReply | PlaceReply
 Reply = StatusReply | Begun | Refused | SnapshotReply | TryReply | SurveyReply | Applying
@@ -172,7 +172,7 @@ async def _unusable(old: ClusterFile, new: ClusterFile, place: str) -> list[str]
 
 
 class PreflightRunner(Protocol):
-    """Has the hands of a node look at a group: what they say, and the core is told."""
+    """Runs a preflight of a group on a node: returns the reply, and feeds it to the core."""
 
     def __call__(
         self, group: str, node: str, boot: str, *, thorough: bool = False
@@ -244,7 +244,7 @@ class Admin:
                 return reply
 
     async def _preflight_first(self, request: GroupRequest) -> None:
-        """Have the hands of the group's nodes look now, if they know how: whether each could run
+        """Run a preflight on each of the group's nodes that supports it: whether each could run
         it, or stop it. What was repaired a moment ago counts, and who must refuse stops nothing."""
         state = self._state()
         group = state.cluster.groups.get(request.group)
@@ -260,7 +260,7 @@ class Admin:
         await asyncio.gather(*asked)
 
     def _fence(self, request: FenceRequest) -> Begun | Refused:
-        """An operator's word about a fence counts only with his signature."""
+        """An operator's request about a fence counts only with a valid signature."""
         try:
             verify(
                 request,

@@ -94,7 +94,7 @@ class Effects:
             case Write():
                 self._spawn(self._write(effect), f"write {effect.record.group}")
             case WriteOverrides():
-                self._spawn(self._write_overrides(effect), "write standing orders")
+                self._spawn(self._write_overrides(effect), "write overrides")
             case SuspendRecovery():
                 self._spawn(self._suspend(effect), f"tell {effect.suspend.node}")
             case RunFence():

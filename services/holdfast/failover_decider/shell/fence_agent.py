@@ -19,12 +19,12 @@ Outcome = Literal["off", "on", "failed"]
 Stands = Callable[[], bool]
 MAX_DETAIL = 1000
 MAX_OUTPUT = 300
-"""Characters of an agent's own words in the record, the last ones."""
+"""Characters of an agent's own output in the event log, the last ones."""
 
 
 @dataclass(frozen=True, slots=True)
 class FenceResult:
-    """What came of a run, in words for the record. `devices` are those that gave the outcome."""
+    """What came of a run, in words for the event log. `devices` are those that gave the outcome."""
 
     outcome: Outcome
     agent: str
@@ -71,7 +71,7 @@ async def device_status(node: str, boot: str, device: FenceDevice, stands: Stand
 
 
 def label(device: FenceDevice, node: str) -> str:
-    """A device for the record: agent, address and plug."""
+    """A device for the event log: agent, address and plug."""
     named = device.options
     address = next((named[name] for name in ("ip", "ipaddr") if name in named), "")
     plug = device.plug or named.get("plug") or named.get("port") or node

@@ -147,7 +147,7 @@ def _kept_for(state: State, view: NodeView, now: float) -> str:
 
 
 def _holds_lease(state: State, view: NodeView, now: float) -> bool:
-    """What its hands said last, as long as it can be true."""
+    """What its recovery said last, as long as it can be true."""
     if (
         view.recovery is None
         or view.revoked is not None

@@ -93,7 +93,7 @@ class Host:
         ]
 
     def obey(self, order: Order, now: float) -> OrderReply:
-        """Carry out an order as the hands do: refused if it is not for them, else done in time."""
+        """Carry out an order as recovery does: refuse it, or finish it in time."""
         clock, report = self.clock(now), self.groups.get(order.group)
         known = report.epoch if report else 0
         if order.boot != self.boot or clock > order.not_after or order.epoch < known:
@@ -106,14 +106,14 @@ class Host:
         return OrderReply(intent=order.intent, accepted=True, done=done)
 
     def configure(self, cluster: ClusterFile, number: int) -> None:
-        """Its hands take a new configuration over: they know the new groups, which do not run."""
+        """Recovery loads a new configuration: it knows the new groups, which do not run."""
         self._configuration = number
         for name, group in cluster.groups.items():
             if self.name in group.nodes and name not in self.groups:
                 self.groups[name] = GroupReport(group=name, epoch=0, state="stopped")
 
     def fail(self, group: str, event: str) -> None:
-        """Local recovery of a group is used up; `event` says so on the record."""
+        """Local recovery of a group is used up; `event` says so in the event log."""
         report = self.groups[group]
         self.groups[group] = replace(report, state="failed", event=event, incident=event)
 

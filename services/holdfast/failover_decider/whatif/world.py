@@ -112,7 +112,7 @@ class World:
             self.hosts[place].state = "silent" if silent else "off"
 
     def fail(self, host: str, group: str) -> None:
-        """The hands of a host report a group as failed."""
+        """Recovery on a host reports a group as failed."""
         self.hosts[host].fail(group, self.mint())
 
     def ask(self, request: GroupRequest) -> None:

@@ -23,7 +23,7 @@ from holdfast.rules import Rule
 from holdfast.structs import replace
 
 SETTLE = 2.0
-"""Seconds in which the watch may still show the record that the hands know already."""
+"""Seconds in which the watch may still show the record that recovery knows already."""
 STUCK = 20.0
 """Seconds after which a write is late for more than a change of the stream's leader."""
 ON_ITS_WAY = ("starting", "stopping")
@@ -31,7 +31,7 @@ CURE = "see `The ownership records are lost` in docs/failures.md"
 
 
 def on_buckets_checked(step: Step, problem: str) -> None:
-    """Put on the record that the buckets are not those that this cluster had, or are again."""
+    """Signal that the buckets are not those that this cluster had, or are again."""
     state = step.state
     if not state.leading:
         return
@@ -79,7 +79,7 @@ def report_if_stuck(step: Step, view: GroupView) -> None:
 
 
 def see_to(step: Step, view: GroupView) -> bool:
-    """Whether the hands contradict the record: then nothing else is done with the group."""
+    """Whether recovery contradicts the record: then nothing else is done with the group."""
     state = step.state
     if not reports.above(state, view):
         return False
@@ -114,7 +114,7 @@ def _cause(state: State, view: GroupView) -> Cause | None:
 
 
 def _rebuilt(state: State, view: GroupView, now: float) -> tuple[OwnershipRecord | None, str]:
-    """The record that the hands of all nodes tell of; or what keeps it from being made."""
+    """The record that follows from the reports of all nodes; or what keeps it from being made."""
     by_node = {node.node: report for node, report in reports.of_group(state, view.group)}
     running: list[NodeView] = []
     for name in dict.fromkeys([*state.cluster.groups[view.group].nodes, *by_node]):

@@ -29,7 +29,7 @@ from holdfast.structs import replace
 
 
 def on_order_answered(step: Step, answer: OrderAnswered) -> None:
-    """The hands say how an order stands. Only `done` without an error is success."""
+    """Recovery reports how an order stands. Only `done` without an error is success."""
     view = step.state.groups.get(answer.order.group)
     if view is None or not step.state.leading or not matches(view, answer):
         return

@@ -1,4 +1,4 @@
-"""Orders to a node's hands, repeated until they are done or have failed."""
+"""Orders to a node's recovery, repeated until they are done or have failed."""
 
 from typing import Literal
 
@@ -74,7 +74,7 @@ def matches(view: GroupView, answer: OrderAnswered) -> bool:
 
 
 def note(step: Step, answer: OrderAnswered) -> None:
-    """A stop that is confirmed is the newest that the hands said; their pulse still says before."""
+    """A stop that is confirmed is the newest report; the last pulse still shows what was before."""
     order = answer.order
     view = step.node(order.node)
     if order.action != "stop" or answer.reply.error or view.recovery is None:
@@ -90,16 +90,16 @@ def note(step: Step, answer: OrderAnswered) -> None:
 
 
 def heard(step: Step, view: GroupView, reply: OrderReply) -> None:
-    """The hands say how long it may take, or why they do not take it."""
+    """Recovery replies how long the order may take, or why it does not take it."""
     not_taken = "" if reply.accepted else reply.error
     if (view.takes, view.not_taken) != (reply.takes, not_taken):
         step.set_group(replace(view, takes=reply.takes, not_taken=not_taken))
 
 
 def overdue(state: State, view: GroupView, now: float) -> bool:
-    """Whether the hands had more time than all their actions together may take.
+    """Whether recovery had more time than all its actions together may take.
 
-    By their own file, too: it may have other time-outs, or what ours has no more.
+    By its own file, too: it may have other time-outs, or what ours has no more.
     """
     resources = state.cluster.groups[view.group].resources.values()
     allowed = sum(resource.start_timeout + resource.stop_timeout for resource in resources)
@@ -107,7 +107,7 @@ def overdue(state: State, view: GroupView, now: float) -> bool:
 
 
 def turned_down(view: GroupView, owner: NodeView, now: float) -> bool:
-    """Whether the hands, which hold their lease, do not take a start, and not for a moment only."""
+    """Whether recovery, which holds its lease, refuses a start, and not for a moment only."""
     holds = owner.recovery is not None and owner.recovery.lease_valid
     starting = view.record.phase == Phase.STARTING
     return starting and bool(view.not_taken) and holds and now - view.phase_since > SLACK

@@ -17,7 +17,7 @@ ANSWER_WITHIN = 5.0
 
 
 def asked_first(step: Step, view: GroupView, verdict: Verdict) -> Verdict:
-    """The verdict, once the hands were asked; None while their answers are on their way."""
+    """The verdict, once the preflights are done; None while their replies are on their way."""
     if not isinstance(verdict, Decision) or verdict.phase != Phase.STOPPING or not verdict.target:
         return verdict
     orderly = verdict.kind in ORDERLY
@@ -33,7 +33,7 @@ def asked_first(step: Step, view: GroupView, verdict: Verdict) -> Verdict:
 
 
 def unstoppable(state: State, view: GroupView, now: float) -> str:
-    """Why its owner could not stop it in order, as its hands said just now; or nothing."""
+    """Why its owner could not stop it in order, as its recovery said just now; or nothing."""
     owner = state.nodes.get(view.record.owner or "")
     preflight = view.preflight(owner, now) if owner is not None else None
     if owner is None or preflight is None or not preflight.unable:
@@ -44,7 +44,7 @@ def unstoppable(state: State, view: GroupView, now: float) -> str:
 
 
 def on_preflight_done(step: Step, done: PreflightDone) -> None:
-    """What hands answered: the newest that they said of the group, and whether it could run."""
+    """A preflight's reply: the newest report of the group, and whether it could run."""
     view, node = step.state.groups.get(done.group), step.state.nodes.get(done.node)
     if view is None or node is None or node.boot != done.boot:
         return

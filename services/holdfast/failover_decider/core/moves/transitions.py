@@ -100,7 +100,7 @@ def step_failed(step: Step, view: GroupView, reason: str, *, lease_ended: bool =
 
 
 def _emit_failed(step: Step, view: GroupView, reason: str) -> tuple[str, Cause]:
-    """Put it on the record: which step failed, and the event that says so."""
+    """Log the failure; returns the action that failed, and the event."""
     record = view.record
     assert record.intent is not None
     assert record.owner is not None

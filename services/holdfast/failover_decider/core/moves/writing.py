@@ -76,7 +76,7 @@ def _on_repair_done(step: Step, view: GroupView, done: WriteDone) -> None:
 
 
 def carry_out(step: Step, view: GroupView, verdict: Verdict) -> None:
-    """Put a verdict on the record; a decision is then stored, a refusal is said once."""
+    """Log a verdict; a decision is then stored, a refusal is said once."""
     match verdict:
         case Decision():
             _decide(step, view, verdict)

@@ -3,7 +3,7 @@
 While a new boot of the node is heard, which waits for the old one's lease, no device is asked.
 
 Four things prove that a boot of a node is over: fence devices that report `off`, an armed watchdog
-(`watchdog.py`), an operator's signed word (`fence_requests.py`), and, in a cluster configured
+(`watchdog.py`), an operator's confirmation (`requests/fence.py`), and, in a cluster configured
 `lease-only`, a majority whose promises to it have run out. A time-out, an error or an `on` proves
 nothing.
 """

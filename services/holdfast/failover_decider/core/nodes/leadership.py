@@ -123,9 +123,9 @@ def step_down(step: Step, reason: str, after: Cause | None = None) -> None:
 
 
 def on_recording(step: Step, possible: bool) -> None:
-    """Without a record there is no leading: leave it to a decider whose disk is well.
+    """Without an event log there is no leading: leave it to a decider whose disk is well.
 
-    Nor is there any suspecting: what rests on an event that is not on the record would be an action
+    Nor is anybody suspected: what rests on an event that is not logged would be an action
     without a cause. So what was noted of the nodes is forgotten, and found anew.
     """
     step.state = replace(step.state, recording=possible)
@@ -166,7 +166,7 @@ def _stop_leading(step: Step) -> None:
 
 
 def on_lead_asked(step: Step, request: LeadRequest) -> None:
-    """Hand the leadership to another place, at an operator's word."""
+    """Hand the leadership to another place, at an operator's request."""
     state = step.state
     if not state.leading or request.place == state.place:
         return
@@ -211,7 +211,7 @@ def _take_up(step: Step) -> None:
 def _own_recovery_gone(state: State, now: float) -> bool:
     """Whether the host we run on must be switched off, which only another place can do.
 
-    It owns a group, and the hands that could stop it are silent beyond their lease.
+    It owns a group, and the recovery that could stop it is silent beyond its lease.
     """
     here = state.nodes.get(state.place)
     if here is None or now - max(here.recovery_heard, state.started) < state.timing.ttl:

@@ -1,6 +1,6 @@
 """Who is heard, who is silent, and since when.
 
-Silence makes a node suspected and nothing more: fencing.py asks whether it is off, moves.py acts
+Silence makes a node suspected and nothing more: fencing.py asks whether it is off, moves/ acts
 only on a proof. A node's new boot ends the suspicion of its old one.
 """
 
@@ -88,7 +88,7 @@ def _counts_as_alive(view: NodeView, pulse: MonitorPulse | RecoveryPulse) -> boo
     """Whether a pulse of the current boot ends what has been begun against it.
 
     Not while it is being switched off, nor once it is said to be off: what arrives then is late, or
-    it had taken that back (`fence_answers.py`). Once its lease was taken away, only a newer one
+    it had taken that back (`proofs.py`). Once its lease was taken away, only a newer one
     shows that the node stopped everything and came back.
     """
     suspicion = view.suspicion
@@ -202,7 +202,7 @@ def _greet(step: Step, view: NodeView) -> None:
 
 
 def _recovery_silent(state: State, view: NodeView, now: float) -> bool:
-    """Whether the hands of an owner are gone for so long that its lease has run out.
+    """Whether an owner's recovery is gone for so long that its lease has run out.
 
     Nobody would then stop its groups: only a fence can, though the node's monitor still beats.
     """
@@ -213,17 +213,17 @@ def _recovery_silent(state: State, view: NodeView, now: float) -> bool:
 
 
 def _recovery_since(state: State, view: NodeView) -> float:
-    """When the hands were last heard; whoever begins to lead listens for the suspicion time first.
+    """When recovery was last heard; whoever begins to lead listens for the suspicion time first.
 
-    One that started later than they were heard counts from its start; those of a new boot that
-    were never heard are silent since it is believed in.
+    One that started later than that counts from its start; a new boot's recovery that
+    was never heard is silent since the boot is believed in.
     """
     listened = state.leading_since + state.timing.suspect_after - state.timing.ttl
     return max(view.recovery_heard, view.boot_since, state.started, listened)
 
 
 def _monitor_silent_too(step: Step, view: NodeView, suspicion: Suspicion) -> None:
-    """From now on the whole node is silent. Only a watchdog was at work since its hands were."""
+    """From now on the whole node is silent. Only a watchdog was at work since recovery was."""
     if step.now - view.heard < step.state.timing.suspect_after:
         return
     since = suspicion.since if watchdog.armed(step.state, view) else view.heard

@@ -41,7 +41,7 @@ MAX_BACKOFF = 60.0
 
 
 def kind(proof: Proof) -> str:
-    """Its name on the record."""
+    """Its name in the event log."""
     return _KINDS[type(proof)]
 
 
@@ -53,7 +53,7 @@ def stop_failed(record: OwnershipRecord) -> bool:
 
 def suffices(proof: Proof | None, record: OwnershipRecord, *, managed: bool = True) -> bool:
     """Whether a proof counts for a group. What a stop did not end does not end with the lease, nor
-    does what is not `managed`: the hands say nothing of it, so they may not have stopped it."""
+    does what is not `managed`: recovery says nothing of it, so it may not have stopped it."""
     ends_with_the_lease = managed and not stop_failed(record)
     return proof is not None and (ends_with_the_lease or not isinstance(proof, LeaseExpired))
 

@@ -49,10 +49,10 @@ def of_dead(step: Step, view: NodeView, suspicion: Suspicion) -> None:
 
 
 def of_rebooted(step: Step, view: NodeView, newcomer: Newcomer) -> None:
-    """A new boot beats, whose hands did not take the lease in time, if they are there at all.
+    """A new boot beats, whose recovery did not take the lease in time, if it is there at all.
 
-    They may be about to come, and then have to wait for this revocation to run out. So it begins
-    when they have had the time to come and to claim what was free.
+    It may be about to come, and then has to wait for this revocation to run out. So it begins
+    when recovery has had the time to come and to claim what was free.
     """
     ttl = step.state.timing.ttl
     due = max(view.heard, newcomer.waiting) + ttl

@@ -48,7 +48,7 @@ def may_be_booting(state: State, view: NodeView, now: float) -> bool:
 
 
 def leaves(view: NodeView) -> bool:
-    """Whether its hands said last that its machine goes down."""
+    """Whether its recovery said last that its machine goes down."""
     return view.recovery is not None and bool(view.recovery.leaving)
 
 

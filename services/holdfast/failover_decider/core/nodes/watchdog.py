@@ -1,14 +1,14 @@
 """The proof by watchdog: a node that was seen to have armed one has been reset with its lease.
 
-The hands pet it only after a majority renewed the lease, and only while its time-out ends before
-the lease does; they arm it before their first start and disarm it when nothing runs. Linux pets it
-once more when the hands die (`watchdog_release`), and they may die just before it acts. So its time
+Recovery pets it only after a majority renewed the lease, and only while its time-out ends before
+the lease does; it arms it before its first start and disarms it when nothing runs. Linux pets it
+once more when recovery dies (`watchdog_release`), which may happen just before it acts. So its time
 counts once more from when a majority's promises have run out, which the revocation sees to; after
 that nothing of that boot runs.
 
 A node that is heard in the same boot when its watchdog should have ended it denies that, even if it
-falls silent later. Either its hands stopped all in time and disarmed it, and will say so; or the
-watchdog does not work, and what they ran goes on without them. So that is said at once.
+falls silent later. Either recovery stopped all in time and disarmed it, and will say so; or the
+watchdog does not work, and what recovery ran goes on without it. So that is said at once.
 """
 
 from holdfast.events.fields import Health, Layer, node_entity
@@ -26,7 +26,7 @@ def endable(state: State, view: NodeView) -> bool:
 
 
 def armed(state: State, view: NodeView) -> bool:
-    """Whether its hands said last that it is, at the epoch of all that the records give it."""
+    """Whether its recovery said last that it is, at the epoch of all that the records give it."""
     reported = view.recovery.watchdog if view.recovery and not view.outlived else None
     if (
         reported is None
@@ -47,7 +47,7 @@ def armed(state: State, view: NodeView) -> bool:
 def expired(state: State, view: NodeView, now: float) -> WatchdogExpired | None:
     """The proof, if the node has been silent long enough for it. Its lease is revoked next.
 
-    A monitor that is still heard says that no watchdog has acted, whatever the hands had said.
+    A monitor that is still heard says that no watchdog has acted, whatever recovery had said.
     """
     suspicion = view.suspicion
     assert suspicion is not None
@@ -78,7 +78,7 @@ def unproven(view: NodeView) -> str:
 
 
 def outlived(state: State, view: NodeView, pulse: MonitorPulse | RecoveryPulse) -> bool:
-    """Whether the node goes on though its watchdog should have ended it. Hands vouch anew.
+    """Whether the node outlives its armed watchdog. A pulse of recovery clears that.
 
     By the node's own clock: a pulse that was sent before and is late says nothing.
     """
@@ -104,7 +104,7 @@ def on_tick(step: Step) -> None:
 
 
 def on_cleared(step: Step, view: NodeView, suspicion: Suspicion) -> None:
-    """Its hands are back: what was said of their watchdog is taken back, but not into `ok`."""
+    """Recovery is back: what was said of its watchdog is taken back, but not into `ok`."""
     if suspicion.unended is not None:
         reason = "recovery is heard again; it is unknown whether the watchdog works"
         _signal(step, view, Health.UNKNOWN, reason, suspicion.unended)

@@ -152,7 +152,7 @@ def _unfit(
 
 
 def _unable(state: State, group: str, view: NodeView, now: float) -> str:
-    """What its hands say against it, by themselves or because they were asked just now."""
+    """What its recovery reports against it, in a pulse or a recent preflight."""
     report, known = view.report(group), state.groups[group]
     preflight = known.preflight(view, now)
     if known.record.owner == view.node and known.record.phase == Phase.ACTIVE:

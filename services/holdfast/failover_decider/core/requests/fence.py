@@ -24,7 +24,7 @@ _RULES = {"confirm": Rule.OPERATOR_CONFIRM, "allow": Rule.OPERATOR_ALLOW}
 
 
 def on_fence_asked(step: Step, asked: FenceAsked) -> None:
-    """Take an operator's word, or say why it is not taken."""
+    """Take an operator's request, or say why it is not taken."""
     request = asked.request
     view = step.state.nodes.get(request.node)
     if not step.state.leading or view is None:
@@ -72,14 +72,14 @@ def on_fence_asked(step: Step, asked: FenceAsked) -> None:
 
 
 def _frees_its_lease(view: NodeView, request: FenceRequest) -> bool:
-    """Whether the word is about the earlier boot for which voters keep a living node's lease."""
+    """Whether the request is about the earlier boot for which voters keep a living node's lease."""
     recovery = view.recovery
     kept_for = recovery.lease_kept_for if recovery is not None and not recovery.lease_valid else ""
     return request.action == "confirm" and bool(kept_for) and kept_for == request.boot
 
 
 def _against(step: Step, view: NodeView, request: FenceRequest) -> str:
-    """Why the word does not count; empty if it does."""
+    """Why the request does not count; empty if it does."""
     suspicion = view.suspicion
     if request.boot != view.boot:
         return (

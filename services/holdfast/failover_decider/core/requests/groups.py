@@ -1,7 +1,7 @@
 """What operators ask of a group: rules `operator_switchover`, `operator_stop`, `operator_start`.
 
 A request is the root of its incident, as a health signal is. It gets an answer at once: begun, or
-refused with the reason; both are on the record. An operator's word goes before maintenance and
+refused with the reason; both are logged. An operator's request goes before maintenance and
 quarantine, but not before what groups require of each other, nor before a missing proof.
 """
 
@@ -75,7 +75,7 @@ def _given(request: GroupRequest) -> dict[str, str]:
 
 
 def _starts_already(view: GroupView, request: GroupRequest) -> Begun | None:
-    """What was asked for has begun by itself: the hands were asked to look first, and a cause was
+    """What was asked for has begun by itself: a preflight ran first, and a cause was
     seen to be gone."""
     record = view.writing or view.record
     if request.action != "start" or record.phase != Phase.STARTING or record.intent is None:

@@ -1,6 +1,6 @@
 """Switchovers at a set time: rule `scheduled_switchover`. Pure; the shell tells the wall time.
 
-One is stored with the standing orders, so every leader has it. When it is due, the group's epoch is
+One is stored with the overrides, so every leader has it. When it is due, the group's epoch is
 stored in it first. That compare-and-set loses against a cancellation which this leader has not seen
 yet, and tells the next leader whether the group has moved since. It is removed once the group's
 own record holds the move.

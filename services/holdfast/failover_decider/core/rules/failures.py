@@ -38,7 +38,7 @@ from holdfast.structs import replace
 from holdfast.wire import GroupReport
 
 POLL_AGAIN = 10.0
-"""Seconds for which hands try again to stop what did not stop, before a host is ended for it."""
+"""Seconds for which recovery tries to stop what did not stop, before a host is ended for it."""
 SETTLE = 1.0
 """Seconds after a change before a report of an older epoch is taken for more than a straggler."""
 
@@ -117,7 +117,7 @@ def owner_lost(state: State, view: GroupView, now: float) -> Verdict:
 
 
 def recovery_silent(state: State, owner: NodeView) -> str:
-    """Why nothing ends a node whose hands alone are silent; empty if something can."""
+    """Why nothing ends a node whose recovery alone is silent; empty if something can."""
     suspicion = owner.suspicion
     if suspicion is None or not suspicion.recovery_only or state.cluster.nodes[owner.node].fence:
         return ""
@@ -144,7 +144,7 @@ def stop_failed(state: State, view: GroupView) -> str:
 
 
 def owner_rebooted(state: State, view: GroupView, now: float) -> Verdict:
-    """The owner runs a new boot and its hands confirm that the group is stopped there."""
+    """The owner runs a new boot and its recovery confirms that the group is stopped there."""
     owner = owner_of(state, view)
     if not rebooted(owner, view.record) or not confirmed(owner, view.group):
         return None
@@ -199,7 +199,7 @@ def stop_failed_there(state: State, view: GroupView, now: float) -> Verdict:
 def owner_lost_track(state: State, view: GroupView, now: float) -> Verdict:
     """The owner tells of an epoch before its record's: it is stopped there, and started anew.
 
-    Maybe there again: that its hands know nothing of an order is no failure of the group.
+    Maybe there again: that its recovery knows nothing of an order is no failure of the group.
     """
     report = current_report(state, view, now)
     if report is None or report.epoch >= view.record.epoch or now - view.phase_since <= SETTLE:

@@ -27,7 +27,7 @@ from holdfast.rules import Rule
 from holdfast.structs import replace
 
 RECOVERY_START = 20.0
-"""Seconds that hands may come up later than their monitor when a machine boots. What runs then is
+"""Seconds that recovery may come up later than the monitor when a machine boots. What runs then is
 nothing of ours; to wait costs less than to switch off a machine that is about to answer."""
 
 
@@ -37,7 +37,7 @@ def rebooted(owner: NodeView, record: OwnershipRecord) -> bool:
 
 
 def confirmed(owner: NodeView, group: str) -> bool:
-    """Whether the hands of the boot that is known say that the group is stopped."""
+    """Whether recovery in the known boot reports that the group is stopped."""
     report = owner.report(group)
     return report is not None and report.state == "stopped"
 
@@ -75,7 +75,7 @@ def owner_booting(state: State, view: GroupView, now: float, after: Cause) -> Re
 
 
 def unconfirmed(state: State, view: GroupView, now: float) -> str:
-    """Why the hands of the new boot are waited for no longer; empty while they are."""
+    """Why recovery in the new boot is waited for no longer; empty while it is."""
     owner = owner_of(state, view)
     if not rebooted(owner, view.record) or confirmed(owner, view.group) or booting(owner, now):
         return ""

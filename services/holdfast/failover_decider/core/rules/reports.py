@@ -19,7 +19,7 @@ def runs_somewhere(state: State, view: GroupView, now: float) -> str:
 
 
 def next_epoch(state: State, view: GroupView) -> int:
-    """Above the record's, and above all that hands and copies of its volumes have seen."""
+    """Above the record's, and above all that recovery and copies of its volumes have seen."""
     volumes = {
         resource.volume
         for resource in state.cluster.groups[view.group].resources.values()
@@ -31,7 +31,7 @@ def next_epoch(state: State, view: GroupView) -> int:
 
 
 def of_group(state: State, group: str) -> list[tuple[NodeView, GroupReport]]:
-    """What the hands of each node that was heard last said of the group."""
+    """The last report of the group from each node that was heard."""
     found = [(node, node.report(group)) for node in state.nodes.values()]
     return [(node, report) for node, report in found if report is not None]
 

@@ -132,7 +132,7 @@ def _requires(state: State, phase: Phase, missing: list[str]) -> Verdict:
 
 
 def runs_elsewhere(where: str, after: Cause) -> Refusal:
-    """By the record nobody else runs it, and somebody else's hands do not say so."""
+    """By the record nobody else runs it, and somebody else's recovery does not say so."""
     return Refusal(Rule.RUNS_SOMEWHERE, f"it is started nowhere: {where}", after, [after.cause])
 
 

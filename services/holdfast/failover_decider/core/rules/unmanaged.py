@@ -12,16 +12,16 @@ from holdfast.failover_decider.core.state import GroupView, NodeView, State
 from holdfast.rules import Rule
 
 SETTLE = 10.0
-"""Seconds for which a pulse without the group may be of hands that are just coming up."""
+"""Seconds for which a pulse without the group may be of a recovery that is just coming up."""
 
 
 def managed(owner: NodeView, group: str) -> bool:
-    """Whether the hands of this boot told of the group, or were not heard at all."""
+    """Whether recovery in this boot reported the group, or was not heard at all."""
     return owner.recovery is None or owner.report(group) is not None
 
 
 def unmanaged_at_owner(state: State, view: GroupView, now: float) -> Verdict:
-    """The living owner's hands say nothing of the group."""
+    """The living owner's recovery says nothing of the group."""
     owner = owner_of(state, view)
     if owner.seen is None or owner.boot != view.record.boot or managed(owner, view.group):
         return None

@@ -31,7 +31,7 @@ class Decision(msgspec.Struct, frozen=True):
     boot: str | None = None
     """The owner's boot that shall be emptied, if it is not that of the record."""
     by_operator: bool = False
-    """An operator's word: what failed before does not count against it."""
+    """An operator's request: what failed before does not count against it."""
     failed: list[str] = msgspec.field(default_factory=list)
     """Boots on which it is known to have failed: this move does not lead back there."""
     failure: str = ""

@@ -17,15 +17,15 @@ from holdfast.failover_decider.status.summary import (
 )
 from holdfast.structs import replace
 from tests.support.decider_world import TIMING
-from tests.support.telling_world import Telling
+from tests.support.publishing_world import PublishingWorld
 from tests.unit.failover_decider import test_copies
 
 INCIDENTS = (IncidentOpened, IncidentUpdated, IncidentResolved)
 
 
 @pytest.fixture
-def world() -> Telling:
-    made = Telling()
+def world() -> PublishingWorld:
+    made = PublishingWorld()
     made.run(15.0)
     assert made.standings() == [("starting", "alpha"), ("active", "alpha")]
     assert made.of(*INCIDENTS) == []
@@ -36,7 +36,7 @@ def world() -> Telling:
     return made
 
 
-def test_a_lost_host_is_one_incident_from_its_signal_to_the_repair(world: Telling) -> None:
+def test_a_lost_host_is_one_incident_from_its_signal_to_the_repair(world: PublishingWorld) -> None:
     world.kill("alpha")
     world.run(30.0)
     opened, *updated, resolved = world.of(*INCIDENTS)
@@ -59,7 +59,7 @@ def test_a_lost_host_is_one_incident_from_its_signal_to_the_repair(world: Tellin
     ],
 )
 def test_what_was_asked_for_is_no_incident(
-    world: Telling, ordered: Callable[[Telling], object]
+    world: PublishingWorld, ordered: Callable[[PublishingWorld], object]
 ) -> None:
     ordered(world)
     world.run(30.0)
@@ -68,7 +68,7 @@ def test_what_was_asked_for_is_no_incident(
     assert world.standings()[-1][0] in ("active", "stopped")
 
 
-def test_a_pulse_from_before_the_end_of_the_start_is_no_incident(world: Telling) -> None:
+def test_a_pulse_from_before_the_end_of_the_start_is_no_incident(world: PublishingWorld) -> None:
     world.report("alpha", "starting")
     world.run(1.0)
     world.report("alpha", "active")
@@ -77,7 +77,7 @@ def test_a_pulse_from_before_the_end_of_the_start_is_no_incident(world: Telling)
     assert world.of(*INCIDENTS) == []
 
 
-def test_an_operator_who_repairs_it_ends_the_same_incident(world: Telling) -> None:
+def test_an_operator_who_repairs_it_ends_the_same_incident(world: PublishingWorld) -> None:
     for host in world.hosts.values():
         host.start_fails = True
     world.report("alpha", "failed")
@@ -97,7 +97,9 @@ def test_an_operator_who_repairs_it_ends_the_same_incident(world: Telling) -> No
     assert isinstance(told[-1], IncidentResolved)
 
 
-def test_what_no_node_may_run_is_down_though_its_owner_has_not_changed(world: Telling) -> None:
+def test_what_no_node_may_run_is_down_though_its_owner_has_not_changed(
+    world: PublishingWorld,
+) -> None:
     world.kill("beta")
     world.run(10.0)
     world.report("alpha", "failed")
@@ -107,7 +109,7 @@ def test_what_no_node_may_run_is_down_though_its_owner_has_not_changed(world: Te
     assert "no node may run it" in failed.reason
 
 
-def test_a_local_restart_is_told_with_its_incident(world: Telling) -> None:
+def test_a_local_restart_is_told_with_its_incident(world: PublishingWorld) -> None:
     world.report("alpha", "recovering")
     world.run(0.5)
     (opened,) = world.of(*INCIDENTS)
@@ -121,7 +123,7 @@ def test_a_local_restart_is_told_with_its_incident(world: Telling) -> None:
     assert world.last["group/g0"] == replace(active, incident=None)
 
 
-def test_a_program_that_ends_after_each_start_is_one_incident(world: Telling) -> None:
+def test_a_program_that_ends_after_each_start_is_one_incident(world: PublishingWorld) -> None:
     for _ in range(3):
         world.report("alpha", "recovering")
         world.run(0.5)
@@ -133,7 +135,7 @@ def test_a_program_that_ends_after_each_start_is_one_incident(world: Telling) ->
     assert [type(one) for one in told].count(IncidentResolved) == 1
 
 
-def test_a_silent_host_that_comes_back_is_none(world: Telling) -> None:
+def test_a_silent_host_that_comes_back_is_none(world: PublishingWorld) -> None:
     world.hosts["alpha"].cut_off = True
     world.run(3.0)
     assert world.standings() == [("unknown", "alpha")]
@@ -143,7 +145,9 @@ def test_a_silent_host_that_comes_back_is_none(world: Telling) -> None:
     assert world.of(*INCIDENTS) == []
 
 
-def test_an_outage_counts_from_the_last_sign_of_life_as_the_move_does(world: Telling) -> None:
+def test_an_outage_counts_from_the_last_sign_of_life_as_the_move_does(
+    world: PublishingWorld,
+) -> None:
     world.kill("alpha")
     world.run(30.0)
     (resolved,) = world.of(IncidentResolved)
@@ -152,7 +156,7 @@ def test_an_outage_counts_from_the_last_sign_of_life_as_the_move_does(world: Tel
     assert resolved.lasted == pytest.approx(moved.total, abs=0.002)
 
 
-def test_a_host_that_crashes_and_boots_at_once_is_an_outage(world: Telling) -> None:
+def test_a_host_that_crashes_and_boots_at_once_is_an_outage(world: PublishingWorld) -> None:
     world.fence_says["alpha"] = lambda _: ("on", "")
     world.kill("alpha")
     killed = world.now
@@ -168,7 +172,7 @@ def test_a_host_that_crashes_and_boots_at_once_is_an_outage(world: Telling) -> N
 
 
 def test_to_wait_for_a_required_group_in_a_shutdown_is_no_incident() -> None:
-    world = Telling(policies={"g0": {}, "g1": {"requires": ["g0"]}})
+    world = PublishingWorld(policies={"g0": {}, "g1": {"requires": ["g0"]}})
     world.run(15.0)
     world.shut_down("alpha")
     world.run(30.0)

@@ -11,7 +11,7 @@ from holdfast.failover_decider.status.summary import ChangeTracker, GroupSummary
 from tests.support.decider_world import World, cluster
 
 
-class Telling(World):
+class PublishingWorld(World):
     """Every leader tells what it sees; what was told last outlives it."""
 
     def __init__(self, **more: Any) -> None:
