@@ -51,7 +51,7 @@ async def a_failover(folder: Path, max_bytes: int = 64 * 1024 * 1024) -> World:
 async def test_whatever_happens_a_replay_is_exact(seed: int, tmp_path: Path) -> None:
     recordings = Recordings(tmp_path)
     recorded = SimpleNamespace(decide=recordings.decide)
-    with patch.object(simulated, "core", recorded):
+    with patch.object(simulated, "decide", recorded):
         result = run(seed)
     replays = await recordings.close()
     assert sum(s.steps for r in replays.values() for s in r.segments) > 1000

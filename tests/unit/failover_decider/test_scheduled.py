@@ -11,9 +11,9 @@ from holdfast.events.ownership import DecisionMade, DecisionRefused, MoveComplet
 from holdfast.events.policies import SwitchoverUnscheduled
 from holdfast.failover_decider.core.messages import ScheduleAsked, WallTime
 from holdfast.failover_decider.core.requests.scheduled import GRACE
-from holdfast.rules import Rule
 from holdfast.failover_decider.status.reply import status
 from holdfast.parsing.times import future_time
+from holdfast.rules import Rule
 from holdfast.wire import ScheduleRequest
 from tests.support.decider_world import World, cluster
 
@@ -36,7 +36,11 @@ def at(world, wall, ticks=30):
 
 
 def decisions(world):
-    return [d for *_, d in world.drafts if isinstance(d.data, DecisionMade) and d.data.rule == Rule.SCHEDULED_SWITCHOVER]
+    return [
+        d
+        for *_, d in world.drafts
+        if isinstance(d.data, DecisionMade) and d.data.rule == Rule.SCHEDULED_SWITCHOVER
+    ]
 
 
 def ending(world):
@@ -120,7 +124,11 @@ def test_it_waits_for_maintenance_but_not_for_long(world, late, owner):
     world.maintain("group", "g0", on=False)
     at(world, AT + late)
     assert world.record().owner == owner
-    told = [one.reason for one in world.emitted(DecisionRefused) if one.rule == Rule.SCHEDULED_SWITCHOVER]
+    told = [
+        one.reason
+        for one in world.emitted(DecisionRefused)
+        if one.rule == Rule.SCHEDULED_SWITCHOVER
+    ]
     assert told == ([ending(world)] if late > GRACE else [])
 
 
