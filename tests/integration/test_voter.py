@@ -280,7 +280,7 @@ class Copies:
         folder.mkdir(exist_ok=True)
         bus = self._buses[boot] = await self._make_bus([self._server], f"voter_{boot}")
         said = self.said.setdefault(boot, [])
-        sitting = self.seats[boot] = DuplicateDetector(bus, "a", boot, TIMING.ttl, said.append)
+        duplicates = self.seats[boot] = DuplicateDetector(bus, "a", boot, TIMING.ttl, said.append)
         voter = Voter(
             bus,
             "a",
@@ -289,7 +289,7 @@ class Copies:
             electorate(VOTERS),
             lambda _: None,
             lambda *_: None,
-            sitting=sitting,
+            duplicates=duplicates,
         )
         await voter.serve()
         self._tasks[boot] = asyncio.create_task(voter.vote())

@@ -47,7 +47,8 @@ def unused(world: "World", state: State, record: OwnershipRecord, rule: str) -> 
 def _waits_for_a_word(state: State, node: str) -> bool:
     """A copy was taken for the node: the original stays out until that is confirmed to be off."""
     return any(
-        "holdfast fence confirm" in one.reason for one in duplicates.shown(state.nodes[node])
+        "holdfast fence confirm" in one.reason
+        for one in duplicates.status_signals(state.nodes[node])
     )
 
 
