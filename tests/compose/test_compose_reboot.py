@@ -36,7 +36,7 @@ def up(image: str) -> Iterator[None]:
     """What compose.yaml says to type, and nothing else."""
     remove()
     engine = Engine(Path(ROOT / "compose.yaml"), PROJECT)
-    command = engine.says("up", "--detach").split()
+    command = engine.command_line("up", "--detach").split()
     file = ["--file", str(ROOT / "compose.yaml")]
     at = command.index("-p")
     subprocess.run([*command[:at], *file, *command[at:]], env=ENVIRONMENT, check=True, timeout=300)

@@ -144,7 +144,7 @@ async def _make_true(cluster: RunningCluster, question: str) -> None:
             await cluster.local.place(place).kill()
         case ["network", "partition", host]:
             # What the others hear and what its fence device says is the same of a frozen host.
-            session = int(cluster.local.place(host).record()["session"])
+            session = int(cluster.local.place(host).last_boot()["session"])
             for process in living_members(session):
                 os.kill(process.pid, signal.SIGSTOP)
         case ["group", group, "fails"]:

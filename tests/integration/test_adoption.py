@@ -112,7 +112,7 @@ async def test_frozen_hands_are_fenced_once_their_lease_is_over(cluster: Running
     pid = await cluster.workload()
     async with cluster.observed() as ledger:
         began = wall_time()
-        os.kill(int(cluster.local.place(owner).record()["session"]), signal.SIGSTOP)  # no help
+        os.kill(int(cluster.local.place(owner).last_boot()["session"]), signal.SIGSTOP)  # no help
         cluster.send(owner, "recovery", signal.SIGSTOP)
         await cluster.seen(
             "fence_finished", since=began, node=owner, action="off", outcome="off", timeout=60

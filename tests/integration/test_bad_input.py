@@ -243,7 +243,7 @@ async def test_a_corrupt_spool_is_set_aside_and_said(cluster: RunningCluster) ->
     owner = await cluster.owner()
     place = next(host for host in HOSTS if host != owner)
     state = cluster.local.place(place).state / "storage_replication"
-    supervisor = int(cluster.local.place(place).record()["session"])
+    supervisor = int(cluster.local.place(place).last_boot()["session"])
     os.kill(supervisor, signal.SIGSTOP)
     try:
         old = cluster.send(place, "storage_replication", signal.SIGKILL)

@@ -71,7 +71,7 @@ async def test_a_host_that_only_stalls_is_left_alone(cluster: RunningCluster) ->
     owner, before, pid = await cluster.owner(), await cluster.group(), await cluster.workload()
     await cluster.lead_from("witness")
     await cluster.keep_streams_off(owner)
-    session = int(cluster.local.place(owner).record()["session"])
+    session = int(cluster.local.place(owner).last_boot()["session"])
     host = [process.pid for process in living_members(session)]
     began = wall_time()
     try:

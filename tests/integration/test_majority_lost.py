@@ -32,7 +32,7 @@ TTL = PROFILES["standard"].ttl
 @contextmanager
 def held_down(cluster: RunningCluster, place: str) -> Iterator[None]:
     """The place's nats-server is killed and its frozen supervisor cannot start it again."""
-    supervisor = int(cluster.local.place(place).record()["session"])
+    supervisor = int(cluster.local.place(place).last_boot()["session"])
     os.kill(supervisor, signal.SIGSTOP)
     try:
         cluster.send(place, "nats-server", signal.SIGKILL)

@@ -162,7 +162,7 @@ async def test_groups_move_back_as_configured_and_not_before_the_host_is_stable(
 
 
 async def _stall(cluster: PolicyCluster, host: str) -> None:
-    session = int(cluster.local.place(host).record()["session"])
+    session = int(cluster.local.place(host).last_boot()["session"])
     members = [process.pid for process in living_members(session)]
     try:
         for pid in members:

@@ -160,7 +160,7 @@ async def _streams_stay(cluster: PolicyCluster) -> bool:
 
 def _freeze(cluster: PolicyCluster, host: str) -> None:
     """It vanishes, and nobody can tell whether it runs on."""
-    session = int(cluster.local.place(host).record()["session"])
+    session = int(cluster.local.place(host).last_boot()["session"])
     for process in living_members(session):
         os.kill(process.pid, signal.SIGSTOP)
 

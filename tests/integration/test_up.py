@@ -206,7 +206,7 @@ async def test_a_service_or_server_that_dies_is_started_again(cluster: LocalClus
 
 async def test_a_killed_host_is_gone_whole_and_boots_anew(cluster: LocalCluster) -> None:
     beta = cluster.place("beta")
-    first = beta.record()
+    first = beta.last_boot()
     session = int(first["session"])
     assert len(session_members(session)) >= 3
     await beta.kill()
@@ -214,7 +214,7 @@ async def test_a_killed_host_is_gone_whole_and_boots_anew(cluster: LocalCluster)
     assert not await beta.is_on()
     assert await cluster.place("alpha").is_on()
     await beta.start()
-    second = beta.record()
+    second = beta.last_boot()
     assert second["boot_id"] != first["boot_id"]
     await cluster.ready(DEADLINE)
     with pytest.raises(HoldfastError, match="is running already"):
@@ -240,7 +240,7 @@ async def test_a_service_that_says_restarting_is_useless_is_reported(tmp_path: P
 
 async def test_everything_ends_with_the_cluster(tmp_path: Path) -> None:
     async with running(tmp_path) as cluster:
-        sessions = [int(place.record()["session"]) for place in cluster.places.values()]
+        sessions = [int(place.last_boot()["session"]) for place in cluster.places.values()]
     assert all(session_members(session) == set() for session in sessions)
 
 
@@ -265,7 +265,7 @@ async def test_places_outlive_a_killed_up_and_down_ends_them(tmp_path: Path) -> 
     os.kill(up.pid, signal.SIGKILL)
     await up.communicate()
     cluster = LocalCluster.of(state)
-    sessions = [int(place.record()["session"]) for place in cluster.places.values()]
+    sessions = [int(place.last_boot()["session"]) for place in cluster.places.values()]
     assert all(len(session_members(session)) > 1 for session in sessions)
     # `nice` prints what it was allowed to become.
     ours = os.getpriority(os.PRIO_PROCESS, 0)

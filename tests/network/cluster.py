@@ -165,7 +165,9 @@ class NetworkCluster(RunningCluster):
         """Every process of a place."""
         if not self.network.lab_places[place].on:
             return set()
-        return {one.pid for one in living_members(int(self.local.place(place).record()["session"]))}
+        return {
+            one.pid for one in living_members(int(self.local.place(place).last_boot()["session"]))
+        }
 
     def freeze(self, place: str) -> None:
         """Stall a whole host: every process of its session stops."""

@@ -173,7 +173,7 @@ class RunningCluster:
         await self.status_where(_well, "every host holds its lease, the ledger runs")
         await eventually(self._everything_runs, "every service runs, every nats-server is healthy")
         for place in self.local.places.values():
-            set_session_nice(int(place.record()["session"]), LEASE_HOLDER)
+            set_session_nice(int(place.last_boot()["session"]), LEASE_HOLDER)
 
     async def quiescent(self) -> None:
         """No running host starts, stops or cleans up anything, as its next pulse reports.

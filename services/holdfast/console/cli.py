@@ -262,7 +262,7 @@ def main() -> None:
     try:
         build()(sys.argv[1:], exit_on_error=False)
     except HoldfastError as error:
-        _say(error)
+        _print_error(error)
         sys.exit(2)
     except CycloptsError:
         sys.exit(2)  # it printed what is wrong
@@ -273,7 +273,7 @@ def main() -> None:
         sys.exit(0)
 
 
-def _say(error: HoldfastError) -> None:
+def _print_error(error: HoldfastError) -> None:
     from rich.console import Console
     from rich.markup import escape
 

@@ -45,7 +45,7 @@ def test_a_stop_that_failed_is_a_failure_and_says_what_to_do() -> None:
     assert "holdfast fence confirm alpha" in outcome.reason
 
 
-def followed(world: World, course: Progress) -> tuple[StatusReply, list[str]]:
+def followed(world: World, progress: Progress) -> tuple[StatusReply, list[str]]:
     """The status in which the group is at rest, and what was said until then."""
     said = []
     while True:
@@ -55,7 +55,7 @@ def followed(world: World, course: Progress) -> tuple[StatusReply, list[str]]:
         state = world.deciders[leader]
         assert state is not None
         seen = status(state, world.now)
-        said.append(course.see(seen, world.now))
+        said.append(progress.update(seen, world.now))
         if seen.groups[0].phase in ("active", "held"):
             return seen, list(filter(None, said))
         world.run(0.1)
@@ -66,10 +66,10 @@ def test_a_switchover_that_cost_a_host_says_so() -> None:
     world.run(30.0)
     world.hosts["alpha"].stop_fails = True
     world.ask("switchover")
-    course = Progress("g0")
-    end, _ = followed(world, course)
+    progress = Progress("g0")
+    end, _ = followed(world, progress)
     assert (end.groups[0].phase, end.groups[0].owner) == ("active", "beta")
-    assert "alpha was switched off for it" in course.switched_off(end)
+    assert "alpha was switched off for it" in progress.switched_off(end)
 
 
 def test_who_waits_is_told_for_what() -> None:
@@ -77,6 +77,6 @@ def test_who_waits_is_told_for_what() -> None:
     world.run(30.0)
     world.deaf.add("alpha")
     world.ask("switchover")
-    course = Progress("g0")
-    _, said = followed(world, course)
+    progress = Progress("g0")
+    _, said = followed(world, progress)
     assert said[0] == "it is being stopped on alpha"

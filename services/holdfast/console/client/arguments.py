@@ -67,12 +67,12 @@ Timeout = Annotated[float, Parameter(converter=_seconds)]
 
 
 def _reason(_: Any, tokens: Any) -> str:
-    said = " ".join(str(tokens[0].value).split())
-    if len(said) > LONGEST_REASON:
+    reason = " ".join(str(tokens[0].value).split())
+    if len(reason) > LONGEST_REASON:
         raise HoldfastError(
-            f"{len(said)} letters", place="--reason", cure=f"use at most {LONGEST_REASON}"
+            f"{len(reason)} letters", place="--reason", cure=f"use at most {LONGEST_REASON}"
         )
-    return said
+    return reason
 
 
 Reason = Annotated[str, Parameter(converter=_reason)]

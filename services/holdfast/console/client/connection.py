@@ -143,7 +143,7 @@ class Which:
         if self.state is None:
             config, secrets = config or _named("CONFIG"), secrets or _named("SECRETS")
         if config is not None and secrets is not None:
-            return Target(cluster=_usable(config, _folders_here()), secrets=secrets)
+            return Target(cluster=_usable(config, _local_folders()), secrets=secrets)
         folder = state_folder(self.state)
         if not (folder / CLUSTER_FILE).exists():
             homes = [(folder, folder)]
@@ -151,13 +151,13 @@ class Which:
                 homes.append((PLACE, PLACE / "secrets"))
             for home, keys in homes:
                 if os.access(keys / "operator", os.R_OK):
-                    cluster = _usable(config or home / "cluster.toml", _folders_here())
+                    cluster = _usable(config or home / "cluster.toml", _local_folders())
                     return Target(cluster=cluster, secrets=secrets or keys)
-        here = read_local_state(folder)
+        local = read_local_state(folder)
         kept = (folder / "places").glob("*/*")
         return Target(
-            cluster=_usable(config or Path(here.config), kept),
-            secrets=secrets or Path(here.secrets),
+            cluster=_usable(config or Path(local.config), kept),
+            secrets=secrets or Path(local.secrets),
         )
 
     async def connect(self) -> Bus:
@@ -187,7 +187,7 @@ def _usable(config: Path, folders: Iterable[Path]) -> ClusterFile:
         return kept
 
 
-def _folders_here() -> Iterable[Path]:
+def _local_folders() -> Iterable[Path]:
     """The services' folders of this place, if the environment names it as it does for services."""
     state = os.environ.get("HOLDFAST_STATE")
     try:

@@ -80,11 +80,11 @@ async def predict(bus: Bus, cluster: ClusterFile, text: bytes, timeout: float) -
 
 async def read_snapshots(bus: Bus, cluster: ClusterFile, console: Console) -> list[SnapshotReply]:
     """What every voter's decider knows, if it answers."""
-    told = await asyncio.gather(*(_ask(bus, voter) for voter in cluster.cluster.all_voters()))
-    for reply in told:
+    replies = await asyncio.gather(*(_ask(bus, voter) for voter in cluster.cluster.all_voters()))
+    for reply in replies:
         if isinstance(reply, Refused):
             console.print(Text(reply.reason, "yellow"))
-    return [reply for reply in told if isinstance(reply, SnapshotReply)]
+    return [reply for reply in replies if isinstance(reply, SnapshotReply)]
 
 
 async def _ask(bus: Bus, voter: str) -> SnapshotReply | Refused | None:

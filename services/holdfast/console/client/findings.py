@@ -233,6 +233,6 @@ def _group(group: GroupStatus) -> Iterator[Finding]:
     elif group.phase != "active":
         yield Finding(f"group {group.group} is {group.phase}{why}")
     elif group.reported != "active":
-        said = f"reports it {group.reported}" if group.reported else "does not report it"
-        text = f"group {group.group} is active by its record, but {group.owner} {said}{why}"
+        report = f"reports it {group.reported}" if group.reported else "does not report it"
+        text = f"group {group.group} is active by its record, but {group.owner} {report}{why}"
         yield Finding(text)

@@ -41,11 +41,11 @@ class Progress:
     group: str
     _phase: tuple[str, str | None] = ("", None)
     _since: float = 0.0
-    _said: str = ""
+    _reported: str = ""
     _left: dict[str, tuple[str, str]] = field(default_factory=dict)
     """Nodes that it was to leave: their boot, and why they were to be switched off for it."""
 
-    def see(self, status: StatusReply, now: float) -> str:
+    def update(self, status: StatusReply, now: float) -> str:
         """What it waits for, if it is time to say so, and was not said."""
         found = next((one for one in status.groups if one.group == self.group), None)
         if found is None:
@@ -60,11 +60,11 @@ class Progress:
         waits = _WAITS.get(found.phase, "").format(owner=found.owner)
         if not waits or now - self._since < REPORT_AFTER:
             return ""
-        said = f"{waits}: {found.reason}" if found.reason else waits
-        if said == self._said:
+        text = f"{waits}: {found.reason}" if found.reason else waits
+        if text == self._reported:
             return ""
-        self._said = said
-        return said
+        self._reported = text
+        return text
 
     def switched_off(self, status: StatusReply) -> str:
         """Which host was lost on the way, and why; empty: none."""
@@ -110,15 +110,15 @@ async def request_and_wait(
     def of(status: StatusReply) -> GroupStatus | None:
         return next((found for found in status.groups if found.group == request.group), None)
 
-    course = Progress(request.group)
+    progress = Progress(request.group)
     waits = ""
 
     def settled(status: StatusReply) -> bool:
         nonlocal waits
-        said = course.see(status, monotonic())
-        if said and not quiet:
-            Console(highlight=False).print(f"[dim]{escape(said)}[/]")
-        waits = said or waits
+        text = progress.update(status, monotonic())
+        if text and not quiet:
+            Console(highlight=False).print(f"[dim]{escape(text)}[/]")
+        waits = text or waits
         found = of(status)
         return found is not None and not waiting(found)
 
@@ -129,9 +129,9 @@ async def request_and_wait(
         reason = "; ".join(filter(None, [late, waits]))
         return Outcome(done=False, incident=reply.incident, reason=reason)
     outcome = ended(request, reply, end)
-    if lost := course.switched_off(status):
-        told = "; ".join(filter(None, [lost, outcome.reason]))
-        return msgspec.structs.replace(outcome, done=False, reason=told)
+    if lost := progress.switched_off(status):
+        reasons = "; ".join(filter(None, [lost, outcome.reason]))
+        return msgspec.structs.replace(outcome, done=False, reason=reasons)
     return outcome
 
 

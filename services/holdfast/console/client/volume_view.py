@@ -16,13 +16,13 @@ def volumes(statuses: list[VolumeStatus]) -> Table:
     table = Table("volume", "node", "role", "copy", "epoch", "state")
     for status in statuses:
         copy, seen = status.pulse, as_seen(statuses, status)
-        word = state(status, seen)
+        label = state(status, seen)
         role = "standby" if copy.driver in _OWNED and copy.role == "off" else copy.role
         table.add_row(
             copy.volume,
             status.node,
             role if status.heard else f"{role}, not heard now",
-            f"[{'green' if word in ('in sync', 'lagging') else 'red'}]{word}[/]",
+            f"[{'green' if label in ('in sync', 'lagging') else 'red'}]{label}[/]",
             str(copy.epoch),
             escape("; ".join(_details(copy, seen))),
         )
@@ -32,7 +32,7 @@ def volumes(statuses: list[VolumeStatus]) -> Table:
 def state(status: VolumeStatus, seen: MemberPulse | None) -> str:
     """A copy in one word, the same for every driver. `seen`: by its primary."""
     copy = status.pulse
-    words = {
+    labels = {
         "not heard": not status.heard,
         "split": copy.split,
         "frozen": copy.frozen,
@@ -41,7 +41,7 @@ def state(status: VolumeStatus, seen: MemberPulse | None) -> str:
         "lost": copy.problem or copy.standing == "none",
         "lagging": copy.standing == "following",
     }
-    return next((word for word, applies in words.items() if applies), "in sync")
+    return next((label for label, applies in labels.items() if applies), "in sync")
 
 
 def as_seen(statuses: list[VolumeStatus], status: VolumeStatus) -> MemberPulse | None:
@@ -132,8 +132,8 @@ def degraded(statuses: list[VolumeStatus]) -> Iterator[str]:
 
 def _unknown(statuses: list[VolumeStatus], primary: VolumePulse) -> Iterator[tuple[str, str]]:
     """Of members whose node never said anything to the leading decider."""
-    told = {status.node for status in statuses if status.pulse.volume == primary.volume}
+    reported = {status.node for status in statuses if status.pulse.volume == primary.volume}
     for member in primary.members:
-        if member.node not in told:
+        if member.node not in reported:
             where = f"volume {primary.volume} on {member.node}"
             yield member.node, f"{where} is not heard: it has not reported yet"

@@ -134,18 +134,20 @@ def _volumes(cluster: ClusterFile, group: str) -> list[str]:
 
 def _stated(statuses: list[VolumeStatus], node: str) -> str:
     """What the last primary said that the copy lacks."""
-    said = [
+    reports = [
         member
         for status in sorted(statuses, key=lambda one: -one.pulse.epoch)
         for member in status.pulse.members
         if status.pulse.role == "primary" and member.node == node
     ]
     # DRBD counts what it could not send, but not what is on its way.
-    if not said or (said[0].connected and statuses[0].pulse.driver == "drbd"):
+    if not reports or (reports[0].connected and statuses[0].pulse.driver == "drbd"):
         return "it is unknown how much it lacks"
-    seconds = max(said[0].lag_seconds if said[0].lag_bytes else 0.0, said[0].behind_seconds)
+    seconds = max(
+        reports[0].lag_seconds if reports[0].lag_bytes else 0.0, reports[0].behind_seconds
+    )
     lag = f", the last {seconds:.1f} s" if seconds else ""
-    return f"when its primary was last heard, it lacked {size(_lacked(said[0]))}{lag}"
+    return f"when its primary was last heard, it lacked {size(_lacked(reports[0]))}{lag}"
 
 
 def _lacked(member: MemberPulse) -> int:

@@ -61,10 +61,10 @@ async def _described(name: str | None) -> dict[str, Agent]:
             place=str(ROOT / "resource.d"),
             cure="install the package resource-agents; `holdfast agents` lists what is there",
         )
-    turn = asyncio.Semaphore(AT_ONCE)
+    slots = asyncio.Semaphore(AT_ONCE)
 
     async def one(path: str) -> Agent:
-        async with turn:
+        async with slots:
             try:
                 return await describe(there[path])
             except Unable as error:

@@ -137,8 +137,8 @@ def _differences(segment: dict[str, Any], console: Console) -> None:
     where = f"segment {segment['number']}, step {first['step']}, at {first['now']:.3f} s"
     console.print(Text(f"first difference: {where}", "bold red"))
     kind, *given = first["input"]
-    told = msgspec.json.encode(given[0]).decode() if given else ""
-    console.print(Text.assemble((f"  given {kind} ", "bold"), told[:2000]))
+    encoded = msgspec.json.encode(given[0]).decode() if given else ""
+    console.print(Text.assemble((f"  given {kind} ", "bold"), encoded[:2000]))
     for title, lines in (("then", first["then"]), ("now", first["replayed"])):
         for line in lines or ["nothing follows"]:
             console.print(Text.assemble((f"  {title:5}", "bold"), line[:2000]))

@@ -72,8 +72,8 @@ async def backup(file: Path, /, *, json: bool = False, which: Which = DEFAULT_CL
     if json:
         console.out(msgspec.json.encode(manifest).decode())
     else:
-        said = f"{file}: cluster {manifest.cluster}, {manifest.events} events"
-        console.print(Text(said, "green"))
+        summary = f"{file}: cluster {manifest.cluster}, {manifest.events} events"
+        console.print(Text(summary, "green"))
     if manifest.without_keys:
         names = ", ".join(manifest.without_keys)
         text = f"the keys of {names} are not in {where.secrets}, so they are not in the backup"
@@ -82,8 +82,8 @@ async def backup(file: Path, /, *, json: bool = False, which: Which = DEFAULT_CL
     return 1 if manifest.without_keys else 0
 
 
-async def _saved(bus: Bus, secrets: Path, file: Path, record: Path) -> Manifest:
-    """`record`: where there is room for it until it is packed."""
+async def _saved(bus: Bus, secrets: Path, file: Path, event_log: Path) -> Manifest:
+    """`event_log`: where there is room for it until it is packed."""
     status = await status_where(bus, lambda _: True, LEADER_WITHIN)
     if status is None:
         raise Unreachable(
@@ -107,9 +107,9 @@ async def _saved(bus: Bus, secrets: Path, file: Path, record: Path) -> Manifest:
         places=list(cluster.places()),
         without_keys=[one for one in cluster.places() if not _has_keys(files, one)],
         stopped=_stopped(status),
-        events=await _write_event_log(bus, record),
+        events=await _write_event_log(bus, event_log),
     )
-    save(file, manifest, files, record)
+    save(file, manifest, files, event_log)
     return manifest
 
 
@@ -176,10 +176,10 @@ def restore(file: Path, /, *, out: Path, place: str | None = None) -> int:
     """
     found = read(file)
     wanted = _everything(found) if place is None else _of_place(found, place, file)
-    record = out / EVENT_LOG if place is None and found.record else None
+    event_log = out / EVENT_LOG if place is None and found.event_log else None
     taken = [str(path) for path in _in_the_way(out, wanted)]
-    if record is not None and record.exists() and not _same(record, event_log_of(file)):
-        taken.append(str(record))
+    if event_log is not None and event_log.exists() and not _same(event_log, event_log_of(file)):
+        taken.append(str(event_log))
     if taken:
         raise HoldfastError(
             f"already exists with other content: {', '.join(taken[:5])}",
@@ -190,8 +190,8 @@ def restore(file: Path, /, *, out: Path, place: str | None = None) -> int:
         path = out / name
         folder(path.parent)
         write(path, content, READABLE if path.name == REGISTER else 0o600)
-    if record is not None:
-        with replacing(record) as written:
+    if event_log is not None:
+        with replacing(event_log) as written:
             for piece in event_log_of(file):
                 written.write(piece)
     _show_next_steps(found.manifest, out, place)

@@ -201,8 +201,8 @@ def _permitted(prepared: Prepared, asked: Asked, where: Target, console: Console
     """Whether nothing speaks against the plan, and the operator agrees."""
     now = prepared.now
     if asked.if_ and not now.digest.startswith(asked.if_):
-        said = f"{now.digest[:12]} is in use, not {asked.if_}: it was changed meanwhile"
-        console.print(Text(f"refused: {said}", "bold red"))
+        message = f"{now.digest[:12]} is in use, not {asked.if_}: it was changed meanwhile"
+        console.print(Text(f"refused: {message}", "bold red"))
         return False
     if prepared.stale and prepared.stale.unseen and not asked.if_:
         _offer_present(prepared, where, console, ask=not asked.yes)
@@ -224,11 +224,11 @@ def _offer_present(prepared: Prepared, where: Target, console: Console, *, ask: 
         copies.note(where.secrets, now.text)
         console.print(Text(f"{file} is current: make your change there, and apply it"))
         return
-    said = (
+    message = (
         "make your change in the present one: `holdfast config edit`, or `holdfast config show`; "
         f"to undo those changes on purpose, add `--if {now.digest[:12]}`"
     )
-    console.print(Text(said))
+    console.print(Text(message))
 
 
 async def _carry_out(

@@ -70,7 +70,7 @@ def check(file: Path, /, *, explain: bool = False, json: bool = False) -> int:
         ]
     console = Console(highlight=False)
     if json:
-        told: dict[str, object] = {
+        report: dict[str, object] = {
             "file": str(file),
             "problems": problems,
             "claims": [one.key for one in claimed],
@@ -79,8 +79,8 @@ def check(file: Path, /, *, explain: bool = False, json: bool = False) -> int:
             "unchecked": devices.unchecked,
         }
         if explain:
-            told["explained"] = explained
-        console.out(msgspec.json.encode(told).decode())
+            report["explained"] = explained
+        console.out(msgspec.json.encode(report).decode())
     elif problems:
         table = Table(title=Text(f"{file} cannot be used"))
         table.add_column("line", justify="right")

@@ -68,8 +68,8 @@ async def history(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
     now = await fetch_revision(which, 0)
     console = Console(highlight=False)
     if json:
-        told = {"in_use": {"number": now.number, "digest": now.digest}, "history": now.history}
-        console.out(msgspec.json.encode(told).decode())
+        report = {"in_use": {"number": now.number, "digest": now.digest}, "history": now.history}
+        console.out(msgspec.json.encode(report).decode())
         return 0
     table = Table("", "number", "digest", "applied", "by", "reason", box=None, padding=(0, 2, 0, 0))
     for one in now.history:

@@ -118,7 +118,7 @@ def _running(group: str, owner: str) -> Problem:
 
 def as_json(prepared: Prepared) -> str:
     """For programs."""
-    told = {
+    report = {
         "in_use": {"number": prepared.now.number, "digest": prepared.now.digest},
         "digest": digest(prepared.new.text),
         "problems": prepared.problems,
@@ -127,7 +127,7 @@ def as_json(prepared: Prepared) -> str:
         "later": prepared.plan.later,
         "stale": prepared.stale,
     }
-    return msgspec.json.encode(told).decode()
+    return msgspec.json.encode(report).decode()
 
 
 def show(prepared: Prepared, console: Console, restart: Sequence[str] = ()) -> None:
@@ -146,11 +146,11 @@ def show(prepared: Prepared, console: Console, restart: Sequence[str] = ()) -> N
     for note in prepared.new.notes:
         console.print(Text(f"! {note}", "yellow"))
     if stale := prepared.stale:
-        said = (
+        warning = (
             f"! this file looks stale: it is based on configuration {stale.base}, and undoes later "
             f"changes of {', '.join(stale.keys)}. `holdfast config show` prints the present one"
         )
-        console.print(Text(said, "yellow"))
+        console.print(Text(warning, "yellow"))
     if options := " ".join(f"--restart {name}" for name in wanted.later if name not in restart):
         console.print(Text(f"to change them now: {options}", "dim"))
 

@@ -72,7 +72,7 @@ async def upgrade(package: Path, /, *, options: Options = USUAL) -> int:
         await rollout.prepare(software, upgrade=True)
         await rollout.permit()
         await rollout.change()
-        await rollout.finish(record=False)
+        await rollout.finish(store=False)
     return 0
 
 
@@ -110,7 +110,7 @@ async def _older_base(rollout: Rollout, in_use: str) -> ClusterFile | None:
     folder, new = rollout.home.path, parsed(rollout.text)
     if copies.is_base(folder, as_bytes(rollout.text)):
         return new
-    if copies.is_base(folder, as_bytes(in_use)) or not rollout.tells:
+    if copies.is_base(folder, as_bytes(in_use)) or not rollout.reports_configurations:
         return None
     bus = (await rollout.cluster()).bus
     earlier = await copies.earlier(bus, await configurations.fetch(bus))
@@ -120,7 +120,7 @@ async def _older_base(rollout: Rollout, in_use: str) -> ClusterFile | None:
 
 async def _apply(rollout: Rollout, options: Options) -> None:
     cluster = await rollout.cluster()
-    await cluster.record(rollout.text, edited=True)
+    await cluster.store_configuration(rollout.text, edited=True)
     number = (await cluster.status()).configuration
     await restart_all(cluster, parsed(rollout.text), number, move=options.move)
 

@@ -151,9 +151,9 @@ async def _emptied(
         group = next_group(status, node, tried) if status is not None else None
         if status is None or group is None:
             break
-        here = frozenset(one.group for one in groups_on(status, node))
-        tried[group.group] = here
-        why = dict.fromkeys(here, "") | why
+        present = frozenset(one.group for one in groups_on(status, node))
+        tried[group.group] = present
+        why = dict.fromkeys(present, "") | why
         if group.phase != "active":
             why[group.group] = group.reason or f"it is {group.phase}"
             continue
@@ -189,10 +189,10 @@ def next_group(
     `tried`: who was there when a group was asked to leave. If one of them has left since, it may
     have been in the way, and the group is asked again.
     """
-    here = groups_on(status, node)
-    names = frozenset(one.group for one in here)
-    fresh = [one for one in here if one.group not in tried]
-    again = [one for one in here if one.group in tried and tried[one.group] - names]
+    present = groups_on(status, node)
+    names = frozenset(one.group for one in present)
+    fresh = [one for one in present if one.group not in tried]
+    again = [one for one in present if one.group in tried and tried[one.group] - names]
     return next(iter([*fresh, *again]), None)
 
 

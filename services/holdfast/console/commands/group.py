@@ -73,11 +73,11 @@ async def switchover(
 
 async def _schedule(bus: Bus, request: ScheduleRequest, timeout: float, *, json: bool) -> int:
     try:
-        incident, said = await groups.store_schedule(bus, request, timeout)
+        incident, text = await groups.store_schedule(bus, request, timeout)
     finally:
         await bus.close()
-    outcome = Outcome(done=incident is not None, incident=incident, reason=said)
-    Console(highlight=False).out(msgspec.json.encode(outcome).decode() if json else said)
+    outcome = Outcome(done=incident is not None, incident=incident, reason=text)
+    Console(highlight=False).out(msgspec.json.encode(outcome).decode() if json else text)
     return 0 if outcome.done else 1
 
 
@@ -180,6 +180,6 @@ async def _carry_out(
     else:
         where = f"on {outcome.owner}" if outcome.owner else ""
         colour = "green" if outcome.done else "bold red"
-        said = f"[{colour}]{request.group} is {outcome.phase} {where}[/]"
-        console.print(f"{said} {escape(outcome.reason)}")
+        text = f"[{colour}]{request.group} is {outcome.phase} {where}[/]"
+        console.print(f"{text} {escape(outcome.reason)}")
     return 0 if outcome.done else 1

@@ -94,21 +94,21 @@ async def incidents(
     return 0
 
 
-def summaries(record: Iterable[Envelope]) -> list[Summary]:
+def summaries(event_log: Iterable[Envelope]) -> list[Summary]:
     """Every group's part in every incident, newest first. Pure."""
     by_incident: dict[str, dict[str, Envelope]] = {}
-    for envelope in record:
+    for envelope in event_log:
         by_incident.setdefault(envelope.correlationid, {})[envelope.id] = envelope
     ends = _ends(event for events in by_incident.values() for event in events.values())
     found: list[Summary] = []
     for incident, events in by_incident.items():
         steps = sorted(events.values(), key=_when)
-        told = [(step, read(step)) for step in steps]
-        groups = dict.fromkeys(group for step, data in told if (group := group_of(step, data)))
+        decoded = [(step, read(step)) for step in steps]
+        groups = dict.fromkeys(group for step, data in decoded if (group := group_of(step, data)))
         for group in groups:
-            own = [data for step, data in told if group_of(step, data) == group]
-            first = next(step for step, data in told if group_of(step, data) == group)
-            began = next((s for s, data in told if _begins(s, data, group)), first)
+            own = [data for step, data in decoded if group_of(step, data) == group]
+            first = next(step for step, data in decoded if group_of(step, data) == group)
+            began = next((s for s, data in decoded if _begins(s, data, group)), first)
             if (made := _summary(incident, began, group, own)) is not None:
                 found.append(_as_resolved(made, ends.get((incident, group), [])))
     found.sort(key=lambda one: (one.began, one.incident), reverse=True)
@@ -122,10 +122,10 @@ def summaries(record: Iterable[Envelope]) -> list[Summary]:
     return found
 
 
-def _ends(record: Iterable[Envelope]) -> dict[tuple[str, str], list[IncidentResolved]]:
+def _ends(event_log: Iterable[Envelope]) -> dict[tuple[str, str], list[IncidentResolved]]:
     """By incident and group. Whatever ended an incident may belong to a later one."""
     ends: dict[tuple[str, str], list[IncidentResolved]] = {}
-    for envelope in record:
+    for envelope in event_log:
         resolved = envelope.type == event_type(IncidentResolved)
         if resolved and isinstance(end := read(envelope), IncidentResolved):
             ends.setdefault((end.key, end.group), []).append(end)

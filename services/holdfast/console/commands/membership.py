@@ -110,7 +110,7 @@ async def remove_node(node: str, /, *, gone: bool = False, options: Options = US
             await _require_reached(rollout, in_use, node, gone=gone)
             await cluster.settled()
             if node in parsed(in_use).nodes:
-                await cluster.spare(node, UNFENCED_FOR)
+                await cluster.begin_maintenance(node, UNFENCED_FOR)
             await _require_empty(rollout, node)
             await _retire(rollout, in_use, node, options, gone=gone)
         await rollout.change()
@@ -152,7 +152,7 @@ async def replace_witness(
             await _require_reached(rollout, in_use, name, gone=gone)
             cluster.absent.add(name)
             await cluster.settled()
-            await cluster.relieve(name, parsed(rollout.text))
+            await cluster.move_leader_off(name, parsed(rollout.text))
             await _retire(rollout, in_use, name, options, gone=gone)
             cluster.absent.remove(name)
         await rollout.change()
@@ -246,8 +246,8 @@ async def _round(rollout: Rollout, text: str) -> None:
 
 async def _agreed(rollout: Rollout, voters: set[str], timeout: float) -> None:
     def behind(status: StatusReply) -> list[str]:
-        said = {one: status.notices.get(one, "it does not vote") for one in sorted(voters)}
-        return [f"{one}: {notice}" for one, notice in said.items() if notice != AGREED]
+        notices = {one: status.notices.get(one, "it does not vote") for one in sorted(voters)}
+        return [f"{one}: {notice}" for one, notice in notices.items() if notice != AGREED]
 
     cluster = await rollout.cluster()
     if not await status_where(cluster.bus, lambda status: not behind(status), timeout):

@@ -16,7 +16,7 @@ from holdfast.console.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.console.commands.config_apply import confirmed
 from holdfast.console.protect import preflight
 from holdfast.console.protect.draft import Draft, Found, as_name
-from holdfast.console.protect.proposal import Proposed, Wishes, propose, survey
+from holdfast.console.protect.proposal import GroupOptions, Proposed, propose, survey
 from holdfast.console.protect.takeover import Takeover
 from holdfast.errors import HoldfastError
 from holdfast.kinds.address.section import AddressResource
@@ -109,7 +109,7 @@ async def protect(
     timeout
         How long to wait for each step: seconds, or a duration such as 2m.
     """
-    wishes = _wishes(group, nodes, address, local_data=local_data)
+    options = _options(group, nodes, address, local_data=local_data)
     if not (yes or dry_run or sys.stdin.isatty()):
         cure = "look at --dry-run, then give --yes"
         raise HoldfastError("it is not a terminal", place="standard input", cure=cure)
@@ -123,7 +123,7 @@ async def protect(
         if (has := preflight.group_with(cluster, found.service)) and _whole(cluster.groups[has]):
             console.print(f"{found.title} is in the group {has} already: nothing is changed")
             return 0
-        proposed = await propose(bus, now, found, wishes)
+        proposed = await propose(bus, now, found, options)
         _show(console, proposed)
         if proposed.problems or dry_run:
             console.print("nothing is changed")
@@ -139,14 +139,16 @@ async def protect(
     return 0
 
 
-def _wishes(group: str | None, nodes: str, address: str | None, *, local_data: bool) -> Wishes:
+def _options(
+    group: str | None, nodes: str, address: str | None, *, local_data: bool
+) -> GroupOptions:
     if group is not None and group != as_name(group):
         raise HoldfastError("not a name", place=f"--group {group}", cure=f"try {as_name(group)}")
     resource = None if address is None else AddressResource(address=address.strip())
     if resource is not None and (fault := next(resource.faults(), None)):
         raise HoldfastError(fault.problem, place=f"--address {address}", cure=fault.cure)
     names = list(dict.fromkeys(nodes.replace(",", " ").split()))
-    return Wishes(group=group, nodes=names, address=resource, local_data=local_data)
+    return GroupOptions(group=group, nodes=names, address=resource, local_data=local_data)
 
 
 def _whole(group: Group) -> bool:

@@ -53,10 +53,10 @@ async def status(
         if watch:
             await _watch(bus, where.cluster, console)
         reply = await read_status(bus)
-        reports, told = await _channels(bus, where.cluster, reply.configuration)
+        reports, notices = await _channels(bus, where.cluster, reply.configuration)
     finally:
         await bus.close()
-    found = [*findings(reply), *told, *_own_keys(where.secrets / "operator")]
+    found = [*findings(reply), *notices, *_own_keys(where.secrets / "operator")]
     if json:
         console.out(_json(reply, found, reports))
     else:
@@ -66,16 +66,16 @@ async def status(
 
 async def _watch(bus: Bus, own: ClusterFile, console: Console) -> None:
     """Until Ctrl-C, which ends the command."""
-    told: list[Finding] = []
+    notices: list[Finding] = []
     channels_due = 0.0
     with Live(console=console, auto_refresh=False, screen=console.is_terminal) as live:
         while True:
             try:
                 reply = await read_status(bus)
                 if monotonic() >= channels_due:
-                    _, told = await _channels(bus, own, reply.configuration)
+                    _, notices = await _channels(bus, own, reply.configuration)
                     channels_due = monotonic() + WATCH_CHANNELS_EVERY
-                live.update(_render(reply, [*findings(reply), *told]), refresh=True)
+                live.update(_render(reply, [*findings(reply), *notices]), refresh=True)
             except Unreachable as error:
                 live.update(escape(str(error)), refresh=True)
             await asyncio.sleep(WATCH_EVERY)
@@ -100,13 +100,13 @@ def _own_keys(folder: Path) -> list[Finding]:
 
 def _json(reply: StatusReply, found: list[Finding], reports: list[channels.ChannelReport]) -> str:
     """The reply, and beside it what is made of it."""
-    said = {
+    extra = {
         "channels": msgspec.to_builtins(reports),
         "wrong": [one.text for one in found if one.wrong],
         "critical": [{"text": one.text, "command": one.command} for one in found if one.command],
         "notes": [one.text for one in found if not one.wrong],
     }
-    return msgspec.json.encode({**msgspec.to_builtins(reply), **said}).decode()
+    return msgspec.json.encode({**msgspec.to_builtins(reply), **extra}).decode()
 
 
 def _render(reply: StatusReply, found: list[Finding]) -> Group:

@@ -86,5 +86,5 @@ def differing(tried: list[Tried]) -> Iterator[str]:
     for resource in dict.fromkeys(name for one in tried for name in one.versions):
         found = {one.node: one.versions[resource] for one in tried if resource in one.versions}
         if len(set(found.values())) > 1:
-            said = ", ".join(f"{package} on {node}" for node, package in found.items())
-            yield f"{resource} differs: {said}"
+            versions = ", ".join(f"{package} on {node}" for node, package in found.items())
+            yield f"{resource} differs: {versions}"

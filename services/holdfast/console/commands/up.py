@@ -65,10 +65,10 @@ async def down(*, state: State = None) -> int:
         The folder given to `holdfast up`: default $HOLDFAST_HOME, else .holdfast.
     """
     folder = state_folder(state)
-    here = read_local_state(folder)
+    local = read_local_state(folder)
     cluster = LocalCluster.of(folder)
     await cluster.stop()
-    await cluster.dismiss_launcher(here)
+    await cluster.dismiss_launcher(local)
     Console(highlight=False).print("stopped")
     return 0
 
@@ -101,7 +101,7 @@ async def start_host(name: str, /, *, state: State = None) -> int:
     place = LocalCluster.of(state_folder(state)).place(name)
     await place.start()
     place.close()
-    Console(highlight=False).print(f"{name} is on, boot {place.record()['boot_id']}")
+    Console(highlight=False).print(f"{name} is on, boot {place.last_boot()['boot_id']}")
     return 0
 
 

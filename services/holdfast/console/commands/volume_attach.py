@@ -81,8 +81,8 @@ async def detach(volume: str, /, *, at: Path | None = None, json: bool = False) 
         if known is not None:
             attaching.detach(store, known)
     if json:
-        told = Outcome(volume=volume, how=known.how, path=known.path) if known else None
-        Console().out(msgspec.json.encode(told or Outcome(volume=volume)).decode())
+        outcome = Outcome(volume=volume, how=known.how, path=known.path) if known else None
+        Console().out(msgspec.json.encode(outcome or Outcome(volume=volume)).decode())
     elif known is None:
         Console(highlight=False).print(f"{escape(volume)} is not attached here")
     else:

@@ -59,12 +59,12 @@ def show(answer: dict[str, Any], console: Console) -> None:
         console.print(Text(f"no answer, so assumed lost: {missing}", "yellow"))
     if answer["answer"]:
         console.print(f"the operator is told: {answer['answer']}")
-    told = [(one["at"], _decision(one)) for one in answer["decisions"]]
-    told += [(one["at"], _refusal(one)) for one in answer["refusals"]]
-    told += [(one["at"], _move(one)) for one in answer["moves"]]
-    for at, text in sorted(told, key=lambda one: one[0]):
+    lines = [(one["at"], _decision(one)) for one in answer["decisions"]]
+    lines += [(one["at"], _refusal(one)) for one in answer["refusals"]]
+    lines += [(one["at"], _move(one)) for one in answer["moves"]]
+    for at, text in sorted(lines, key=lambda one: one[0]):
         console.print(Text(f"{at:7.1f} s  ", "dim") + text)
-    if not told:
+    if not lines:
         console.print("no decision would be made")
     if answer["leader_after"] != answer["leader"]:
         console.print(f"led by {answer['leader']} now, by {answer['leader_after']} then")

@@ -129,8 +129,8 @@ async def fulfilled(
 
     status = await status_where(bus, met, timeout)
     if status is None:
-        said = f"the configuration is in use, but after {timeout:g} s {'; '.join(left)}"
-        console.print(Text(said, "bold red"))
+        message = f"the configuration is in use, but after {timeout:g} s {'; '.join(left)}"
+        console.print(Text(message, "bold red"))
         console.print("`holdfast why GROUP` explains it, `holdfast config rollback` goes back")
         return False
     for group in status.groups:

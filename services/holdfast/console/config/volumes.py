@@ -233,8 +233,8 @@ def left(
         return Left(f"adding the copy on {new}", cure, add=(primary.node, new))
     known = {one.node for one in copies} | {one.node for one in pulse.members}
     if absent := [node for node in replicated(cluster)[name].members if node not in known]:
-        said = f"{absent[0]} is not heard, and has no copy: apply again when it is back"
-        return Left(said, later=True)
+        what = f"{absent[0]} is not heard, and has no copy: apply again when it is back"
+        return Left(what, later=True)
     return None
 
 
@@ -248,29 +248,29 @@ async def finish(
     """
     deadline = monotonic() + timeout
     names = list(replicated(new))
-    said: dict[str, Left] = {}
+    reported: dict[str, Left] = {}
     while names:
         status = await status_where(bus, lambda _: True, max(deadline - monotonic(), POLL))
         if status is None:
             console.print(Text("the volumes are not checked: no decider answers", "bold red"))
             return False
         for name in list(names):
-            now = left(new, name, status, begun=name in said, restarting=restarting)
-            if now is not None and now != said.get(name):
+            now = left(new, name, status, begun=name in reported, restarting=restarting)
+            if now is not None and now != reported.get(name):
                 console.print(Text(f"volume {name}: {now.what}"))
-            if now is None and name in said:
+            if now is None and name in reported:
                 size = spelled(size_in_bytes(replicated(new)[name].size))
                 console.print(Text(f"volume {name}: done, it has {size}", "green"))
             if now is None or now.later:
                 names.remove(name)
                 continue
-            first, said[name] = now != said.get(name), now
+            first, reported[name] = now != reported.get(name), now
             if now.add and first and (refusal := await _add(bus, name, *now.add)):
                 console.print(Text(f"volume {name}: {refusal}; {now.cure}", "bold red"))
                 return False
         if names and monotonic() >= deadline:
             for name in names:
-                last = said[name]
+                last = reported[name]
                 text = f"volume {name}: not done after {timeout:g} s: {last.what}; {last.cure}"
                 console.print(Text(text, "bold red"))
             return False

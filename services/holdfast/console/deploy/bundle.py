@@ -52,18 +52,18 @@ def services(cluster: ClusterFile, place: str) -> list[str]:
 def make(text: str, place: str, secrets: Files, image: str | None) -> Files:
     """With a Compose project if there is an `image`, else with systemd units."""
     cluster = parsed(text)
-    here, wanted = cluster.places()[place], services(cluster, place)
+    member, wanted = cluster.places()[place], services(cluster, place)
     supervision = _project(place, wanted, image) if image else _units()
     fixed = {".".join(key): value for key, value in layout(cluster).items() if value is not UNSET}
     node = cluster.nodes.get(place)
     manifest = Manifest(
         format=FORMAT,
         place=place,
-        addresses=here.all_addresses(),
+        addresses=member.all_addresses(),
         voter=place in cluster.cluster.all_voters(),
         watchdog=node.watchdog.device if node and node.watchdog else None,
         services=wanted,
-        bus_health=f"{monitor_host(here.address)}:{here.bus.monitor_port}",
+        bus_health=f"{monitor_host(member.address)}:{member.bus.monitor_port}",
         image=image,
         stamp=digest(msgspec.json.encode([fixed, supervision], order="sorted")),
     )

@@ -218,13 +218,13 @@ def _check_machine(manifest: Manifest, environment: str) -> None:
 
 def _check_fencing(file: Path, environment: str) -> None:
     command = (f"{environment}/bin/holdfast", "config", "check", "--json", file)
-    said = json.loads(run(*command, codes=(0, 2)))
+    report = json.loads(run(*command, codes=(0, 2)))
     # A place that runs with a conflict of claims can still be upgraded; its monitor reports it.
-    borne = said.get("claims", []) if (STATE / "failover_decider").exists() else []
-    for one in said["problems"]:
+    borne = report.get("claims", []) if (STATE / "failover_decider").exists() else []
+    for one in report["problems"]:
         if one["key"] not in borne:
             raise Failed(f"{one['key']}: {one['problem']}", one["cure"])
-    for agent in said.get("unchecked", []):
+    for agent in report.get("unchecked", []):
         raise Failed(f"{agent} is missing", "install it on every voter (Debian: fence-agents)")
 
 

@@ -63,10 +63,10 @@ def unit_property(service: str, what: str) -> str:
 
 
 def unit_states() -> Iterator[tuple[str, str]]:
-    said = run(
+    output = run(
         "systemctl", "show", "--value", "--property", "ActiveState", *map(unit_name, SERVICES)
     )
-    return zip(SERVICES, said.split(), strict=True)
+    return zip(SERVICES, output.split(), strict=True)
 
 
 def compose(*arguments: str) -> str:
@@ -88,8 +88,8 @@ def run(
     except (OSError, subprocess.TimeoutExpired) as error:
         raise Failed(str(error), cure) from error
     if done.returncode not in codes:
-        said = (done.stdout + done.stderr).strip()[-2000:]
-        raise Failed(f"`{' '.join(map(str, argv[:3]))}` failed: {said}", cure)
+        output = (done.stdout + done.stderr).strip()[-2000:]
+        raise Failed(f"`{' '.join(map(str, argv[:3]))}` failed: {output}", cure)
     return done.stdout
 
 

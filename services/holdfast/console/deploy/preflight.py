@@ -14,6 +14,7 @@ from holdfast.wire import SignalSummary, StatusReply
 
 _BEING_CURED = (ProbeName.CERTIFICATES, ProbeName.FENCE, ProbeName.CLUSTER_FILE)
 """Probes whose complaints a deployment may be meant to end."""
+MOVE_FIRST = "give --move: groups are then switched over first, with a short outage"
 
 
 def health_problems(
@@ -32,7 +33,7 @@ def health_problems(
         status,
         marks=[],
         unbearable=[],
-        notices={place: said for place, said in status.notices.items() if said == NO_MEMORY},
+        notices={place: notice for place, notice in status.notices.items() if notice == NO_MEMORY},
         silent_voters=[one for one in status.silent_voters if one not in absent],
         groups=[one for one in status.groups if group_entity(one.group) not in ignored],
         volumes=[
@@ -70,6 +71,13 @@ def in_maintenance(status: StatusReply, absent: Collection[str] = ()) -> Iterato
         if mark.kind == "maintenance" and mark.name not in absent:
             cure = "end it with `holdfast maintenance off`, or wait until it expires"
             yield Problem(key=mark.name, problem=f"is in maintenance: {mark.reason}", cure=cure)
+
+
+def watchdog_risk(groups: str, services: Collection[str], *, has_watchdog: bool) -> str:
+    """Why a host's `groups` might not outlive a restart of these services; empty: no such risk."""
+    if has_watchdog and "recovery" in services:
+        return f"its watchdog would reset it, with {groups}, if recovery restarts slowly"
+    return ""
 
 
 def disturbed(before: StatusReply, after: StatusReply) -> list[str]:

@@ -48,9 +48,9 @@ class Remote:
     async def run(self, step: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
         """Keys travel on standard input only. Raises HoldfastError."""
         lines = (_SOURCE, [step.__name__, args, kwargs])
-        said, complaint = await self._ssh("\n".join(map(json.dumps, lines)).encode())
+        output, complaint = await self._ssh("\n".join(map(json.dumps, lines)).encode())
         try:
-            outcome = json.loads(said.splitlines()[-1])
+            outcome = json.loads(output.splitlines()[-1])
         except (IndexError, ValueError):
             raise self._no_answer(complaint.decode(errors="replace").strip()[-1000:]) from None
         if "failed" in outcome:

@@ -17,7 +17,13 @@ from holdfast.config.live import differing, needing_restart, read_at_start, sett
 from holdfast.config.problem import Problem
 from holdfast.console.client import configurations
 from holdfast.console.client.leader import POLL
-from holdfast.console.deploy.preflight import heard, in_maintenance, owned
+from holdfast.console.deploy.preflight import (
+    MOVE_FIRST,
+    heard,
+    in_maintenance,
+    owned,
+    watchdog_risk,
+)
 from holdfast.console.deploy.running import Running, report
 from holdfast.errors import HoldfastError
 from holdfast.wire import StatusReply
@@ -100,12 +106,11 @@ def endangering(
         loaded = replies[place].services
         if any(loaded[name].contained for name in _WITH_CHILDREN.intersection(services)):
             problem = f"a restart of its containers would stop {groups}"
-        elif "recovery" in services and (place in armed or new.nodes[place].watchdog):
-            problem = f"its watchdog would reset it, with {groups}, if recovery restarts slowly"
         else:
-            continue
-        cure = "give --move: groups are then switched over first, with a short outage"
-        found.append(Problem(key=f"nodes.{place}", problem=problem, cure=cure))
+            has_watchdog = place in armed or bool(new.nodes[place].watchdog)
+            problem = watchdog_risk(groups, services, has_watchdog=has_watchdog)
+        if problem:
+            found.append(Problem(key=f"nodes.{place}", problem=problem, cure=MOVE_FIRST))
     return found
 
 
@@ -144,7 +149,7 @@ async def restart_all(cluster: Running, new: ClusterFile, number: int, *, move: 
             raise HoldfastError(found.problem, place=found.key, cure=f"{found.cure}; then {RESUME}")
         risks = endangering({name: services}, replies, status, new)
         if risks or _WITH_LEASES.intersection(services):
-            await cluster.turn(name, new, services, restart, move=bool(risks))
+            await cluster.restart_place(name, new, services, restart, move=bool(risks))
         else:
             await restart(services)
 

@@ -24,7 +24,14 @@ from holdfast.console.deploy import installer, machine
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.home import Home, locked
 from holdfast.console.deploy.installer import Files, Found, Package
-from holdfast.console.deploy.preflight import heard, in_maintenance, lost_copies, owned
+from holdfast.console.deploy.preflight import (
+    MOVE_FIRST,
+    heard,
+    in_maintenance,
+    lost_copies,
+    owned,
+    watchdog_risk,
+)
 from holdfast.console.deploy.remote import NoAnswer, Remote
 from holdfast.console.deploy.running import AGAIN, Running, report
 from holdfast.errors import HoldfastError
@@ -84,8 +91,8 @@ class Rollout:
         """Some place lives from its own file, although a configuration was applied."""
 
     @property
-    def tells(self) -> bool:
-        """Whether the leader's version tells its configurations; known after `in_use`."""
+    def reports_configurations(self) -> bool:
+        """Whether the leader's version reports its configurations; known after `in_use`."""
         return self._applied is not None
 
     async def cluster(self) -> Running:
@@ -120,7 +127,7 @@ class Rollout:
         status = await cluster.status()
         if not status.configuration and not self.home.settings().image:
             with suppress(NoAnswer):  # the folder may still name a replaced witness
-                leader = await self._look(status.leader)
+                leader = await self._inspect(status.leader)
                 # Such a version is also too old to tell its configuration.
                 if not await self._extend_leases([leader]):
                     return leader.found["text"]
@@ -140,9 +147,9 @@ class Rollout:
         wanted = parsed(self.text)
         self.home.settings().check(wanted)
         self.home.make_keys(wanted)
-        self.places = await _all(map(self._look, wanted.places()))
+        self.places = await _all(map(self._inspect, wanted.places()))
 
-    async def _look(self, name: str) -> Place:
+    async def _inspect(self, name: str) -> Place:
         remote, files = self.remote(self.text, name), self.home.bundle(self.text, name)
         return Place(name, remote, await remote.run(installer.inspect_machine, files))
 
@@ -191,14 +198,13 @@ class Rollout:
         groups = ", ".join(owned(status, place.name))
         if not groups or "recovery" not in place.stale:
             return
-        if any(parsed(one).nodes[place.name].watchdog for one in (self.text, place.found["text"])):
-            problem = f"its watchdog would reset it, with {groups}, if recovery restarts slowly"
-        elif not await self._extend_leases(self.places):
+        texts = (self.text, place.found["text"])
+        has_watchdog = any(parsed(one).nodes[place.name].watchdog for one in texts)
+        problem = watchdog_risk(groups, place.stale, has_watchdog=has_watchdog)
+        if not problem and not await self._extend_leases(self.places):
             problem = f"one of the versions would stop {groups} if recovery restarts slowly"
-        else:
-            return
-        cure = "give --move: groups are then switched over first, with a short outage"
-        raise HoldfastError(problem, place=place.name, cure=cure)
+        if problem:
+            raise HoldfastError(problem, place=place.name, cure=MOVE_FIRST)
 
     async def _extend_leases(self, places: list[Place]) -> bool:
         """Whether all their versions can, the old and the new."""
@@ -217,7 +223,7 @@ class Rollout:
         """Start the places that are missing, and restart the others one at a time."""
         cluster, wanted = await self.cluster(), parsed(self.text)
         missing = [one for one in self.places if not one.runs]
-        await self._no_twins(missing)
+        await self._refuse_duplicates(missing)
         if self._fallen_back:
             cluster.ignored |= {name for one in self.places for name in _lacking(one, wanted)}
         # Voters first: a restart must leave a majority. Other hosts last, when all know them.
@@ -242,20 +248,20 @@ class Rollout:
                 style="yellow",
             )
 
-    async def finish(self, *, record: bool = True) -> None:
+    async def finish(self, *, store: bool = True) -> None:
         """See that all is healthy, and bring the folder up to date."""
         if self.home.settings().image is None:
             await _all(one.remote.run(installer.ready, one.files) for one in self.places)
             await _all(one.remote.run(installer.prune) for one in self.places)
         cluster = await self.cluster()
         await cluster.settled()
-        if record and self._applied is not None:
-            await cluster.record(self.text)
+        if store and self._applied is not None:
+            await cluster.store_configuration(self.text)
         self.home.keep(self.text)
         copies.note(self.home.path, machine.as_bytes(self.text))
         report(f"done: {', '.join(one.name for one in self.places)} run", style="green")
 
-    async def _no_twins(self, missing: list[Place]) -> None:
+    async def _refuse_duplicates(self, missing: list[Place]) -> None:
         status = await (await self.cluster()).status()
         for place in missing:
             if heard(status, parsed(self.text), place.name):
@@ -281,11 +287,11 @@ class Rollout:
             await _all(
                 one.remote.run(installer.ready, one.files, one.found["running"]) for one in others
             )
-            await self._turn(place)
+            await self._update_place(place)
             if gains[place.name] < 0:
                 await cluster.streams_left(place.name, self.home.path / place.name)
 
-    async def _turn(self, place: Place) -> None:
+    async def _update_place(self, place: Place) -> None:
         cluster = await self.cluster()
         status = await cluster.status()
         if self._applied and status.configuration > self._applied:
@@ -293,7 +299,7 @@ class Rollout:
         move, restart = self._options.move, partial(self._restart, place)
         if not move:
             await self._must_keep_lease(place, status)
-        await cluster.turn(place.name, parsed(self.text), place.stale, restart, move=move)
+        await cluster.restart_place(place.name, parsed(self.text), place.stale, restart, move=move)
 
     async def _restart(self, place: Place, services: list[str]) -> None:
         if not services:

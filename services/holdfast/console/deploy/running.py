@@ -74,7 +74,7 @@ class Running:
             raise HoldfastError(problem, place=self._cluster.name, cure=AGAIN)
         return status
 
-    async def turn(
+    async def restart_place(
         self,
         place: str,
         file: ClusterFile,
@@ -84,11 +84,11 @@ class Running:
         move: bool,
     ) -> None:
         """Have `restart` restart a place's services, so that no lease is lost meanwhile."""
-        await self.relieve(place, file)
+        await self.move_leader_off(place, file)
         if place not in file.nodes:
             await restart(services)
         elif move or not owned(await self.status(), place):
-            async with self.spared(place):
+            async with self.maintenance(place):
                 await self.empty(place)
                 await restart(services)
         else:
@@ -96,10 +96,10 @@ class Running:
             # which would delay a failover afterwards. So the announcement is for recovery alone.
             await restart([one for one in services if one != "recovery"])
             if "recovery" in services:
-                async with self.spared(None):
+                async with self.maintenance(None):
                     await restart(["recovery"])
 
-    async def relieve(self, place: str, file: ClusterFile) -> None:
+    async def move_leader_off(self, place: str, file: ClusterFile) -> None:
         """If this place leads, let another one."""
         if (await self.status()).leader == place:
             successor = [one for one in file.cluster.voters if one != place][-1]
@@ -142,12 +142,12 @@ class Running:
                 raise HoldfastError(f"did not move: {outcome.reason}", place=group, cure=AGAIN)
 
     @asynccontextmanager
-    async def spared(self, node: str | None) -> AsyncIterator[None]:
-        """`spare` and `release`. After a failure it is released only if the cluster is healthy."""
+    async def maintenance(self, node: str | None) -> AsyncIterator[None]:
+        """For the length of a block. After a failure it is ended only if the cluster is healthy."""
         command = f"holdfast maintenance off {f'--node {node}' if node else '--network'}"
         left = f"a maintenance lasts up to {MAINTENANCE / 60:.0f} min more; `{command}` ends it"
         try:
-            await self.spare(node, MAINTENANCE)
+            await self.begin_maintenance(node, MAINTENANCE)
             yield
         except HoldfastError:
             try:
@@ -161,7 +161,7 @@ class Running:
             raise
         await self.release(node)
 
-    async def spare(self, node: str | None, seconds: float) -> None:
+    async def begin_maintenance(self, node: str | None, seconds: float) -> None:
         """The node is not fenced and gets no group. None: all leases last, renewed or not."""
         on = replace(self._off(node), action="on", seconds=seconds, reason=self._reason)
         await self._store(replace(on, network=node is None))
@@ -182,7 +182,7 @@ class Running:
             place = f"maintenance of {request.name}"
             raise HoldfastError(outcome["reason"], place=place, cure=AGAIN)
 
-    async def record(self, text: str, *, edited: bool = False) -> None:
+    async def store_configuration(self, text: str, *, edited: bool = False) -> None:
         """If the places' files override an applied configuration, make `text` the next one.
 
         `edited`: also if it differs from the one in use. Otherwise that is somebody's newer change.

@@ -45,13 +45,13 @@ class Extent(NamedTuple):
 
 async def extent(bus: Bus) -> Extent:
     """How far the record reaches now. Raises RecordUnreadable."""
-    patience, call = RetryWindow(), f"STREAM.INFO.{EVENT_STREAM}"
+    retries, call = RetryWindow(), f"STREAM.INFO.{EVENT_STREAM}"
     while True:
         try:
             state = (await jetstream.api(bus, call, {}, timeout=INFO_TIMEOUT))["state"]
             return Extent(state["first_seq"], state["last_seq"])
         except BusError as error:
-            if not await patience.lasts():
+            if not await retries.lasts():
                 raise EventLogUnreadable(
                     error.problem, place=EVENT_STREAM, cure=error.cure
                 ) from error

@@ -68,17 +68,17 @@ async def stored_messages(
 
     Without `last` it ends where the stream ends now. Raises what `given_up` makes.
     """
-    following, patience = first, RetryWindow()
+    following, retries = first, RetryWindow()
     while last is None or following <= last:
         try:
             async for sequence, raw in _from(bus, following, since, last, subject):
                 following, since = sequence + 1, None
-                patience.renew()
+                retries.renew()
                 yield sequence, raw
             return
         except nats.errors.Error as error:
             # The consumer's server may have gone: another one continues where this one ended.
-            if not await patience.lasts():
+            if not await retries.lasts():
                 raise given_up(following, error) from error
 
 

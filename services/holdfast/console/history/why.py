@@ -75,12 +75,12 @@ def traces(found: Incident) -> dict[str, str]:
     return made
 
 
-def explain(record: Iterable[Envelope], wanted: str | None) -> Incident:
+def explain(event_log: Iterable[Envelope], wanted: str | None) -> Incident:
     """The incident meant by an id, a prefix of one, or a group; None: the latest.
 
     Raises holdfast.events.audit.NotFound.
     """
-    envelopes = list(record)
+    envelopes = list(event_log)
     meant = find_incident(envelopes, wanted)
     steps = (one for one in envelopes if one.type not in BESIDE or one.id == meant)
     found = incident(steps, meant)
@@ -97,12 +97,12 @@ class IncidentState(msgspec.Struct, frozen=True):
     """The groups that wait for a person now."""
 
 
-def current_state(record: Iterable[Envelope], found: Incident) -> IncidentState:
+def current_state(event_log: Iterable[Envelope], found: Incident) -> IncidentState:
     """The outages of the incident, and what a person has to do for its groups now."""
     groups = {group_of(step.envelope, step.data) for step in found.steps()}
     outages: dict[str, float] = {}
     latest: dict[str, GroupState] = {}
-    for envelope in sorted((one for one in record if one.type in BESIDE), key=lambda e: e.time):
+    for envelope in sorted((one for one in event_log if one.type in BESIDE), key=lambda e: e.time):
         match read(envelope):
             case GroupState() as state if state.group in groups:
                 latest[state.group] = state

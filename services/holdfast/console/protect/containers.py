@@ -80,11 +80,11 @@ def _found(title: str, name: str, service: ContainerResource, members: list[Cont
             cure = "repair it first: Holdfast takes over only what works"
             raise HoldfastError(f"it is {one.describe()}", place=one.called, cure=cure)
     written, read = data(members)
-    patience = max(service.stop_timeout, *(one.config.stop_timeout or 0 for one in members))
+    stop_timeout = max(service.stop_timeout, *(one.config.stop_timeout or 0 for one in members))
     return Found(
         title=title,
         name=name,
-        service=replace(service, start_timeout=START_TIMEOUT, stop_timeout=patience),
+        service=replace(service, start_timeout=START_TIMEOUT, stop_timeout=stop_timeout),
         running=[one.run for one in running],
         listeners=sorted({listener for one in running for listener in _listeners(one)}),
         written=written,

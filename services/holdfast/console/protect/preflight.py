@@ -34,22 +34,22 @@ def _identity(section: ResourceSection) -> object:
 
 def home(found: Found, answers: Answers) -> str | None:
     """The node that this host is: the one that sees the same run of the service."""
-    return next((node for node, said in answers.items() if said.running == found.running), None)
+    return next((node for node, answer in answers.items() if answer.running == found.running), None)
 
 
 def of_nodes(draft: Draft, answers: Answers, *, resumed: bool) -> Iterator[str]:
     """Why a node is not fit. `resumed`: the group has its address already."""
     for node in draft.nodes:
-        said, other = answers[node], node != draft.nodes[0]
-        if said.unable:
-            yield f"{node}: {said.unable}"
-        if other and said.running:
+        answer, other = answers[node], node != draft.nodes[0]
+        if answer.unable:
+            yield f"{node}: {answer.unable}"
+        if other and answer.running:
             yield f"{node}: {draft.found.title} runs there too: stop it there first"
-        elif other and said.ports_in_use:
-            ports = ", ".join(map(str, said.ports_in_use))
+        elif other and answer.ports_in_use:
+            ports = ", ".join(map(str, answer.ports_in_use))
             yield f"{node}: another program listens on port {ports}: end it, or change its port"
-        if draft.address and said.address_in_use and not resumed:
-            taken = f"{draft.address.address} is in use, {said.address_in_use}"
+        if draft.address and answer.address_in_use and not resumed:
+            taken = f"{draft.address.address} is in use, {answer.address_in_use}"
             yield f"{node}: {taken}: choose a free address"
 
 
@@ -75,8 +75,8 @@ def of_data(
         )
     for path in [*draft.found.written, *draft.found.read]:
         storage = {node: answers[node].storage.get(path, "") for node in draft.nodes}
-        here = storage[draft.nodes[0]]
-        lacking = [node for node, one in storage.items() if one != here]
+        local = storage[draft.nodes[0]]
+        lacking = [node for node, one in storage.items() if one != local]
         if group := _mounting(cluster, path):
             yield (
                 f"{path} moves with the group {group}, so the service belongs there: add it to "
@@ -84,13 +84,13 @@ def of_data(
             )
         elif local_data or path not in draft.found.written or len(draft.nodes) == 1:
             continue
-        elif not is_shared_storage(here):
+        elif not is_shared_storage(local):
             yield (
                 f"{path} would not move with it: put it on a volume or on network storage, or "
                 "give --local-data if each node may have its own"
             )
         elif lacking:
-            yield f"{path} is not on {here} on {', '.join(lacking)}: mount it there"
+            yield f"{path} is not on {local} on {', '.join(lacking)}: mount it there"
 
 
 def _mounting(cluster: ClusterFile, path: str) -> str | None:
@@ -104,13 +104,13 @@ def _mounting(cluster: ClusterFile, path: str) -> str | None:
 
 def warnings(draft: Draft, answers: Answers) -> Iterator[str]:
     """What is worth a look, and no reason to refuse."""
-    found, here = draft.found, draft.nodes[0]
+    found, local = draft.found, draft.nodes[0]
     for node in draft.nodes[1:]:
-        said, ours = answers[node], answers[here].package
-        if said.package and ours and said.package != ours:
-            yield f"{node} has {said.package}, {here} has {ours}"
+        answer, ours = answers[node], answers[local].package
+        if answer.package and ours and answer.package != ours:
+            yield f"{node} has {answer.package}, {local} has {ours}"
         for path in [*found.written, *found.read]:
-            if path not in said.storage and not said.unable:
+            if path not in answer.storage and not answer.unable:
                 yield f"{path} does not exist on {node}"
     for one in found.listeners:
         if one.host not in ANY and not ip_address(one.host).is_loopback:

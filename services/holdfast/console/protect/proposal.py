@@ -33,7 +33,7 @@ SURVEY_WITHIN = 50.0
 
 
 @dataclass(frozen=True, kw_only=True)
-class Wishes:
+class GroupOptions:
     """The operator's options."""
 
     group: str | None
@@ -52,25 +52,27 @@ class Proposed:
     problems: list[str]
 
 
-async def propose(bus: Bus, now: configurations.Revision, found: Found, wishes: Wishes) -> Proposed:
+async def propose(
+    bus: Bus, now: configurations.Revision, found: Found, options: GroupOptions
+) -> Proposed:
     """Raises HoldfastError."""
     cluster = now.cluster()
     begun = preflight.group_with(cluster, found.service)
-    group = begun or wishes.group or as_name(found.name)
-    nodes = wishes.nodes or list(cluster.nodes)
+    group = begun or options.group or as_name(found.name)
+    nodes = options.nodes or list(cluster.nodes)
     _check_names(cluster, None if begun else group, nodes)
-    answers = await survey(bus, found, wishes.address, nodes)
+    answers = await survey(bus, found, options.address, nodes)
     home = preflight.home(found, answers)
     if home is None:
-        said = [f"{node}: {one.unable or 'not this host'}" for node, one in answers.items()]
+        reasons = [f"{node}: {one.unable or 'not this host'}" for node, one in answers.items()]
         cure = "fix that, and run this on one of the group's nodes"
-        raise HoldfastError("; ".join(said), place=found.title, cure=cure)
+        raise HoldfastError("; ".join(reasons), place=found.title, cure=cure)
     draft = Draft(
         group=group,
         nodes=list(dict.fromkeys([home, *nodes])),
         found=found,
-        address=wishes.address,
-        check=await _check(found, wishes.address),
+        address=options.address,
+        check=await _check(found, options.address),
     )
     base = without(now.text, group) if begun else now.text
     new = appended(base, draft.section()).cluster
@@ -78,7 +80,7 @@ async def propose(bus: Bus, now: configurations.Revision, found: Found, wishes: 
     problems = [
         *preflight.of_nodes(draft, answers, resumed=bool(begun)),
         *preflight.of_address(draft, cluster),
-        *preflight.of_data(draft, cluster, answers, local_data=wishes.local_data),
+        *preflight.of_data(draft, cluster, answers, local_data=options.local_data),
         *(f"{one.problem}: {one.cure}" for one in [*refused(new), *claimed]),
     ]
     steps = (draft.section(alone=True, managed=managed) for managed in (False, True))

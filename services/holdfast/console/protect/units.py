@@ -25,24 +25,24 @@ async def find_unit(name: str, engine: str | None = None) -> Found | None:
         unit = await systemd.unit(wanted.name)
         if not unit.up:
             return None
-        said = await systemd.properties(wanted.name)
-    name = said["Id"]  # not an alias
+        properties = await systemd.properties(wanted.name)
+    name = properties["Id"]  # not an alias
     pids = cgroup.named(unit.cgroup).pids()
-    _check(name, said, pids)
+    _check(name, properties, pids)
     listeners, folders = processes.inspect(pids)
     runners = processes.container_runners(pids)
     inner = await containers.of_unit(name, runners, engine)
     written, read = containers.data(inner)
     if inner:  # what else its processes have open is the engine's, or within the container
         folders = written
-    declared = [f"/var/lib/{folder}" for folder in said.get("StateDirectory", [])]
+    declared = [f"/var/lib/{folder}" for folder in properties.get("StateDirectory", [])]
     return Found(
         title=name,
         name=name.removesuffix(".service"),
         service=SystemdResource(
             unit=name,
-            start_timeout=_seconds(said["TimeoutStartUSec"]),
-            stop_timeout=_seconds(said["TimeoutStopUSec"]),
+            start_timeout=_seconds(properties["TimeoutStartUSec"]),
+            stop_timeout=_seconds(properties["TimeoutStopUSec"]),
         ),
         running=[unit.invocation],
         listeners=listeners,
@@ -52,14 +52,14 @@ async def find_unit(name: str, engine: str | None = None) -> Found | None:
     )
 
 
-def _check(name: str, said: dict[str, Any], pids: set[int]) -> None:
+def _check(name: str, properties: dict[str, Any], pids: set[int]) -> None:
     if not name.endswith(".service"):
         raise HoldfastError("it is not a service", place=name, cure=BY_HAND)
-    if triggers := ", ".join(said["TriggeredBy"]):
+    if triggers := ", ".join(properties["TriggeredBy"]):
         problem = f"it is started by {triggers}, which would have to move with it"
         raise HoldfastError(problem, place=name, cure=BY_HAND)
     if not pids:
-        parts = ", ".join(said["ConsistsOf"])
+        parts = ", ".join(properties["ConsistsOf"])
         cure = f"name the unit that does the work: {parts}" if parts else BY_HAND
         raise HoldfastError("no process of it is found", place=name, cure=cure)
 

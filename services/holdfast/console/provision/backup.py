@@ -59,21 +59,21 @@ class Backup(msgspec.Struct, frozen=True, kw_only=True):
 
     manifest: Manifest
     files: dict[str, bytes]
-    record: bool
+    event_log: bool
 
 
 class BadBackup(HoldfastError):
     """Not a backup, or not a whole one."""
 
 
-def save(path: Path, manifest: Manifest, files: Mapping[str, bytes], record: Path) -> None:
+def save(path: Path, manifest: Manifest, files: Mapping[str, bytes], event_log: Path) -> None:
     """Replace `path` by a backup, durably. Raises HoldfastError, and leaves the old one then."""
     with replacing(path) as file, tarfile.open(fileobj=file, mode="w:gz") as tar:
         os.fchmod(file.fileno(), 0o600)  # whoever could read the old one
         for name, content in {MANIFEST: msgspec.json.encode(manifest), **files}.items():
             tar.addfile(_entry(name, len(content)), io.BytesIO(content))
-        with record.open("rb") as events:
-            tar.addfile(_entry(EVENT_LOG, record.stat().st_size), events)
+        with event_log.open("rb") as events:
+            tar.addfile(_entry(EVENT_LOG, event_log.stat().st_size), events)
 
 
 def read(path: Path) -> Backup:
@@ -81,11 +81,11 @@ def read(path: Path) -> Backup:
 
     Raises BadBackup, or HoldfastError for one of a newer version.
     """
-    files, size, record = dict[str, bytes](), 0, False
+    files, size, event_log = dict[str, bytes](), 0, False
     with _entries(path) as entries:
         for name, entry, content in entries:
             if name == EVENT_LOG:
-                record = True
+                event_log = True
                 while content.read(CHUNK):
                     pass
                 continue
@@ -105,7 +105,7 @@ def read(path: Path) -> Backup:
         )
     if CLUSTER not in files:
         raise _bad(path, "has no cluster file")
-    return Backup(manifest=manifest, files=files, record=record)
+    return Backup(manifest=manifest, files=files, event_log=event_log)
 
 
 def event_log_of(path: Path) -> Iterator[bytes]:

@@ -87,8 +87,8 @@ async def restart_after_full_disk(
     while True:
         await asyncio.sleep(POLL_INTERVAL)
         asked = pid()
-        said = await complaint(place)
-        if not said:
+        problem = await complaint(place)
+        if not problem:
             well = asked
             continue
         try:
@@ -96,6 +96,6 @@ async def restart_after_full_disk(
         except OSError:
             continue  # not there: its start makes it, or says why it cannot
         was_well = asked == well
-        if needs_restart(said, was_well=was_well, free=free, since_last=monotonic() - last):
+        if needs_restart(problem, was_well=was_well, free=free, since_last=monotonic() - last):
             last = monotonic()
-            restart(said)
+            restart(problem)

@@ -26,7 +26,7 @@ class Heartbeats:
     def __init__(self, limit: float) -> None:
         self._limit = limit
         self._heard: dict[int, int] = {}
-        self._judges: dict[int, Standstill] = {}
+        self._detectors: dict[int, Standstill] = {}
         name = f"holdfast-{uuid4()}"
         self.address = f"@{name}"
         self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM | socket.SOCK_NONBLOCK)
@@ -42,16 +42,18 @@ class Heartbeats:
     def expect(self, pid: int) -> None:
         """This process was started just now, and will beat."""
         self._heard[pid] = 0
-        self._judges[pid] = Standstill(START_LIMIT)
+        self._detectors[pid] = Standstill(START_LIMIT)
 
     def forget(self, pid: int) -> None:
         """This process has ended."""
         self._heard.pop(pid, None)
-        self._judges.pop(pid, None)
+        self._detectors.pop(pid, None)
 
-    def still(self, now: float) -> list[int]:
+    def hanging(self, now: float) -> list[int]:
         """The processes that stand still; to be asked every POLL_INTERVAL seconds."""
-        return [pid for pid, judge in self._judges.items() if judge.poll(self._heard[pid], now)]
+        return [
+            pid for pid, detector in self._detectors.items() if detector.poll(self._heard[pid], now)
+        ]
 
     def _read(self) -> None:
         for _ in range(AT_ONCE):
@@ -66,6 +68,6 @@ class Heartbeats:
     def heard(self, pid: int) -> None:
         """This process beats."""
         if self._heard.get(pid) == 0:
-            self._judges[pid] = Standstill(self._limit)
+            self._detectors[pid] = Standstill(self._limit)
         if pid in self._heard:
             self._heard[pid] += 1

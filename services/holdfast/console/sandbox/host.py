@@ -32,7 +32,7 @@ from holdfast.local import proctable, shutdown
 from holdfast.local.heartbeat import ADDRESS, POLL_INTERVAL
 from holdfast.timing import PROFILES
 
-RECORD = "host.json"
+BOOT_FILE = "host.json"
 SERVICES_FILE = "services.json"
 SHUTDOWN_FILE = "shutdown"
 """Holds the id of the boot that goes down: what `holdfast.local.shutdown` looks at."""
@@ -92,9 +92,9 @@ class Host:
         Raises HoldfastError when the place cannot be prepared; nothing was started then.
         """
         wanted = self._prepare()
-        keepers = [asyncio.create_task(self._keep(program)) for program in wanted]
+        supervisors = [asyncio.create_task(self._supervise(program)) for program in wanted]
         place, store = self._cluster.places()[self._place], self._state / "nats"
-        caring = [
+        watchers = [
             asyncio.create_task(
                 restart_after_full_disk(place, store, self._bus_pid, self._restart_bus)
             ),
@@ -109,15 +109,15 @@ class Host:
                 await self._pause(LOG_CHECK_EVERY)
                 self._bound_logs(wanted)
         finally:
-            for care in caring:
-                care.cancel()
+            for task in watchers:
+                task.cancel()
             await self._end([RECOVERY], groups_stop_within(self._cluster, self._place))
             names = [program.name for program in wanted if program.name not in (BUS, RECOVERY)]
             await self._end(names, SERVICES_STOP)
             await self._end([BUS], BUS_STOP)
             if left := await self._children.end_all(REST_STOP):
                 self._report(f"still runs, and must be ended by hand: {', '.join(left)}")
-            await asyncio.wait([*keepers, *caring], timeout=SERVICES_STOP)
+            await asyncio.wait([*supervisors, *watchers], timeout=SERVICES_STOP)
             self._beats.close()
 
     def _prepare(self) -> list[Program]:
@@ -134,19 +134,19 @@ class Host:
         wanted = programs(
             self._cluster, self._place, nats_server=find_nats_server(), bus_config=config
         )
-        self._write_record()
+        self._write_boot()
         return wanted
 
-    def _write_record(self) -> None:
+    def _write_boot(self) -> None:
         """What the fence agent needs to kill this boot and no other."""
-        record = {
+        boot = {
             "boot_id": self._boot,
             "session": os.getsid(0),
             "leader_start_ticks": proctable.start_ticks(os.getpid()),
         }
-        write(self._state / RECORD, json.dumps(record))
+        write(self._state / BOOT_FILE, json.dumps(boot))
 
-    async def _keep(self, program: Program) -> None:
+    async def _supervise(self, program: Program) -> None:
         failures = starts = 0
         while not self._stopping.is_set():
             starts += 1
@@ -188,7 +188,7 @@ class Host:
         """What stands still is killed; then it has ended like any other, and is started again."""
         while True:
             await asyncio.sleep(POLL_INTERVAL)
-            for pid in self._beats.still(monotonic()):
+            for pid in self._beats.hanging(monotonic()):
                 self._beats.forget(pid)
                 for name, child in self._running.items():
                     if child.pid == pid:

@@ -85,13 +85,13 @@ class LocalCluster:
             preflight.check_ports(self.cluster)
             preflight.find_nats_server()
             credentials.initialise(self.cluster, self.secrets, tls=False)
-            here = LocalState(
+            local = LocalState(
                 config=str(self.config),
                 secrets=str(self.secrets),
                 launcher=os.getpid() if self._waits else 0,
                 launcher_ticks=proctable.start_ticks(os.getpid()),
             )
-            write(self.state / CLUSTER_FILE, msgspec.json.encode(here))
+            write(self.state / CLUSTER_FILE, msgspec.json.encode(local))
             await self._start_places()
         except BaseException:
             self._unlock()
@@ -125,17 +125,17 @@ class LocalCluster:
         finally:
             self._unlock()
 
-    async def dismiss_launcher(self, here: LocalState) -> None:
+    async def dismiss_launcher(self, local: LocalState) -> None:
         """End the `up` that waits for this cluster, so that the folder is free; it has nothing left
         to stop. Raises LaunchError if it does not end."""
         try:
-            watched = local_place.Session(here.launcher)
+            watched = local_place.Session(local.launcher)
         except (OSError, OverflowError, ValueError):
             return  # it is gone, or an older version started this
         try:
-            if proctable.start_ticks(here.launcher) != here.launcher_ticks:
+            if proctable.start_ticks(local.launcher) != local.launcher_ticks:
                 return
-            os.kill(here.launcher, signal.SIGTERM)
+            os.kill(local.launcher, signal.SIGTERM)
             _, waiting = await asyncio.wait([watched.ended], timeout=LAUNCHER_STOP)
         except (ProcessLookupError, FileNotFoundError):
             return
@@ -144,9 +144,9 @@ class LocalCluster:
         if waiting:
             raise LaunchError(
                 f"the cluster is stopped, but the `holdfast up` that started it (process "
-                f"{here.launcher}) does not end",
+                f"{local.launcher}) does not end",
                 place=str(self.state),
-                cure=f"end it: kill {here.launcher}",
+                cure=f"end it: kill {local.launcher}",
             )
 
     def leave(self) -> None:
@@ -170,7 +170,7 @@ class LocalCluster:
 
     async def _refuse_second(self) -> None:
         running = [
-            f"{name} (session {place.record()['session']})"
+            f"{name} (session {place.last_boot()['session']})"
             for name, place in self.places.items()
             if await place.is_on()
         ]

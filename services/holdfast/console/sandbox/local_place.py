@@ -16,7 +16,7 @@ from pathlib import Path
 import msgspec
 
 from holdfast.console.provision.files import folder, unwritable
-from holdfast.console.sandbox.host import RECORD, SERVICES_FILE, ServiceState
+from holdfast.console.sandbox.host import BOOT_FILE, SERVICES_FILE, ServiceState
 from holdfast.console.sandbox.preflight import LaunchError
 from holdfast.local import cgroup, pidfds, proctable
 
@@ -201,7 +201,7 @@ class LocalPlace:
 
     async def kill(self) -> None:
         """SIGKILL for every process of the host, workloads too, as a loss of power would."""
-        if (self.state / RECORD).exists():
+        if (self.state / BOOT_FILE).exists():
             await _switch_off(self._run_dir, self.name)
             cgroup.sweep()
         if self._session is not None:
@@ -209,12 +209,12 @@ class LocalPlace:
 
     async def is_on(self) -> bool:
         """Whether any process of the host lives. Raises LaunchError."""
-        return (self.state / RECORD).exists() and await _is_on(self._run_dir, self.name)
+        return (self.state / BOOT_FILE).exists() and await _is_on(self._run_dir, self.name)
 
-    def record(self) -> dict[str, str | int]:
+    def last_boot(self) -> dict[str, str | int]:
         """Its last boot: boot_id, session, leader_start_ticks."""
-        record: dict[str, str | int] = json.loads((self.state / RECORD).read_bytes())
-        return record
+        boot: dict[str, str | int] = json.loads((self.state / BOOT_FILE).read_bytes())
+        return boot
 
     def services(self) -> dict[str, ServiceState]:
         """What its supervisor said last of each program. Empty before the first start."""
@@ -239,10 +239,10 @@ class LocalPlace:
     def _attach(self) -> Session | None:
         """The session leader of a place that another process started, if it still lives."""
         try:
-            record = self.record()
-            pid = int(record["session"])
+            boot = self.last_boot()
+            pid = int(boot["session"])
             watched = Session(pid)
-            if proctable.start_ticks(pid) == record["leader_start_ticks"]:
+            if proctable.start_ticks(pid) == boot["leader_start_ticks"]:
                 self._session = watched
                 return watched
             watched.close()
@@ -265,6 +265,6 @@ class LocalPlace:
 
     def _refused(self, line: str, log: Path) -> LaunchError:
         if line.startswith("error "):
-            told = json.loads(line.removeprefix("error "))
-            return LaunchError(told["problem"], place=told["place"], cure=told["cure"])
+            error = json.loads(line.removeprefix("error "))
+            return LaunchError(error["problem"], place=error["place"], cure=error["cure"])
         return LaunchError("did not start", place=f"place {self.name}", cure=f"see {log}")

@@ -57,23 +57,23 @@ class Engine:
         """End them at once and start them again."""
         _ask("docker", "restart", "-t", "0", *containers)
 
-    def says(self, *arguments: str) -> str:
+    def command_line(self, *arguments: str) -> str:
         """A Compose command for people to type."""
         *command, _file_flag, _file, _flag, project = self._compose
         return " ".join([*(Path(part).name for part in command), "-p", project, *arguments])
 
     async def compose(self, *arguments: str, timeout: float) -> None:
         """Run a Compose command of the project to its end. Raises EngineError."""
-        code, said = await run([*self._compose, *arguments], timeout=timeout)
+        code, output = await run([*self._compose, *arguments], timeout=timeout)
         if code != 0:
-            raise _failed([*self._compose, *arguments], said)
+            raise _failed([*self._compose, *arguments], output)
 
     async def docker(self, *arguments: str, timeout: float = ASK_TIMEOUT) -> str:
         """Run a docker command to its end; its output. Raises EngineError."""
-        said = await ask(["docker", *arguments], timeout=timeout)
-        if said.code != 0:
-            raise _failed(["docker", *arguments], said.output + said.remarks)
-        return said.output
+        output = await ask(["docker", *arguments], timeout=timeout)
+        if output.code != 0:
+            raise _failed(["docker", *arguments], output.output + output.remarks)
+        return output.output
 
     async def containers(self) -> dict[str, Inspected]:
         """`docker inspect` of every container of the project, by the name of its service."""
@@ -111,18 +111,18 @@ def _ask(*command: str) -> str:
         raise EngineError(problem, place="docker", cure="restart it") from error
     if done.returncode == 0:
         return done.stdout
-    said = done.stderr.strip()
-    if "permission denied" in said:
+    output = done.stderr.strip()
+    if "permission denied" in output:
         cure = "run this as root or as a member of the group that owns the engine's socket"
         raise EngineError("this user may not use the engine", place="docker", cure=cure)
-    if "Cannot connect" in said or "error during connect" in said:
+    if "Cannot connect" in output or "error during connect" in output:
         cure = "start the Docker engine (for example `systemctl start docker`)"
         raise EngineError("no engine answers", place="docker", cure=cure)
-    raise _failed(list(command), said)
+    raise _failed(list(command), output)
 
 
-def _failed(command: list[str], said: str) -> EngineError:
-    last = "\n".join(said.strip().splitlines()[-MAX_OUTPUT_LINES:])
+def _failed(command: list[str], output: str) -> EngineError:
+    last = "\n".join(output.strip().splitlines()[-MAX_OUTPUT_LINES:])
     return EngineError(
         f"the command failed: {last or 'it said nothing'}",
         place=" ".join(command),
@@ -148,16 +148,16 @@ class ComposeStage:
             raise HoldfastError(
                 "a demonstration was left running, or volumes of it are left",
                 place=f"the containers and volumes of {project}",
-                cure=f"remove them with `{self._engine.says('down', '--volumes')}`",
+                cure=f"remove them with `{self._engine.command_line('down', '--volumes')}`",
             )
-        inside = self._engine.says("exec", CONSOLE, "holdfast")
+        inside = self._engine.command_line("exec", CONSOLE, "holdfast")
         self.ideas = [
             f"{inside} status --watch",
             f"{inside} events --follow",
             f"{inside} why",
-            self._engine.says("kill", *_of_host("beta")),
-            self._engine.says("up", "--detach"),
-            self._engine.says("down", "--volumes"),
+            self._engine.command_line("kill", *_of_host("beta")),
+            self._engine.command_line("up", "--detach"),
+            self._engine.command_line("down", "--volumes"),
         ]
 
     async def start(self) -> None:

@@ -147,8 +147,8 @@ class Completed(NamedTuple):
 
 async def run(command: list[str], *, timeout: float) -> tuple[int, str]:
     """Run a command to its end; exit code and all that it said, for people. Raises DemoFailed."""
-    said = await ask(command, timeout=timeout)
-    return said.code, said.output + said.remarks
+    result = await ask(command, timeout=timeout)
+    return result.code, result.output + result.remarks
 
 
 async def ask(command: list[str], *, timeout: float) -> Completed:

@@ -71,8 +71,8 @@ async def bytes_resent(watcher: Watcher, member: str, *, since: int) -> int:
 
 async def all_in_sync(stage: Stage) -> bool:
     """Whether `holdfast status` says so, too."""
-    said = await ask(stage.holdfast("status", "--json"), timeout=STATUS_TIMEOUT)
-    return bool(said.output.strip()) and in_sync(said.json())
+    result = await ask(stage.holdfast("status", "--json"), timeout=STATUS_TIMEOUT)
+    return bool(result.output.strip()) and in_sync(result.json())
 
 
 def in_sync(status: dict[str, Any]) -> bool:
@@ -138,16 +138,16 @@ class Story:
             return
         await self._until(in_sync)
         command = self._stage.holdfast("switchover", "ledger", "--to", "alpha")
-        code, said = await run(command, timeout=SETTLE_TIMEOUT)
+        code, result = await run(command, timeout=SETTLE_TIMEOUT)
         if code != 0:
-            raise DemoFailed(f"the ledger does not move to alpha: {said}")
+            raise DemoFailed(f"the ledger does not move to alpha: {result}")
 
     async def _lead(self, place: str) -> None:
-        code, said = await run(
+        code, result = await run(
             self._stage.holdfast("lead", place, "--streams"), timeout=COMMAND_TIMEOUT
         )
         if code != 0:
-            raise DemoFailed(f"{place} did not become leader: {said}")
+            raise DemoFailed(f"{place} did not become leader: {result}")
         status = await self._until(lambda status: bool(status["leader"] == place))
         self._screen.note(f"decider leader {status['leader']}, term {status['leader_term']}")
 
@@ -259,14 +259,14 @@ class Story:
         deadline = time.monotonic() + ACT_TIMEOUT
         command = self._stage.holdfast("audit", "verify", "--json")
         while True:
-            said = await ask(command, timeout=COMMAND_TIMEOUT)
-            if said.code == 0 or time.monotonic() > deadline:
+            result = await ask(command, timeout=COMMAND_TIMEOUT)
+            if result.code == 0 or time.monotonic() > deadline:
                 break
             await asyncio.sleep(POLL)
-        report = said.json() if said.output.strip() else {}
+        report = result.json() if result.output.strip() else {}
         findings = report.get("findings", [])
         seen = f"{report.get('events', '?')} events, {len(findings)} findings"
-        self._promise("`holdfast audit verify` proves the record", seen, said.code == 0)
+        self._promise("`holdfast audit verify` proves the record", seen, result.code == 0)
 
     async def _writes(self, more: int) -> None:
         goal = await self._observer.acknowledged() + more
@@ -280,9 +280,9 @@ class Story:
         deadline, last = time.monotonic() + SETTLE_TIMEOUT, ""
         command = self._stage.holdfast("status", "--json")
         while time.monotonic() < deadline:
-            said = await ask(command, timeout=COMMAND_TIMEOUT)
-            last = said.output or said.remarks
-            status: dict[str, Any] = said.json() if said.output.strip() else {}
+            result = await ask(command, timeout=COMMAND_TIMEOUT)
+            last = result.output or result.remarks
+            status: dict[str, Any] = result.json() if result.output.strip() else {}
             if status.get("groups") and wanted(status):
                 return status
             await asyncio.sleep(POLL)

@@ -55,7 +55,7 @@ class Looks:
         self._now += 100.0
         still: list[int] = []
         for _ in range(int(seconds) + 1):
-            still = self._beats.still(self._now)
+            still = self._beats.hanging(self._now)
             self._now += 1.0
         return still
 
