@@ -9,7 +9,7 @@ from cryptography import x509
 from cryptography.x509.oid import ExtendedKeyUsageOID
 from cryptography.x509.verification import PolicyBuilder, Store
 
-from holdfast.bus.credentials import SeedError, read_seed
+from holdfast.bus.connection import SeedError, read_seed
 from holdfast.config.model import ClusterFile
 from holdfast.console.provision import credentials
 from holdfast.console.provision.permissions import users
