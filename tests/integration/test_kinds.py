@@ -1,5 +1,6 @@
 """What every kind must do, with the real thing and a real recovery service."""
 
+import os
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -74,6 +75,8 @@ async def test_a_life(
 
 async def test_a_stop_is_confirmed_by_the_kernel(kind, part, nats_server, make_bus, tmp_path):
     """Also when the manager has lost sight of the resource while recovery was away."""
+    if kind in ("command", "ocf") and os.geteuid() != 0:
+        pytest.skip("needs root: a control group finds the detached daemon, and the agent uses su")
     groups = GROUP.format(kind=kind, section=part.deception.section or part.section)
     async with host(
         await make_bus([nats_server]), nats_server, tmp_path, groups, profile="tolerant"

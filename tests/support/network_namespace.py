@@ -1,9 +1,11 @@
 """Two machines on one network, as namespaces: this process is in the one, and asks the other."""
 
+import os
 from collections.abc import Iterator
 from contextlib import contextmanager
 from uuid import uuid4
 
+import pytest
 from pyroute2 import IPRoute, netns
 
 from holdfast.kinds.address.network import anywhere
@@ -15,6 +17,8 @@ NO_DAD = 0x02
 @contextmanager
 def neighbours(here: list[str], there: list[str]) -> Iterator[str]:
     """Be `node` with the interface `lan0`; another machine has `there`. Gives its namespace."""
+    if os.geteuid() != 0:
+        pytest.skip("needs root for a network of its own")
     names = [f"holdfast-{role}-{uuid4().hex[:8]}" for role in ("node", "other")]
     for name in names:
         netns.create(name)
