@@ -124,9 +124,9 @@ def test_the_figures_tell_a_move_that_was_not_needed_from_one_that_was() -> None
     assert (figures.unneeded_moves, figures.unneeded_restarts, figures.overlaps) == (2, 1, 1)
     assert (figures.longest_outage_without_move, figures.awake) == (0.2, 0.2)
     assert list(table(runs, lambda run: run.fencing)) == [
-        "| device | 2 | 1 | 0 |",
-        "| lease-only | 1 | 0 | 0 |",
-        "| watchdog | 1 | 2 | 1 |",
+        "| device | 2 | 1 | 0 | 0 |",
+        "| lease-only | 1 | 0 | 1 | 0 |",
+        "| watchdog | 1 | 2 | 1 | 1 |",
     ]
 
 
