@@ -126,6 +126,23 @@ def test_the_figures_of_the_readme_are_those_of_the_benchmark() -> None:
     assert set(shown) <= set(medians)
 
 
+def test_the_changelog_begins_with_the_version_of_the_package() -> None:
+    version = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]["version"]
+    changelog = (ROOT / "CHANGELOG.md").read_text("utf-8")
+    assert re.findall(r"^## (\S+)", changelog, re.MULTILINE)[0] == version
+
+
+def test_every_invariant_that_the_code_cites_is_stated() -> None:
+    cited = {
+        number
+        for part in ("services", "shared", "tests/simulation")
+        for path in (ROOT / part).rglob("*.py")
+        for number in re.findall(r"\bI\d{1,2}\b", path.read_text("utf-8"))
+    }
+    assert len(cited) >= 10
+    assert cited <= set(re.findall(r"^## (I\d+):", _text("design/invariants.md"), re.MULTILINE))
+
+
 def test_every_kind_has_a_page_that_the_list_of_resources_links_to() -> None:
     for section in KINDS.glob("*/section.py"):
         assert section.with_name("README.md").exists()
