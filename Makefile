@@ -12,7 +12,7 @@ unexport PYTHONDONTWRITEBYTECODE
 .PHONY: demo compose-demo test test-loaded test-newest test-oldest constraints check soak-part lab-and-models-part chaos-part soak-all compose-part compose chaos drills fencing network network-soak volumes postgres lab lab-all year year-part traces simulation simulate crash crash-replay soak model bench generate clean
 
 $(STAMP): pyproject.toml constraints.txt
-	$(PYTHON) -m venv $(VENV)
+	$(PYTHON) -m venv --clear $(VENV)
 	$(BIN)/pip install --quiet --disable-pip-version-check --constraint constraints.txt -e '.[dev]'
 	$(BIN)/python -m compileall -q services shared
 	touch $@
@@ -34,6 +34,7 @@ check: $(STAMP)
 	$(BIN)/ruff check .
 	$(BIN)/ruff format --check .
 	$(BIN)/mypy
+	$(BIN)/lint-imports --no-logo
 
 # ORDER=random shuffles the tests and prints its seed; ORDER=<seed> replays that order.
 test: check
