@@ -11,7 +11,7 @@ import pytest
 from holdfast.clock import monotonic, wall_time
 from holdfast.console.client.connection import Which
 from holdfast.console.commands import maintenance
-from holdfast.ledger.exchange import ExchangeError, exchange
+from holdfast.ledger.client import ExchangeError, exchange
 from holdfast.timing import PROFILES
 from holdfast.wire import StatusReply
 from tests.support.cluster import RunningCluster

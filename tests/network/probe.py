@@ -15,7 +15,7 @@ from pathlib import Path
 import msgspec
 
 from holdfast.clock import monotonic
-from holdfast.ledger.exchange import ExchangeError, exchange
+from holdfast.ledger.client import ExchangeError, exchange
 from tests.network.owners import Alive, Answer, Sample
 
 EVERY = 0.05

@@ -8,7 +8,7 @@ import sys
 from collections.abc import Iterator
 from pathlib import Path
 
-from holdfast.ledger.exchange import exchange
+from holdfast.ledger.client import exchange
 
 DEADLINE = 60.0
 COMMAND = [sys.executable, "-m", "holdfast.ledger"]

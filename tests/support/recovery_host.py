@@ -1,4 +1,4 @@
-"""A recovery service as a process of its own, with real voters, and everything that it says."""
+"""A recovery service as a process of its own, with real voters, and all that it publishes."""
 
 import asyncio
 import os

@@ -8,14 +8,14 @@ import selectors
 import socket
 import sys
 import threading
+import time
 from collections.abc import Callable, Iterator
 from dataclasses import asdict
 from http import HTTPStatus
 from http.server import BaseHTTPRequestHandler, ThreadingHTTPServer
-from typing import ClassVar, Protocol, cast
+from typing import TYPE_CHECKING, ClassVar, Protocol, cast
 from urllib.parse import parse_qsl, urlsplit
 
-from holdfast.ledger.deadline import DeadlineReader
 from holdfast.ledger.errors import ListenError, UnavailableError
 from holdfast.ledger.journal import Journal
 
@@ -30,6 +30,41 @@ _DISCARD_BYTES = 64 * 1024
 Answer = tuple[int, dict[str, object]]
 MAX_CONNECTIONS = 64
 DRAIN_SECONDS = 1.0
+
+
+if TYPE_CHECKING:
+    from _typeshed import WriteableBuffer
+
+
+class DeadlineReader(io.RawIOBase):
+    """The receiving half of a socket. Raises TimeoutError once the deadline has passed.
+
+    `expect` starts a message: it may take `begin` seconds to begin, then `complete` to be complete.
+    """
+
+    def __init__(self, sock: socket.socket, *, begin: float, complete: float) -> None:
+        super().__init__()
+        self._sock = sock
+        self.expect(begin=begin, complete=complete)
+
+    def expect(self, *, begin: float, complete: float) -> None:
+        """The next message; both in seconds from now."""
+        self._deadline = time.monotonic() + begin
+        self._complete: float | None = complete
+
+    def readable(self) -> bool:
+        return True
+
+    def readinto(self, buffer: "WriteableBuffer") -> int:
+        left = self._deadline - time.monotonic()
+        if left <= 0:
+            raise TimeoutError("the message is not complete in time")
+        self._sock.settimeout(left)
+        count = self._sock.recv_into(buffer)
+        if self._complete is not None:
+            self._deadline = time.monotonic() + self._complete
+            self._complete = None
+        return count
 
 
 class Ledger(Protocol):

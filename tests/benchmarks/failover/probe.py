@@ -7,7 +7,7 @@ from collections.abc import Iterator, Mapping
 import msgspec
 
 from holdfast.clock import monotonic
-from holdfast.ledger.exchange import ExchangeError, exchange
+from holdfast.ledger.client import ExchangeError, exchange
 
 EVERY = 0.01
 ANSWER_WITHIN = 0.2

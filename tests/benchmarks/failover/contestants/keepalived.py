@@ -10,7 +10,7 @@ from collections.abc import Sequence
 from pathlib import Path
 
 from holdfast.clock import monotonic
-from holdfast.ledger.exchange import ExchangeError, exchange
+from holdfast.ledger.client import ExchangeError, exchange
 from tests.benchmarks.failover.contestant import HOSTS, PORT, OnNodes, eventually
 from tests.benchmarks.failover.packages import installed
 from tests.benchmarks.failover.results import HOST, Mark
