@@ -11,7 +11,7 @@ _NAMESPACE = ["unshare", "--user", "--map-root-user", "--net"]
 
 _WATCH = """
 import asyncio
-from holdfast.monitor.probes.links import LinksProbe
+from holdfast.monitor.shell.probes.links import LinksProbe
 
 def say(seen):
     print(seen.subject.probe, seen.state, seen.reason, flush=True)
