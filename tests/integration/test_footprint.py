@@ -4,7 +4,7 @@ import os
 
 import pytest
 
-from holdfast.kinds.address.network import anywhere
+from holdfast.kinds.address.network import where
 from holdfast.kinds.base import ActionFailed, ResourceState
 from holdfast.kinds.ocf import section
 from holdfast.kinds.ocf.section import OcfResource
@@ -92,13 +92,13 @@ async def test_an_address_that_an_agent_leaves_is_removed(agent, lan, by, tmp_pa
     with supervised(config, tmp_path) as address:
         await address.start()
         address.restart_recovery()
-        assert anywhere("10.77.0.10")
+        assert where("10.77.0.10")
         if by == "lease":
             address.end_lease()
-            await until(lambda: not anywhere("10.77.0.10"))
+            await until(lambda: not where("10.77.0.10"))
         await address.stop()
-        assert not anywhere("10.77.0.10")
-        assert anywhere("10.77.0.1")
+        assert not where("10.77.0.10")
+        assert where("10.77.0.1")
 
 
 async def test_a_lazy_unmount_is_no_stop_while_a_file_is_open(agent, disk, tmp_path, monkeypatch):

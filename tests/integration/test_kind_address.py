@@ -13,11 +13,13 @@ import pytest
 from pyroute2 import AsyncIPRoute
 
 from holdfast.events.fields import Health
+from holdfast.kinds.address import network
 from holdfast.kinds.address.kind import AddressKind, obstacle
-from holdfast.kinds.address.network import Link, Network, changes
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.address.watch import make
 from holdfast.kinds.base import ActionFailed, ResourceState, RunAction, Trial, Unable
+from holdfast.local import netlink
+from holdfast.local.netlink import Link
 from holdfast.local.stopping import end
 from holdfast.recovery.service import Reconnections
 from tests.support.buses import MakeBus
@@ -47,9 +49,8 @@ def kind(address: str = SERVICE, interface: str | None = None) -> AddressKind:
     return AddressKind(AddressResource(address=address, interface=interface))
 
 
-async def remove(address: str) -> None:
-    async with Network() as network:
-        await network.remove(present(address)[0])
+def remove(address: str) -> None:
+    network.remove(present(address)[0])
 
 
 async def test_it_is_put_where_its_network_is_and_taken_away_again(other: str) -> None:
@@ -90,7 +91,7 @@ async def test_it_must_be_free_only_while_its_group_runs_nowhere(other):
 async def test_what_somebody_removes_is_put_back_at_once(other: str) -> None:
     service = kind()
     await service.start(action())
-    await remove(SERVICE)
+    remove(SERVICE)
     await until(lambda: bool(present(SERVICE)))
     await service.stop(action("stop"))
 
@@ -100,7 +101,7 @@ async def test_recovery_that_was_restarted_keeps_it_too(other: str) -> None:
     await first.start(action())
     await first._let_go()  # what is left of it when its process is killed
     second.hold(ResourceState(state="running", instance="epoch:1.1"))
-    await remove(SERVICE)
+    remove(SERVICE)
     await until(lambda: bool(present(SERVICE)))
     await second.stop(action("stop"))
 
@@ -130,8 +131,7 @@ async def test_the_neighbours_learn_where_it_is_now(other, when, monkeypatch) ->
             await service.start(action())
         else:
             returns.voted("witness", 12.0)
-        async with Network() as network:
-            mine = next(link.mac for link in await network.links() if link.name == "lan0")
+        mine = next(link.mac for link in netlink.links() if link.name == "lan0")
         known = ""
         async with asyncio.timeout(5):
             while known != mine.hex(":"):
@@ -148,7 +148,7 @@ async def test_a_node_that_cannot_have_it_says_what_to_do(other: str) -> None:
 
 
 async def test_whatever_the_kernel_tells_of_a_link_is_understood(other: str) -> None:
-    async with changes() as news:
+    with network.changes() as news:
         switch_offload("lan0", on=False)
         told = await news.next(timeout=5)
         assert isinstance(told, Link)
@@ -199,7 +199,7 @@ async def test_recovery_takes_it_keeps_it_over_a_restart_and_loses_it_with_the_l
         assert present(SERVICE), "it outlives recovery"
         alpha.start()
         await alpha.group("active")
-        await remove(SERVICE)
+        remove(SERVICE)
         await until(lambda: bool(present(SERVICE)), what="the new recovery keeps it")
         alpha.voters.silent = set(alpha.voters.states)
         await until(lambda: not present(SERVICE), within=2 * PATIENCE)

@@ -1,21 +1,21 @@
 """A service address beside the host's own, while the host's network changes."""
 
 import asyncio
+import json
 import os
 import socket
 from ipaddress import ip_interface
 from pathlib import Path
 
 import pytest
-from pyroute2 import AsyncIPRoute
-from pyroute2.netlink.exceptions import NetlinkDumpInterrupted
 
 from holdfast.events.fields import Health
-from holdfast.kinds.address import maintainer, neighbours, network, watch
+from holdfast.kinds.address import maintainer, neighbours, watch
 from holdfast.kinds.address.kind import AddressKind, missing
-from holdfast.kinds.address.network import anywhere, remove_now
+from holdfast.kinds.address.network import remove_now, where
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.base import ActionFailed, ResourceState, RunAction, Unable
+from holdfast.local import netlink
 from holdfast.local.stopping import end
 from tests.support.network_namespace import neighbours as machines
 from tests.support.network_namespace import present
@@ -75,11 +75,11 @@ def kind(address=SERVICE, *more, interface=None):
 
 
 async def looked(monkeypatch):
-    """Until the keeper has made a whole round that began after this call."""
+    """Until the maintainer has made a whole round that began after this call."""
     rounds, mend = [], maintainer.Maintainer._mend
 
-    async def counted(self, network):
-        rounds.append(await mend(self, network))
+    def counted(self):
+        rounds.append(mend(self))
         return rounds[-1]
 
     with monkeypatch.context() as patch:
@@ -96,13 +96,13 @@ async def test_it_returns_after_the_hosts_own_address(own, service, how, monkeyp
     if "delete" in how:
         ip("link add lan0 type veth peer name far", "link set far up", "link set lan0 up")
     await looked(monkeypatch)
-    assert not anywhere(service)
+    assert not where(service)
     add(own)
     await until(lambda: bool(present(service)))
     assert source(service) == ip_interface(own).ip
     await it.stop(ACTION)
     assert source(service) == ip_interface(own).ip
-    assert not anywhere(service)
+    assert not where(service)
 
 
 @BOTH
@@ -111,7 +111,7 @@ async def test_it_does_not_stand_in_for_the_hosts_own_address(own, service):
     it = kind(service)
     await it.start(ACTION)
     ip(f"address delete {own} dev lan0")
-    await until(lambda: not anywhere(service))
+    await until(lambda: not where(service))
     ip("link add br0 type veth peer name far", "link set far up", "link set br0 up")
     add(own, "br0")
     await until(lambda: [one.link for one in present(service)] == [socket.if_nametoindex("br0")])
@@ -137,9 +137,9 @@ async def test_what_an_earlier_version_left_as_the_primary_address_takes_nothing
         await until(lambda: any(one.secondary for one in present(SERVICE)))
     elif how == "sever":
         it.sever()
-        assert not anywhere(SERVICE)
+        assert not where(SERVICE)
     await it.stop(ACTION)
-    assert not anywhere(SERVICE)
+    assert not where(SERVICE)
     assert source(SERVICE) == ip_interface(OWN).ip
 
 
@@ -155,7 +155,7 @@ async def test_service_addresses_in_a_subnet_of_their_own_do_not_take_each_other
 
 @pytest.mark.parametrize("own", [OWN, "10.77.0.50/24", "10.77.0.50/32", "fd77::1/64"])
 async def test_the_hosts_own_address_is_neither_taken_nor_removed(own, tmp_path):
-    if not anywhere(own):
+    if not where(own):
         add(own)
     refused = ResourceState(state="starting", token="t", starts=1)
     for known in (ResourceState(), refused):  # the second time after a restart of recovery
@@ -166,7 +166,7 @@ async def test_the_hosts_own_address_is_neither_taken_nor_removed(own, tmp_path)
         it.sever()
         remove_now(own)
         assert not (await it.stop(ACTION)).found
-        assert anywhere(own)
+        assert where(own)
         assert not present(own)
 
 
@@ -188,24 +188,26 @@ async def test_it_is_not_put_back_in_maintenance(monkeypatch):
     await it.start(ACTION)
     remove_now(SERVICE)
     await looked(monkeypatch)
-    assert not anywhere(SERVICE)
+    assert not where(SERVICE)
     maintenance = False
     await until(lambda: bool(present(SERVICE)))
     await it.stop(ACTION)
 
 
 async def test_an_interrupted_dump_is_repeated_and_else_tells_nothing(monkeypatch, caplog):
-    interruptions, dump = 0, AsyncIPRoute.get_addr
+    interruptions, messages = 0, netlink._messages
 
-    async def get_addr(self, **which):
+    def marked(data):
+        """The kernel's own reply, with the flag that it sets when a list changes meanwhile."""
         nonlocal interruptions
-        if interruptions:
-            interruptions -= 1
-            raise NetlinkDumpInterrupted
-        return await dump(self, **which)
+        for kind, flags, body in messages(data):
+            if interruptions and kind == 20 and flags & 0x2:  # RTM_NEWADDR, NLM_F_MULTI
+                interruptions -= 1
+                flags |= 0x10  # NLM_F_DUMP_INTR
+            yield kind, flags, body
 
-    monkeypatch.setattr(AsyncIPRoute, "get_addr", get_addr)
-    monkeypatch.setattr(network, "DUMP_TRIES", 3)
+    monkeypatch.setattr(netlink, "_messages", marked)
+    monkeypatch.setattr(netlink, "DUMP_TRIES", 3)
     config, it, seen = AddressResource(address=SERVICE), kind(), []
     interruptions = 2
     await it.start(ACTION)
@@ -237,8 +239,7 @@ async def test_a_switch_that_answers_for_a_former_owner_is_not_believed(service,
         ip(f"-n {other} {command}")
     ip(f"-n {former} link set former up")
     run("bridge", "-n", other, "fdb", "replace", mac, "dev", "port", "master", "static")
-    async with network.Network() as here:
-        link = next(one for one in await here.links() if one.name == "lan0")
+    link = next(one for one in netlink.links() if one.name == "lan0")
     async with asyncio.timeout(10):
         while await neighbours._ask(link, ip_interface(service).ip, None) is None:
             pass  # the bridge forwards once it has seen the carrier
@@ -261,3 +262,30 @@ async def test_an_address_that_is_away_has_longer_than_a_link_that_is_down(monke
     add(SERVICE)
     await until(lambda: seen[-1] is Health.FAILED)
     await end(watching)
+
+
+@pytest.mark.parametrize("version", [4, 6])
+def test_a_long_list_is_read_whole_and_as_iproute2_reads_it(version, tmp_path):
+    commands = ["address add 10.9.9.1 peer 10.9.9.2 dev lan0 metric 7"]
+    for number in range(200):
+        commands += [
+            f"link add a{number} type veth peer name b{number}",
+            f"address add 10.8.{number}.1/24 dev a{number}",
+            f"address add fd08:{number}::1/64 dev b{number} nodad metric {number}",
+        ]
+    (tmp_path / "batch").write_text("\n".join(commands))
+    run("ip", "-batch", str(tmp_path / "batch"))
+    shown = json.loads(run("ip", "-json", "address"))
+    assert {(one.index, one.name, one.mac.hex(":"), one.enabled) for one in netlink.links()} == {
+        (one["ifindex"], one["ifname"], one["address"], "UP" in one["flags"]) for one in shown
+    }
+    assert {(one.link, str(one.address), one.metric) for one in netlink.addresses(version)} == {
+        (
+            link["ifindex"],
+            str(ip_interface(f"{one['local']}/{one['prefixlen']}")),
+            one.get("metric", 0),
+        )
+        for link in shown
+        for one in link["addr_info"]
+        if one["family"] == {4: "inet", 6: "inet6"}[version]
+    }

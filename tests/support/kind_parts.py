@@ -9,7 +9,7 @@ from collections.abc import Callable, Iterator
 from dataclasses import dataclass
 from pathlib import Path
 
-from holdfast.kinds.address.network import anywhere
+from holdfast.kinds.address.network import where
 from holdfast.kinds.ocf.section import ROOT
 from holdfast.local import block_device, mounts
 from tests.support.loop_device import loop_device
@@ -139,12 +139,12 @@ def address(folder: Path) -> Iterator[Part]:
     def moved() -> Callable[[], bool]:
         run("ip", "address", "add", f"{ADDRESS}/32", "dev", "lo")
         run("ip", "address", "del", *put)
-        return lambda: bool(anywhere(ADDRESS))
+        return lambda: bool(where(ADDRESS))
 
     with neighbours(["10.77.0.1/24"], ["10.77.0.2/24"]):
         yield Part(
             f'address = "{ADDRESS}"',
-            lambda: "here" if anywhere(ADDRESS) else "",
+            lambda: "here" if where(ADDRESS) else "",
             lambda: run("ip", "address", "del", *put),
             lambda: run("ip", "address", "add", *put),
             f'address = "{ADDRESS}"\ninterface = "nothing"',

@@ -8,7 +8,7 @@ from uuid import uuid4
 import pytest
 from pyroute2 import IPRoute, netns
 
-from holdfast.kinds.address.network import anywhere
+from holdfast.kinds.address.network import where
 
 NO_DAD = 0x02
 """IFA_F_NODAD: an IPv6 address that can be used at once."""
@@ -51,4 +51,4 @@ def neighbours(here: list[str], there: list[str]) -> Iterator[str]:
 
 def present(address):
     """Where this machine has an address as a service address, not as its own."""
-    return [one for one in anywhere(address) if one.marked]
+    return [one for one in where(address) if one.marked]

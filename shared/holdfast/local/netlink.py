@@ -1,37 +1,59 @@
-"""The rtnetlink(7) messages that Holdfast packs and parses itself: link events and one setting.
+"""Interfaces and addresses of this machine, by rtnetlink(7).
 
-The monitor reads link events with this module because importing pyroute2 would slow its start.
-The address kind uses pyroute2, except for `promote_secondaries`.
+The kernel handles a request inside `send` and each part of a list inside `recv`, so no call here
+waits for a reply. Any thread may call them, also while the event loop hangs.
 """
 
+import errno
+import os
 import socket
 import struct
+import sys
 from collections.abc import Iterator
+from ipaddress import IPv4Interface, IPv6Interface, ip_interface
 
 import msgspec
 
-LINK_GROUP = 1  # RTMGRP_LINK
+Interface = IPv4Interface | IPv6Interface
+LINK_EVENTS, ADDRESS_EVENTS = 0x1, 0x110  # RTMGRP_LINK; RTMGRP_IPV4_IFADDR and RTMGRP_IPV6_IFADDR
+SECONDARY, NO_DAD, DAD_FAILED, TENTATIVE, NO_PREFIX_ROUTE = 0x1, 0x2, 0x8, 0x40, 0x200  # IFA_F_*
+RECEIVE_BYTES = 64 * 1024
+DUMP_TRIES = 20
 
 _HEADER = struct.Struct("=IHHII")  # length, type, flags, sequence, port
 _IFINFO = struct.Struct("=BxHiII")  # family, device type, index, flags, changed flags
+_IFADDR = struct.Struct("=BBBBI")  # family, prefix length, flags, scope, index
 _ATTRIBUTE = struct.Struct("=HH")  # length, type
+_U32 = struct.Struct("=I")
 
-_AF_UNSPEC = 0
-_NLMSG_DONE, _RTM_NEWLINK, _RTM_DELLINK, _RTM_GETLINK, _RTM_SETLINK = 3, 16, 17, 18, 19
-_NLM_F_REQUEST, _NLM_F_ACK, _NLM_F_DUMP = 0x1, 0x4, 0x300
-_IFF_UP, _IFF_LOOPBACK, _IFF_LOWER_UP = 0x1, 0x8, 0x10000
-_IFLA_IFNAME, _IFLA_MASTER, _IFLA_LINKINFO, _IFLA_INFO_KIND = 3, 10, 18, 1
+_FAMILIES = {4: socket.AF_INET, 6: socket.AF_INET6}
+_NLMSG_ERROR, _NLMSG_DONE = 2, 3
+_RTM_NEWLINK, _RTM_DELLINK, _RTM_GETLINK, _RTM_SETLINK = 16, 17, 18, 19
+_RTM_NEWADDR, _RTM_DELADDR, _RTM_GETADDR = 20, 21, 22
+_NLM_F_REQUEST, _NLM_F_ACK, _NLM_F_DUMP_INTR = 0x1, 0x4, 0x10
+_NLM_F_REPLACE, _NLM_F_DUMP, _NLM_F_CREATE = 0x100, 0x300, 0x400
+_IFF_UP, _IFF_LOOPBACK, _IFF_NOARP, _IFF_LOWER_UP = 0x1, 0x8, 0x80, 0x10000
+_IFLA_ADDRESS, _IFLA_IFNAME, _IFLA_MASTER, _IFLA_LINKINFO, _IFLA_INFO_KIND = 1, 3, 10, 18, 1
 _IFLA_AF_SPEC, _IFLA_INET_CONF, _PROMOTE_SECONDARIES = 26, 1, 20
+_IFA_ADDRESS, _IFA_LOCAL, _IFA_CACHEINFO, _IFA_FLAGS, _IFA_RT_PRIORITY = 1, 2, 6, 8, 9
 _TYPE_MASK = 0x3FFF  # the two highest bits of an attribute's type are flags
+_FOREVER = 0xFFFFFFFF
 
 
-class Change(msgspec.Struct, frozen=True, kw_only=True):
+class Interrupted(OSError):
+    """The kernel gave no consistent list: nothing is known about what is in it."""
+
+
+class Link(msgspec.Struct, frozen=True, kw_only=True):
     """An interface as the kernel last described it. `kind` is empty for a physical one."""
 
     name: str
+    index: int = 0
+    mac: bytes = b""
     enabled: bool = False
     carrier: bool = False
     loopback: bool = False
+    arp: bool = True
     removed: bool = False
     enslaved: bool = False
     kind: str = ""
@@ -41,88 +63,192 @@ class Change(msgspec.Struct, frozen=True, kw_only=True):
         """Switched on, and connected to something."""
         return self.enabled and self.carrier and not self.removed
 
+    @property
+    def ethernet(self) -> bool:
+        """Whether neighbours find its addresses by Ethernet frames (no loopback, no tunnel)."""
+        return self.arp and not self.loopback and len(self.mac) == 6
 
-LIST_ENDS = Change(name="")
-"""Stands for the end of the answer to `list_request`."""
+
+class Address(msgspec.Struct, frozen=True):
+    """An address on the interface with the index `link`."""
+
+    link: int
+    address: Interface
+    flags: int = 0
+    metric: int = 0
 
 
-def open_socket() -> socket.socket:
-    """A socket to the kernel's routing subsystem. Raises OSError."""
-    return socket.socket(socket.AF_NETLINK, socket.SOCK_RAW, socket.NETLINK_ROUTE)
+LIST_ENDS = Link(name="")
+"""Stands for the end of the reply to `list_request`."""
+
+
+def subscribe(events: int) -> socket.socket:
+    """A non-blocking socket on which the kernel reports changes, for `parse`. Raises OSError."""
+    kernel = _open()
+    try:
+        kernel.bind((0, events))
+    except OSError:
+        kernel.close()
+        raise
+    return kernel
 
 
 def list_request() -> bytes:
-    """Ask for all interfaces."""
-    return _request(_RTM_GETLINK, _NLM_F_DUMP)
+    """The request for all interfaces."""
+    return _request(_RTM_GETLINK, _NLM_F_DUMP, _IFINFO.pack(socket.AF_UNSPEC, 0, 0, 0, 0))
 
 
-def promote_secondaries(index: int) -> int:
+def links() -> list[Link]:
+    """Every interface. Raises Interrupted."""
+    return [one for one in _dump(list_request()) if isinstance(one, Link)]
+
+
+def addresses(version: int) -> list[Address]:
+    """Every address of one IP version, in the kernel's order. Raises Interrupted."""
+    request = _request(_RTM_GETADDR, _NLM_F_DUMP, _IFADDR.pack(_FAMILIES[version], 0, 0, 0, 0))
+    # A kernel without IPv6 replies with the addresses of all other families.
+    found = [one for one in _dump(request) if isinstance(one, Address)]
+    return [one for one in found if one.address.version == version]
+
+
+def add_address(new: Address, *, deprecated: bool = False) -> None:
+    """Add an address, or change the flags and metric of one that is there. Raises OSError."""
+    body = _address_body(new.link, new.address)
+    body += _attribute(_IFA_RT_PRIORITY, _U32.pack(new.metric))
+    body += _attribute(_IFA_FLAGS, _U32.pack(new.flags))
+    if deprecated:
+        body += _attribute(_IFA_CACHEINFO, struct.pack("=4I", 0, _FOREVER, 0, 0))
+    _change(_RTM_NEWADDR, _NLM_F_CREATE | _NLM_F_REPLACE, body)
+
+
+def delete_address(index: int, address: Interface) -> None:
+    """Take an address off an interface. Raises OSError."""
+    _change(_RTM_DELADDR, 0, _address_body(index, address))
+
+
+def promote_secondaries(index: int) -> None:
     """Let an interface keep its secondary addresses when their primary one is removed.
 
-    By netlink, since /proc/sys is read-only in a container. Returns the kernel's error number,
-    0 for success. Raises OSError.
+    By netlink, since /proc/sys is read-only in a container. Raises OSError.
     """
-    attributes = struct.pack("=I", 1)
+    setting = _U32.pack(1)
     for kind in (_PROMOTE_SECONDARIES, _IFLA_INET_CONF, socket.AF_INET, _IFLA_AF_SPEC):
-        attributes = _ATTRIBUTE.pack(_ATTRIBUTE.size + len(attributes), kind) + attributes
-    with open_socket() as kernel:
-        kernel.send(_request(_RTM_SETLINK, _NLM_F_ACK, index, attributes))
-        # The kernel has queued its reply when `send` returns.
-        (code,) = struct.unpack_from("=i", kernel.recv(4096, socket.MSG_DONTWAIT), _HEADER.size)
-    return -int(code)
+        setting = _attribute(kind, setting)
+    _change(_RTM_SETLINK, 0, _IFINFO.pack(socket.AF_UNSPEC, 0, index, 0, 0) + setting)
 
 
-def _request(kind: int, flags: int, index: int = 0, attributes: bytes = b"") -> bytes:
-    body = _IFINFO.pack(_AF_UNSPEC, 0, index, 0, 0) + attributes
+def parse(data: bytes) -> list[Link | Address]:
+    """The links and addresses in one datagram. Raises ValueError when it is not netlink.
+
+    A bridge reports its ports, and IPv6 its settings, in link messages of a family of their own.
+    Those are skipped: they lack most of what describes the link.
+    """
+    found: list[Link | Address] = []
+    try:
+        for kind, _, body in _messages(data):
+            if kind == _NLMSG_DONE:
+                found.append(LIST_ENDS)
+            elif kind in (_RTM_NEWLINK, _RTM_DELLINK) and body[0] == socket.AF_UNSPEC:
+                found.append(_link(body, removed=kind == _RTM_DELLINK))
+            elif kind in (_RTM_NEWADDR, _RTM_DELADDR) and body[0] in _FAMILIES.values():
+                found.append(_address(body))
+    except (struct.error, LookupError) as error:
+        raise ValueError(f"not a netlink message: {error!r}") from error
+    return found
+
+
+def _open() -> socket.socket:
+    kind = socket.SOCK_RAW | socket.SOCK_NONBLOCK
+    return socket.socket(socket.AF_NETLINK, kind, socket.NETLINK_ROUTE)
+
+
+def _change(kind: int, flags: int, body: bytes) -> None:
+    with _open() as kernel:
+        kernel.send(_request(kind, flags | _NLM_F_ACK, body))
+        _receive(kernel)
+
+
+def _dump(request: bytes) -> list[Link | Address]:
+    """One consistent list. Each try has its own socket, which takes the unread rest along."""
+    for _ in range(DUMP_TRIES):
+        found: list[Link | Address] = []
+        try:
+            with _open() as kernel:
+                kernel.send(request)
+                while not found or found[-1] is not LIST_ENDS:
+                    found += parse(_receive(kernel))
+        except InterruptedError:
+            continue
+        except (OSError, ValueError) as error:
+            raise Interrupted(f"the kernel does not list the network: {error}") from error
+        return found[:-1]
+    raise Interrupted(
+        f"interfaces or addresses changed during each of {DUMP_TRIES} attempts to list them"
+    )
+
+
+def _receive(kernel: socket.socket) -> bytes:
+    """The next datagram. Raises the error that it reports; InterruptedError if a list changed."""
+    data = kernel.recv(RECEIVE_BYTES)
+    for kind, flags, body in _messages(data):
+        code = errno.EINTR if flags & _NLM_F_DUMP_INTR else 0
+        if kind in (_NLMSG_ERROR, _NLMSG_DONE):
+            code = code or -int.from_bytes(body[:4], sys.byteorder, signed=True)
+        if code:
+            raise OSError(code, os.strerror(code))
+    return data
+
+
+def _request(kind: int, flags: int, body: bytes) -> bytes:
     return _HEADER.pack(_HEADER.size + len(body), kind, _NLM_F_REQUEST | flags, 1, 0) + body
 
 
-def parse(data: bytes) -> list[Change]:
-    """The messages of one datagram; others than about links are passed over.
-
-    A bridge tells of its ports, and IPv6 of its settings, in messages of the same kind but of a
-    family of their own: those are not the link's, and lack most of what describes it.
-    Raises ValueError when it is not netlink.
-    """
-    changes = []
-    try:
-        for kind, body in _messages(data):
-            if kind == _NLMSG_DONE:
-                changes.append(LIST_ENDS)
-            elif kind in (_RTM_NEWLINK, _RTM_DELLINK) and _family(body) == _AF_UNSPEC:
-                changes.append(_link(body, removed=kind == _RTM_DELLINK))
-    except (struct.error, KeyError) as error:
-        raise ValueError(f"not a netlink message: {error!r}") from error
-    return changes
+def _attribute(kind: int, value: bytes) -> bytes:
+    """All values that are sent are multiples of four bytes, so none needs padding."""
+    return _ATTRIBUTE.pack(_ATTRIBUTE.size + len(value), kind) + value
 
 
-def _messages(data: bytes) -> Iterator[tuple[int, bytes]]:
+def _address_body(index: int, address: Interface) -> bytes:
+    head = _IFADDR.pack(_FAMILIES[address.version], address.network.prefixlen, 0, 0, index)
+    kinds = (_IFA_ADDRESS, _IFA_LOCAL) if address.version == 4 else (_IFA_ADDRESS,)
+    return head + b"".join(_attribute(kind, address.ip.packed) for kind in kinds)
+
+
+def _messages(data: bytes) -> Iterator[tuple[int, int, bytes]]:
     while data:
-        length, kind, *_ = _HEADER.unpack_from(data)
+        length, kind, flags, *_ = _HEADER.unpack_from(data)
         if not _HEADER.size <= length <= len(data):
             raise ValueError(f"a netlink message of {length} bytes in {len(data)}")
-        yield kind, data[_HEADER.size : length]
+        yield kind, flags, data[_HEADER.size : length]
         data = data[_aligned(length) :]
 
 
-def _family(body: bytes) -> int:
-    family, *_ = _IFINFO.unpack_from(body)
-    return int(family)
-
-
-def _link(body: bytes, *, removed: bool) -> Change:
-    *_, flags, _ = _IFINFO.unpack_from(body)
+def _link(body: bytes, *, removed: bool) -> Link:
+    _, _, index, flags, _ = _IFINFO.unpack_from(body)
     attributes = _attributes(body[_IFINFO.size :])
     info = _attributes(attributes.get(_IFLA_LINKINFO, b""))
-    return Change(
+    return Link(
         name=_text(attributes[_IFLA_IFNAME]),
+        index=index,
+        mac=attributes.get(_IFLA_ADDRESS, b""),
         enabled=bool(flags & _IFF_UP),
         carrier=bool(flags & _IFF_LOWER_UP),
         loopback=bool(flags & _IFF_LOOPBACK),
+        arp=not flags & _IFF_NOARP,
         removed=removed,
         enslaved=_IFLA_MASTER in attributes,
         kind=_text(info.get(_IFLA_INFO_KIND, b"")),
     )
+
+
+def _address(body: bytes) -> Address:
+    _, prefix, flags, _, index = _IFADDR.unpack_from(body)
+    attributes = _attributes(body[_IFADDR.size :])
+    # On a point-to-point link IFA_ADDRESS is the peer's.
+    packed = attributes.get(_IFA_LOCAL) or attributes[_IFA_ADDRESS]
+    (flags,) = _U32.unpack(attributes.get(_IFA_FLAGS, _U32.pack(flags)))
+    (metric,) = _U32.unpack(attributes.get(_IFA_RT_PRIORITY, _U32.pack(0)))
+    return Address(index, ip_interface((packed, prefix)), flags, metric)
 
 
 def _attributes(data: bytes) -> dict[int, bytes]:
@@ -141,4 +267,4 @@ def _aligned(length: int) -> int:
 
 
 def _text(value: bytes) -> str:
-    return value.split(b"\0", 1)[0].decode("ascii", "replace")
+    return value.split(b"\0", 1)[0].decode("utf-8", "replace")

@@ -120,7 +120,7 @@ def _prepare(host, software):
     host.boot()
     host.run(f"set -e; modprobe nbd\n{software.on_hosts}", within=PATIENCE)
     # A guest reads a file slowly the first time, and recovery would take that for a hang.
-    host.run(f"{BIN}/python -c 'import pyroute2, dbus_fast.aio'")
+    host.run(f"{BIN}/python -c 'import psutil, dbus_fast.aio'")
 
 
 @contextlib.contextmanager

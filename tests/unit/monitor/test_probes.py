@@ -14,7 +14,7 @@ from hypothesis import strategies as st
 from holdfast.config.model import Thresholds
 from holdfast.events.fields import Health
 from holdfast.local import netlink
-from holdfast.local.netlink import LIST_ENDS, Change
+from holdfast.local.netlink import LIST_ENDS, Link
 from holdfast.monitor.core import signals
 from holdfast.monitor.core.observation import Observation
 from holdfast.monitor.shell.probes import disk, host, pressure
@@ -164,8 +164,8 @@ def test_a_value_between_the_levels_is_explained() -> None:
 # --- links -----------------------------------------------------------------------------------
 
 
-def up(name: str, **more: object) -> Change:
-    return Change(name=name, enabled=True, carrier=True, **more)  # type: ignore[arg-type]
+def up(name: str, **more: object) -> Link:
+    return Link(name=name, enabled=True, carrier=True, **more)  # type: ignore[arg-type]
 
 
 def states(seen: list[Observation]) -> list[tuple[str, Health]]:
@@ -174,15 +174,15 @@ def states(seen: list[Observation]) -> list[tuple[str, Health]]:
 
 def test_only_a_link_that_was_up_can_go_down() -> None:
     links = Links("alpha")
-    assert links.take(Change(name="eth1", enabled=True)) == []
+    assert links.take(Link(name="eth1", enabled=True)) == []
     assert states(links.take(up("eth0"))) == [("link-eth0", Health.OK)]
     assert links.take(LIST_ENDS) == []
-    (down,) = links.take(Change(name="eth0", enabled=True))
+    (down,) = links.take(Link(name="eth0", enabled=True))
     assert down.state is Health.DEGRADED
     assert "no carrier" in down.reason
     assert states(links.take(up("eth0"))) == [("link-eth0", Health.OK)]
     assert states(links.take(up("eth1"))) == [("link-eth1", Health.OK)]
-    (removed,) = links.take(Change(name="eth1", removed=True))
+    (removed,) = links.take(Link(name="eth1", removed=True))
     assert "removed" in removed.reason
     assert removed.state is Health.DEGRADED
 
@@ -204,8 +204,8 @@ def test_loopback_and_the_links_of_guests_are_not_watched() -> None:
 def test_a_virtual_link_that_is_removed_is_no_longer_down() -> None:
     links = Links("alpha")
     links.take(up("tun0", kind="tun"))
-    assert states(links.take(Change(name="tun0", kind="tun"))) == [("link-tun0", Health.DEGRADED)]
-    removed = Change(name="tun0", kind="tun", removed=True)
+    assert states(links.take(Link(name="tun0", kind="tun"))) == [("link-tun0", Health.DEGRADED)]
+    removed = Link(name="tun0", kind="tun", removed=True)
     assert states(links.take(removed)) == [("link-tun0", Health.OK)]
     assert links.take(removed) == []
 
@@ -224,7 +224,7 @@ def test_netlink_messages_are_read() -> None:
     body = struct.pack("=BxHiII", 0, 1, 7, 0x10043, 0) + attribute(3, b"veth1\0")
     body += attribute(10, struct.pack("=I", 3)) + info
     assert netlink.parse(message(16, body) + message(3, b"\0\0\0\0") + message(99, b"")) == [
-        Change(name="veth1", enabled=True, carrier=True, enslaved=True, kind="veth"),
+        Link(name="veth1", index=7, enabled=True, carrier=True, enslaved=True, kind="veth"),
         LIST_ENDS,
     ]
     assert netlink.parse(message(17, body))[0].removed
@@ -242,8 +242,8 @@ def test_a_veth_that_ends_with_its_container_was_never_down() -> None:
     changes = [
         up("cali1", kind="veth"),
         LIST_ENDS,
-        Change(name="cali1", kind="veth"),
-        Change(name="cali1", kind="veth", removed=True),
+        Link(name="cali1", kind="veth"),
+        Link(name="cali1", kind="veth", removed=True),
     ]
     drafts = []
     for at, change in enumerate(changes):
@@ -255,7 +255,7 @@ def test_a_veth_that_ends_with_its_container_was_never_down() -> None:
 
 @given(st.binary(max_size=200))
 def test_garbage_is_a_value_error_or_nothing(data: bytes) -> None:
-    for raw in (data, message(16, data)):
+    for raw in (data, message(16, data), message(20, data), message(20, b"\2" + data)):
         try:
             netlink.parse(raw)
         except ValueError:

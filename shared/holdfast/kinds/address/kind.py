@@ -11,22 +11,9 @@ from collections.abc import Callable, Sequence
 from ipaddress import ip_interface
 from pathlib import Path
 
-from holdfast.kinds.address import neighbours
+from holdfast.kinds.address import neighbours, network
 from holdfast.kinds.address.maintainer import Maintainer
-from holdfast.kinds.address.network import (
-    DAD_FAILED,
-    TENTATIVE,
-    Assigned,
-    Interface,
-    Interrupted,
-    Link,
-    Network,
-    anywhere,
-    changes,
-    choose,
-    homes,
-    remove_now,
-)
+from holdfast.kinds.address.network import Assigned, choose, homes
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.base import (
     ActionFailed,
@@ -39,6 +26,8 @@ from holdfast.kinds.base import (
     epoch_instance,
 )
 from holdfast.kinds.site import Site
+from holdfast.local import netlink
+from holdfast.local.netlink import DAD_FAILED, TENTATIVE, Interface, Interrupted, Link
 from holdfast.local.stopping import end
 
 _HOST, _SERVICE = "host", "service"
@@ -58,7 +47,7 @@ class Ownership:
         self._first_sight = not self._owner
         if self._first_sight:
             with contextlib.suppress(OSError):
-                self._note(_SERVICE if all(one.marked for one in anywhere(wanted)) else _HOST)
+                self._note(_SERVICE if all(one.marked for one in network.where(wanted)) else _HOST)
 
     def take(self) -> None:
         """The resource starts here."""
@@ -105,8 +94,7 @@ def make(config: AddressResource, site: Site) -> "AddressKind":
 async def missing(config: AddressResource) -> str:
     """Why this node could not have it."""
     try:
-        async with Network() as network:
-            links, assigned = await network.links(), await network.assigned(config.address)
+        links, assigned = netlink.links(), network.assigned(config.address)
         choose(links, assigned, config.address, config.interface)
     except Unable as error:
         return str(error)
@@ -125,10 +113,9 @@ async def obstacle(config: AddressResource, trial: Trial) -> str:
 
 async def in_use(config: AddressResource) -> str:
     """Who has the address. Raises Unable if this node has no interface for it, Interrupted."""
-    async with Network() as network:
-        if await network.where(config.address):
-            return "this node has it"
-        links, assigned = await network.links(), await network.assigned(config.address)
+    if network.where(config.address):
+        return "this node has it"
+    links, assigned = netlink.links(), network.assigned(config.address)
     other = await neighbours.duplicate(*choose(links, assigned, config.address, config.interface))
     return other and f"the machine with {other} has it"
 
@@ -153,47 +140,43 @@ class AddressKind:
         await self._let_go()
         self._severed = False
         wanted = self._config.address
-        async with Network() as network:
-            links, assigned = await network.links(), await network.assigned(wanted)
-            if own := self._ownership.of_the_host(assigned):
-                raise Unable(
-                    f"{own[0].address} is an address of this node itself: choose another, or take "
-                    "it out of the node's network configuration"
-                )
-            link, address = choose(links, assigned, wanted, self._config.interface)
-            if not (link.up and link.carrier):
-                raise ActionFailed(f"{link.name} is down: check its cable or its switch")
-            here = [
-                one for one in self._ownership.of_the_service(assigned) if one.link == link.index
-            ]
-            if not here and (other := await neighbours.duplicate(link, address)):
-                raise ActionFailed(_taken(address, link, f"the machine with {other}"))
-            address = here[0].address if here else address
-            self._ownership.take()
-            async with changes() as events:
-                await network.add(link, address)
-                while not await _usable(network, link, address):
-                    await events.next(timeout=1.0)
+        links, assigned = netlink.links(), network.assigned(wanted)
+        if own := self._ownership.of_the_host(assigned):
+            raise Unable(
+                f"{own[0].address} is an address of this node itself: choose another, or take "
+                "it out of the node's network configuration"
+            )
+        link, address = choose(links, assigned, wanted, self._config.interface)
+        if not link.up:
+            raise ActionFailed(f"{link.name} is down: check its cable or its switch")
+        here = [one for one in self._ownership.of_the_service(assigned) if one.link == link.index]
+        if not here and (other := await neighbours.duplicate(link, address)):
+            raise ActionFailed(_taken(address, link, f"the machine with {other}"))
+        address = here[0].address if here else address
+        self._ownership.take()
+        with network.changes() as events:
+            network.add(link, address)
+            while not _usable(link, address):
+                await events.next(timeout=1.0)
         neighbours.announce(link, address)
         self._keep().note(link, address, assigned)
         return Running(epoch_instance(action))
 
     async def stop(self, action: RunAction) -> Stopped:
-        """Take the service address away from every interface, and look."""
+        """Take the service address away from every interface, and confirm that it is gone."""
         await self._let_go()
-        async with Network() as network:
-            there = self._ownership.of_the_service(await network.assigned(self._config.address))
-            for assigned in there:
-                await network.remove(assigned)
-            if left := self._ownership.of_the_service(await network.assigned(self._config.address)):
-                raise ActionFailed(f"{left[0].address} was put back as soon as it was removed")
+        there = self._ownership.of_the_service(network.assigned(self._config.address))
+        for assigned in there:
+            network.remove(assigned)
+        if left := self._ownership.of_the_service(network.assigned(self._config.address)):
+            raise ActionFailed(f"{left[0].address} was put back as soon as it was removed")
         self._ownership.taken = False
         return Stopped(found=bool(there))
 
     def alive(self, known: ResourceState) -> bool:
         """Whether an interface has it, or may have it."""
         try:
-            return bool(known.instance) and bool(anywhere(self._config.address))
+            return bool(known.instance) and bool(network.where(self._config.address))
         except Interrupted:
             return True
 
@@ -212,11 +195,11 @@ class AddressKind:
         """Remove it from a thread that waits for nobody."""
         self._severed = True
         with contextlib.suppress(OSError):  # the caller repeats
-            remove_now(self._config.address, unmarked=self._ownership.taken)
+            network.remove_now(self._config.address, unmarked=self._ownership.taken)
 
     @property
     def kept(self) -> tuple[Link, Interface] | None:
-        """Where its keeper has it."""
+        """Where the maintainer last saw the address."""
         return self._maintainer.position if self._maintainer is not None else None
 
     def _keep(self) -> Maintainer:
@@ -232,13 +215,13 @@ class AddressKind:
             self._maintainer = self._keeping = None
 
 
-async def _usable(network: Network, link: Link, address: Interface) -> bool:
+def _usable(link: Link, address: Interface) -> bool:
     """Whether programs can use it: the kernel asks the neighbours about an IPv6 address first."""
-    there = [one for one in await network.where(str(address.ip)) if one.link == link.index]
+    there = [one for one in network.where(str(address.ip)) if one.link == link.index]
     if not there:
         raise ActionFailed(f"{address} was removed from {link.name} while it was taken")
     if there[0].flags & DAD_FAILED:
-        await network.remove(there[0])
+        network.remove(there[0])
         raise ActionFailed(_taken(address, link, "another machine"))
     return not there[0].flags & TENTATIVE
 

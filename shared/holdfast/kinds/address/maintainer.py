@@ -7,20 +7,12 @@ import time
 from collections.abc import Callable, Sequence
 from ipaddress import IPv4Address, IPv6Address, ip_interface
 
-from holdfast.kinds.address import neighbours
-from holdfast.kinds.address.network import (
-    TENTATIVE,
-    Assigned,
-    Changes,
-    Interface,
-    Link,
-    Network,
-    changes,
-    choose,
-    homes,
-)
+from holdfast.kinds.address import neighbours, network
+from holdfast.kinds.address.network import Assigned, Changes, choose, homes
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.base import Unable
+from holdfast.local import netlink
+from holdfast.local.netlink import TENTATIVE, Interface, Link
 
 ANNOUNCE_AT = (0.5, 2.0, 5.0, 10.0)
 """Seconds after the start at which it is announced again: a switch may still be learning."""
@@ -31,7 +23,7 @@ _log = logging.getLogger("holdfast.recovery")
 
 
 class Maintainer:
-    """Of one address, while its resource runs. While `paused`, the keeper changes nothing."""
+    """Of one address, while its resource runs. While `paused`, the maintainer changes nothing."""
 
     def __init__(self, config: AddressResource, paused: Callable[[], bool]) -> None:
         self._config, self._paused = config, paused
@@ -55,9 +47,9 @@ class Maintainer:
         logged = ""
         while True:
             try:
-                async with changes() as events, Network() as network:
+                with network.changes() as events:
                     while True:
-                        settled = await self._mend(network)
+                        settled = self._mend()
                         logged = ""
                         await self._wait(events, settled=settled)
             except Exception as error:
@@ -65,9 +57,9 @@ class Maintainer:
                     _log.error("%s cannot be kept now; retrying: %s", self._config.address, logged)
             await asyncio.sleep(TRY_AGAIN)
 
-    async def _mend(self, network: Network) -> bool:
+    def _mend(self) -> bool:
         """Do the next thing that is needed; whether nothing was."""
-        links, assigned = await network.links(), await network.assigned(self._config.address)
+        links, assigned = netlink.links(), network.assigned(self._config.address)
         by_index = {one.index: one for one in links}
         ip = ip_interface(self._config.address).ip
         there = [one for one in assigned if one.address.ip == ip and one.link in by_index]
@@ -76,7 +68,7 @@ class Maintainer:
                 _log.warning(
                     "%s was removed from %s: it is put back", position[1], position[0].name
                 )
-                await network.add(*position)
+                network.add(*position)
                 self._due = [0.0, *_schedule()]
             return False
         ours = next((one for one in there if one.marked), there[0])
@@ -89,9 +81,9 @@ class Maintainer:
                 return False
             if ours.marked:
                 _log.warning("%s must come after the own address of %s", ours.address, link.name)
-                await network.remove(ours)
+                network.remove(ours)
             else:
-                await network.add(link, ours.address)
+                network.add(link, ours.address)
             return False
         return True
 

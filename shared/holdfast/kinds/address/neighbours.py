@@ -6,8 +6,8 @@ import socket
 import struct
 from ipaddress import IPv4Address, IPv6Address
 
-from holdfast.kinds.address.network import Interface, Link
 from holdfast.kinds.base import Unable
+from holdfast.local.netlink import Interface, Link
 
 ASK_AT = (0.0, 0.1, 0.2)
 """Seconds at which the neighbours are asked whether they have an address."""

@@ -3,9 +3,10 @@
 import asyncio
 
 from holdfast.events.fields import Health
-from holdfast.kinds.address.network import Interrupted, Network, changes
+from holdfast.kinds.address import network
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.base import Report, ResourceState
+from holdfast.local import netlink
 
 PUT_BACK_WITHIN = 15.0
 """Seconds for which it may be away: recovery puts it back once the host has its own address."""
@@ -29,11 +30,11 @@ class AddressWatcher:
         """Failed when it stays away, or its interface has no carrier."""
         loop = asyncio.get_running_loop()
         fails_at: dict[float, float] = {}  # for each grace that has begun
-        async with changes() as events, Network() as network:
+        with network.changes() as events:
             while True:
                 try:
-                    grace, reason = await self._poll(network)
-                except Interrupted as error:
+                    grace, reason = self._poll()
+                except netlink.Interrupted as error:
                     report(Health.UNKNOWN, str(error))
                     await asyncio.sleep(POLL_AGAIN)
                     continue
@@ -50,13 +51,13 @@ class AddressWatcher:
                     report(Health.FAILED, reason)
                     await events.next()
 
-    async def _poll(self, network: Network) -> tuple[float | None, str]:
+    def _poll(self) -> tuple[float | None, str]:
         """For how long what is wrong may last, None if nothing is; and what is seen."""
-        there = await network.where(self._config.address)
-        links = await network.links() if there else []
+        there = network.where(self._config.address)
+        links = netlink.links() if there else []
         link = next((one for one in links if one.index == there[0].link), None)
         if link is None:
             return PUT_BACK_WITHIN, f"no interface has {self._config.address}"
-        if not (link.up and link.carrier):
+        if not link.up:
             return LINK_BACK_WITHIN, f"{link.name} is down"
         return None, f"{there[0].address} is on {link.name}"

@@ -18,13 +18,13 @@ def action(known: ResourceState) -> RunAction:
 async def test_without_its_packages_a_kind_cannot_run_here_and_says_what_to_install(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:
-    for name in [name for name in sys.modules if name.startswith("holdfast.kinds.address.")]:
+    for name in [name for name in sys.modules if name.startswith("holdfast.kinds.systemd.")]:
         monkeypatch.delitem(sys.modules, name)
-    monkeypatch.setitem(sys.modules, "pyroute2", None)
-    config = AddressResource(address="10.0.0.10/24")
+    monkeypatch.setitem(sys.modules, "dbus_fast", None)
+    config = SystemdResource(unit="web.service")
     kind = registry.make(config, Host("alpha", "boot-1"))
     never = ResourceState(state="stopped")
-    with pytest.raises(Unable, match=r"pyroute2 is not installed: pip install 'holdfast\[host\]'"):
+    with pytest.raises(Unable, match=r"dbus_fast is not installed: pip install 'holdfast\[host\]'"):
         await kind.start(action(never))
     assert not (await kind.stop(action(never))).found
     with pytest.raises(ActionFailed, match="may still be running"):

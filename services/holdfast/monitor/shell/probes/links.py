@@ -19,7 +19,6 @@ _VIRTUAL_UPLINKS = ("bond", "team", "vlan")
 _PAIR = "veth"
 ENDS_WITHIN = 3.0
 """Seconds for which a veth must be down to count: a container that ends takes its own along."""
-_RECEIVE_BYTES = 64 * 1024
 
 
 class LinksProbe:
@@ -36,13 +35,13 @@ class LinksProbe:
             netlink_socket.send(netlink.list_request())
             while True:
                 try:
-                    data = await loop.sock_recv(netlink_socket, _RECEIVE_BYTES)
+                    data = await loop.sock_recv(netlink_socket, netlink.RECEIVE_BYTES)
                 except OSError as error:
                     if error.errno != errno.ENOBUFS:
                         raise
                     netlink_socket.send(netlink.list_request())
                     continue
-                for change in netlink.parse(data):
+                for change in (one for one in netlink.parse(data) if isinstance(one, netlink.Link)):
                     for observation in self._links.take(change):
                         report(observation)
                         if observation.hold:
@@ -57,16 +56,13 @@ class LinksProbe:
 
 def _open() -> socket.socket:
     try:
-        found = netlink.open_socket()
-        found.setblocking(False)
-        found.bind((0, netlink.LINK_GROUP))
+        return netlink.subscribe(netlink.LINK_EVENTS)
     except OSError as error:
         raise ProbeUnavailable(
             f"no netlink socket: {error.strerror}",
             place="links",
             cure="allow the address family AF_NETLINK to the monitor",
         ) from error
-    return found
 
 
 class Links:
@@ -77,7 +73,7 @@ class Links:
         self._listed = False
         self._were_up: set[str] = set()
 
-    def take(self, change: netlink.Change) -> list[Observation]:
+    def take(self, change: netlink.Link) -> list[Observation]:
         """Only interfaces that were up once count: what was never up cannot go down."""
         if change is netlink.LIST_ENDS:
             self._listed = True
@@ -94,7 +90,7 @@ class Links:
             return [self._state(change)]
         return []
 
-    def _is_watched(self, change: netlink.Change) -> bool:
+    def _is_watched(self, change: netlink.Link) -> bool:
         """Physical interfaces, bonds and vlans; other virtual ones only if there from the start.
 
         Bridges and their ports belong to guests and containers, and come and go with them.
@@ -105,7 +101,7 @@ class Links:
             return True
         return not self._listed and change.kind != "bridge" and not change.enslaved
 
-    def _state(self, change: netlink.Change) -> Observation:
+    def _state(self, change: netlink.Link) -> Observation:
         if change.removed:
             return self._seen(change.name, Health.DEGRADED, "interface removed")
         if change.up:

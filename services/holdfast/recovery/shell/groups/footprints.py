@@ -9,6 +9,7 @@ import logging
 import threading
 from collections.abc import Iterable, Iterator, Sequence
 
+from holdfast.kinds.address import network
 from holdfast.kinds.base import ActionFailed, Kind, ResourceState
 from holdfast.kinds.section import Claim
 from holdfast.local import block_device, mounts
@@ -31,7 +32,7 @@ def claimed(claims: Iterable[Claim]) -> Footprint:
     """What is in the claimed places now: addresses, and the topmost mount at each mount point."""
     found = Footprint()
     for claim in claims:
-        if claim.type == "address" and _present(claim.name):
+        if claim.type == "address" and network.where(claim.name):
             found |= Footprint(addresses=frozenset([claim.name]))
         elif claim.type == "mountpoint":
             table = mounts.read(mounts.host_table())
@@ -55,15 +56,13 @@ def _leftovers(footprint: Footprint) -> Iterator[str]:
         if block_device.sequence(device.number) == device.sequence:
             yield from _users(device, table)
     for address in sorted(footprint.addresses):
-        if _present(address):
+        if network.where(address):
             yield f"this node still has the address {address}"
 
 
 def remove_addresses(footprint: Footprint) -> None:
     """Take the footprint's addresses off every interface. Raises OSError."""
     for address in footprint.addresses:
-        from holdfast.kinds.address import network
-
         network.remove_now(address, unmarked=True)
 
 
@@ -86,14 +85,6 @@ def _users(device: Device, table: list[Mount]) -> Iterator[str]:
             yield f"pid {', '.join(map(str, writers[:20]))} still has {path} open for writing"
     elif block_device.held(device.number):
         yield f"the file system on {path} is still in use: unmounted lazily, or in a namespace"
-
-
-def _present(address: str) -> bool:
-    try:
-        from holdfast.kinds.address import network
-    except ImportError:
-        return False  # without the extra `host`, only an agent's own word counts
-    return bool(network.anywhere(address))
 
 
 class FootprintTracker:
