@@ -1,1 +1,1 @@
-"""The rules of the decider, each shown by a few lines of faults and the expected timeline."""
+"""The rules of the decider and of recovery, each shown by a few faults and their timeline."""

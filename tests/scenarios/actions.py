@@ -9,7 +9,9 @@ from collections.abc import Callable
 from holdfast.config.model import ClusterFile
 from holdfast.structs import replace
 from holdfast.wire import Begun, GroupReport, Refused
+from tests.scenarios.local_recovery import LocalRecovery
 from tests.scenarios.world import ScenarioWorld
+from tests.support.recovery_world import GROUP, NODE
 
 Reply = Begun | Refused
 Action = Callable[..., Reply | None]
@@ -118,9 +120,27 @@ def recovery_runs_as(world: ScenarioWorld, node: str, group: str, name: str) -> 
     world.hosts[node].groups[name] = GroupReport(group=name, epoch=1, state="active", left=left)
 
 
+@action(f"{GROUP} crashes on {NODE}")
+def crashes(world: ScenarioWorld) -> None:
+    """Recovery's real core handles the failure. No other group or node can be named."""
+    host = world.hosts[NODE]
+    report = host.groups[GROUP]
+    if not host.alive or report.state != "active":
+        raise ValueError(f"{GROUP} is not active on {NODE}; move this line to a time when it is")
+    if world.local_recovery is None or world.local_recovery.epoch != report.epoch:
+        world.local_recovery = LocalRecovery(world)
+    world.local_recovery.crash()
+
+
+@action("starts NODE hang")
+def starts_hang(world: ScenarioWorld, node: str) -> None:
+    world.hosts[node].start_hangs = True
+
+
 @action("starts NODE OUTCOME")
 def starts(world: ScenarioWorld, node: str, outcome: str) -> None:
     world.hosts[node].start_fails = outcome == "fail"
+    world.hosts[node].start_hangs = False
 
 
 @action("stops NODE OUTCOME")

@@ -1,4 +1,4 @@
-"""Every rule of the decider has a scenario, and every scenario gives its expected timeline."""
+"""Every rule has a scenario, and every scenario gives its expected timeline."""
 
 from pathlib import Path
 
@@ -8,16 +8,8 @@ from holdfast.rules import Rule
 from tests.scenarios.scenario import FOLDER, ScenarioError, names
 from tests.scenarios.timeline import run
 
-OF_RECOVERY = {
-    Rule.RESTART_RESOURCE,
-    Rule.ATTEMPTS_USED_UP,
-    Rule.RECOVERY_DISABLED,
-    Rule.START_TOO_SLOW,
-}
-"""Recovery applies these on one host. The model has no resources, and so no local restarts."""
 
-
-@pytest.mark.parametrize("name", sorted({*names(), *map(str, set(Rule) - OF_RECOVERY)}))
+@pytest.mark.parametrize("name", sorted({*names(), *map(str, Rule)}))
 def test_the_scenario_shows_its_rule_and_gives_the_expected_timeline(name: str) -> None:
     """A folder is named `<rule>`, or `<rule>-<variant>`."""
     assert name in names(), f"the rule has no scenario: write {FOLDER / name / 'scenario'}"
@@ -62,6 +54,7 @@ def test_a_changed_decision_shows_as_a_diff(tmp_path: Path) -> None:
         ('cluster.profile = "fast"\n9 end', 1, "only the timing of"),
         ("5 operator apply nodes.delta = {}\n9 end", 1, "cannot add a place"),
         ("0 operator stop web\n9 end", 1, "no decider leads"),
+        ("0 web crashes on alpha\n9 end", 1, "web is not active on alpha"),
     ],
 )
 def test_a_bad_line_is_reported_with_its_file_and_number(

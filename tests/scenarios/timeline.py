@@ -1,10 +1,11 @@
-"""Runs a scenario, and writes what the deciders did as a timeline for operators."""
+"""Runs a scenario, and writes what the cluster did as a timeline for operators."""
 
 import difflib
 from dataclasses import dataclass
 from pathlib import Path
 
 from holdfast.events import EventData, ownership, policies
+from holdfast.events.hands import RecoveryExhausted, RecoveryStarted, RecoverySucceeded
 from holdfast.events.sentences import sentence
 from holdfast.wire import Refused
 from tests.scenarios.scenario import ScenarioError, Step, read
@@ -24,6 +25,9 @@ SHOWN = (
     policies.QuarantineEnded,
     policies.SwitchoverScheduled,
     policies.SwitchoverUnscheduled,
+    RecoveryStarted,
+    RecoverySucceeded,
+    RecoveryExhausted,
 )
 
 
@@ -69,7 +73,10 @@ def run(path: Path) -> Timeline:
 def _perform(world: ScenarioWorld, step: Step) -> list[Row]:
     if step.text.startswith("operator") and world.leader() is None:
         raise ScenarioError(f"{step.location}: no decider leads at {step.at:g}; ask later")
-    reply = step.action(world, *step.arguments)
+    try:
+        reply = step.action(world, *step.arguments)
+    except ValueError as error:
+        raise ScenarioError(f"{step.location}: {error}") from error
     rows = [Row(step.at, f"> {step.text}"), *_events(world)]
     if isinstance(reply, Refused) and not any(row.rule for row in rows):
         rows.append(Row(step.at, f"The request is refused: {reply.reason}"))
@@ -86,6 +93,8 @@ def _events(world: ScenarioWorld) -> list[Row]:
             if (command := getattr(data, "command", "")) not in text:
                 text += f" [cure: {command}]"
             rule, group = getattr(data, "rule", ""), getattr(data, "group", None) or ""
+            if isinstance(data, RecoveryExhausted):  # Its rule is the start of its reason.
+                rule = data.reason.partition(":")[0]
             rows.append(Row(round(at - world.began, 3), text, rule, group))
     world.drafts.clear()
     return rows

@@ -7,6 +7,7 @@ from holdfast.events.fields import volume_entity
 from holdfast.failover_decider.core.messages import PulseHeard, ScheduleAsked, WallTime
 from holdfast.wire import Begun, MonitorPulse, Refused, ScheduleRequest, SignalSummary
 from holdfast.wire.volumes import VolumePulse
+from tests.scenarios.local_recovery import LocalRecovery
 from tests.support.decider_world import World
 
 MIDNIGHT = 1_798_761_600.0
@@ -21,6 +22,7 @@ class ScenarioWorld(World):
         self.began = self.now
         self._disks: dict[str, dict[str, SignalSummary]] = {}
         """By node and volume, the last change that the node's probe found."""
+        self.local_recovery: LocalRecovery | None = None
         self._deliver()
 
     @property
