@@ -24,7 +24,7 @@ from holdfast.failover_decider.inputs.journal import (
     segments_of,
 )
 from holdfast.failover_decider.replay.public_record import compare
-from holdfast.failover_decider.replay.run import Replay
+from holdfast.failover_decider.replay.run import Replay, same
 from tests.simulation.simulator import decider as simulated
 from tests.simulation.simulator.run import run
 from tests.support import decider_world
@@ -59,6 +59,22 @@ async def test_whatever_happens_a_replay_is_exact(seed: int, tmp_path: Path) -> 
     for name, replay in replays.items():
         assert replay.same, (name, [s.first for s in replay.segments if s.first])
         assert replay.readable, [s.problem for s in replay.segments]
+
+
+@pytest.mark.parametrize(
+    ("replayed_data", "equal"),
+    [
+        ({"rule": "a", "measured": {}, "command": "", "again": False, "node": None}, True),
+        ({"rule": "a", "measured": {}, "command": "holdfast start web"}, False),
+        ({"rule": "a", "measured": {"load": 0}}, False),
+        ({"rule": "b", "measured": {}, "command": ""}, False),
+        ({"rule": "a"}, False),
+    ],
+)
+def test_only_an_added_field_that_is_empty_is_no_difference(replayed_data, equal):
+    recorded = ["Emit", {"data": {"rule": "a", "measured": {}}}]
+    assert same([recorded], [["Emit", {"data": replayed_data}]]) is equal
+    assert not same([recorded], [recorded, recorded])
 
 
 async def test_segments_continue_each_other_and_the_oldest_make_room(tmp_path: Path) -> None:

@@ -1,4 +1,4 @@
-"""Runs recorded inputs through the core again and compares what follows, byte for byte. Pure.
+"""Runs recorded inputs through the core again and compares what follows. Pure.
 
 A segment begins with the state as it was, so every segment is judged by itself; the state at its
 end must be the one with which the next begins. One that lacks its end is no difference: what is
@@ -178,7 +178,7 @@ class _Run:
             raised = f"{type(error).__name__}: {error}"
             raise _Failed(self._difference(entry, [f"it fails: {raised}"])) from error
         now = encode_effects(effects)
-        if now != entry.effects:
+        if now != entry.effects and not same(decode_effects(entry.effects), decode_effects(now)):
             self._differ(self._difference(entry, describe(now)))
         return state
 
@@ -220,6 +220,18 @@ class _Failed(Exception):
 
     def __init__(self, difference: Difference) -> None:
         self.difference = difference
+
+
+def same(recorded: Any, replayed: Any) -> bool:
+    """Whether two decoded values are equal, apart from empty fields that were added since."""
+    if isinstance(recorded, dict) and isinstance(replayed, dict):
+        added = [replayed[key] for key in replayed.keys() - recorded.keys()]
+        return all(one is False or one in (None, "", [], {}) for one in added) and all(
+            key in replayed and same(value, replayed[key]) for key, value in recorded.items()
+        )
+    if isinstance(recorded, list) and isinstance(replayed, list):
+        return len(recorded) == len(replayed) and all(map(same, recorded, replayed))
+    return bool(recorded == replayed)
 
 
 def canonical_json(data: Any) -> bytes:
