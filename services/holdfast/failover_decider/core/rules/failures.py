@@ -191,7 +191,7 @@ def stop_failed_there(state: State, view: GroupView, now: float) -> Verdict:
     if report is None or report.state != "unknown" or spared_because(state, view, now):
         return None
     after = _cause_of(state, view, report)
-    kind, choice = onward(state, view, now)
+    kind, choice = onward(state, view, now, [owner.boot] if owner.boot else [])
     decision = chosen(Rule.STOP_FAILED_THERE, kind, Phase.FENCING, choice, after)
     return replace(decision, reason=f"stop failed: {report.reason}"[:1000])
 

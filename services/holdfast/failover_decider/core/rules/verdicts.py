@@ -1,6 +1,6 @@
 """What a rule returns: a decision, a refusal or nothing. Also the helpers that rules share."""
 
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 
 import msgspec
 
@@ -89,11 +89,16 @@ def ordered_down(wish: str) -> str:
     return f"{ORDERED_DOWN} ({wish})" if wish else ORDERED_DOWN
 
 
-def onward(state: State, view: GroupView, now: float) -> tuple[MoveKind, Choice]:
-    """As what a group whose owner is lost goes on, and where. An operator's stop remains one."""
+def onward(
+    state: State, view: GroupView, now: float, avoid: Sequence[str] = ()
+) -> tuple[MoveKind, Choice]:
+    """As what a group whose owner is lost goes on, and where. An operator's stop remains one.
+
+    `avoid`: boots that are still heard, but are about to be fenced.
+    """
     if view.record.ordered_down:
         return MoveKind.STOP, Choice(target=None, alternatives=[])
-    return MoveKind.FAILOVER, choose(state, view.group, now, [])
+    return MoveKind.FAILOVER, choose(state, view.group, now, list(avoid))
 
 
 def nowhere(rule: Rule, choice: Choice, after: Cause) -> Refusal:
