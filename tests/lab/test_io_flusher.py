@@ -9,9 +9,9 @@ pytestmark = [pytest.mark.lab, pytest.mark.timeout(300)]
 IO_FLUSHER = 0x80000 | 0x100000
 """PF_MEMALLOC_NOIO and PF_LOCAL_THROTTLE of linux/sched.h."""
 ATTACH = """
-from holdfast.kinds.volume.attaching import file, record
+from holdfast.kinds.volume.attaching import attachments, file
 uri = "nbd+unix:///v?socket=/run/v.sock"
-print(file.attach(record.Attachment(volume="v", how="file", path="/run/v", uri=uri)).pid)
+print(file.attach(attachments.Attachment(volume="v", how="file", path="/run/v", uri=uri)).pid)
 """
 
 

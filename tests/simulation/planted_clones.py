@@ -25,7 +25,9 @@ def votes_of_a_copy_count() -> Any:
 
 def exit_code_of_off_is_believed() -> Any:
     """An agent that ends with 2 says off, whatever else it says."""
-    return patch.object(program, "status", lambda code, *_, **__: "off" if code == 2 else "on")
+    return patch.object(
+        program, "power_status", lambda code, *_, **__: "off" if code == 2 else "on"
+    )
 
 
 FOUND_AT: dict[str, tuple[int, ...]] = {
