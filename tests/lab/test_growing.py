@@ -96,6 +96,8 @@ def test_a_growth_that_the_owner_misses_is_done_by_the_next(shop, folder):
     with shop.moving() as (owner, other):
         before = sizes(owner)
         owner.cut_power()
+        # `apply` refuses while a place counts as alive and does not reply.
+        shop.cluster.until(lambda status: any(n.state != "alive" for n in status.nodes), "missed")
         said = shop.do(f"config apply --yes {resized(folder, 96)}")
     assert grown(before, sizes(other), 32), (before, sizes(other), said)
     assert "orruption" not in other.run("dmesg"), "the earlier growth was still in the log of XFS"

@@ -28,7 +28,7 @@ address = "10.9.{LAN}.2"
 [witnesses.witness]
 address = "10.9.{LAN}.{HERE_OCTET}"
 """
-_RULE = f"pref 1 to {ADDRESS} ipproto tcp prohibit"
+_RULE = f"pref 1 to {ADDRESS} ipproto tcp unreachable"
 WALL = f"ip rule add pref 2 table local && ip rule del pref 0 && ip rule add {_RULE}"
 NO_WALL = f"ip rule del {_RULE}"
 ENGINE = f"""
