@@ -295,6 +295,7 @@ async def test_without_a_bus_it_stops_in_time(alpha: Host, nats_server: NatsServ
     assert stopped.correlationid == (await alpha.event(LeaseLost)).correlationid
 
 
+@pytest.mark.skipif(os.geteuid() != 0, reason="needs root: the fallback is in /run")
 async def test_a_stop_needs_no_journal_and_a_start_does(alpha: Host, tmp_path: Path) -> None:
     await alpha.done("start", 1, "a")
     pid = await alpha.pid()
