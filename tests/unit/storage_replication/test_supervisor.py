@@ -3,7 +3,7 @@
 import asyncio
 import socket
 from collections.abc import AsyncIterator, Iterator
-from contextlib import asynccontextmanager, contextmanager
+from contextlib import ExitStack, asynccontextmanager, contextmanager
 from pathlib import Path
 
 import pytest
@@ -13,7 +13,7 @@ from holdfast.storage_replication.shell.epoch_store import EpochStore
 from holdfast.storage_replication.shell.replicated import removal, supervisor
 from holdfast.storage_replication.shell.replicated.agent import Agent
 from holdfast.storage_replication.shell.replicated.lease import VolumeLease
-from holdfast.storage_replication.shell.replicated.local_copy import SUPERBLOCK, LocalCopy
+from holdfast.storage_replication.shell.replicated.local_copy import LOG, SUPERBLOCK, LocalCopy
 from holdfast.storage_replication.shell.replicated.member_sync import MemberSync
 from holdfast.storage_replication.shell.replicated.set_changes import SetChanges
 from holdfast.storage_replication.shell.replicated.supervisor import Supervisor, kill
@@ -103,6 +103,36 @@ async def test_one_that_does_not_come_to_its_sockets_is_told_of(
         paths._process._popen.kill()
         await paths._process.ended.wait()
     assert "cannot be started" in unable[0]
+
+
+async def test_a_connection_that_ends_before_the_first_state_is_not_waited_for(
+    tmp_path, monkeypatch
+):
+    monkeypatch.setattr(supervisor, "START_TIMEOUT", 600.0)
+    where = place(tmp_path)
+    instance = where.make_instance()
+    with ExitStack() as listening:
+        listening.enter_context(says_nothing(where))
+        async with supervised(where, instance) as (paths, _, _):
+            await until(lambda: paths.client is not None, what="it is connected")
+            listening.close()
+            await until(paths.ready.is_set, what="another one runs")
+            pid = paths.state.pid
+    await kill(pid)
+
+
+async def test_a_release_spares_the_data_path_that_is_just_starting(tmp_path, monkeypatch):
+    """Recovery releases the volume of a new group, and activates it a moment later."""
+    monkeypatch.setattr(supervisor, "START_TIMEOUT", 600.0)
+    monkeypatch.setattr(supervisor, "POLL", 600.0)
+    where = place(tmp_path)
+    async with supervised(where, where.make_instance()) as (paths, _, _):
+        log = where.folder / LOG
+        await until(lambda: log.exists() and "member at port" in log.read_text(), what="it listens")
+        await paths.end_unheard()
+        assert not await supervisor.gone(paths._process._popen.pid, 0.01)
+    await paths.end_unheard()
+    await until(paths._process.ended.is_set, what="one that nobody attends is ended")
 
 
 async def test_one_that_listens_where_it_is_looked_for_no_more_is_started_anew(

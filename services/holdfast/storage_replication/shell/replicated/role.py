@@ -148,7 +148,7 @@ class Role:
         problem = supervisor.problem if state is None else broken(state)
         if state is None or problem:
             raise DataPathFailed(
-                problem,
+                problem or "its data path has not reported its state yet",
                 place=f"volume {self._volume} on {self._copy.node}",
                 cure=f"see {self._copy.folder}",
             )

@@ -133,6 +133,8 @@ class Supervisor:
         self._receive, self._resume, self._ended = receive, resume, ended
         self._unable = unable
         self._process: Process | None = None
+        self._only_child_starts = False
+        """Whether the only data path is a child that has had no connection, and so no role."""
         self.client: Client | None = None
         self.state: State | None = None
         """What the connected data path said last."""
@@ -216,11 +218,15 @@ class Supervisor:
 
         Returns why it must be ended, and another started; empty: it has ended by itself.
         """
+        ready = asyncio.create_task(self.ready.wait())
         try:
-            async with asyncio.timeout(START_TIMEOUT):
-                await self.ready.wait()
-        except TimeoutError:
-            return f"it hung for {START_TIMEOUT:g} s"
+            await asyncio.wait(
+                {ready, hearing}, timeout=START_TIMEOUT, return_when=asyncio.FIRST_COMPLETED
+            )
+        finally:
+            ready.cancel()
+        if not self.ready.is_set():
+            return "" if hearing.done() else f"it hung for {START_TIMEOUT:g} s"
         await self._resume()
         limit = self._copy.frozen_after
         judge = Standstill(limit)
@@ -295,24 +301,33 @@ class Supervisor:
 
     async def _connect(self, record: VolumeRecord) -> Client:
         """To the one that runs, else to one that is started. Raises OSError, TimeoutError."""
-        with contextlib.suppress(OSError, TimeoutError):
+        try:
             return await Client.connect(self._copy.control_socket, self._on_message)
+        except OSError as error:
+            nobody = isinstance(error, FileNotFoundError | ConnectionRefusedError)
         log = self._copy.folder / LOG
         process = self._process
         if process is None or process.ended.is_set():
             await self._pages.check()
             await self._pages.listen()
             process = self._process = Process(self._copy.command(record), log)
-        async with asyncio.timeout(START_TIMEOUT):
-            while not process.ended.is_set():
-                with contextlib.suppress(OSError):
-                    return await Client.connect(self._copy.control_socket, self._on_message)
-                await asyncio.sleep(POLL)
+            self._only_child_starts = nobody
+        try:
+            async with asyncio.timeout(START_TIMEOUT):
+                while not process.ended.is_set():
+                    with contextlib.suppress(OSError):
+                        return await Client.connect(self._copy.control_socket, self._on_message)
+                    await asyncio.sleep(POLL)
+        finally:
+            self._only_child_starts = False
         raise OSError(f"{process.how()}: {last_line(log)}")
 
     async def end_unheard(self) -> None:
         """A data path that runs and that this service does not hear: of a membership that is over,
-        or one whose record is not known yet. On return there is none. Raises OSError."""
+        or one whose record is not known yet. On return there is none, or only one that
+        is just starting as a replica. Raises OSError."""
+        if self._only_child_starts:
+            return
         try:
             client = await Client.connect(self._copy.control_socket, self._on_message)
         except (FileNotFoundError, ConnectionRefusedError):
