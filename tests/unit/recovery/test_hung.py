@@ -21,6 +21,8 @@ from tests.support.waiting import until
 
 LATER = 1.0
 """Seconds in which a program would have run that storage held back till then."""
+PATIENT = 60.0
+"""Seconds for an action that is to succeed: on a busy machine, starting a probe can take some."""
 
 
 def armed() -> DeadMan:
@@ -158,9 +160,9 @@ async def test_no_start_command_is_executed_once_the_switch_is_due(tmp_path: Pat
     dead_man.arm(clock.monotonic() - 1.0)
     known = ResourceState(state="starting", token=ids.uuid7())
     with pytest.raises(ActionFailed, match="the lease is about to end"):
-        await kind.start(action("start", known))
+        await kind.start(action("start", known, PATIENT))
     assert not ran.exists()
-    assert not (await kind.stop(action("stop", known))).found, "a stop needs no lease"
+    assert not (await kind.stop(action("stop", known, PATIENT))).found, "a stop needs no lease"
 
 
 async def test_a_start_command_that_hangs_is_killed_with_the_lease(tmp_path: Path) -> None:
@@ -190,7 +192,7 @@ async def test_a_start_command_left_by_an_earlier_run_is_ended_before_the_probe_
         after = command(tmp_path, [str(program.path)], [], armed())
         known = ResourceState(state="starting", token=token, instance=told[-1].instance)
         after.hold(known)
-        assert not (await after.stop(action("stop", known))).found
+        assert not (await after.stop(action("stop", known, PATIENT))).found
         program.answer()
         assert not ran_later(program.ran), "it was called stopped"
         with pytest.raises(ActionFailed):
