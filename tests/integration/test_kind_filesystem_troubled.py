@@ -190,8 +190,11 @@ def test_a_file_system_that_the_kernel_has_shut_down_has_failed(tmp_path, type, 
 
 
 def test_a_full_file_system_is_reported_and_has_not_failed(task):
-    with pytest.raises(OSError, match=os.strerror(errno.ENOSPC)):
-        Path(task.mountpoint, "all").write_bytes(bytes(16 << 20))
+    # Block by block: with large folios, one large write fails while up to 2 MiB are still free.
+    with Path(task.mountpoint, "all").open("wb", buffering=0) as file:
+        blocks = [bytes(1024)] * (16 << 10)
+        with pytest.raises(OSError, match=os.strerror(errno.ENOSPC)):
+            file.writelines(blocks)
     assert probe.inspect(task)[0] is Answer.FULL
 
 
