@@ -26,6 +26,11 @@ settings.register_profile(
 )
 settings.load_profile("holdfast")
 
+# These probes watch the whole machine, where other tests fill file systems and stall devices.
+os.environ["HOLDFAST_DISABLED_PROBES"] = (
+    "smart ecc raid sensor libvirt steal oom kernel hung-io space interface gateway"
+)
+
 CLEAN_UP = 240
 """Seconds for the clean-up of a test, above what its own deadlines add up to."""
 

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from docs.generate import commands, configuration, events, metrics, probes, rules
+from docs.generate import causes, commands, configuration, events, metrics, probes, rules
 
 DOCS = Path(__file__).parents[1]
 
@@ -11,4 +11,5 @@ configuration.write(DOCS)
 (DOCS / "commands.md").write_text(commands.page(), encoding="utf-8")
 (DOCS / "probes.md").write_text(probes.page(), encoding="utf-8")
 (DOCS / "metrics.md").write_text(metrics.page(), encoding="utf-8")
+(DOCS / "causes.md").write_text(causes.page(), encoding="utf-8")
 (DOCS / "rules.md").write_text(rules.page(), encoding="utf-8")

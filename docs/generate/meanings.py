@@ -195,6 +195,9 @@ MEANINGS: dict[str, dict[str, str]] = {
         "memory_available_degraded": "less memory available than this",
         "disk_free_degraded": "less room than this on the state folder's or a volume's disk",
         "load_per_core_degraded": "a load per core above this; not a percentage",
+        "report_only": "[causes](causes.md) that are reported, but cause no restart or move",
+        "neighbour_move_after": "how long a noisy neighbour must make checks fail before the "
+        "group moves to a calmer host; without it, 5 min",
     },
     "Notifications": {
         "channels": "by name; each event goes to all of them",

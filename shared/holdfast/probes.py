@@ -36,6 +36,11 @@ class ProbeName(StrEnum):
         """The name of one probe of this family."""
         return f"{self.prefix}{suffix}"
 
+    @staticmethod
+    def family_of(probe: str) -> "ProbeName | None":
+        """The family that a probe such as `smart-sda` belongs to; None if it stands alone."""
+        return next((one for one in _FAMILIES if probe.startswith(one.prefix)), None)
+
     # fmt: off
     # Resources
     PROCESS = ("process", "application", "monitor",
@@ -67,7 +72,59 @@ class ProbeName(StrEnum):
     READINESS = ("readiness", "application", "recovery",
         "The node could run a group that is stopped there.")
 
+    # What slows or kills a resource
+    NEIGHBOUR = ("neighbour-<resource>", "host_os", "monitor",
+        "The resource seldom waits for `cpu`, `memory` or `io` that others use.")
+    OWN_LOAD = ("own-load", "application", "monitor",
+        "The resource's tasks seldom wait for each other.")
+    OWN_LIMIT = ("own-limit", "application", "monitor",
+        "The resource is seldom throttled by a limit of its own control group.")
+    KILLED_BY_LIMIT = ("killed-by-limit", "application", "monitor",
+        "No process of the resource was killed for exceeding the resource's memory limit.")
+    KILLED_BY_HOST = ("killed-by-host", "host_os", "monitor",
+        "No process of the resource was killed because the host ran out of memory.")
+
+    # Guests
+    GUEST_AGENT = ("guest-agent", "guest_os", "monitor",
+        "A guest agent that has answered in this boot of the guest still answers.")
+    GUEST_HANG = ("guest-hang", "guest_os", "monitor",
+        "The guest shows life: its agent answers, its I/O goes on, or its checks pass.")
+    GUEST_CRASH = ("guest-crash", "guest_os", "monitor",
+        "The guest has not panicked, and its watchdog has not fired.")
+    GUEST_SPACE = ("guest-space-<mount>", "guest_os", "monitor",
+        "A file system in the guest has free space.")
+
+    # Hypervisors
+    LIBVIRT = ("libvirt", "hypervisor", "monitor",
+        "libvirt answers.")
+    QEMU = ("qemu", "hypervisor", "monitor",
+        "The QEMU process of a running domain answers.")
+    VM_DISK = ("vm-disk", "hypervisor", "monitor",
+        "The domain is not paused by an I/O error.")
+    STEAL = ("steal", "hypervisor", "monitor",
+        "The hypervisor below this host seldom withholds its processors.")
+
+    # Hardware
+    SMART = ("smart-<disk>", "hardware", "monitor",
+        "A disk's SMART or NVMe health data shows no fault.")
+    ECC = ("ecc-<memory>", "hardware", "monitor",
+        "The memory has no uncorrected errors, and few corrected ones.")
+    RAID = ("raid-<array>", "hardware", "monitor",
+        "A software RAID array has all its members.")
+    SENSOR = ("sensor-<name>", "hardware", "monitor",
+        "A sensor that the kernel knows raises no alarm.")
+    BMC = ("bmc-<part>", "hardware", "monitor",
+        "The management board reports no fault of power, fans or heat, by IPMI or Redfish.")
+
     # Hosts
+    OOM = ("oom-<cgroup>", "host_os", "monitor",
+        "The kernel has not recently killed a process for lack of memory.")
+    KERNEL = ("kernel-<subject>", "host_os", "monitor",
+        "The kernel has not recently logged a fault.")
+    HUNG_IO = ("hung-io-<device>", "storage", "monitor",
+        "A block device completes the requests that wait for it.")
+    SPACE = ("space-<mount>", "storage", "monitor",
+        "A mounted file system has enough free space and inodes.")
     PRESSURE = ("pressure-<resource>", "host_os", "monitor",
         "Tasks seldom wait for `cpu`, `memory` or `io`, by the kernel's pressure figures (PSI).")
     MEMORY = ("memory", "host_os", "monitor",
@@ -90,6 +147,10 @@ class ProbeName(StrEnum):
         "The watchdog can be armed, and resets the host when recovery is dead.")
 
     # Networks
+    INTERFACE = ("interface-<name>", "network", "monitor",
+        "An interface counts few errors.")
+    GATEWAY = ("gateway-<address>", "network", "monitor",
+        "A default gateway answers on its link.")
     LINKS = ("links", "network", "monitor",
         "The monitor receives the kernel's events about network interfaces.")
     LINK = ("link-<interface>", "network", "monitor",
@@ -130,6 +191,8 @@ class ProbeName(StrEnum):
         "An active volume takes writes.")
     REPLICA = ("replica-<member>", "storage", "storage_replication",
         "The member's copy of a volume has all writes.")
+    SLOW_COPY = ("slow-copy-<member>", "storage", "storage_replication",
+        "The member's copy of a volume is not much slower than the others.")
     NEW_VOLUME = ("new-volume", "storage", "storage_replication",
         "The copies of a new volume hold nothing yet, so the volume is created.")
     DRBD = ("drbd", "storage", "storage_replication",
@@ -139,3 +202,6 @@ class ProbeName(StrEnum):
     FENCE_PEER = ("fence-peer", "storage", "storage_replication",
         "DRBD's `fence-peer` handler reaches storage_replication.")
     # fmt: on
+
+
+_FAMILIES = tuple(one for one in ProbeName if one.pattern != one.value)

@@ -22,12 +22,14 @@ from docs.generate.example.parts import (
 from docs.generate.example.recorder import Recorder
 from docs.generate.example.steps import ALPHA_1, BETA_1, Steps, intent
 from docs.generate.example.volume import volume_story
+from holdfast.diagnosis import Cause
+from holdfast.events.fields import Layer
 from holdfast.events.hands import (
     LeaseAcquired,
     RecoverySucceeded,
     ResourceStarted,
 )
-from holdfast.events.health import NodeCleared, NodeSeen, NodeSuspected
+from holdfast.events.health import CauseDiagnosed, NodeCleared, NodeSeen, NodeSuspected
 from holdfast.events.ownership import (
     Alternative,
     DecisionMade,
@@ -106,7 +108,19 @@ def _cluster_forms(record: Recorder, steps: Steps) -> None:
 
 def _process_dies(record: Recorder) -> None:
     signal = record("alpha", "monitor", process_failed("alpha", "4711:88123", "killed by signal 9"))
-    started = record("alpha", "recovery", recovery("alpha", epoch=1), signal)
+    cause = CauseDiagnosed(
+        node="alpha",
+        group="ledger",
+        resource="server",
+        cause=Cause.APPLICATION.value,
+        layer=Layer.APPLICATION,
+        object="resource/ledger/server",
+        response=Cause.APPLICATION.response.value,
+        reason=f"{Cause.APPLICATION.sentence}: killed by signal 9",
+        signals=[signal.id],
+    )
+    diagnosed = record("alpha", "recovery", cause, signal)
+    started = record("alpha", "recovery", recovery("alpha", epoch=1), diagnosed)
     record.wait(0.21)
     again = record(
         "alpha",

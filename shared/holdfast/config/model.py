@@ -216,6 +216,17 @@ class Thresholds(Section, frozen=True, kw_only=True):
     memory_available_degraded: Percent = 5.0
     disk_free_degraded: Percent = 5.0
     load_per_core_degraded: Annotated[float, Meta(gt=0, le=86_400)] = 8.0
+    # Left out when unset, so that an earlier version reads this one's snapshots.
+    report_only: Annotated[list[Name], Meta(max_length=64)] | UnsetType = UNSET
+    neighbour_move_after: Positive | UnsetType = UNSET
+
+    def causes_to_report(self) -> list[str]:
+        """The causes of `holdfast.diagnosis` about which nothing is done."""
+        return self.report_only or []
+
+    def neighbour_lasts(self) -> float:
+        """Seconds for which a neighbour must make checks fail before the group moves."""
+        return self.neighbour_move_after or 300.0
 
 
 class LogChannel(KindSection, frozen=True, kw_only=True, tag="log"):

@@ -46,6 +46,9 @@ WallTime = Annotated[
     ),
 ]
 Reason = Annotated[str, Meta(max_length=1000, description="human-readable reason")]
+ObjectName = Annotated[
+    str, Meta(max_length=300, description="what is at fault, e.g. a disk or a neighbour's cgroup")
+]
 Command = Annotated[
     str,
     Meta(max_length=300, description="what a person has to type; empty: nobody is needed"),

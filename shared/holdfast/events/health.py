@@ -4,7 +4,17 @@ from typing import Annotated
 
 from msgspec import Meta
 
-from holdfast.events.fields import BootId, Command, Health, Layer, NodeName, Reason, Seconds
+from holdfast.events.fields import (
+    BootId,
+    Command,
+    EventId,
+    Health,
+    Layer,
+    NodeName,
+    ObjectName,
+    Reason,
+    Seconds,
+)
 from holdfast.events.registry import EventData, event
 
 
@@ -28,6 +38,22 @@ class HealthSignal(EventData, frozen=True, kw_only=True):
         dict[str, float], Meta(max_length=32, description="what was measured, with units in names")
     ] = {}
     command: Command = ""
+    object: ObjectName = ""
+
+
+@event("cause_diagnosed")
+class CauseDiagnosed(EventData, frozen=True, kw_only=True):
+    """The cause behind one or more signals is named, before anything is done about them."""
+
+    node: NodeName
+    group: Annotated[str, Meta(max_length=64, description="empty: all groups of the node")] = ""
+    resource: Annotated[str, Meta(max_length=64, description="the one that failed, if any")] = ""
+    cause: Annotated[str, Meta(max_length=64, description="a name of the table of causes")]
+    layer: Layer
+    object: ObjectName
+    response: Annotated[str, Meta(max_length=64, description="e.g. restart, switch_over, report")]
+    reason: Reason
+    signals: Annotated[list[EventId], Meta(max_length=16, description="the evidence")] = []
 
 
 @event("node_seen")

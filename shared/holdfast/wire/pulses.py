@@ -14,6 +14,7 @@ from holdfast.events.fields import (
     Layer,
     Name,
     NodeName,
+    ObjectName,
     Reason,
     Term,
 )
@@ -34,6 +35,9 @@ class SignalSummary(msgspec.Struct, frozen=True, kw_only=True):
     incident: EventId
     since: Annotated[float, Meta(ge=0, description="observer's monotonic seconds")]
     instance: Annotated[str, Meta(max_length=100)] = ""
+    object: ObjectName = ""
+    slow: bool = False
+    """A check exceeded its deadline: the resource may be slow rather than broken."""
 
 
 Machine = Annotated[

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 import msgspec
 
 from holdfast.console.client import arguments, volume_view
+from holdfast.diagnosis import advisory
 from holdfast.events.fields import Health, Layer
 from holdfast.probes import ProbeName
 from holdfast.structs import replace
@@ -155,7 +156,7 @@ def _node(node: NodeStatus, dead: set[str]) -> Iterator[Finding]:
         if signal.probe != ProbeName.PULSE or signal.node not in dead:
             probe = f"{signal.layer}, {signal.probe}"
             text = f"{signal.entity} is {signal.state} ({probe}): {signal.reason}"
-            yield Finding(text, not _busy(signal) and not _early(signal))
+            yield Finding(text, not (_busy(signal) or _early(signal) or advisory(signal)))
 
 
 def _configured(node: NodeStatus, leaders: int) -> str:

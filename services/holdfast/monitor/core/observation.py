@@ -36,6 +36,10 @@ class Subject(msgspec.Struct, frozen=True, kw_only=True):
             hold=hold,
         )
 
+    def unsupported(self, reason: str) -> "Observation":
+        """The observation that this machine lacks what the probe needs."""
+        return Observation(subject=self, state=Health.OK, reason=reason, supported=False)
+
 
 class Observation(msgspec.Struct, frozen=True, kw_only=True):
     """One look at a subject, and how much it takes before it counts.
@@ -50,3 +54,12 @@ class Observation(msgspec.Struct, frozen=True, kw_only=True):
     measurements: dict[str, float] = {}
     failures: int = 1
     hold: float = 0.0
+    object: str = ""
+    """What is at fault, where that is not the entity itself."""
+    slow: bool = False
+    """A check exceeded its deadline."""
+    supported: bool = True
+    """False: this machine lacks what the probe needs. That is no signal, and is never shown as
+    `ok`, although `state` is `ok` so that an earlier signal ends."""
+    last: bool = False
+    """The series is forgotten after this `ok`, because objects such as mounts come and go."""

@@ -145,6 +145,8 @@ def _settled(series: Series, **changes: object) -> Series:
 def _put(state: State, seen: Observation, series: Series) -> State:
     entity, probe = seen.subject.entity, seen.subject.probe
     probes = state.entities.get(entity, MappingProxyType({}))
+    if seen.last and series.state is Health.OK:
+        return _put_probes(state, entity, {k: v for k, v in probes.items() if k != probe})
     if probes.get(probe) == series:
         return state
     return _put_probes(state, entity, {**probes, probe: series})
@@ -176,6 +178,7 @@ def _signal(
             reason=seen.reason[:MAX_REASON],
             instance=subject.instance,
             measurements=seen.measurements,
+            object=seen.object,
         ),
         entity=subject.entity,
         incident=cause.incident if cause else None,
@@ -216,5 +219,7 @@ def _summary(draft: Draft, seen: Observation, now: float) -> SignalSummary:
         event=draft.id,
         incident=draft.correlation,
         since=now,
+        object=seen.object,
+        slow=seen.slow,
         instance=subject.instance,
     )

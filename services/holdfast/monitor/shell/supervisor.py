@@ -11,12 +11,15 @@ from holdfast import clock
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import Health
 from holdfast.monitor.shell.probes import Probe, Report
+from holdfast.monitor.shell.probes.base import Unsupported
 from holdfast.timing import backoff
 from holdfast.wire import WatchedResource
 
 FIRST_BACKOFF = 1.0
 MAX_BACKOFF = 60.0
 """Seconds. A probe that ran longer than this before it failed begins again with the first."""
+RETRY_UNSUPPORTED = 300.0
+"""Seconds. A program may be installed, or a device plugged in, at any time."""
 _log = logging.getLogger("holdfast.monitor")
 Key = tuple[str, str]
 STOP_TIMEOUT = 2.0
@@ -30,6 +33,10 @@ async def supervise(probe: Probe, report: Report) -> None:
         try:
             await probe.run(report)
             return
+        except Unsupported as lack:
+            report(probe.subject.unsupported(str(lack)))
+            await asyncio.sleep(RETRY_UNSUPPORTED)
+            continue
         except HoldfastError as error:
             _log.warning("probe %s cannot run: %s", _name(probe), error)
             reason = f"{error.place}: {error.problem}; cure: {error.cure}"

@@ -5,6 +5,11 @@ from holdfast.events.sentences.words import say, seconds
 
 
 @say.register
+def _(data: health.CauseDiagnosed) -> str:
+    return f"on {data.node}, {data.reason}"
+
+
+@say.register
 def _(data: health.NodeSeen) -> str:
     return f"{data.node} is heard " + (
         "after a reboot" if data.previous_boot else "for the first time"

@@ -6,6 +6,7 @@ import msgspec
 
 from holdfast.config.model import VolumeResource
 from holdfast.config.volume_check import copied
+from holdfast.diagnosis import advisory
 from holdfast.events.fields import Health, Layer, volume_entity
 from holdfast.events.ownership import Alternative
 from holdfast.events.policies import Scope
@@ -203,4 +204,5 @@ def _complaints(view: NodeView) -> list[str]:
         if signal.node == view.node
         and signal.layer != Layer.APPLICATION
         and signal.state in (Health.DEGRADED, Health.FAILED)
+        and not advisory(signal)
     ]

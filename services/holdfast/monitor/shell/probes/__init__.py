@@ -1,5 +1,6 @@
 """The lists of probes for a host and for a resource. A new probe is added here."""
 
+import os
 from pathlib import Path
 
 from holdfast import checks
@@ -10,7 +11,7 @@ from holdfast.kinds import registry
 from holdfast.kinds.base import ResourceState
 from holdfast.monitor.core.observation import Subject
 from holdfast.monitor.shell.probes import disk, host, pressure
-from holdfast.monitor.shell.probes.base import Probe, Report, UnavailableProbe
+from holdfast.monitor.shell.probes.base import DisabledProbe, Probe, Report, UnavailableProbe
 from holdfast.monitor.shell.probes.links import LinksProbe
 from holdfast.monitor.shell.probes.process import ProcessProbe
 from holdfast.monitor.shell.probes.resource_checks import CheckProbe, KindProbe, OwnProbe
@@ -20,13 +21,30 @@ from holdfast.wire import WatchedResource
 __all__ = ["Probe", "Report", "host_probes", "resource_probes"]
 
 
+DISABLED = "HOLDFAST_DISABLED_PROBES"
+"""The variable that names probes of the host which this monitor does not run."""
+
+
 def host_probes(cluster: ClusterFile, node: str, state: Path) -> list[Probe]:
     """The probes of the host itself; the network's other half, `peers`, needs the bus as well."""
+    disabled = os.environ.get(DISABLED, "").replace(",", " ").split()
     return [
+        DisabledProbe(one.subject, f"{DISABLED} names it") if one.subject.probe in disabled else one
+        for one in _host_probes(cluster, node, state)
+    ]
+
+
+def _host_probes(cluster: ClusterFile, node: str, state: Path) -> list[Probe]:
+    return [
+        # Hardware
+        # Hypervisor
+        # Host system
         *pressure.probes(node, cluster.monitor),
         host.memory_probe(node, cluster.monitor),
         host.load_probe(node, cluster.monitor),
+        # Storage
         *disk.probes(node, cluster, state),
+        # Network
         LinksProbe(node),
     ]
 

@@ -21,6 +21,10 @@ class ProbeUnavailable(HoldfastError):
     """This probe cannot run on this machine, or not now."""
 
 
+class Unsupported(Exception):
+    """This machine lacks what the probe needs. The text says what; nobody has to act."""
+
+
 class Probe(Protocol):
     """Looks at something, and reports what it sees; often, for unchanged reports cost nothing.
 
@@ -47,9 +51,21 @@ class UnavailableProbe:
         report(self.subject.seen(Health.UNKNOWN, self._reason))
 
 
-def host_subject(node: str, probe: str) -> Subject:
-    """A subject of the layer host_os."""
-    return Subject(entity=node_entity(node), node=node, layer=Layer.HOST_OS, probe=probe)
+class DisabledProbe:
+    """Stands for a probe that the operator has turned off."""
+
+    def __init__(self, subject: Subject, reason: str) -> None:
+        self.subject = subject
+        self._reason = reason
+
+    async def run(self, report: Report) -> None:
+        """Report the subject as unsupported."""
+        report(self.subject.unsupported(self._reason))
+
+
+def host_subject(node: str, probe: str, layer: Layer = Layer.HOST_OS) -> Subject:
+    """A subject that is about the host as a whole."""
+    return Subject(entity=node_entity(node), node=node, layer=layer, probe=probe)
 
 
 def read_kernel_file(path: Path, cure: str) -> str:
