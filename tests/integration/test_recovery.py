@@ -22,7 +22,7 @@ from holdfast.events.hands import (
     ResourceStarted,
     ResourceStopped,
 )
-from holdfast.events.health import HealthSignal
+from holdfast.events.health import CauseDiagnosed, HealthSignal
 from holdfast.timing import PROFILES
 from tests.support.buses import MakeBus
 from tests.support.nats import NatsServer, free_ports
@@ -114,7 +114,8 @@ async def test_a_service_whose_check_passes_again_is_not_restarted(alpha: Host) 
     begun = await alpha.event(RecoveryStarted)
     data = decode_data(begun)
     assert isinstance(data, RecoveryStarted)
-    assert (begun.causationid, data.attempt) == (cause, 1)
+    diagnosed = await alpha.event(CauseDiagnosed)
+    assert (diagnosed.causationid, begun.causationid, data.attempt) == (cause, diagnosed.id, 1)
     assert "ended by signal 9" in data.ended
 
 
@@ -125,7 +126,9 @@ async def test_a_killed_workload_is_restarted_here_then_escalated(alpha: Host) -
         os.kill(pid, signal.SIGKILL)
         event = await alpha.failed()
         begun = await alpha.event(RecoveryStarted, attempt)
-        assert (begun.causationid, begun.correlationid) == (event, event)
+        diagnosed = await alpha.event(CauseDiagnosed, attempt)
+        assert (diagnosed.causationid, diagnosed.correlationid) == (event, event)
+        assert (begun.causationid, begun.correlationid) == (diagnosed.id, event)
         done = await alpha.event(RecoverySucceeded, attempt)
         data = decode_data(done)
         assert isinstance(data, RecoverySucceeded)

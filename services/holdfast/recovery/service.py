@@ -52,6 +52,8 @@ from holdfast.wire.surveys import Survey, Surveyed
 from holdfast.workloads.deadman import DeadMan
 
 LOST = "no majority of voters renewed the lease in time, or it was taken away"
+PULSE_LASTS = 30.0
+"""Seconds for which the signals of a service that has fallen silent still explain a failure."""
 _log = logging.getLogger("holdfast.recovery")
 
 
@@ -109,6 +111,8 @@ class Recovery:
         journal = Journal(rt.state)
         self._ancestry = AncestryTracker(self._dead_man, journal.logs)
         self._starting = 0
+        self._pulses: dict[str, MonitorPulse] = {}
+        """The last one of each observing service of this node."""
         self._booting = Booting()
         self._last_pet: asyncio.TimerHandle | None = None
         config = rt.cluster.nodes[rt.place].watchdog
@@ -291,6 +295,11 @@ class Recovery:
             self._rt.rejects.reject(subjects.pulse(self._rt.place), "stale", reason)
             return
         self._reconnections.monitored(pulse)
+        recent = {n: one for n, one in self._pulses.items() if pulse.now - one.now < PULSE_LASTS}
+        self._pulses = recent | {pulse.service: pulse}
+        signals = tuple(signal for one in self._pulses.values() for signal in one.signals)
+        for each in self._actors.values():
+            each.signals = signals
         for signal in pulse.signals:
             kind, _, rest = signal.entity.partition("/")
             actor = self._actors.get(rest.partition("/")[0])

@@ -53,7 +53,8 @@ async def run(
             _stuck.pop(other, None)
     if (stuck := _stuck.get(key)) is not None:
         reason = f"the previous run (pid {stuck.pid}) cannot be killed: it hangs in the kernel"
-        return CheckResult(ok=False, reason=reason, unknown=bool(wrapper) and not stuck.begun)
+        unknown = bool(wrapper) and not stuck.begun
+        return CheckResult(ok=False, reason=reason, unknown=unknown, slow=not unknown)
     started = clock.monotonic()
     try:
         program = _Program(words, environment)
@@ -75,7 +76,8 @@ async def run(
         why = program.last_line() if in_time else "the directory of users does not answer"
         return inconclusive(f"the program cannot be run as the resource's user: {why}")
     if not in_time:
-        return CheckResult(ok=False, reason=f"did not end within {check.deadline:g} s; killed")
+        reason = f"did not end within {check.deadline:g} s; killed"
+        return CheckResult(ok=False, reason=reason, slow=True)
     return _result(program, clock.monotonic() - started)
 
 

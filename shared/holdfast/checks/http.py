@@ -67,7 +67,7 @@ async def _ask(
         status, problem = 0, str(error)
     except TimeoutError:
         problem = f"{where}: no complete answer within {check.deadline:g} s"
-        return CheckResult(ok=False, reason=problem)
+        return CheckResult(ok=False, reason=problem, slow=True)
     except ssl.SSLCertVerificationError:
         raise
     except ssl.SSLError as error:

@@ -28,6 +28,8 @@ class CheckResult(msgspec.Struct, frozen=True, kw_only=True):
     """The check could not tell, for a cause that no restart of the resource cures."""
     answered: bool = False
     """The check could not tell, but the resource was seen to answer."""
+    slow: bool = False
+    """The check failed by exceeding its deadline: the resource may be slow rather than broken."""
 
     @property
     def health(self) -> Health:

@@ -46,7 +46,7 @@ async def _ask(check: TcpCheck, addresses: Addresses) -> CheckResult:
             (await connect(addresses, check.port)).close()
     except TimeoutError:
         problem = f"{check.host}:{check.port}: no connection within {check.deadline:g} s"
-        return CheckResult(ok=False, reason=problem)
+        return CheckResult(ok=False, reason=problem, slow=True)
     except OSError as error:
         return unconnected(check.host, check.port, error)
     return CheckResult(

@@ -244,7 +244,7 @@ class RecoveryService(Service):
                 if self.place.shuts_down:
                     self.leave()  # what a shutdown ends has not failed
                 else:
-                    self.turn(actor, SignalReceived(signal))
+                    self.turn(actor, SignalReceived(signal, signals=tuple(pulse.signals)))
 
     @property
     def empty(self) -> bool:

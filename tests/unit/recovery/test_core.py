@@ -14,7 +14,7 @@ from holdfast.events.hands import (
     ResourceFailed,
     ResourceStarted,
 )
-from holdfast.events.health import HealthSignal
+from holdfast.events.health import CauseDiagnosed, HealthSignal
 from holdfast.recovery.core.messages import ActionDone, LeaseEnded, OrderReceived, Spawned
 from holdfast.recovery.core.resume import LEASE_PASSED
 from holdfast.recovery.core.state import GroupState
@@ -224,7 +224,9 @@ def test_a_failed_resource_is_restarted_with_its_dependents(active: World) -> No
     assert started(active) == ["db", "web"]
     assert active.phase == "active"
     begun, done = active.last(RecoveryStarted), active.last(RecoverySucceeded)
-    assert (begun.cause, begun.incident) == ("sig-1", "signal-incident")
+    diagnosed = active.last(CauseDiagnosed)
+    assert (diagnosed.cause, diagnosed.incident) == ("sig-1", "signal-incident")
+    assert (begun.cause, begun.incident) == (diagnosed.id, "signal-incident")
     assert isinstance(done.data, RecoverySucceeded)
     assert done.data.took == pytest.approx(2.5)
     assert active.last(ResourceStarted).cause == begun.id

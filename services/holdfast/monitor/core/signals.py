@@ -57,7 +57,7 @@ def observe(
     probes = state.entities.get(subject.entity, MappingProxyType({}))
     seen = _unless_paused(probes, seen)
     series = _of_instance(probes.get(subject.probe, Series()), subject.instance)
-    if seen.state == series.state:
+    if seen.state == series.state and not _fails_otherwise(series, seen):
         return _put(state, seen, _settled(series)), ()
     if series.state is None and series.signal is None and seen.state is Health.OK:
         return _put(state, seen, _settled(series, state=Health.OK)), ()
@@ -110,6 +110,12 @@ def pulse_signals(state: State) -> list[SignalSummary]:
             break
         chosen.append(signal)
     return chosen
+
+
+def _fails_otherwise(series: Series, seen: Observation) -> bool:
+    """Whether a failing check has changed between slow and outright, on which a restart depends."""
+    failed = series.shown if seen.state is Health.FAILED else None
+    return failed is not None and failed.slow != seen.slow
 
 
 def _unless_paused(probes: MappingProxyType[str, Series], seen: Observation) -> Observation:

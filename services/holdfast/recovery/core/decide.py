@@ -8,7 +8,7 @@ never from the job.
 from holdfast.events import Health, Layer
 from holdfast.events.fields import resource_entity
 from holdfast.ids import Mint
-from holdfast.recovery.core import jobs, orders, restart, results, resume
+from holdfast.recovery.core import causes, jobs, orders, results, resume
 from holdfast.recovery.core.messages import (
     ActionDone,
     Effect,
@@ -76,12 +76,9 @@ def failed_resource(plan: GroupPlan, state: GroupState, signal: SignalSummary) -
 
 
 def _on_signal(step: Step, received: SignalReceived) -> None:
-    """A failed application is restarted here."""
-    signal = received.signal
-    if (name := failed_resource(step.plan, step.state, signal)) is not None:
-        step.set_resource(name, handled=signal.event)
-        since = min(signal.since, step.now)
-        restart.recover(step, name, signal.event, signal.incident, since, received.ended)
+    """A failed application is restarted here, if its cause allows that."""
+    if (name := failed_resource(step.plan, step.state, received.signal)) is not None:
+        causes.respond(step, name, received)
 
 
 def _spawned(step: Step, event: Spawned) -> None:

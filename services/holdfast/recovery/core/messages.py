@@ -44,11 +44,13 @@ class OrderReceived(msgspec.Struct, frozen=True):
 class SignalReceived(msgspec.Struct, frozen=True):
     """A signal from a pulse of this node; it is repeated with every pulse until it is ok.
 
-    `ended`: how the resource's process ended, if this service saw that.
+    `ended`: how the resource's process ended, if this service saw that. `signals`: all that the
+    node's pulses say at this time.
     """
 
     signal: SignalSummary
     ended: str = ""
+    signals: tuple[SignalSummary, ...] = ()
 
 
 class ActionDone(msgspec.Struct, frozen=True):

@@ -32,6 +32,8 @@ class GroupPlan:
     """By name, volumes that every node has as a disk."""
     shares_machine: bool = False
     """The node has a loopback address: the others run on the same machine."""
+    report_only: frozenset[str] = frozenset()
+    """The causes for which nothing is restarted."""
 
     @property
     def startable(self) -> tuple[str, ...]:
@@ -73,6 +75,7 @@ def plans(cluster: ClusterFile, node: str, boot: str) -> dict[str, GroupPlan]:
             resources=_ordered({key: _timed(cluster, one) for key, one in group.resources.items()}),
             disks=disks,
             shares_machine=cluster.nodes[node].address.startswith(("127.", "localhost", "::1")),
+            report_only=frozenset(cluster.monitor.causes_to_report()),
         )
         for name, group in cluster.groups.items()
         if node in group.nodes
@@ -95,6 +98,7 @@ def with_retired(plan: GroupPlan, left: Mapping[str, Resource]) -> GroupPlan:
         },
         disks=plan.disks,
         shares_machine=plan.shares_machine,
+        report_only=plan.report_only,
     )
 
 

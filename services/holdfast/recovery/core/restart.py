@@ -6,6 +6,7 @@ Times are monotonic seconds. The names of the rules appear in the events that th
 from dataclasses import dataclass
 
 from holdfast.config.model import LocalRecovery
+from holdfast.diagnosis import Response
 from holdfast.events.hands import RecoveryExhausted, RecoveryStarted
 from holdfast.recovery.core import jobs
 from holdfast.recovery.core.state import Job, Phase
@@ -56,11 +57,17 @@ def within(policy: LocalRecovery, attempts: tuple[float, ...], now: float) -> tu
 
 
 def recover(
-    step: Step, resource: str, cause: str, incident: str, since: float, ended: str = ""
+    step: Step,
+    resource: str,
+    cause: str,
+    incident: str,
+    since: float,
+    ended: str = "",
+    response: Response = Response.RESTART,
 ) -> None:
     """Restart a resource and what depends on it, or escalate. `since`: when it was seen to fail.
 
-    `ended`: how its process ended, if that is known.
+    `ended`: how its process ended, if that is known. `response`: that of the diagnosis.
     """
     job = Job(
         kind="recover",
@@ -113,6 +120,7 @@ def recover(
         resource=resource,
         attempt=verdict.attempt,
         reason=f"{resource} failed; restart {verdict.attempt} of {rules.attempts}",
+        response=response.value,
     )
     jobs.begin(step, begun, phase="recovering")
 

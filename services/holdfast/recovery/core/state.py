@@ -5,7 +5,7 @@ from typing import Literal
 import msgspec
 
 from holdfast.kinds.base import ResourceState, Verb
-from holdfast.wire.pulses import Kill
+from holdfast.wire.pulses import Kill, SignalSummary
 
 __all__ = ["Action", "GroupState", "Job", "OrderState", "Phase", "ResourceState", "Verb", "blank"]
 JobKind = Literal["start", "stop", "recover", "lease", "confirm"]
@@ -57,6 +57,21 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     """All of it was well when it was ordered to stop."""
     killed: tuple[str, ...] = ()
     """Resources that its stops had to kill."""
+    response: str = ""
+    """Of a local recovery: the `Response` that its diagnosis named."""
+
+
+class Withheld(msgspec.Struct, frozen=True):
+    """A restart that did not take place, and the cause that was named for it."""
+
+    instance: str
+    incident: str
+    cause: str
+    reason: str
+
+    def about(self, signal: SignalSummary) -> bool:
+        """Whether the signal is about the same instance, in the same incident."""
+        return (signal.instance, signal.incident) == (self.instance, self.incident)
 
 
 class GroupState(msgspec.Struct, frozen=True, kw_only=True):
@@ -78,6 +93,8 @@ class GroupState(msgspec.Struct, frozen=True, kw_only=True):
     """Resources with `managed = false`: they may run although they are called stopped."""
     kill: Kill | None = None
     """The last job that stopped something had to kill."""
+    withheld: dict[str, Withheld] = {}
+    """By resource, the last restart that was withheld."""
     work: Job | None = None
     """The job in progress."""
     action: int = 0

@@ -9,6 +9,7 @@ from holdfast.events.fields import Health
 from holdfast.kinds.base import Watcher
 from holdfast.monitor.core.observation import Subject
 from holdfast.monitor.shell.probes.base import Report
+from holdfast.structs import replace
 
 MIN_PAUSE = 0.05
 """Seconds between the end of a check and the next, however short the interval."""
@@ -34,7 +35,7 @@ class CheckProbe:
             seen = self.subject.seen(
                 result.health, result.reason, result.measurements, failures=check.failures
             )
-            report(seen)
+            report(replace(seen, slow=result.slow))
             took = clock.monotonic() - started
             await asyncio.sleep(max(MIN_PAUSE, check.interval - took))
 
@@ -65,7 +66,7 @@ class OwnProbe:
                 failures = 1
             elif hung:
                 state, reason = Health.UNKNOWN, f"{INCONCLUSIVE}: {reason}"
-            report(self.subject.seen(state, reason, failures=failures))
+            report(replace(self.subject.seen(state, reason, failures=failures), slow=hung))
             await asyncio.sleep(max(0.0, check.interval - (clock.monotonic() - started)))
 
 

@@ -9,6 +9,7 @@ import msgspec
 
 from holdfast import clock, ids
 from holdfast.local.stopping import end
+from holdfast.recovery.core.causes import diagnosis_of, withheld_reason
 from holdfast.recovery.core.decide import decide, failed_resource
 from holdfast.recovery.core.messages import (
     ActionDone,
@@ -114,6 +115,8 @@ class Actor:
         """Why the newest state is not on disk."""
         self.readiness = Readiness(plan, lambda: self.state, changed)
         self._recheck = Recheck(plan, emitter.emit)
+        self.signals: tuple[SignalSummary, ...] = ()
+        """What the node's pulses said last."""
         self._changes = asyncio.Event()
         """Set at the end of the next step."""
         self._waits = False
@@ -146,9 +149,14 @@ class Actor:
         name = failed_resource(self.plan, self.state, signal)
         if name is None or name not in self.plan.resources:
             return None
+        received = SignalReceived(signal, signals=self.signals)
+        diagnosis = diagnosis_of(self.plan, name, received)
+        if diagnosis is None or not diagnosis.restart:
+            return received  # a recheck would only add to the resource's load
         if not await self._recheck.confirms(name, self.state.epoch, signal):
             return None
-        return SignalReceived(signal, self._executor.ended(name, signal.instance))
+        ended = self._executor.ended(name, signal.instance)
+        return SignalReceived(self._recheck.updated(name, signal), ended, self.signals)
 
     async def order(self, event: OrderReceived) -> OrderReply | None:
         """The answer to an order; None (no answer, ask again) when too many inputs wait."""
@@ -157,11 +165,12 @@ class Actor:
     def report(self) -> GroupReport:
         """What the pulse says. What is not stored is not said: a crash would take it back."""
         state, kill = self.state, self.state.kill
+        withheld = withheld_reason(state, self.signals)
         return GroupReport(
             group=self.plan.group,
             epoch=state.epoch,
             state="unknown" if self._problem else state.phase,
-            reason=self._problem or self._executor.slow or state.reason,
+            reason=self._problem or self._executor.slow or withheld or state.reason,
             event=state.event,
             incident=state.incident,
             left=self._left(),

@@ -65,6 +65,13 @@ class Recheck:
             self._emit(self._not_restarted(signal, result))
         return False
 
+    def updated(self, resource: str, signal: SignalSummary) -> SignalSummary:
+        """The confirmed signal, which is `slow` if its recheck exceeded the deadline."""
+        rechecks = self._rechecks.get((resource, signal.probe))
+        if rechecks is None or rechecks.event != signal.event or rechecks.last is None:
+            return signal
+        return replace(signal, slow=rechecks.last.slow)
+
     def _check(
         self, resource: str, epoch: int, name: str
     ) -> tuple[checks.ActiveCheck, Callable[[], Awaitable[CheckResult]]] | None:
