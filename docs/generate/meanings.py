@@ -7,6 +7,7 @@ _CHECK = {
     "deadline": "time limit for one check",
     "failures": "consecutive failed checks after which the resource has failed",
 }
+_SERVER = {"host": "address it listens on", "port": "", **_CHECK}
 
 MEANINGS: dict[str, dict[str, str]] = {
     "ClusterFile": {
@@ -174,7 +175,14 @@ MEANINGS: dict[str, dict[str, str]] = {
         "backoff_factor": "each later attempt waits this many times longer",
     },
     "ProcessCheck": {},
-    "TcpCheck": {"host": "address it listens on", "port": "", **_CHECK},
+    "TcpCheck": _SERVER,
+    "PostgresqlCheck": {
+        **_SERVER,
+        "user": "a role that `pg_hba.conf` admits from this node; no password is sent",
+        "database": "a database that it admits the role to",
+    },
+    "MysqlCheck": {**_SERVER, "user": "an account without a password; it needs no privileges"},
+    "RedisCheck": _SERVER,
     "HttpCheck": {
         "url": "may include credentials for Basic authentication: `http://user:password@host/`",
         "status": 'accepted status codes and ranges, such as `[200, "401-403"]`; default '

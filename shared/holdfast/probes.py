@@ -51,6 +51,12 @@ class ProbeName(StrEnum):
         "A GET is answered as expected, for the `http` check at position n of `checks`.")
     COMMAND = ("command-<n>", "application", "monitor",
         "A program exits with 0, for the `command` check at position n of `checks`.")
+    POSTGRESQL = ("postgresql-<n>", "application", "monitor",
+        "PostgreSQL accepts connections, for the `postgresql` check at position n of `checks`.")
+    MYSQL = ("mysql-<n>", "application", "monitor",
+        "MySQL or MariaDB answers a ping, for the `mysql` check at position n of `checks`.")
+    REDIS = ("redis-<n>", "application", "monitor",
+        "Redis answers PING, for the `redis` check at position n of `checks`.")
     PROBE = ("probe", "application", "monitor",
         "The `probe` command or OCF `monitor` of a resource without checks finds it running.")
     CHECKS = ("checks", "application", "monitor",

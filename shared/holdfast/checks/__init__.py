@@ -6,7 +6,7 @@ the same by "it answers". A check never raises for what it finds: a refused conn
 
 import math
 
-from holdfast.checks import command, http, tcp
+from holdfast.checks import command, databases, http, tcp
 from holdfast.checks.command import Setting
 from holdfast.checks.result import CheckResult
 from holdfast.config.model import Check, CommandCheck, HttpCheck, ProcessCheck, Resource, TcpCheck
@@ -14,7 +14,7 @@ from holdfast.local.environment import clean_environment
 
 __all__ = ["ActiveCheck", "CheckResult", "Setting", "active", "kind", "run"]
 
-ActiveCheck = TcpCheck | HttpCheck | CommandCheck
+ActiveCheck = TcpCheck | HttpCheck | CommandCheck | databases.DatabaseCheck
 """Every check but `process`, which is watched and not asked."""
 
 
@@ -41,6 +41,8 @@ async def run(
     for itself, or `prepare_within` seconds if that is less.
     """
     prepare_within = min(prepare_within, check.deadline)
+    if isinstance(check, databases.DatabaseCheck):
+        return await databases.run(check, prepare_within)
     match check:
         case TcpCheck():
             return await tcp.run(check, prepare_within)

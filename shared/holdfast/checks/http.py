@@ -33,7 +33,7 @@ async def run(check: HttpCheck, prepare_within: float) -> CheckResult:
     if not addresses:
         return inconclusive(doubts[0])
     if not check.verifies:
-        return despite(doubts, await _ask(check, to, addresses, _unverified() if to.tls else None))
+        return despite(doubts, await _ask(check, to, addresses, unverified() if to.tls else None))
     try:
         context = await _authorities(check.ca_file)(prepare_within)
     except (OSError, ValueError) as error:
@@ -50,7 +50,7 @@ async def run(check: HttpCheck, prepare_within: float) -> CheckResult:
     public = replace(to, authorization="", target=to.target.partition("?")[0])
     if public != to:  # another request than the configured one: any answer will do
         check = replace(check, status=["100-599"], contains=None)
-    return despite(doubts, await _ask(check, public, addresses, _unverified()))
+    return despite(doubts, await _ask(check, public, addresses, unverified()))
 
 
 async def _ask(
@@ -108,7 +108,8 @@ def _authorities(ca_file: str | None) -> SharedCall[ssl.SSLContext]:
     return SharedCall(load)
 
 
-def _unverified() -> ssl.SSLContext:
+def unverified() -> ssl.SSLContext:
+    """A context for TLS that accepts any certificate."""
     context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
     context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
     return context

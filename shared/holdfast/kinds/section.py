@@ -76,6 +76,36 @@ class TcpCheck(KindSection, frozen=True, kw_only=True, tag="tcp"):
     failures: Annotated[int, Meta(ge=1, le=100)] = 2
 
 
+_Account = Annotated[str, Meta(pattern=r"^[^\x00-\x1f]+$", max_length=63)]
+
+
+class PostgresqlCheck(TcpCheck, frozen=True, kw_only=True, tag="postgresql"):
+    """PostgreSQL accepts connections: it lets the check in, or asks it for a password."""
+
+    port: Port = 5432
+    user: _Account = "postgres"
+    database: _Account = "postgres"
+    interval: Positive = 5.0
+    deadline: Positive = 5.0
+
+
+class MysqlCheck(TcpCheck, frozen=True, kw_only=True, tag="mysql"):
+    """MySQL or MariaDB lets an account without a password log in, and answers its ping."""
+
+    port: Port = 3306
+    user: _Account = "holdfast"
+    interval: Positive = 5.0
+    deadline: Positive = 5.0
+
+
+class RedisCheck(TcpCheck, frozen=True, kw_only=True, tag="redis"):
+    """Redis or Valkey answers PING, or asks for a password."""
+
+    port: Port = 6379
+    interval: Positive = 5.0
+    deadline: Positive = 5.0
+
+
 class HttpCheck(KindSection, frozen=True, kw_only=True, tag="http"):
     """A GET answers with an accepted status, and with the expected content if there is one."""
 
@@ -109,7 +139,7 @@ class CommandCheck(KindSection, frozen=True, kw_only=True, tag="command"):
     failures: Annotated[int, Meta(ge=1, le=100)] = 2
 
 
-Check = ProcessCheck | TcpCheck | HttpCheck | CommandCheck
+Check = (ProcessCheck | TcpCheck | HttpCheck | CommandCheck | PostgresqlCheck | MysqlCheck | RedisCheck)
 
 
 class LocalRecovery(Section, frozen=True, kw_only=True):

@@ -21,6 +21,7 @@ from holdfast.config.volumes import (
     Volume,
     size_in_bytes,
 )
+from holdfast import checks
 from holdfast.kinds.section import Check, CommandCheck, HttpCheck, ResourceSection, TcpCheck
 from holdfast.kinds.systemd.section import AS_THE_UNIT_ASKS
 from holdfast.parsing import sizes
@@ -206,7 +207,8 @@ def _check(check: Check) -> str:
         case HttpCheck():
             what = f"GET {_url(check.url)}"
         case TcpCheck():
-            what = f"a connection to {check.host} port {check.port}"
+            protocol = "" if type(check) is TcpCheck else f"{checks.kind(check)} "
+            what = f"a {protocol}connection to {check.host} port {check.port}"
         case CommandCheck():
             what = shlex.join(check.command)
         case _:

@@ -1,0 +1,223 @@
+"""The checks of PostgreSQL, MySQL or MariaDB, and Redis, each in the server's own protocol.
+
+A bare TCP connection is accepted by the kernel for a server that hangs, and MySQL blocks a host
+that makes too many of them. These checks end their connections as a client does. They send no
+password, so they use TLS where it is offered, but verify no certificate.
+"""
+
+import asyncio
+import contextlib
+import struct
+from collections.abc import Awaitable, Callable
+from typing import Any
+
+from holdfast import clock
+from holdfast.checks.http import unverified
+from holdfast.checks.names import Addresses, resolve
+from holdfast.checks.result import CheckResult, despite, inconclusive, printable, unconnected
+from holdfast.checks.tcp import connect
+from holdfast.kinds.section import MysqlCheck, PostgresqlCheck, RedisCheck
+from holdfast.structs import replace
+
+DatabaseCheck = PostgresqlCheck | MysqlCheck | RedisCheck
+MAX_MESSAGE = 16 * 1024
+MAX_MESSAGES = 100
+CLOSE_WITHIN = 1.0
+_READY = CheckResult(ok=True, reason="answers")
+
+
+class OtherProtocol(Exception):
+    """The reply is not one of the expected server."""
+
+
+class Connection:
+    """One connection of a check."""
+
+    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self.reader, self.writer = reader, writer
+
+    async def read(self, size: int) -> bytes:
+        """Exactly so many bytes. Raises OtherProtocol if the size cannot be right."""
+        if not 0 <= size <= MAX_MESSAGE:
+            raise OtherProtocol
+        return await self.reader.readexactly(size)
+
+
+async def run(check: DatabaseCheck, prepare_within: float) -> CheckResult:
+    """Ask the server whether it takes requests."""
+    addresses, doubts = await resolve(check.host, prepare_within)
+    return despite(doubts, await _ask(check, addresses)) if addresses else inconclusive(doubts[0])
+
+
+async def _ask(check: DatabaseCheck, addresses: Addresses) -> CheckResult:
+    name, talk = _PROTOCOLS[type(check)]
+    server, started = f"{name} at {check.host}:{check.port}", clock.monotonic()
+    writer = None
+    try:
+        async with asyncio.timeout(check.deadline):
+            opened = await connect(addresses, check.port)
+            reader, writer = await asyncio.open_connection(sock=opened, limit=MAX_MESSAGE)
+            result = await talk(check, Connection(reader, writer))
+        took = clock.monotonic() - started
+        writer.close()
+        with contextlib.suppress(OSError):  # TimeoutError is one
+            await asyncio.wait_for(writer.wait_closed(), CLOSE_WITHIN)
+    except TimeoutError:
+        reason = f"{server}: no answer within {check.deadline:g} s"
+        return CheckResult(ok=False, reason=reason, slow=True)
+    except OSError as error:
+        return unconnected(check.host, check.port, error)
+    except EOFError:
+        return CheckResult(ok=False, reason=f"{server}: the connection was closed")
+    except (OtherProtocol, asyncio.LimitOverrunError, struct.error):
+        return CheckResult(ok=False, reason=f"{server}: the reply is not in {name}'s protocol")
+    finally:
+        if writer is not None:
+            writer.transport.abort()
+    if result.unknown:
+        return inconclusive(f"{server} {result.reason}", answered=True)
+    reason = printable(f"{server} {result.reason}")
+    return replace(result, reason=reason, measurements={"answer_seconds": took})
+
+
+def _not_ready(message: bytes) -> CheckResult:
+    return CheckResult(ok=False, reason=f"is not ready: {message.decode(errors='replace')}")
+
+
+def _refuses(message: bytes, cure: str = "") -> CheckResult:
+    """The server works, and a restart would not change its mind."""
+    reason = f"refuses the check: {message.decode(errors='replace')[:120]}"
+    return CheckResult(ok=False, unknown=True, reason=f"{reason}; {cure}" if cure else reason)
+
+
+# --- PostgreSQL: "Frontend/Backend Protocol" in its manual ---------------------------------------
+
+_SSL_REQUEST, _VERSION_3 = 80877103, 3 << 16
+_CANNOT_CONNECT_NOW, _TOO_MANY_CONNECTIONS = b"57P03", b"53300"
+
+
+async def _postgresql(check: PostgresqlCheck, to: Connection) -> CheckResult:
+    to.writer.write(struct.pack("!ii", 8, _SSL_REQUEST))
+    match await to.read(1):
+        case b"S":
+            await to.writer.start_tls(unverified())
+        case b"E":  # the server could not start a process for the connection
+            return _refuses((await to.reader.read(200)).rstrip(b"\0\n"))
+        case b"N":
+            pass
+        case _:
+            raise OtherProtocol
+    names = ("user", check.user, "database", check.database, "application_name", "holdfast", "")
+    body = "".join(f"{name}\0" for name in names).encode()
+    to.writer.write(struct.pack("!ii", 8 + len(body), _VERSION_3) + body)
+    for _ in range(MAX_MESSAGES):
+        tag, size = struct.unpack("!ci", await to.read(5))
+        body = await to.read(size - 4)
+        if tag == b"R" and body != bytes(4):
+            return _READY  # asked for a password; to leave now is not logged, as with psql
+        if tag == b"Z":
+            to.writer.write(struct.pack("!ci", b"X", 4))
+            return _READY
+        if tag == b"E":
+            return _postgresql_error({one[:1]: one[1:] for one in body.split(b"\0")})
+    raise OtherProtocol
+
+
+def _postgresql_error(fields: dict[bytes, bytes]) -> CheckResult:
+    code, message = fields.get(b"C"), fields.get(b"M", b"")
+    if code == _CANNOT_CONNECT_NOW:
+        return _not_ready(message)
+    cure = "give the check a `user` and a `database` that the server admits"
+    return _refuses(message, "" if code == _TOO_MANY_CONNECTIONS else cure)
+
+
+# --- MySQL and MariaDB: "Connection Phase" of the client/server protocol -------------------------
+
+_PROTOCOL_41, _SSL, _SECURE_CONNECTION, _PLUGIN_AUTH = 1 << 9, 1 << 11, 1 << 15, 1 << 19
+_OK, _MORE, _SWITCH, _ERROR = b"\x00", b"\x01", b"\xfe", b"\xff"
+_QUIT, _PING = b"\x01", b"\x0e"
+_UTF8 = 45
+_SHUTTING_DOWN, _ACCESS_DENIED = 1053, (1045, 1130, 1698)
+
+
+class _Packets:
+    """MySQL's numbered packets."""
+
+    def __init__(self, to: Connection) -> None:
+        self._to, self._next = to, 0
+
+    async def receive(self) -> bytes:
+        header = await self._to.read(4)
+        self._next = (header[3] + 1) % 256
+        return await self._to.read(int.from_bytes(header[:3], "little"))
+
+    def send(self, body: bytes) -> None:
+        self._to.writer.write(len(body).to_bytes(3, "little") + bytes([self._next]) + body)
+        self._next = (self._next + 1) % 256
+
+    def command(self, body: bytes) -> None:
+        self._next = 0
+        self.send(body)
+
+
+async def _mysql(check: MysqlCheck, to: Connection) -> CheckResult:
+    packets = _Packets(to)
+    greeting = await packets.receive()
+    if greeting.startswith(_ERROR):
+        return _mysql_error(check, greeting)
+    if not greeting.startswith(b"\x0a"):
+        raise OtherProtocol
+    (offered,) = struct.unpack_from("<H", greeting.partition(b"\0")[2], 13)
+    flags = _PROTOCOL_41 | _SECURE_CONNECTION | _PLUGIN_AUTH | (offered & _SSL)
+    head = struct.pack("<IIB23x", flags, MAX_MESSAGE, _UTF8)
+    if flags & _SSL:
+        packets.send(head)
+        await to.writer.start_tls(unverified())
+    packets.send(head + check.user.encode() + b"\0\0mysql_native_password\0")
+    reply = await packets.receive()
+    if reply.startswith(_SWITCH):  # to the account's own method; each takes an empty password so
+        packets.send(b"")
+        reply = await packets.receive()
+    if reply.startswith(_OK):
+        packets.command(_PING)
+        reply = await packets.receive()
+        packets.command(_QUIT)
+    if reply.startswith((_MORE, _SWITCH)):
+        return _refuses(b"it wants a password", _account(check))
+    return _READY if reply.startswith(_OK) else _mysql_error(check, reply)
+
+
+def _mysql_error(check: MysqlCheck, packet: bytes) -> CheckResult:
+    if not packet.startswith(_ERROR):
+        raise OtherProtocol
+    code = int.from_bytes(packet[1:3], "little")
+    message = packet[9:] if packet[3:4] == b"#" else packet[3:]
+    if code == _SHUTTING_DOWN:
+        return _not_ready(message)
+    return _refuses(message, _account(check) if code in _ACCESS_DENIED else "")
+
+
+def _account(check: MysqlCheck) -> str:
+    return f"create the account `{check.user}`, without a password or privileges"
+
+
+# --- Redis ---------------------------------------------------------------------------------------
+
+
+async def _redis(check: RedisCheck, to: Connection) -> CheckResult:
+    to.writer.write(b"*1\r\n$4\r\nPING\r\n")
+    line = (await to.reader.readuntil(b"\r\n")).rstrip()
+    if line.startswith((b"+PONG", b"-NOAUTH", b"-NOPERM")):
+        return _READY
+    if line.startswith((b"-LOADING", b"-BUSY")):
+        return _not_ready(line[1:])
+    if not line.startswith(b"-"):
+        raise OtherProtocol
+    return _refuses(line[1:])  # as when it cannot save: a restart would lose what is not saved
+
+
+_PROTOCOLS: dict[type, tuple[str, Callable[[Any, Connection], Awaitable[CheckResult]]]] = {
+    PostgresqlCheck: ("PostgreSQL", _postgresql),
+    MysqlCheck: ("MySQL", _mysql),
+    RedisCheck: ("Redis", _redis),
+}

@@ -1,0 +1,172 @@
+"""The checks by protocol against real servers, and what those servers count and log of them."""
+
+import asyncio
+import getpass
+import os
+import shutil
+import signal
+import subprocess
+from contextlib import asynccontextmanager
+from pathlib import Path
+
+import pytest
+from hypothesis import given, settings
+from hypothesis import strategies as st
+
+from holdfast import checks
+from holdfast.events.fields import Health
+from holdfast.kinds.section import MysqlCheck, PostgresqlCheck, RedisCheck
+from holdfast.structs import replace
+from tests.support.nats import free_ports
+from tests.support.program import open_folder
+from tests.support.waiting import until
+from tests.volumes.tools import need
+
+POSTGRES = max(Path("/usr/lib/postgresql").glob("*/bin/initdb"), default=Path("/none/x")).parent
+HOST = "127.0.0.1"
+
+
+def output(*command):
+    done = subprocess.run(command, check=True, capture_output=True, text=True, timeout=120, cwd="/")
+    return done.stdout
+
+
+def certificate(folder):
+    need("openssl")
+    key, public = folder / "key.pem", folder / "certificate.pem"
+    options = "req -x509 -newkey rsa:2048 -nodes -subj /CN=server".split()
+    output("openssl", *options, "-keyout", key, "-out", public)
+    return key, public
+
+
+@asynccontextmanager
+async def server(log, ready, *command):
+    with log.open("w") as file:
+        process = subprocess.Popen(command, stdout=file, stderr=file, cwd="/")
+    try:
+        await until(lambda: ready in log.read_text(), what=f"{ready} in {log}")
+        yield process
+    finally:
+        process.send_signal(signal.SIGCONT)
+        process.terminate()
+        process.wait(60)
+
+
+async def times_out_while_stopped(check, process):
+    process.send_signal(signal.SIGSTOP)
+    os.waitid(os.P_PID, process.pid, os.WSTOPPED)
+    result = await checks.run(replace(check, deadline=0.1))
+    process.send_signal(signal.SIGCONT)
+    assert (result.health, result.slow) == (Health.FAILED, True)
+
+
+@pytest.mark.skipif(os.geteuid() != 0 or not POSTGRES.exists(), reason="needs root and PostgreSQL")
+async def test_postgresql():
+    (port,) = free_ports(1)
+    user = ("setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups")
+    with open_folder() as folder:
+        data, log = folder / "data", folder / "log"
+        output(*user, POSTGRES / "initdb", "--no-sync", "--locale=C", "-D", data)
+        key, public = certificate(folder)
+        shutil.chown(key, "postgres")
+        (data / "pg_hba.conf").write_text(
+            f"hostssl postgres postgres {HOST}/32 trust\nhostssl all app {HOST}/32 scram-sha-256\n"
+        )
+        options = (f"--port={port}", "--fsync=off", "--unix_socket_directories=", "--ssl=on")
+        options += (f"--ssl_key_file={key}", f"--ssl_cert_file={public}")
+        command = (*user, POSTGRES / "postgres", "-D", data, *options)
+        check = PostgresqlCheck(host=HOST, port=port, deadline=60)
+        async with server(log, "ready to accept", *command) as process:
+            before = log.read_text()
+            assert (await checks.run(check)).ok
+            assert (await checks.run(replace(check, user="app"))).ok
+            refused = await checks.run(replace(check, user="stranger"))
+            assert (refused.health, refused.alive) == (Health.UNKNOWN, True)
+            assert "give the check a `user`" in refused.reason
+            # A client that has not logged in yet keeps the server in its shutdown.
+            reader, writer = await asyncio.open_connection(HOST, port)
+            writer.write(bytes.fromhex("0000000804d2162f"))
+            await reader.readexactly(1)
+            process.terminate()
+            await until(lambda: "smart shutdown" in log.read_text())
+            leaving = await checks.run(check)
+            logged = log.read_text().removeprefix(before).splitlines()
+            writer.close()
+        assert leaving.health is Health.FAILED
+        assert "shutting down" in leaving.reason
+        assert [line for line in logged if "stranger" not in line and "shut" not in line] == []
+
+
+@pytest.mark.parametrize("tls", [False, pytest.param(True, marks=pytest.mark.lab)])
+async def test_mariadb(tmp_path, tls):
+    need("mariadbd", "mariadb-install-db", "mariadb")
+    (port,) = free_ports(1)
+    with open_folder() as folder:
+        where = ("--no-defaults", f"--datadir={folder}/data", f"--user={getpass.getuser()}")
+        where += ("--innodb-log-file-size=4M", "--skip-name-resolve")
+        output("mariadb-install-db", *where, "--skip-test-db")
+        local = f"--socket={folder}/socket"
+        command = ("mariadbd", *where, local, f"--port={port}", f"--bind-address={HOST}")
+        if tls:
+            key, public = certificate(folder)
+            command += (f"--ssl-key={key}", f"--ssl-cert={public}", "--require-secure-transport")
+
+        def sql(statement):
+            return output("mariadb", "--no-defaults", local, "-sNe", statement).split()
+
+        check = MysqlCheck(host=HOST, port=port, deadline=60)
+        async with server(tmp_path / "log", "ready for connections", *command) as process:
+            sql(f"CREATE USER holdfast@'{HOST}'; CREATE USER app@'{HOST}' IDENTIFIED BY 'secret'")
+            for _ in range(3):
+                assert (await checks.run(check)).ok
+            await until(lambda: sql("SHOW STATUS LIKE 'Threads_connected'")[1] == "1")
+            counted = sql("SHOW GLOBAL STATUS LIKE 'Aborted_c%'")
+            assert counted[:4] == ["Aborted_clients", "0", "Aborted_connects", "0"]
+            refused = await checks.run(replace(check, user="app"))
+            assert (refused.health, refused.alive) == (Health.UNKNOWN, True)
+            assert "create the account `app`" in refused.reason
+            await times_out_while_stopped(check, process)
+
+
+async def test_redis(tmp_path):
+    need("redis-server", "redis-cli")
+    (port,) = free_ports(1)
+    command = ("redis-server", "--port", str(port), "--bind", HOST, "--dir", tmp_path, "--save", "")
+    check = RedisCheck(host=HOST, port=port, deadline=60)
+    async with server(tmp_path / "log", "Ready to accept", *command) as process:
+        assert (await checks.run(check)).ok
+        output("redis-cli", "-p", str(port), "config", "set", "requirepass", "secret")
+        assert (await checks.run(check)).ok
+        stats = output("redis-cli", "-p", str(port), "-a", "secret", "info", "stats")
+        assert "rejected_connections:0" in stats
+        assert output("redis-cli", "-p", str(port), "-a", "secret", "acl", "log").strip() == ""
+        await times_out_while_stopped(check, process)
+    gone = await checks.run(check)
+    assert (gone.health, gone.slow) == (Health.FAILED, False)
+
+
+@settings(max_examples=60)
+@given(
+    kind=st.sampled_from([PostgresqlCheck, MysqlCheck, RedisCheck]),
+    start=st.sampled_from([b"", b"N", b"NE\0\0\0\6", b"\4\0\0\0\x0a", b"\2\0\0\0\xff", b"-"]),
+    rest=st.binary(max_size=40),
+)
+def test_any_reply_gives_a_printable_result(kind, start, rest):
+    async def reply(reader, writer):
+        writer.write(start + rest)
+        writer.write_eof()
+        try:
+            await reader.read()
+        except ConnectionError:
+            return
+        finally:
+            writer.close()
+
+    async def ask():
+        async with await asyncio.start_server(reply, HOST, 0) as listener:
+            port = listener.sockets[0].getsockname()[1]
+            return await checks.run(kind(host=HOST, port=port, deadline=60))
+
+    result = asyncio.run(ask())
+    assert result.reason.isprintable()
+    assert not result.slow
