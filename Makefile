@@ -9,7 +9,7 @@ STAMP := $(VENV)/.installed
 # compiles some hundred files, while its lease runs out.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo compose-demo test test-loaded test-newest test-oldest constraints check soak-part lab-and-models-part chaos-part soak-all compose-part compose chaos drills fencing network network-soak volumes postgres lab lab-all year year-part traces simulation simulate crash crash-replay soak model bench generate clean
+.PHONY: demo compose-demo test test-loaded test-newest test-oldest constraints check soak-part lab-and-models-part chaos-part soak-all compose-part compose chaos drills fencing network network-soak volumes postgres causes lab lab-all year year-part traces simulation simulate crash crash-replay soak model bench generate clean
 
 $(STAMP): pyproject.toml constraints.txt
 	$(PYTHON) -m venv --clear $(VENV)
@@ -83,7 +83,7 @@ chaos-part: $(STAMP)
 
 # Every long suite in full, one after the other, some hours; or those named by SUITES. One that fails
 # stops no other; at the end it says how each went, and where its output is.
-SUITES ?= simulation crash model compose fencing network volumes postgres lab-all year drills chaos traces
+SUITES ?= simulation crash model compose fencing network volumes postgres lab-all causes year drills chaos traces
 soak-all: $(STAMP)
 	tests/soak-all $(SUITES)
 
@@ -143,6 +143,12 @@ $(BACKEND)/bin/jaeger-all-in-one:
 
 traces: $(STAMP) $(BACKEND)/bin/jaeger-all-in-one
 	PATH="$(BACKEND)/bin:$$PATH" PICTURE=docs/trace.png $(BIN)/pytest tests/traces
+
+# Faults of every layer and harmless situations, in real clusters: is the right cause named, and the
+# right thing done? It writes docs/evidence/causes.md. ONLY names stages or rows of
+# tests/causes/table.py (root; tests/lab/packages).
+causes: $(STAMP)
+	$(BIN)/python -m tests.causes --keep $(ONLY)
 
 # Machines with real kernels, whose power and cables are cut, N times for each storage driver (root).
 # A scenario is skipped if it lacks its programs; tests/lab/packages names them for Debian.

@@ -1,0 +1,1 @@
+"""The clusters in which the rows run, each with its injections."""
