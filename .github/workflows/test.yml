@@ -32,7 +32,7 @@ jobs:
           apt-get -qq update
           apt-get -qq install -y --no-install-recommends \
             ca-certificates git make python3 python3-venv procps iproute2 curl e2fsprogs \
-            spin gcc libc6-dev nodejs npm resource-agents
+            spin gcc libc6-dev nodejs npm resource-agents redis-server
       - uses: actions/checkout@v4
         with:
           persist-credentials: false

@@ -34,7 +34,7 @@ def output(*command):
 def certificate(folder):
     need("openssl")
     key, public = folder / "key.pem", folder / "certificate.pem"
-    options = "req -x509 -newkey rsa:2048 -nodes -subj /CN=server".split()
+    options = ["req", "-x509", "-newkey", "rsa:2048", "-nodes", "-subj", "/CN=server"]
     output("openssl", *options, "-keyout", key, "-out", public)
     return key, public
 
@@ -97,7 +97,8 @@ async def test_postgresql():
         assert [line for line in logged if "stranger" not in line and "shut" not in line] == []
 
 
-@pytest.mark.parametrize("tls", [False, pytest.param(True, marks=pytest.mark.lab)])
+@pytest.mark.lab
+@pytest.mark.parametrize("tls", [False, True])
 async def test_mariadb(tmp_path, tls):
     need("mariadbd", "mariadb-install-db", "mariadb")
     (port,) = free_ports(1)

@@ -8,7 +8,14 @@ from msgspec import Meta
 from holdfast.probes import ProbeName
 
 PATH_PROBE = ProbeName.PATH.prefix
-CHECK_PROBES = (ProbeName.TCP.prefix, ProbeName.HTTP.prefix, ProbeName.COMMAND.prefix, ProbeName.POSTGRESQL.prefix, ProbeName.MYSQL.prefix, ProbeName.REDIS.prefix)
+CHECK_PROBES = (
+    ProbeName.TCP.prefix,
+    ProbeName.HTTP.prefix,
+    ProbeName.COMMAND.prefix,
+    ProbeName.POSTGRESQL.prefix,
+    ProbeName.MYSQL.prefix,
+    ProbeName.REDIS.prefix,
+)
 """How the probe names of a resource's configured checks begin."""
 # Released names of four members.
 READINESS_PROBE = ProbeName.READINESS.value

@@ -139,7 +139,9 @@ class CommandCheck(KindSection, frozen=True, kw_only=True, tag="command"):
     failures: Annotated[int, Meta(ge=1, le=100)] = 2
 
 
-Check = (ProcessCheck | TcpCheck | HttpCheck | CommandCheck | PostgresqlCheck | MysqlCheck | RedisCheck)
+Check = (
+    ProcessCheck | TcpCheck | HttpCheck | CommandCheck | PostgresqlCheck | MysqlCheck | RedisCheck
+)
 
 
 class LocalRecovery(Section, frozen=True, kw_only=True):

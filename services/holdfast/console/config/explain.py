@@ -10,6 +10,7 @@ from urllib.parse import urlsplit
 
 import msgspec
 
+from holdfast import checks
 from holdfast.config.capacity import place
 from holdfast.config.model import Channel, ClusterFile, Node, WebhookChannel
 from holdfast.config.ordering import starting_order
@@ -21,7 +22,6 @@ from holdfast.config.volumes import (
     Volume,
     size_in_bytes,
 )
-from holdfast import checks
 from holdfast.kinds.section import Check, CommandCheck, HttpCheck, ResourceSection, TcpCheck
 from holdfast.kinds.systemd.section import AS_THE_UNIT_ASKS
 from holdfast.parsing import sizes
