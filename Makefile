@@ -158,7 +158,7 @@ lab: $(STAMP)
 
 # Every scenario there: also failing disks, NTFS, the examples, installations and upgrades; two hours.
 lab-all: $(STAMP)
-	$(BIN)/pytest -m lab tests/lab
+	$(BIN)/pytest -m lab tests/lab tests/integration/test_database_checks.py
 
 # One installed cluster through STEPS steps drawn from SEED, or through ONLY='step; step' (root; it
 # names the Debian packages that it lacks). docs/evidence/year.md has the method.

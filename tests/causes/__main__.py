@@ -17,6 +17,11 @@ from tests.causes import score, trial
 from tests.causes.table import ROWS, STAGES
 
 
+def say(line):
+    sys.stdout.write(f"{line}\n")
+    sys.stdout.flush()
+
+
 def stage_of(name):
     return importlib.import_module(f"tests.causes.stages.{name}")
 
@@ -38,7 +43,7 @@ def run_stage(name, rows, folder):
     with stage.running(folder) as site, trial.following(site, folder / "events") as events:
         for row in rows:
             result = trial.run(site, row, stage.INJECTIONS[row.name], events)
-            print(f"{'right' if score.right(row, result) else 'WRONG'} {row.name}: {result}")
+            say(f"{'right' if score.right(row, result) else 'WRONG'} {row.name}: {result}")
             yield row.name, result
 
 
@@ -49,11 +54,10 @@ def main():
     given = parser.parse_args()
     if unknown := set(given.only) - {*STAGES, *ROWS}:
         parser.error(f"no stage or row {', '.join(sorted(unknown))}: see tests/causes/table.py")
-    sys.stdout.reconfigure(line_buffering=True)
     chosen = [r for r in ROWS.values() if not given.only or {r.name, r.stage} & set(given.only)]
     results, folder = {}, Path(tempfile.mkdtemp(prefix="causes-"))
     folder.chmod(0o755)
-    print(f"Logs and events are in {folder}, which stays if a row is wrong.")
+    say(f"Logs and events are in {folder}, which stays if a row is wrong.")
     for stage in STAGES:
         if rows := [row for row in chosen if row.stage == stage]:
             (folder / stage).mkdir()
@@ -64,7 +68,7 @@ def main():
     if all(score.right(ROWS[name], one) for name, one in results.items()):
         shutil.rmtree(folder)
     if not given.only:
-        print(score.headline(results))
+        say(score.headline(results))
     return 0 if score.meets_goal(results) else 1
 
 

@@ -6,9 +6,10 @@ import os
 import shutil
 import signal
 import subprocess
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
+import psutil
 import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
@@ -42,19 +43,21 @@ def certificate(folder):
 @asynccontextmanager
 async def server(log, ready, *command):
     with log.open("w") as file:
-        process = subprocess.Popen(command, stdout=file, stderr=file, cwd="/")
+        process = await asyncio.create_subprocess_exec(*command, stdout=file, stderr=file, cwd="/")
     try:
         await until(lambda: ready in log.read_text(), what=f"{ready} in {log}")
         yield process
     finally:
-        process.send_signal(signal.SIGCONT)
-        process.terminate()
-        process.wait(60)
+        with suppress(ProcessLookupError):
+            process.send_signal(signal.SIGCONT)
+            process.terminate()
+        await asyncio.wait_for(process.wait(), 60)
 
 
 async def times_out_while_stopped(check, process):
     process.send_signal(signal.SIGSTOP)
-    os.waitid(os.P_PID, process.pid, os.WSTOPPED)
+    threads = psutil.Process(process.pid).threads()
+    await until(lambda: {psutil.Process(one.id).status() for one in threads} == {"stopped"})
     result = await checks.run(replace(check, deadline=0.1))
     process.send_signal(signal.SIGCONT)
     assert (result.health, result.slow) == (Health.FAILED, True)
@@ -70,7 +73,7 @@ async def test_postgresql():
         key, public = certificate(folder)
         shutil.chown(key, "postgres")
         (data / "pg_hba.conf").write_text(
-            f"hostssl postgres postgres {HOST}/32 trust\nhostssl all app {HOST}/32 scram-sha-256\n"
+            "hostssl postgres postgres all trust\nhostssl all app all scram-sha-256\n"
         )
         options = (f"--port={port}", "--fsync=off", "--unix_socket_directories=", "--ssl=on")
         options += (f"--ssl_key_file={key}", f"--ssl_cert_file={public}")

@@ -52,11 +52,12 @@ async def run(check: DatabaseCheck, prepare_within: float) -> CheckResult:
 async def _ask(check: DatabaseCheck, addresses: Addresses) -> CheckResult:
     name, talk = _PROTOCOLS[type(check)]
     server, started = f"{name} at {check.host}:{check.port}", clock.monotonic()
-    writer = None
+    plain = None  # the transport below TLS, which can be aborted in any state
     try:
         async with asyncio.timeout(check.deadline):
             opened = await connect(addresses, check.port)
             reader, writer = await asyncio.open_connection(sock=opened, limit=MAX_MESSAGE)
+            plain = writer.transport
             result = await talk(check, Connection(reader, writer))
         took = clock.monotonic() - started
         writer.close()
@@ -72,8 +73,8 @@ async def _ask(check: DatabaseCheck, addresses: Addresses) -> CheckResult:
     except (OtherProtocol, asyncio.LimitOverrunError, struct.error):
         return CheckResult(ok=False, reason=f"{server}: the reply is not in {name}'s protocol")
     finally:
-        if writer is not None:
-            writer.transport.abort()
+        if plain is not None:
+            plain.abort()
     if result.unknown:
         return inconclusive(f"{server} {result.reason}", answered=True)
     reason = printable(f"{server} {result.reason}")
