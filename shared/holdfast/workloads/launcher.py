@@ -26,7 +26,6 @@ from holdfast.kinds.base import ActionFailed
 from holdfast.local import pidfds
 from holdfast.local.cgroup import Cgroup
 from holdfast.local.child_log import open_log
-from holdfast.local.environment import clean_environment
 from holdfast.local.threads import in_thread
 from holdfast.workloads import gate, log_keeping, processes
 from holdfast.workloads.processes import Process, Workload
@@ -36,7 +35,6 @@ from holdfast.workloads.processes import Process, Workload
 # Python 3.14 ignores the first, and lets other threads run; its posix_spawn does not.
 subprocess._USE_VFORK = subprocess._USE_POSIX_SPAWN = False  # type: ignore[misc]
 _log = logging.getLogger("holdfast.recovery")
-__all__ = ["Child", "clean_environment"]
 HANGS = "an earlier action of it hangs while it opens its log or forks"
 LATE = "the lease is about to end: nothing is started any more"
 

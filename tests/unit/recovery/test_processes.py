@@ -16,6 +16,7 @@ from holdfast.config.model import ProcessResource
 from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.process.kind import ProcessKind
 from holdfast.local.child_log import MAX_BYTES, last_line
+from holdfast.local.environment import clean_environment
 from holdfast.recovery.core.messages import RunAction, Spawned
 from holdfast.recovery.core.state import ResourceState
 from holdfast.workloads import gate, launcher, processes
@@ -298,7 +299,7 @@ async def test_the_log_is_bounded_at_the_next_start(tmp_path: Path) -> None:
     log.write_bytes(b"x" * (MAX_BYTES + 1))
     child = await Launcher().launch(
         ["/bin/sh", "-c", "echo first; echo last words"],
-        environment=launcher.clean_environment(),
+        environment=clean_environment(),
         directory=None,
         log=log,
     )

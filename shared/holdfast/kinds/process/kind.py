@@ -12,6 +12,7 @@ from holdfast.kinds.site import Site
 from holdfast.local import cgroup, proctable
 from holdfast.local.cgroup import Cgroup
 from holdfast.local.child_log import last_line
+from holdfast.local.environment import clean_environment
 from holdfast.workloads import footprint, launcher, logins, processes
 from holdfast.workloads.deadman import DeadMan
 from holdfast.workloads.footprint import Footprint
@@ -50,7 +51,7 @@ class ProcessKind:
             child = await self._launcher.launch(
                 self._config.wrapped([filled(word, *fill) for word in self._config.command]),
                 environment={
-                    **launcher.clean_environment(),
+                    **clean_environment(),
                     logins.VARIABLE: logins.of_log(self._log),
                     **configured,
                     processes.TOKEN_VARIABLE: token,
