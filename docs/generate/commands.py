@@ -47,8 +47,9 @@ def page() -> str:
 
 def _commands(app: App, prefix: str) -> Iterator[tuple[str, App]]:
     for name in sorted(name for name in app if not name.startswith("-")):
-        below = list(_commands(app[name], f"{prefix}{name} "))
-        yield from below or [(f"{prefix}{name}", app[name])]
+        if app[name].default_command is not None:
+            yield f"{prefix}{name}", app[name]
+        yield from _commands(app[name], f"{prefix}{name} ")
 
 
 def _section(name: str, command: App) -> Iterator[str]:

@@ -1,4 +1,4 @@
-"""`holdfast try` and `enabled = false` on a real cluster."""
+"""`holdfast try`, `holdfast health` and `enabled = false` on a real cluster."""
 
 import json
 import socket
@@ -49,6 +49,16 @@ async def test_each_node_says_whether_it_could_run_a_group_that_is_not_enabled(t
             assert (code, "yes" in said) == (0, True), said
             code, said = await run(cluster.holdfast("try", "ledger"), timeout=60)
             assert (code, "runs it" in said) == (0, True), said
+
+            # Here because a cluster of its own would take longer than the whole check.
+            _, said = await run(cluster.holdfast("health", "--json"), timeout=60)
+            report = json.loads(said)
+            assert [node["node"] for node in report["nodes"]] == ["alpha", "beta"]
+            for node in report["nodes"]:
+                probes = {one["probe"] for layer in node["layers"] for one in layer["probes"]}
+                assert {"memory", "links", "cluster-file"} <= probes, said
+            owners = {group["group"]: group["node"] for group in report["groups"]}
+            assert owners == {"ledger": "alpha", "later": None}
 
             code, said = await run(cluster.holdfast("start", "later"), timeout=60)
             assert (code, "enabled = false" in " ".join(said.split())) == (1, True), said

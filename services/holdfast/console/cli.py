@@ -18,6 +18,10 @@ _COMMANDS = {
     "up": ("holdfast.console.commands.up:up", "Run a whole cluster on this machine."),
     "down": ("holdfast.console.commands.up:down", "Stop the cluster that `up` left running."),
     "status": ("holdfast.console.commands.status:status", "Show nodes and groups."),
+    "health": (
+        "holdfast.console.commands.health:app",
+        "Show each layer from hardware to application, and the cause.",
+    ),
     "events": ("holdfast.console.commands.events:events", "Show past events, or follow new ones."),
     "incidents": (
         "holdfast.console.commands.incidents:incidents",

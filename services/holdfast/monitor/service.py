@@ -14,6 +14,7 @@ from holdfast.ids import uuid7
 from holdfast.local import machine
 from holdfast.monitor.core import signals
 from holdfast.monitor.core.observation import Observation
+from holdfast.monitor.core.overview import overview
 from holdfast.monitor.shell.probes import host_probes, resource_probes
 from holdfast.monitor.shell.probes.certificates import CertificatesProbe
 from holdfast.monitor.shell.probes.cluster_file import ClusterFileProbe
@@ -22,6 +23,7 @@ from holdfast.monitor.shell.started import StartedSections
 from holdfast.monitor.shell.supervisor import Supervisor
 from holdfast.service import Runtime
 from holdfast.wire import Acknowledged, MonitorPulse, Pulse, Watch, WatchedResource
+from holdfast.wire.observations import ObservationsReply, ObservationsRequest
 
 MAX_UNSPOOLED = 1024
 """Events kept in memory while the disk takes none; beyond, the oldest is given up, and logged."""
@@ -83,7 +85,7 @@ class Monitor:
             self._supervisor.start([PathsProbe(rt.place, rt.paths.up, rt.timing)])
         try:
             await rt.paths.subscribe_pulses(self._on_pulse)
-            await rt.bus.serve(self._commands, Watch, self._watch)
+            await rt.bus.serve(self._commands, Watch | ObservationsRequest, self._asked)
             while not rt.stopping.is_set():
                 self._spool()
                 await self._pulse()
@@ -100,8 +102,7 @@ class Monitor:
             lambda watched: section(old, watched) != section(new, watched)
         )
         if (old.monitor, old.volumes) != (new.monitor, new.volumes):
-            for task in self._of_host:
-                task.cancel()
+            self._supervisor.cancel(self._of_host)
             self._of_host = self._supervisor.start(host_probes(new, self._rt.place, self._rt.state))
 
     # --- observations --------------------------------------------------------------------------
@@ -171,6 +172,13 @@ class Monitor:
         if not self._peers.heard(pulse.node) and pulse.node != self._rt.place:
             reason = f"a pulse of {pulse.node}, which is not in this cluster file"
             self._rt.rejects.reject(subjects.PULSES, "forged", reason)
+
+    async def _asked(
+        self, request: Watch | ObservationsRequest
+    ) -> Acknowledged | ObservationsReply:
+        if isinstance(request, ObservationsRequest):
+            return overview(self._state, self._supervisor.latest())
+        return await self._watch(request)
 
     async def _watch(self, watch: Watch) -> Acknowledged:
         kind, problem = _refusal(watch, self._rt.place, self._rt.boot)

@@ -6,6 +6,7 @@ from collections.abc import Callable
 from typing import Literal
 
 from holdfast.bus import subjects
+from holdfast.bus.bus import BusError
 from holdfast.checks import names
 from holdfast.clock import monotonic
 from holdfast.config.check import longest_watchdog
@@ -48,6 +49,7 @@ from holdfast.wire import (
     SignalSummary,
     Suspend,
 )
+from holdfast.wire.observations import MONITOR_WITHIN, ObservationsReply, ObservationsRequest
 from holdfast.wire.surveys import Survey, Surveyed
 from holdfast.workloads.deadman import DeadMan
 
@@ -199,13 +201,23 @@ class Recovery:
     async def _listen(self) -> None:
         await self._rt.bus.ready.wait()
         await self._rt.bus.subscribe(subjects.pulse(self._rt.place), Pulse, self._on_pulse)
-        await self._rt.bus.serve(
-            self._subject, Order | Suspend | PreflightRequest | Survey, self._on_request
-        )
+        requests = Order | Suspend | PreflightRequest | Survey | ObservationsRequest
+        await self._rt.bus.serve(self._subject, requests, self._on_request)
+
+    async def _ask_monitor(self, request: ObservationsRequest) -> ObservationsReply:
+        bus, node = self._rt.bus, self._rt.place
+        subject = subjects.command(node, "monitor")
+        try:
+            return await bus.request(subject, request, ObservationsReply, timeout=MONITOR_WITHIN)
+        except BusError:
+            problem = "its monitor does not answer: is it up, and of this version?"
+            return ObservationsReply(node=node, problem=problem)
 
     async def _on_request(
-        self, order: Order | Suspend | PreflightRequest | Survey
-    ) -> OrderReply | PreflightReply | Surveyed | None:
+        self, order: Order | Suspend | PreflightRequest | Survey | ObservationsRequest
+    ) -> OrderReply | PreflightReply | Surveyed | ObservationsReply | None:
+        if isinstance(order, ObservationsRequest):
+            return await self._ask_monitor(order)
         if isinstance(order, Survey):
             ours = order.boot == self._rt.boot
             return await self._surveyor.survey(order.proposal) if ours else None

@@ -15,6 +15,10 @@ from holdfast.wire.surveys import SurveyRequest
 class StatusRequest(Message, frozen=True, kw_only=True, tag="status"):
     """What the leading decider sees now; any decider that does not lead stays silent."""
 
+    observations_of: NodeName | None = None
+    """Asks for that node's `ObservationsReply` instead. An earlier version ignores the field and
+    sends its status; it would record and notify a message of an unknown type as rejected."""
+
 
 class LeadRequest(Message, frozen=True, kw_only=True, tag="lead"):
     """Hand the leadership over to the decider of this place."""

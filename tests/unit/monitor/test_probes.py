@@ -52,10 +52,13 @@ def test_this_kernels_pressure(resource: str) -> None:
     assert 0 <= measured["some_avg10_percent"] <= 100
 
 
-def test_a_kernel_without_pressure_is_told_once_and_nothing_is_amiss(
+async def test_a_kernel_without_pressure_is_told_once_and_its_probes_are_unsupported(
     tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
-    assert pressure.probes("alpha", Thresholds(), root=tmp_path) == []
+    seen: list[Observation] = []
+    for probe in pressure.probes("alpha", Thresholds(), root=tmp_path):
+        await probe.run(seen.append)
+    assert [(one.state, one.supported) for one in seen] == [(Health.OK, False)] * 3
     assert caplog.text.count("CONFIG_PSI") == 1
 
 

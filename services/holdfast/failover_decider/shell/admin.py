@@ -1,7 +1,7 @@
 """Serves operators' requests on `ha.admin.decider`.
 
-Requests that change something go to the core. `try`, the survey and the questions to one place are
-answered here, by asking recovery or by inspecting this place.
+Requests that change something go to the core. `try`, `health`, the survey and the questions to one
+place are answered here, by asking recovery or by inspecting this place.
 """
 
 import asyncio
@@ -65,6 +65,7 @@ from holdfast.wire.configurations import (
     PlaceReply,
     PlaceRequest,
 )
+from holdfast.wire.observations import MONITOR_WITHIN, ObservationsReply, ObservationsRequest
 from holdfast.wire.surveys import Proposal, Survey, Surveyed, SurveyReply, SurveyRequest
 
 SURVEY_WITHIN = 45.0
@@ -74,7 +75,8 @@ Ask = Callable[[str, str, str], Awaitable[PreflightReply | None]]
 """A thorough preflight by recovery on a node: group, node, boot."""
 MOST_PROBLEMS = 10
 Applying = AppliedReply | ConfigurationReply | PlaceReply
-Reply = StatusReply | Begun | Refused | SnapshotReply | TryReply | SurveyReply | Applying
+FromNodes = TryReply | SurveyReply | ObservationsReply
+Reply = StatusReply | Begun | Refused | SnapshotReply | FromNodes | Applying
 
 
 async def survey(bus: Bus, state: State, request: SurveyRequest) -> SurveyReply:
@@ -94,6 +96,15 @@ async def _survey_node(bus: Bus, state: State, node: str, proposal: Proposal) ->
         return await bus.request(subject, asked, Surveyed, timeout=SURVEY_WITHIN)
     except BusError:
         return Surveyed(unable=SILENT)
+
+
+async def observations(bus: Bus, node: str) -> ObservationsReply:
+    """What the node's probes saw last. Deciders may not address a monitor, so recovery relays."""
+    subject, timeout = subjects.command(node, "recovery"), MONITOR_WITHIN + 1.0
+    try:
+        return await bus.request(subject, ObservationsRequest(), ObservationsReply, timeout=timeout)
+    except BusError:
+        return ObservationsReply(node=node, problem=SILENT)
 
 
 async def try_group(
@@ -211,6 +222,8 @@ class Admin:
         if not self._state().leading:
             return None  # whoever leads answers
         match request:
+            case StatusRequest(observations_of=str(node)):
+                return await observations(self._rt.bus, node)
             case StatusRequest():
                 reply = status(self._state(), clock.monotonic())
                 return replace(reply, overridden=list(self._rt.overridden))

@@ -21,7 +21,7 @@ MAX_REASON = 300
 """Characters of a reason, so that a full pulse stays within a message."""
 MAX_PULSE_SIGNALS = 64
 MAX_PULSE_BYTES = 48 * 1024
-_BADNESS = {Health.FAILED: 0, Health.DEGRADED: 1, Health.UNKNOWN: 2, Health.OK: 3}
+BADNESS = {Health.FAILED: 0, Health.DEGRADED: 1, Health.UNKNOWN: 2, Health.OK: 3}
 
 
 class Series(msgspec.Struct, frozen=True, kw_only=True):
@@ -101,7 +101,7 @@ def pulse_signals(state: State) -> list[SignalSummary]:
         for series in probes.values()
         if (signal := series.shown) is not None
     ]
-    shown.sort(key=lambda signal: (_BADNESS[signal.state], signal.since, signal.event))
+    shown.sort(key=lambda signal: (BADNESS[signal.state], signal.since, signal.event))
     room = MAX_PULSE_BYTES
     chosen: list[SignalSummary] = []
     for signal in shown[:MAX_PULSE_SIGNALS]:

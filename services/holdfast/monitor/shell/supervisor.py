@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable
 from holdfast import clock
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import Health
+from holdfast.monitor.core.observation import Observation
 from holdfast.monitor.shell.probes import Probe, Report
 from holdfast.monitor.shell.probes.base import Unsupported
 from holdfast.timing import backoff
@@ -23,6 +24,8 @@ RETRY_UNSUPPORTED = 300.0
 _log = logging.getLogger("holdfast.monitor")
 Key = tuple[str, str]
 STOP_TIMEOUT = 2.0
+MAX_SUBJECTS = 128
+"""Of one probe, whose latest observations are kept; beyond, the first is forgotten."""
 
 
 async def supervise(probe: Probe, report: Report) -> None:
@@ -74,17 +77,40 @@ class Supervisor:
         self._on_fault = on_fault
         self._tasks: set[asyncio.Task[None]] = set()
         self._watched: dict[Key, tuple[WatchedResource, list[asyncio.Task[None]]]] = {}
+        self._latest: dict[asyncio.Task[None], dict[Key, Observation]] = {}
 
     def start(self, probes: Iterable[Probe]) -> list[asyncio.Task[None]]:
         """Run probes, each in a supervised task."""
-        tasks = [
-            asyncio.create_task(supervise(probe, self._report), name=probe.subject.probe)
-            for probe in probes
-        ]
+        return [self._start(probe) for probe in probes]
+
+    def _start(self, probe: Probe) -> asyncio.Task[None]:
+        own = probe.subject
+        latest = {(own.entity, own.probe): own.seen(Health.UNKNOWN, "it has no result yet")}
+
+        def report(seen: Observation) -> None:
+            key = (seen.subject.entity, seen.subject.probe)
+            latest[key] = seen
+            if seen.last:
+                del latest[key]
+            elif len(latest) > MAX_SUBJECTS:
+                del latest[next(iter(latest))]
+            self._report(seen)
+
+        task = asyncio.create_task(supervise(probe, report), name=own.probe)
+        self._tasks.add(task)
+        self._latest[task] = latest
+        task.add_done_callback(self._finished)
+        return task
+
+    def cancel(self, tasks: Iterable[asyncio.Task[None]]) -> None:
+        """End probes that `start` returned, and forget their observations."""
         for task in tasks:
-            self._tasks.add(task)
-            task.add_done_callback(self._finished)
-        return tasks
+            task.cancel()
+            self._latest.pop(task, None)
+
+    def latest(self) -> list[Observation]:
+        """The last observation of each subject of each probe that was not cancelled."""
+        return [seen for of_probe in self._latest.values() for seen in of_probe.values()]
 
     def _finished(self, task: asyncio.Task[None]) -> None:
         self._tasks.discard(task)
@@ -97,8 +123,7 @@ class Supervisor:
         for key, (old, tasks) in list(self._watched.items()):
             new = wanted.get(key)
             if new != old:
-                for task in tasks:
-                    task.cancel()
+                self.cancel(tasks)
                 del self._watched[key]
                 self._ended(old, new)
         for key, resource in wanted.items():
@@ -114,8 +139,7 @@ class Supervisor:
         """New probes for those of the observed resources; what they saw so far still counts."""
         for key, (resource, tasks) in self._watched.items():
             if wanted(resource):
-                for task in tasks:
-                    task.cancel()
+                self.cancel(tasks)
                 self._watched[key] = (resource, self.start(self._make_probes(resource)))
 
     async def stop(self) -> None:

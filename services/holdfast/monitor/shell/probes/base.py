@@ -52,7 +52,7 @@ class UnavailableProbe:
 
 
 class DisabledProbe:
-    """Stands for a probe that the operator has turned off."""
+    """Stands for a probe that the operator has turned off, or that cannot work in this boot."""
 
     def __init__(self, subject: Subject, reason: str) -> None:
         self.subject = subject

@@ -14,6 +14,7 @@ from holdfast.local import netlink
 from holdfast.monitor.core.observation import Observation, Subject
 from holdfast.monitor.shell.probes.base import ProbeUnavailable, Report
 from holdfast.probes import ProbeName
+from holdfast.structs import replace
 
 _VIRTUAL_UPLINKS = ("bond", "team", "vlan")
 _PAIR = "veth"
@@ -83,7 +84,9 @@ class Links:
             if change.removed and change.kind:
                 # A virtual interface is removed on purpose: nothing is left that could be down.
                 self._were_up.discard(name)
-                return [self._seen(name, Health.OK, "virtual interface removed")]
+                return [
+                    replace(self._seen(name, Health.OK, "virtual interface removed"), last=True)
+                ]
             return [self._state(change)]
         if change.up and self._is_watched(change):
             self._were_up.add(name)

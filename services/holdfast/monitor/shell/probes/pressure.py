@@ -2,7 +2,7 @@
 
 While a machine is calm, the kernel reports the first stall (psi.rst, "Monitoring for pressure
 thresholds"), and only then are the values polled. Where the kernel allows no triggers, they are
-always polled. Where it measures no pressure, that is logged once.
+always polled. Where it measures no pressure, the probes are unsupported.
 """
 
 import asyncio
@@ -15,6 +15,7 @@ from pathlib import Path
 from holdfast.config.model import Thresholds
 from holdfast.monitor.shell.probes.base import (
     PROC,
+    DisabledProbe,
     Probe,
     ProbeUnavailable,
     Sample,
@@ -68,7 +69,7 @@ class PriorityEvents:
 
 
 def probes(node: str, thresholds: Thresholds, root: Path = PROC / "pressure") -> list[Probe]:
-    """One probe per kind of pressure; none where the kernel measures none."""
+    """One probe per kind of pressure; unsupported where the kernel measures none."""
     try:
         (root / RESOURCES[0]).read_bytes()
     except OSError as error:
@@ -78,7 +79,9 @@ def probes(node: str, thresholds: Thresholds, root: Path = PROC / "pressure") ->
             root,
             error.strerror,
         )
-        return []
+        reason = "the kernel measures no pressure: it needs CONFIG_PSI=y and psi=1"
+        subjects = [host_subject(node, ProbeName.PRESSURE.of(one)) for one in RESOURCES]
+        return [DisabledProbe(subject, reason) for subject in subjects]
     return [_probe(node, thresholds, root / resource) for resource in RESOURCES]
 
 
