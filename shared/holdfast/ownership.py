@@ -57,6 +57,8 @@ class Intent(msgspec.Struct, frozen=True, kw_only=True):
     """Of a start: the group ran, and was ended by a crash of its host or the end of a lease."""
     wish: Reason = ""
     """Why an operator wanted it, in his words."""
+    diagnosis: Annotated[str, Meta(max_length=64)] = ""
+    """The name of the cause, if the move follows from a fault."""
     spent: Annotated[dict[str, float], Meta(max_length=16)] = {}
     """Seconds spent in finished phases, for the timeline; carried from leader to leader."""
 

@@ -90,6 +90,8 @@ class Rule(StrEnum):
     """Another rule would act, but the group, its owner or the cluster is in maintenance."""
     RESUMED_IN_MAINTENANCE = "resumed_in_maintenance"
     """A lost lease or a reboot stopped a group in maintenance, so it starts again on that node."""
+    REPORT_ONLY = "report_only"
+    """The group would move because of a fault, but `report_only` names the cause."""
     MOVED_TOO_OFTEN = "moved_too_often"
     """The group has used up `max_moves`: it stays if healthy, and is quarantined if it failed."""
     IN_QUARANTINE = "in_quarantine"

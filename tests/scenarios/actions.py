@@ -148,6 +148,24 @@ def stops(world: ScenarioWorld, node: str, outcome: str) -> None:
     world.hosts[node].stop_fails = outcome == "fail"
 
 
+# --- the monitor on a host ------------------------------------------------------------------
+
+
+@action("probe NODE NAME fails TEXT")
+def probe_fails(world: ScenarioWorld, node: str, probe: str, text: str) -> None:
+    world.finds(node, probe, reason=text)
+
+
+@action("probe NODE NAME warns TEXT")
+def probe_warns(world: ScenarioWorld, node: str, probe: str, text: str) -> None:
+    world.finds(node, probe, "degraded", reason=text)
+
+
+@action("probe NODE NAME clears")
+def probe_clears(world: ScenarioWorld, node: str, probe: str) -> None:
+    world.finds(node, probe, "ok")
+
+
 # --- storage --------------------------------------------------------------------------------
 
 

@@ -40,7 +40,13 @@ class LocalRecovery:
         cluster.drafts += [(cluster.now, NODE, draft) for draft in model.events]
         model.events.clear()
         cluster.report(NODE, model.phase, GROUP)
-        report = host.groups[GROUP] = replace(host.groups[GROUP], reason=model.state.reason)
+        state = model.state
+        report = host.groups[GROUP] = replace(
+            host.groups[GROUP],
+            reason=state.reason,
+            incident=state.incident,
+            diagnosed=state.diagnosed,
+        )
 
         def later(delay: float, deliver: Callable[[], object]) -> None:
             # An order, the end of the lease or a loss of power cancels the restart.

@@ -6,12 +6,14 @@ from pathlib import Path
 
 from holdfast.events import EventData, ownership, policies
 from holdfast.events.hands import RecoveryExhausted, RecoveryStarted, RecoverySucceeded
+from holdfast.events.health import CauseDiagnosed
 from holdfast.events.sentences import sentence
 from holdfast.wire import Refused
 from tests.scenarios.scenario import ScenarioError, Step, read
 from tests.scenarios.world import ScenarioWorld
 
 SHOWN = (
+    CauseDiagnosed,
     ownership.LeaderElected,
     ownership.DecisionMade,
     ownership.DecisionRefused,

@@ -84,9 +84,11 @@ from holdfast.wire import (
     RecoveryPulse,
     Refused,
     Release,
+    SignalSummary,
     Suspend,
     WatchdogReport,
 )
+from tests.support.signals import signal
 
 DELAY = 0.005
 TIMING = PROFILES["standard"]
@@ -171,6 +173,8 @@ class Host:
     """Until when work on the network is announced, as the leader told it."""
     off: str = ""
     """An earlier boot that is proven to be off, as the leader told it."""
+    signals: list[SignalSummary] = field(default_factory=list)
+    """What its monitor reports."""
 
 
 class World:
@@ -569,9 +573,10 @@ class World:
 
     def _monitor_beats(self, host: Host) -> None:
         uptime = None if host.booted is None else self.now - host.booted
-        self._spread(
-            host, MonitorPulse(node=host.name, boot=host.boot, now=self.now, uptime=uptime)
+        pulse = MonitorPulse(
+            node=host.name, boot=host.boot, now=self.now, uptime=uptime, signals=list(host.signals)
         )
+        self._spread(host, pulse)
 
     def _hears(self, host: Host, place: str) -> bool:
         """Whether a place hears a host; a copy has a cable of its own."""
@@ -667,6 +672,18 @@ class World:
     def emitted(self, kind: type[EventData], since: float = 0.0) -> list[Any]:
         """Data of the events of one type."""
         return [d.data for at, _, d in self.drafts if isinstance(d.data, kind) and at >= since]
+
+    def finds(self, host: str, probe: str, state: str = "failed", **fields: Any) -> SignalSummary:
+        """From now on a probe of the host's monitor has this state."""
+        event = self.mint()
+        found = signal(
+            probe, state, node=host, since=self.now, event=event, incident=event, **fields
+        )
+        signals = self.hosts[host].signals
+        signals[:] = [one for one in signals if (one.entity, one.probe) != (found.entity, probe)]
+        if state != "ok":
+            signals.append(found)
+        return found
 
     def report(self, host: str, state: Any, group: str = "g0") -> None:
         """Let a host's hands report another state of a group, with an event behind it."""

@@ -47,6 +47,7 @@ def _starting(place: str) -> Steps:
 
 
 GATE, WEB = "resource_stopped-gate-{}", "resource_stopped-web-{}"
+DIAGNOSED = "cause_diagnosed-source"
 ASKED = ("operator_request", "decision_made-operator_switchover")
 _BUSY = (  # a machine under load stalls, which moves nothing
     *("leader_lost", "leader_elected", "node_suspected-{}", "node_cleared-{}"),
@@ -73,7 +74,7 @@ SELF_STOP = Flow(
         **at("source", "leader_lost", "health_signal-lease-failed-{}", "lease_lost-{}"),
         **at("source", GATE, WEB, "volume_released-{}"),
         **at("source", "group_stopped-{}", "leader_elected", "lease_acquired-{}"),
-        **at("source", "decision_made-owner_stopped_it"),
+        **at("source", DIAGNOSED, "decision_made-owner_stopped_it"),
         **_starting("source"),
     },
     causes.runs_out,
@@ -130,7 +131,7 @@ REBOOT = Flow(
     {
         **at("target", *_BOOTS),
         **at("source", "node_seen-{}", GATE, "volume_released-{}", "group_stopped-{}"),
-        **at("source", "decision_made-owner_rebooted"),
+        **at("source", DIAGNOSED, "decision_made-owner_rebooted"),
         **_starting("target"),
     },
     causes.reboots,
@@ -142,7 +143,7 @@ UNCONFIRMED = Flow(
     {
         **at("target", *_BOOTS, victims=DRIVERS),
         **at("source", "node_seen-{}", victims=DRIVERS),
-        **at("source", "decision_made-reboot_unconfirmed"),
+        **at("source", DIAGNOSED, "decision_made-reboot_unconfirmed"),
         **_stopping("source", victims=VICTIMS),
         **_starting("target"),
     },
@@ -154,7 +155,7 @@ UNCONFIRMED = Flow(
 )
 WORD = Flow(
     {
-        **at("target", *_BOOTS, "decision_made-owner_silent_past_ttl"),
+        **at("target", *_BOOTS, DIAGNOSED, "decision_made-owner_silent_past_ttl"),
         **at("target", "ownership_changed-fencing-source", "fence_started-off-source"),
         **at(
             "target", "fence_finished-off-failed-source", "decision_refused-fence_unproven-source"

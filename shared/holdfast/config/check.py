@@ -22,6 +22,7 @@ from holdfast.config.ordering import find_cycle
 from holdfast.config.policy_check import policy_problems
 from holdfast.config.problem import Problem, did_you_mean
 from holdfast.config.volumes import DrbdVolume, ReplicatedVolume, Volume
+from holdfast.diagnosis import Cause
 from holdfast.events.registry import event_types
 from holdfast.kinds.adoptable import unmanaged
 from holdfast.kinds.vm.section import VmResource
@@ -118,12 +119,28 @@ def problems(cluster: ClusterFile) -> list[Problem]:
         *_volume_users(cluster),
         *volume_check.problems(cluster),
         *_notifications(cluster),
+        *_report_only(cluster),
         *policy_problems(cluster),
         *vm_problems(cluster),
         *(one for name, group in cluster.groups.items() for one in _group(cluster, name, group)),
     ]
     reported = {one.key for one in found}
     return found + [one for one in claims.never_accepted(cluster) if one.key not in reported]
+
+
+def _report_only(cluster: ClusterFile) -> Iterator[Problem]:
+    optional = [cause.value for cause in Cause if cause.optional]
+    for index, name in enumerate(cluster.monitor.causes_to_report()):
+        key = f"monitor.report_only[{index}]"
+        if name not in list(Cause):
+            problem = f"`{name}` is not a cause in docs/causes.md"
+            yield Problem(key=key, problem=problem, cure=did_you_mean(name, optional))
+        elif name not in optional:
+            yield Problem(
+                key=key,
+                problem=f"the failover for `{name}` cannot be turned off",
+                cure="remove it; `holdfast maintenance on` suspends failovers",
+            )
 
 
 def percent_problems(cluster: ClusterFile) -> Iterator[Problem]:

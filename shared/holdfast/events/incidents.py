@@ -12,6 +12,9 @@ Key = Annotated[
     EventId,
     Meta(description="the same from the first signal to the repair; `holdfast why` takes it"),
 ]
+CauseName = Annotated[
+    str, Meta(max_length=64, description="a name of the table of causes; empty: not known")
+]
 
 
 class _Incident(EventData, frozen=True, kw_only=True):
@@ -26,6 +29,7 @@ class _Incident(EventData, frozen=True, kw_only=True):
     ]
     reason: Reason
     command: Command = ""
+    cause: CauseName = ""
 
 
 @event("incident_opened")
@@ -48,3 +52,4 @@ class IncidentResolved(EventData, frozen=True, kw_only=True):
     state: Annotated[GroupStanding, Meta(description="the group's current state")]
     node: NodeName | None
     lasted: Annotated[Seconds, Meta(description="the outage: from `since` until it served again")]
+    cause: CauseName = ""

@@ -69,6 +69,17 @@ class Kill(msgspec.Struct, frozen=True, kw_only=True):
     at: Annotated[float, Meta(ge=0, description="this node's monotonic seconds")]
 
 
+class Diagnosed(msgspec.Struct, frozen=True, kw_only=True):
+    """A cause that has been named, so that nobody names it again."""
+
+    cause: Annotated[str, Meta(max_length=64)]
+    signal: EventId
+    """The event that the diagnosis rests on."""
+    event: EventId
+    """The `cause_diagnosed` event."""
+    incident: EventId
+
+
 class GroupReport(msgspec.Struct, frozen=True, kw_only=True):
     """What recovery reports of one group: the known `state`, never the expected one."""
 
@@ -91,6 +102,8 @@ class GroupReport(msgspec.Struct, frozen=True, kw_only=True):
     """Resources that the node neither starts nor stops: `managed = false`."""
     kill: Kill | None = None
     """Of the group's last stop on the node, for a day."""
+    diagnosed: Diagnosed | None = None
+    """The last cause that recovery named for the group; it counts only within its incident."""
 
 
 class WatchdogReport(msgspec.Struct, frozen=True, kw_only=True):

@@ -194,6 +194,8 @@ def _at_owner(state: State, view: GroupView, owner: NodeView, rule: str, now: fl
         return Cure(f"put {owner.node} back into its `nodes` with", "holdfast config edit")
     if rule == Rule.VOLUME_UNSERVED and isinstance(volume_unserved(state, view, now), Refusal):
         return _no_node(view.group)
+    if rule == Rule.REPORT_ONLY and isinstance(volume_unserved(state, view, now), Refusal):
+        return Cure("to move it, run", f"holdfast switchover {view.group}")
     report = owner.report(view.group)
     if report is None or report.state not in ("stopped", "failed", "unknown"):
         return None

@@ -15,6 +15,7 @@ from holdfast.overrides import Overrides
 from holdfast.ownership import OwnershipRecord
 from holdfast.timing import Timing
 from holdfast.wire import FencedOff, GroupReport, Proof, RecoveryPulse, SignalSummary
+from holdfast.wire.pulses import Diagnosed
 from holdfast.wire.volumes import VolumePulse
 
 
@@ -361,6 +362,8 @@ class State(msgspec.Struct, frozen=True):
     """
     configured_at: float = 0.0
     """When it was taken over."""
+    diagnosed: dict[str, Diagnosed] | None = None
+    """The last diagnoses, by node, group and cause. None: in the journal of an earlier version."""
 
 
 def initial(
@@ -390,4 +393,5 @@ def initial(
         nodes={name: NodeView(name) for name in cluster.nodes},
         groups={name: GroupView(name, OwnershipRecord(group=name)) for name in cluster.groups},
         configuration=configuration,
+        diagnosed={},
     )

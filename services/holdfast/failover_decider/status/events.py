@@ -127,6 +127,7 @@ def _incident(
         state=summary.state,
         node=summary.node,
         lasted=round(wall_seconds(last.since, since), 3),
+        cause=last.cause,
     )
     return None, resolved
 
@@ -134,10 +135,12 @@ def _incident(
 def _goes_wrong(
     summary: GroupSummary, last: OpenIncident | None, began: str, fresh: str
 ) -> tuple[str, EventData | None]:
-    if last is not None and (last.state, last.node, last.reason) == (
+    cause = summary.cause or (last.cause if last else "")
+    if last is not None and (last.state, last.node, last.reason, last.cause) == (
         summary.state,
         summary.node,
         summary.reason[:1000],
+        cause,
     ):
         return last.key, None
     key = last.key if last else summary.after.incident if summary.after else fresh
@@ -151,6 +154,7 @@ def _goes_wrong(
         severity="critical" if summary.state == "down" or summary.command else "warning",
         reason=summary.reason[:1000],
         command=summary.command,
+        cause=cause,
     )
 
 

@@ -12,7 +12,7 @@ from holdfast.events.standings import GroupStanding
 from holdfast.failover_decider.core import cures
 from holdfast.failover_decider.core.nodes.silence import leaves
 from holdfast.failover_decider.core.placement.placement import alive
-from holdfast.failover_decider.core.rules import maintenance
+from holdfast.failover_decider.core.rules import causes, maintenance
 from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, State
 from holdfast.failover_decider.status.reply import life
 from holdfast.ownership import Intent, Phase
@@ -53,6 +53,8 @@ class GroupSummary(msgspec.Struct, frozen=True):
     """Seconds between its node's last sign of life and the signal that began `after`."""
     serves_by: str = ""
     """The event with which it became active, if known; its id tells the time."""
+    cause: str = ""
+    """The name of the cause of an outage, if it is known."""
     after: Cause | None = None
 
     @property
@@ -106,7 +108,8 @@ def summaries(state: State, now: float) -> Iterator[Summary]:
     """Everything of which something is known."""
     for group in state.groups.values():
         if (one := _group(state, group)) is not None:
-            yield _with_cure(state, group, one, now)
+            one = _with_cure(state, group, one, now)
+            yield replace(one, cause=causes.of_outage(state, group)) if one.unwanted else one
     young = now - state.started < state.timing.ttl
     for node in state.nodes.values():
         known = life(state, node, now)

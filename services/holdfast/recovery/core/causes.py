@@ -12,6 +12,7 @@ from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import GroupState, Withheld
 from holdfast.recovery.core.step import Step
 from holdfast.wire import SignalSummary
+from holdfast.wire.pulses import Diagnosed
 
 
 def diagnosis_of(plan: GroupPlan, resource: str, received: SignalReceived) -> Diagnosis | None:
@@ -58,6 +59,10 @@ def respond(step: Step, resource: str, received: SignalReceived) -> None:
         cause=signal.event,
         resource=resource,
     )
+    named = Diagnosed(
+        cause=diagnosis.cause.value, signal=signal.event, event=diagnosed, incident=signal.incident
+    )
+    step.set(diagnosed=named)
     if diagnosis.restart:
         step.set_resource(resource, handled=signal.event)
         since = min(signal.since, step.now)

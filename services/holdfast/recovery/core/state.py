@@ -5,7 +5,7 @@ from typing import Literal
 import msgspec
 
 from holdfast.kinds.base import ResourceState, Verb
-from holdfast.wire.pulses import Kill, SignalSummary
+from holdfast.wire.pulses import Diagnosed, Kill, SignalSummary
 
 __all__ = ["Action", "GroupState", "Job", "OrderState", "Phase", "ResourceState", "Verb", "blank"]
 JobKind = Literal["start", "stop", "recover", "lease", "confirm"]
@@ -95,6 +95,8 @@ class GroupState(msgspec.Struct, frozen=True, kw_only=True):
     """The last job that stopped something had to kill."""
     withheld: dict[str, Withheld] = {}
     """By resource, the last restart that was withheld."""
+    diagnosed: Diagnosed | None = None
+    """The last cause that was named, for the decider."""
     work: Job | None = None
     """The job in progress."""
     action: int = 0

@@ -44,20 +44,24 @@ def _(data: standings.VolumeState) -> str:
 
 @say.register
 def _(data: incidents.IncidentOpened) -> str:
-    return f"Incident: {_standing(data.group, data.state, data.node)}{_because(data.reason)}"
+    standing = _standing(data.group, data.state, data.node)
+    return f"Incident: {standing}{_cause(data.cause)}{_because(data.reason)}"
 
 
 @say.register
 def _(data: incidents.IncidentUpdated) -> str:
-    return f"Incident continues: {_standing(data.group, data.state, data.node)}" + _because(
-        data.reason
-    )
+    standing = _standing(data.group, data.state, data.node)
+    return f"Incident continues: {standing}{_cause(data.cause)}{_because(data.reason)}"
 
 
 @say.register
 def _(data: incidents.IncidentResolved) -> str:
     standing = _standing(data.group, data.state, data.node)
-    return f"Incident resolved after {seconds(data.lasted)}: {standing}"
+    return f"Incident resolved after {seconds(data.lasted)}: {standing}{_cause(data.cause)}"
+
+
+def _cause(name: str) -> str:
+    return f" (cause: {name.replace('_', ' ')})" if name else ""
 
 
 def _standing(group: str, state: str, node: str | None) -> str:

@@ -4,7 +4,7 @@ Nothing here relies on memory: a new leader reads the record and continues from 
 the same orders under the same intent ids.
 """
 
-from holdfast.failover_decider.core.moves import lost_records
+from holdfast.failover_decider.core.moves import diagnosing, lost_records
 from holdfast.failover_decider.core.moves.fencing_phase import await_proof
 from holdfast.failover_decider.core.moves.ordering_phase import see_order_through
 from holdfast.failover_decider.core.moves.preflight import asked_first
@@ -112,5 +112,6 @@ def _first(step: Step, view: GroupView, *candidates: RuleCheck) -> None:
         verdict = rule(step.state, view, step.now)
         if verdict is not None:
             verdict = asked_first(step, view, permitted(step.state, view, verdict))
+            verdict = diagnosing.diagnosed(step, view, verdict)
             carry_out(step, step.group(view.group), verdict)
             return

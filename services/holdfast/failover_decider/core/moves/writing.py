@@ -212,6 +212,7 @@ def _decide(step: Step, view: GroupView, decision: Decision) -> None:
         origin=record.owner if decision.kind in ORDERLY else None,
         by_file=decision.by_file or _by_file_still(record, decision),
         unplanned=decision.unplanned,
+        diagnosis=decision.diagnosis,
         wish=decision.wish or _wish_still(record, decision),
         spent={"suspect": round(decision.suspected_for, 4)} if decision.suspected_for else {},
     )

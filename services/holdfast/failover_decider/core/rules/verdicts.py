@@ -44,6 +44,8 @@ class Decision(msgspec.Struct, frozen=True):
     """Of a start: the group ran, and nobody asked for it to stop."""
     again: bool = False
     """Every node was tried before, in vain."""
+    diagnosis: str = ""
+    """The name of the cause, if the move follows from a fault."""
 
 
 class Refusal(msgspec.Struct, frozen=True):
@@ -104,6 +106,14 @@ def onward(
 def nowhere(rule: Rule, choice: Choice, after: Cause) -> Refusal:
     """There is no node for it."""
     return Refusal(rule, choice.nobody(), after, [after.cause])
+
+
+def only_reported(state: State, cause: str, finding: str, after: Cause) -> Refusal | None:
+    """The refusal to move for a cause that `report_only` names."""
+    if cause not in state.cluster.monitor.causes_to_report():
+        return None
+    text = f"it is not moved, because `report_only` names {cause}: {finding}"
+    return Refusal(Rule.REPORT_ONLY, text[:1000], after, [after.cause])
 
 
 def owner_of(state: State, view: GroupView) -> NodeView:

@@ -9,6 +9,7 @@ would move whichever group notices first.
 """
 
 from holdfast.config.volumes import ReachedVolume
+from holdfast.diagnosis import Cause as Named
 from holdfast.events.fields import Health, volume_entity
 from holdfast.events.ownership import Alternative, MoveKind
 from holdfast.failover_decider.core.placement import copies
@@ -19,6 +20,7 @@ from holdfast.failover_decider.core.rules.verdicts import (
     chosen,
     current_report,
     nowhere,
+    only_reported,
     owner_of,
 )
 from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, State
@@ -73,17 +75,22 @@ def _probe_round(volume: ReachedVolume) -> float:
     return volume.probe_interval + volume.probe_deadline + REPORTED_WITHIN
 
 
+def unusable(state: State, group: str, owner: NodeView) -> SignalSummary | None:
+    """The signal that the owner cannot use a volume of the group, once that has lasted."""
+    return _unserved_signal(state, group, owner) or _shared_disk_lost(state, group, owner)
+
+
 def volume_unserved(state: State, view: GroupView, now: float) -> Verdict:
     """The owner's copy cannot be used: the group runs where one can, if there is one."""
     owner, report = owner_of(state, view), current_report(state, view, now)
     if report is None or report.state != "active":
         return None
-    signal = _unserved_signal(state, view.group, owner) or _shared_disk_lost(
-        state, view.group, owner
-    )
+    signal = unusable(state, view.group, owner)
     if signal is None:
         return None
     after = Cause(signal.incident, signal.event)
+    if refusal := only_reported(state, Named.STORAGE_FAILING, signal.reason, after):
+        return refusal
     there = [owner.boot] if owner.boot else []
     found = choose(state, view.group, now, there)
     choice = Choice(found.target, [_why_not(owner, signal, one) for one in found.alternatives])

@@ -178,6 +178,7 @@ class Actor:
             obstacle=self.readiness.obstacle,
             resumable=state.phase == "stopped" and state.resumable,
             unmanaged=list(state.unmanaged),
+            diagnosed=state.diagnosed,
             kill=kill if kill and clock.monotonic() - kill.at < KILL_REPORTED_FOR else None,
         )
 
