@@ -72,7 +72,8 @@ MEANINGS: dict[str, dict[str, str]] = {
         "plug": "how the device names this node; default the node's name",
         "options": "further options of the agent, e.g. `ip`, `username`",
         "secret_file": "absolute path of a file with `key=value` lines, e.g. `password=…`; "
-        "on every place with a vote, readable by failover_decider only. Blanks and quotes around a "
+        "on every place with a vote, mode 0600. The node's own monitor reads it too, to ask the "
+        "management board for its sensors. Blanks and quotes around a "
         'value are not part of it: quote one that ends with a blank: `password="..."`',
         "timeout": "time limit for one run of the agent",
     },

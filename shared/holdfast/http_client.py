@@ -107,12 +107,14 @@ async def exchange(
     over: socket.socket | None = None,
     context: ssl.SSLContext | None = None,
     until: bytes | None = b"",
+    limit: int = MAX_BODY,
 ) -> Answer:
     """Send one request and read its answer. The caller bounds the time.
 
     `over`: a connection to use and close. `context`: instead of the system's TLS settings.
     `until`: a body without a length is read only until these bytes are in it, since a server that
     keeps the connection open would look as if it hung; None reads it to its end.
+    `limit`: the body is cut after so many bytes.
     Raises NoAnswer, OSError (also of TLS), and ValueError for headers that cannot be sent.
     """
     message = _request_to(to, method, headers, body)
@@ -124,7 +126,7 @@ async def exchange(
     )
     try:
         writer.write(message)
-        return await Response(reader).answer(until)
+        return await Response(reader).answer(until, limit)
     finally:
         writer.transport.abort()  # a clean TLS shutdown could outlast the deadline
 
@@ -168,19 +170,19 @@ class Response:
             self._parser.feed(await self._reader.read(_READ))
         return part
 
-    async def answer(self, until: bytes | None) -> Answer:
-        """The head, and the body up to MAX_BODY; `until` as for `exchange`."""
+    async def answer(self, until: bytes | None, limit: int = MAX_BODY) -> Answer:
+        """The head and the body; `until` and `limit` as for `exchange`."""
         status, body, short = await self.status(), bytearray(), ""
         if self._parser.length is not None:
             until = None
         try:
-            while len(body) < MAX_BODY and (until is None or until not in body):
+            while len(body) < limit and (until is None or until not in body):
                 if not (part := await self.part()):
                     break
                 body += part
         except _ShortBody as error:
             short = str(error)
-        return Answer(status, self._parser.headers, short, bytes(body[:MAX_BODY]))
+        return Answer(status, self._parser.headers, short, bytes(body[:limit]))
 
 
 class _Parser:

@@ -101,7 +101,8 @@ class Monitor:
         self._supervisor.replace_probes(
             lambda watched: section(old, watched) != section(new, watched)
         )
-        if (old.monitor, old.volumes) != (new.monitor, new.volumes):
+        fenced_otherwise = old.nodes[self._rt.place].fence != new.nodes[self._rt.place].fence
+        if fenced_otherwise or (old.monitor, old.volumes) != (new.monitor, new.volumes):
             self._supervisor.cancel(self._of_host)
             self._of_host = self._supervisor.start(host_probes(new, self._rt.place, self._rt.state))
 

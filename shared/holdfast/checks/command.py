@@ -27,6 +27,7 @@ KILL_GRACE = 1.0
 LAST_GRACE = 0.1
 """Seconds for which a caller who cannot wait any more is held up: a kill takes milliseconds."""
 MAX_OUTPUT = 4096
+MAX_COLLECTED = 1024 * 1024
 # The shell only replaces itself. It is there because executing a file on storage that hangs would
 # otherwise hang the caller, who waits until the execution succeeded or failed.
 _LAUNCH = ["/bin/sh", "-c", 'exec "$@"', "check"]
@@ -39,11 +40,16 @@ _stuck: dict[tuple[str, ...], "_Program"] = {}
 
 
 async def run(
-    check: CommandCheck, environment: dict[str, str] | None = None, wrapper: Sequence[str] = ()
+    check: CommandCheck,
+    environment: dict[str, str] | None = None,
+    wrapper: Sequence[str] = (),
+    *,
+    output: bytearray | None = None,
 ) -> CheckResult:
     """Run the program once, with our own environment if none is given.
 
     `wrapper` sets the user and executes the program. If it fails or hangs, the result is unknown.
+    `output` collects the first MAX_COLLECTED bytes that the program writes.
     """
     # Resources share a command when only their environments differ, as those of OCF do.
     key = (*check.command, *wrapper, *map("=".join, sorted((environment or {}).items())))
@@ -57,7 +63,7 @@ async def run(
         return CheckResult(ok=False, reason=reason, unknown=unknown, slow=not unknown)
     started = clock.monotonic()
     try:
-        program = _Program(words, environment)
+        program = _Program(words, environment, output)
     except (OSError, ValueError) as error:
         return inconclusive(f"the program cannot be started: {error}")
     try:
@@ -105,7 +111,9 @@ def _result(program: "_Program", took: float) -> CheckResult:
 class _Program:
     """One run of the program: its pidfd, and the last of its output."""
 
-    def __init__(self, command: list[str], environment: dict[str, str] | None) -> None:
+    def __init__(
+        self, command: list[str], environment: dict[str, str] | None, output: bytearray | None
+    ) -> None:
         self._process = subprocess.Popen(
             [*_LAUNCH, *command],
             env=environment,
@@ -117,7 +125,7 @@ class _Program:
         self.pid = self._process.pid
         self.ended = asyncio.Event()
         self.begun = False
-        self._tail = bytearray()
+        self._tail, self._output = bytearray(), output
         self._loop = asyncio.get_running_loop()
         assert self._process.stdout is not None
         self._pipe = self._process.stdout
@@ -179,6 +187,8 @@ class _Program:
             return
         if not data:
             self._loop.remove_reader(self._pipe.fileno())
+        if self._output is not None:
+            self._output += data[: MAX_COLLECTED - len(self._output)]
         self.begun |= b"\0" in data
         self._tail = (self._tail + data.replace(b"\0", b""))[-MAX_OUTPUT:]
 

@@ -16,6 +16,7 @@ from holdfast.console.client.configurations import newest
 from holdfast.console.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.console.client.layers import HealthReport, LayerHealth, NamedCause, ProbeHealth, Scope
 from holdfast.console.client.leader import read_status
+from holdfast.console.commands.health_explain import explain
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import node_entity
 from holdfast.probes import ProbeName
@@ -37,6 +38,7 @@ _OF_HOLDFAST = (
 _THRESHOLD = re.compile(r" \(degraded from [^)]*\)$")
 
 app = App(name="health", help="Show each layer from hardware to application, and the cause.")
+app.command(explain)
 
 
 @app.default

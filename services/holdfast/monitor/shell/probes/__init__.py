@@ -10,7 +10,7 @@ from holdfast.events.fields import Layer, resource_entity
 from holdfast.kinds import registry
 from holdfast.kinds.base import ResourceState
 from holdfast.monitor.core.observation import Subject
-from holdfast.monitor.shell.probes import disk, host, pressure
+from holdfast.monitor.shell.probes import disk, hardware, host, pressure
 from holdfast.monitor.shell.probes.base import DisabledProbe, Probe, Report, UnavailableProbe
 from holdfast.monitor.shell.probes.links import LinksProbe
 from holdfast.monitor.shell.probes.process import ProcessProbe
@@ -37,6 +37,7 @@ def host_probes(cluster: ClusterFile, node: str, state: Path) -> list[Probe]:
 def _host_probes(cluster: ClusterFile, node: str, state: Path) -> list[Probe]:
     return [
         # Hardware
+        *hardware.probes(node, cluster),
         # Hypervisor
         # Host system
         *pressure.probes(node, cluster.monitor),
