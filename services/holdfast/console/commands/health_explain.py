@@ -6,6 +6,7 @@ from typing import Annotated
 
 import msgspec
 from cyclopts import Parameter
+from rich.console import Console
 
 from holdfast.checks.result import printable
 from holdfast.errors import HoldfastError
@@ -60,10 +61,11 @@ def explain(
             }
             for one in found
         ]
-        print(msgspec.json.encode({"verdict": verdict, "findings": rows}).decode())
+        lines = [msgspec.json.encode({"verdict": verdict, "findings": rows}).decode()]
     else:
-        lines = (f"  {_VERDICTS[one.state]:<8} {printable(one.reason)}" for one in found)
-        print(verdict, *lines, sep="\n")
+        lines = [verdict]
+        lines += [f"  {_VERDICTS[one.state]:<8} {printable(one.reason)}" for one in found]
+    Console(highlight=False).out("\n".join(lines))
     return _EXIT_CODES[verdict]
 
 
