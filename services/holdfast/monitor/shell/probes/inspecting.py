@@ -11,7 +11,6 @@ from holdfast.events.fields import Health
 from holdfast.findings.finding import Finding
 from holdfast.monitor.core.observation import Subject
 from holdfast.monitor.shell.probes.base import Report
-from holdfast.probes import ProbeName
 from holdfast.structs import replace
 
 MAX_FINDINGS = 16
@@ -90,5 +89,5 @@ class InspectingProbe:
             short = f"{short[-MAX_OBJECT:]}-{digest}"
         # As an instance of its own, one object's finding does not join another's incident.
         instance = self.subject.instance or short
-        probe = ProbeName(self.subject.probe).of(short)
+        probe = f"{self.subject.probe}-{short}"
         return replace(self.subject, probe=probe, instance=instance)
