@@ -47,6 +47,10 @@ MEANINGS: dict[str, dict[str, str]] = {
         "bus": "ports of its nats-server",
         "fence": "its fence devices, by [levels](fencing.md#two-power-supplies-and-a-second-way)",
         "watchdog": "",
+        "machine": "the physical machine that it runs on, if it is a "
+        "[virtual machine](virtual-nodes.md#name-the-machines)",
+        "never_paused": "your promise that this virtual machine is never paused, suspended or "
+        "saved, so that [its watchdog counts](virtual-nodes.md#watchdogs)",
         "capacity": "limit on the total `load` of its groups, in a unit of your own; without it "
         "there is no limit",
         "max_failures": "losses of the node, and groups that failed on it, within "
@@ -58,6 +62,7 @@ MEANINGS: dict[str, dict[str, str]] = {
     "Witness": {
         "address": "as for a node",
         "addresses": "as for a node",
+        "machine": "as for a node; a node's name if it runs on that node",
         "bus": "ports of its nats-server",
     },
     "Bus": {

@@ -29,6 +29,8 @@ def overridden(applied: ClusterFile, own: ClusterFile, base: ClusterFile | None)
     def counts(key: Key) -> bool:
         if key[0] == "nodes":
             return key[1] in hosts  # other hosts come and go with the layout
+        if key[0] == "witnesses":
+            return key in theirs and key in ours
         if key[0] == "volumes" and key not in ours:
             return base is not None and key[1] not in used
         return key in theirs

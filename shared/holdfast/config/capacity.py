@@ -1,7 +1,8 @@
-"""Which losses a cluster file survives on paper: of any one node (N+1), and of voters. Pure."""
+"""Which losses a cluster file survives on paper: of a node or a machine (N+1), of voters. Pure."""
 
-from collections.abc import Mapping
+from collections.abc import Collection, Iterator, Mapping
 
+from holdfast.config import machines
 from holdfast.config.model import MAX_REPLICAS, ClusterFile
 from holdfast.config.problem import Problem
 
@@ -11,15 +12,31 @@ def weaknesses(cluster: ClusterFile) -> list[str]:
     homes = place(cluster, {})
     found = [f"{group} has no place: {why}" for group, why in _homeless(cluster, homes)]
     for lost in cluster.nodes:
-        kept = {group: node for group, node in homes.items() if node not in (None, lost)}
-        after = place(cluster, kept, lost)
-        gone = [(group, why) for group, why in _homeless(cluster, after) if homes[group]]
         found += [
-            f"the cluster could not survive the loss of {lost}: {group} would have no place: {why}"
-            for group, why in gone
-            if cluster.groups[group].redundant
+            f"the cluster could not survive the loss of {lost}: {why}"
+            for why in _displaced(cluster, homes, [lost])
+        ]
+    for machine, places in machines.named(cluster).items():
+        used = {node for one in cluster.groups.values() if one.redundant for node in one.nodes}
+        reasons = [
+            machines.without_majority(cluster, places),
+            *(machines.unprovable(cluster, node) for node in places if node in used),
+            *(_displaced(cluster, homes, places) if len(cluster.nodes.keys() & places) > 1 else ()),
+        ]
+        found += [
+            f"the cluster could not survive the loss of machine {machine}: {why}"
+            for why in filter(None, reasons)
         ]
     return found
+
+
+def _displaced(
+    cluster: ClusterFile, homes: dict[str, str | None], lost: Collection[str]
+) -> Iterator[str]:
+    kept = {group: node for group, node in homes.items() if node and node not in lost}
+    for group, why in _homeless(cluster, place(cluster, kept, lost)):
+        if homes[group] and cluster.groups[group].redundant:
+            yield f"{group} would have no place: {why}"
 
 
 def refused(cluster: ClusterFile) -> list[Problem]:
@@ -30,19 +47,33 @@ def refused(cluster: ClusterFile) -> list[Problem]:
     if cluster.cluster.admission != "enforce":
         return []
     cure = "raise a `capacity`, lower a `load`, add nodes to the group, or leave it out"
-    return [Problem(key="groups", problem=one, cure=cure) for one in weaknesses(cluster)]
+    spread = "spread the places over more machines, each with a fence device for its power"
+    return [
+        Problem(key="groups", problem=one, cure=spread if "loss of machine " in one else cure)
+        for one in weaknesses(cluster)
+    ]
 
 
 def place(
-    cluster: ClusterFile, kept: Mapping[str, str | None], lost: str = ""
+    cluster: ClusterFile, kept: Mapping[str, str | None], lost: Collection[str] = ()
 ) -> dict[str, str | None]:
-    """A node for each group, or None. `kept` stay where they are; `lost` is no choice."""
+    """A node for each group, or None. `kept` stay where they are; `lost` are no choice."""
     homes = dict(kept)
     for name, group in cluster.groups.items():
         if name not in homes:
-            able = (n for n in group.nodes if n != lost and _fits(cluster, name, n, homes))
-            homes[name] = next(able, None)
+            able = (n for n in group.nodes if n not in lost and _fits(cluster, name, n, homes))
+            homes[name] = min(able, key=lambda n: _crowds(cluster, name, n, homes), default=None)
     return homes
+
+
+def _crowds(cluster: ClusterFile, name: str, node: str, homes: dict[str, str | None]) -> bool:
+    """Whether a group that this one is kept apart from is on the node's machine."""
+    groups = cluster.groups
+    return any(
+        machines.machine_of(cluster, home) == machines.machine_of(cluster, node)
+        for other, home in homes.items()
+        if home and (other in groups[name].apart_from or name in groups[other].apart_from)
+    )
 
 
 def _homeless(cluster: ClusterFile, homes: dict[str, str | None]) -> list[tuple[str, str]]:

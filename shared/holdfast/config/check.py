@@ -5,7 +5,7 @@ from pathlib import PurePosixPath
 
 import msgspec
 
-from holdfast.config import addresses, claims, volume_check
+from holdfast.config import addresses, claims, machines, volume_check
 from holdfast.config.addresses import has_host, same
 from holdfast.config.model import (
     ClusterFile,
@@ -70,6 +70,14 @@ def fencing_problems(cluster: ClusterFile) -> Iterator[Problem]:
                 cure=f"add a `[[{key}.fence]]` table with its `agent`, or `[{key}.watchdog]`; or "
                 'set `fencing = "lease-only"` under `[cluster]`, which risks two owners at once '
                 "when a stalled host wakes after its lease, as nothing but its own clock stops it",
+            )
+        elif cluster.cluster.fencing == "required" and not (
+            node.fence or machines.watchdog_proves(cluster, name)
+        ):
+            yield Problem(
+                key=f"{key}.fence",
+                problem=f"no fence device, and {machines.PAUSED}",
+                cure=f"add a `[[{key}.fence]]` table for its hypervisor, or {machines.ACCEPT}",
             )
         yield from _levels(key, node)
         yield from _watchdog(cluster, key, node)
@@ -179,6 +187,13 @@ def _places(cluster: ClusterFile) -> Iterator[Problem]:
                 cure = f"choose another name than {', '.join(sorted(RESERVED_PLACES))}"
                 yield Problem(key=key, problem=f"`{name}` is a reserved name", cure=cure)
             yield from _ports(key, place, taken)
+            below = machines.machine_of(cluster, name)
+            if below != name and below in cluster.places() and machines.is_guest(cluster, below):
+                yield Problem(
+                    key=f"{key}.machine",
+                    problem=f"`{below}` is a virtual machine itself",
+                    cure="name the physical machine below both",
+                )
 
 
 def _ports(key: str, place: Node | Witness, taken: dict[tuple[str, int], str]) -> Iterator[Problem]:

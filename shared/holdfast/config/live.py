@@ -45,6 +45,8 @@ def settings(cluster: ClusterFile) -> dict[Key, object]:
     found |= _fields(("cluster",), cluster.cluster, but=_OF_CLUSTER)
     for name, node in cluster.nodes.items():
         found |= _fields(("nodes", name), node, but=_OF_PLACE)
+    for name, witness in cluster.witnesses.items():
+        found |= _fields(("witnesses", name), witness, but=_OF_PLACE)
     return found | {("volumes", name): volume for name, volume in cluster.volumes.items()}
 
 

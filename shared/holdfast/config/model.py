@@ -165,6 +165,8 @@ class _Place(Section, frozen=True, kw_only=True):
     address: Address
     addresses: dict[Name, Address] = {}
     bus: Bus = Bus()
+    # Left out when unset, so that an earlier version reads this one's snapshots.
+    machine: Name | UnsetType = UNSET
 
     def address_in(self, network: str) -> str:
         """Where it is reached in one of `ClusterFile.network_names`."""
@@ -184,6 +186,7 @@ class Node(_Place, frozen=True, kw_only=True):
     max_failures: Annotated[int, Meta(ge=1, le=100)] = 5
     failures_window: Period = 3600.0
     quarantine: Period | None = None
+    never_paused: bool | UnsetType = UNSET
 
     def fence_levels(self) -> list[list[FenceDevice]]:
         """The devices in the order of their use: those of a level only prove something together.

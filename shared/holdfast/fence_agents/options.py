@@ -13,7 +13,7 @@ from holdfast.fence_agents.metadata import Agent, Parameter
 NEEDED_ACTIONS = ("off", "status")
 OWN = ("action", "boot_id", "help", "version")
 """Never taken from the configuration: the first two are the order, with the others none is done."""
-_YES, _NO = ("1", "on", "yes", "true"), ("0", "off", "no", "false")
+YES, _NO = ("1", "on", "yes", "true"), ("0", "off", "no", "false")
 _CHECK_NAME = "agents ignore what they do not know: "
 
 
@@ -55,6 +55,7 @@ def order(
         name = agent.known_as(option)
         assert name is not None, "checked by `problems`"
         options[name] = value
+    options.pop("missing_as_off", None)  # the agents' library takes it as set even if it is 0
     if "boot_id" in agent.parameters:
         options["boot_id"] = boot
     return options
@@ -113,9 +114,9 @@ def _value(parameter: Parameter, value: str, where: str) -> Iterator[Problem]:
     cure = ""
     if "\n" in value or "\r" in value:
         cure = "write it on one line: a line is an option to an agent"
-    elif parameter.name == "missing_as_off" and lowered in _YES:
+    elif parameter.name == "missing_as_off" and lowered in YES:
         cure = "remove it: a misspelt plug would then be the proof that a node is off"
-    elif parameter.kind == "boolean" and lowered not in (*_YES, *_NO):
+    elif parameter.kind == "boolean" and lowered not in (*YES, *_NO):
         cure = "give 1 or 0"
     elif parameter.kind in ("integer", "second") and not value.removeprefix("-").isdecimal():
         cure = "give a whole number"

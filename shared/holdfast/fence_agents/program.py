@@ -82,9 +82,7 @@ async def run(path: Path, options: Mapping[str, str], timeout: float) -> tuple[i
     errors = asyncio.subprocess.DEVNULL if is_document else asyncio.subprocess.STDOUT
     try:
         process = await asyncio.create_subprocess_exec(
-            "timeout",
-            "--signal=KILL",
-            f"{timeout + REAP_WITHIN:.1f}",
+            *time_limit(timeout),
             str(path),
             stdin=asyncio.subprocess.PIPE,
             stdout=asyncio.subprocess.PIPE,
@@ -97,7 +95,7 @@ async def run(path: Path, options: Mapping[str, str], timeout: float) -> tuple[i
     lines = "".join(f"{key}={value}\n" for key, value in options.items())
     try:
         async with asyncio.timeout(timeout):
-            output = await _talk(process, lines.encode())
+            output = await talk(process, lines.encode())
     except TimeoutError as error:
         raise FenceError(
             f"no answer within {timeout:g} s",
@@ -112,7 +110,12 @@ async def run(path: Path, options: Mapping[str, str], timeout: float) -> tuple[i
     return process.returncode, output.decode(errors="replace").strip()
 
 
-async def _talk(process: asyncio.subprocess.Process, order: bytes) -> bytes:
+def time_limit(timeout: float) -> list[str]:
+    """What stands before a command so that it ends soon after `timeout`, whatever happens here."""
+    return ["timeout", "--signal=KILL", f"{timeout + REAP_WITHIN:.1f}"]
+
+
+async def talk(process: asyncio.subprocess.Process, order: bytes) -> bytes:
     """Everything it says up to MAX_OUTPUT; the rest is read, so that it can end, and dropped."""
     assert process.stdin is not None
     assert process.stdout is not None

@@ -1,4 +1,4 @@
-"""What tells this machine from a copy of it, in words for people."""
+"""What tells this machine from a copy of it, in words for people, and whether it is virtual."""
 
 import fcntl
 import ipaddress
@@ -10,6 +10,7 @@ from pathlib import Path
 SIOCGIFADDR = 0x8915
 """ioctl number of linux/sockios.h."""
 MAX_DESCRIPTION = 300
+_VIRTUAL = ("QEMU", "KVM", "VMware", "Xen", "Virtual Machine", "VirtualBox", "OpenStack")
 _REQUEST = struct.Struct("16sH14s")
 
 
@@ -18,6 +19,23 @@ def described() -> str:
     """Host name, machine id and addresses, as they were when this process first asked."""
     parts = [socket.gethostname(), f"machine id {_machine_id()}", *_addresses()]
     return ", ".join(filter(None, parts))[:MAX_DESCRIPTION]
+
+
+def is_virtual(root: Path = Path("/")) -> bool:
+    """Whether a hypervisor shows: in an x86 processor's flags, else in the firmware's names."""
+    flags = (line for line in _head(root / "proc/cpuinfo").splitlines() if line.startswith("flags"))
+    if found := next(flags, ""):
+        return "hypervisor" in found.split()
+    names = [_head(root / "sys/class/dmi/id" / name) for name in ("sys_vendor", "product_name")]
+    return any(name.startswith(_VIRTUAL) for name in names)
+
+
+def _head(path: Path) -> str:
+    try:
+        with path.open(encoding="ascii", errors="replace") as file:
+            return file.read(8192)
+    except OSError:
+        return ""
 
 
 def _machine_id() -> str:

@@ -142,6 +142,8 @@ class RecoveryPulse(Message, frozen=True, kw_only=True, tag="hands"):
     """Why it does not use what its place keeps."""
     booting: Reason = ""
     """What the boot of the machine still waits for. Nothing is started there until it is empty."""
+    virtual: bool | msgspec.UnsetType = msgspec.UNSET
+    """The node has found a hypervisor below itself."""
 
 
 Pulse = MonitorPulse | RecoveryPulse

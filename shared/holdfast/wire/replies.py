@@ -39,6 +39,8 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     configuration_problem: Reason = ""
     command: Command = ""
     """What a person has to type for a machine that waits under its name."""
+    risks: list[Reason] = []
+    """What limits the proofs that it is off, if it is a virtual machine."""
 
 
 class GroupStatus(msgspec.Struct, frozen=True, kw_only=True):

@@ -151,6 +151,8 @@ def _node(node: NodeStatus, dead: set[str]) -> Iterator[Finding]:
         yield Finding(f"node {node.node} holds no lease: it may run nothing{_kept(node)}")
     if node.watchdog is not None and node.watchdog.problem:
         yield Finding(f"the watchdog of {node.node} cannot be armed: {node.watchdog.problem}")
+    for risk in node.risks:
+        yield Finding(risk, wrong=False)
     for signal in node.signals:
         # That another node is silent is said once, with the time until now.
         if signal.probe != ProbeName.PULSE or signal.node not in dead:

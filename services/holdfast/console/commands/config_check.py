@@ -8,7 +8,7 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from holdfast.config import addresses, volume_check
+from holdfast.config import addresses, machines, volume_check
 from holdfast.config.capacity import refused, voter_weaknesses, weaknesses
 from holdfast.config.load import in_order, read
 from holdfast.config.problem import ConfigError, Problem
@@ -64,6 +64,7 @@ def check(file: Path, /, *, explain: bool = False, json: bool = False) -> int:
         weak = [
             *weaknesses(cluster),
             *voter_weaknesses(cluster),
+            *machines.weaknesses(cluster, detected=validation.virtual_here(cluster)),
             *volume_check.weaknesses(cluster),
             *addresses.weaknesses(cluster),
             *validation.unknown_names(known),

@@ -11,6 +11,7 @@ from urllib.parse import urlsplit
 import msgspec
 
 from holdfast import checks
+from holdfast.config import hypervisor_agents, machines
 from holdfast.config.capacity import place
 from holdfast.config.model import Channel, ClusterFile, Node, WebhookChannel
 from holdfast.config.ordering import starting_order
@@ -116,17 +117,17 @@ def _place(cluster: ClusterFile, name: str) -> Place:
         addresses={network: described.address_in(network) for network in cluster.network_names()},
         ports=[described.bus.client_port, described.bus.route_port],
         votes=name in cluster.cluster.all_voters(),
-        proof=_proof(cluster, described) if isinstance(described, Node) else [],
+        proof=_proof(cluster, name) if isinstance(described, Node) else [],
     )
 
 
-def _proof(cluster: ClusterFile, node: Node) -> list[str]:
-    found = []
-    for level in node.fence_levels():
+def _proof(cluster: ClusterFile, name: str) -> list[str]:
+    found, node = [], cluster.nodes[name]
+    for level in hypervisor_agents.levels(node):
         agents = " and ".join(device.agent.rpartition("/")[2] for device in level)
         found.append(f"{agents} switches it off" if len(level) == 1 else f"{agents}, all of them")
     ttl = spelled(PROFILES[cluster.cluster.profile.value].ttl)
-    if node.watchdog is not None:
+    if node.watchdog is not None and machines.watchdog_proves(cluster, name):
         found.append(f"its watchdog resets it, {ttl} after it was heard last")
     if not found:
         found.append(
@@ -233,20 +234,25 @@ def _url(url: str) -> str:
 def _losses(cluster: ClusterFile) -> list[Loss]:
     homes = place(cluster, {})
     found = []
-    for lost in cluster.places():
-        left = [voter for voter in cluster.cluster.voters if voter != lost]
-        kept = {group: node for group, node in homes.items() if node not in (None, lost)}
+    cases = {name: [name] for name in cluster.places()}
+    cases |= {f"machine {name}": places for name, places in machines.named(cluster).items()}
+    for case, lost in cases.items():
+        left = [voter for voter in cluster.cluster.voters if voter not in lost]
+        kept = {group: node for group, node in homes.items() if node and node not in lost}
+        unproven = case != lost[0] and any(
+            machines.unprovable(cluster, node) for node in lost if node in cluster.nodes
+        )
         after = place(cluster, kept, lost)
         majority = len(left) > len(cluster.cluster.voters) // 2
         found.append(
             Loss(
-                place=lost,
+                place=case,
                 votes_left=len(left),
                 majority=majority,
                 moves={
-                    group: after[group] if majority else None
+                    group: after[group] if majority and not unproven else None
                     for group, node in homes.items()
-                    if node == lost
+                    if node in lost
                 },
             )
         )

@@ -14,12 +14,13 @@ from queue import Empty, Queue
 
 import msgspec
 
-from holdfast.config import ClusterFile, claims, volume_check
+from holdfast.config import ClusterFile, claims, machines, volume_check
 from holdfast.config.addresses import as_ip, every
 from holdfast.config.capacity import weaknesses
 from holdfast.config.load import MAX_BYTES, understood
 from holdfast.config.problem import ConfigError, Problem
 from holdfast.errors import HoldfastError
+from holdfast.local.machine import is_virtual
 
 RESOLVE_WITHIN = 3.0
 """Seconds for all names together; a resolver without an answer takes longer."""
@@ -49,7 +50,7 @@ def read_new(file: Path) -> New:
         problem = f"cannot be read: {error.strerror}"
         raise HoldfastError(problem, place=str(file), cure=cure) from error
     cluster, read = understood(text, str(file), new=True)
-    notes = [*read.notes, *volume_check.weaknesses(cluster)]
+    notes = [*read.notes, *volume_check.weaknesses(cluster), *machines.weaknesses(cluster)]
     if cluster.cluster.admission != "enforce":
         notes += weaknesses(cluster)
     return New(name=str(file), text=text, cluster=cluster, notes=notes, in_file=True)
@@ -106,6 +107,12 @@ def unknown_names(known: dict[str, list[str]]) -> Iterator[str]:
     for name, addresses in known.items():
         if not addresses:
             yield f"`{name}` is not known on this machine: every place must be able to look it up"
+
+
+def virtual_here(cluster: ClusterFile) -> list[str]:
+    """The node that has this machine's host name, if this is a virtual machine."""
+    name = socket.gethostname().partition(".")[0]
+    return [name] if name in cluster.nodes and is_virtual() else []
 
 
 def names_of(cluster: ClusterFile) -> set[str]:

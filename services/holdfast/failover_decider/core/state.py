@@ -272,6 +272,8 @@ class DeviceCheck(msgspec.Struct, frozen=True):
     problem: str = ""
     alarm: Cause | None = msgspec.field(name="said", default=None)
     """The signal about it."""
+    boot: str | msgspec.UnsetType = msgspec.UNSET
+    """The boot of a virtual machine that was asked about last."""
 
 
 class OverridesView(msgspec.Struct, frozen=True):

@@ -3,16 +3,27 @@
 What makes it safe: every key is checked against the agent's metadata before use; `off` counts only
 when `status` of every device of the level says off after every `off`, and `status` alone only when
 it says so in words (`holdfast.fence_agents.program`); a time-out is a failure; and before each step
-it is asked again whether the order still stands.
+it is asked again whether the order still stands. The `off` of an agent for virtual machines is
+confirmed as `holdfast.config.hypervisor_agents` says.
 """
 
 from collections.abc import Callable, Sequence
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Literal
 
+from holdfast.config.hypervisor_agents import (
+    Confirmation,
+    asks_libvirt,
+    confirmation,
+    hypervisors,
+    levels,
+    worth,
+)
+from holdfast.config.machines import ACCEPT
 from holdfast.config.model import FenceDevice, Node
-from holdfast.fence_agents import options, program
+from holdfast.fence_agents import libvirt, managers, options, program
+from holdfast.fence_agents.login import Login
 from holdfast.fence_agents.metadata import FenceError
 
 Outcome = Literal["off", "on", "failed"]
@@ -20,6 +31,8 @@ Stands = Callable[[], bool]
 MAX_DETAIL = 1000
 MAX_OUTPUT = 300
 """Characters of an agent's own output in the event log, the last ones."""
+_MANAGED = (Confirmation.VCENTER, Confirmation.PROXMOX)
+_OUTCOMES: dict[str, Outcome] = {"on": "on", "off": "off", "saved": "on", "elsewhere": "failed"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -30,6 +43,9 @@ class FenceResult:
     agent: str
     detail: str
     devices: tuple[str, ...] = ()
+    doubt: bool = False
+    """A hypervisor has answered, and the guest may go on or run elsewhere: then the power of a
+    machine proves nothing."""
 
 
 async def fence(
@@ -42,15 +58,18 @@ async def fence(
     """Try the levels in their order until one answers. Never raises: a failure is a result.
 
     `stands` says whether the order is still to be carried out: it may have expired, or been
-    overtaken by a new boot or a new leader.
+    overtaken by a new boot or a new leader. The action `off` ends with `on` only if a hypervisor
+    keeps the guest paused or saved.
     """
-    failures = []
-    for devices in config.fence_levels():
-        level = _Level(node, boot, devices, stands)
+    failures: list[FenceResult] = []
+    for devices in levels(config):
+        if any(one.doubt for one in failures) and not all(map(worth, devices)):
+            continue
+        level = _Level(node, boot, config, devices, stands)
         try:
             result = await (level.off() if action == "off" else level.status())
         except FenceError as error:
-            result = FenceResult("failed", level.agents, f"{error.place}: {error.problem}")
+            result = _failure(level.agents, error)
         if result.outcome != "failed":
             return result
         failures.append(result)
@@ -61,13 +80,34 @@ async def fence(
     )
 
 
-async def device_status(node: str, boot: str, device: FenceDevice, stands: Stands) -> FenceResult:
-    """One device's `status` of a node that lives. Never raises."""
-    level = _Level(node, boot, [device], stands)
-    try:
-        return await level.status()
-    except FenceError as error:
-        return FenceResult("failed", level.agents, f"{error.place}: {error.problem}")
+async def check_each(node: str, boot: str, config: Node) -> list[tuple[str, FenceResult]]:
+    """What each device, by its label, says of a node that lives. Never raises.
+
+    Hypervisors answer together: it is enough that the guest runs on one of them.
+    """
+    asked = hypervisors(config)
+    level = _Level(node, boot, config, asked, lambda: True)
+    results, seen = [], []
+    for device in asked:
+        try:
+            seen += await level.look(device)
+        except FenceError as error:
+            results.append((label(device, node), _failure(device.agent, error)))
+    if asked and not results:
+        joint = level.judged(seen)
+        joint = replace(joint, outcome="failed") if joint.doubt else joint
+        results = [(label(device, node), joint) for device in asked]
+    for device in (one for one in config.fence if not asks_libvirt(one)):
+        try:
+            result = await level.check(device)
+        except FenceError as error:
+            result = _failure(device.agent, error)
+        results.append((label(device, node), result))
+    return results
+
+
+def _failure(agents: str, error: FenceError) -> FenceResult:
+    return FenceResult("failed", agents, f"{error.place}: {error.problem}")
 
 
 def label(device: FenceDevice, node: str) -> str:
@@ -103,20 +143,41 @@ class _Level:
     One after another: outlets of one power switch take a single session at a time.
     """
 
-    def __init__(self, node: str, boot: str, devices: list[FenceDevice], stands: Stands) -> None:
+    def __init__(
+        self, node: str, boot: str, config: Node, devices: list[FenceDevice], stands: Stands
+    ) -> None:
         self._node, self._boot, self._devices, self._stands = node, boot, devices, stands
+        self._config = config
         self.agents = ", ".join(device.agent for device in devices)
         self._labels = tuple(label(device, node) for device in devices)
+        self._hypervisors = list(filter(asks_libvirt, devices))
+        self._discarded: set[tuple[str, str]] = set()
+        """Hypervisor and guest of the managed saves that this run has removed."""
+        self._paused = False
+        """The last look found the guest paused, and with it its watchdog."""
 
     async def off(self) -> FenceResult:
-        """All are switched off, and only then each is looked at."""
-        for device in self._devices:
+        """All are switched off, and only then each is looked at.
+
+        Hypervisors come first: no machine loses its power for a level that cannot succeed.
+        """
+        if refusal := await self._end_guests():
+            return refusal
+        for device in (one for one in self._devices if not asks_libvirt(one)):
+            if self._must_be_seen_on(device):
+                before = await self._status_of(device, after_off=False)
+                if before.outcome != "on":
+                    return before
             code, output = await self._run_agent(device, "off")
             if code != 0:
                 detail = f"off exited with {code}: {_short(output)}"
                 return FenceResult("failed", device.agent, detail)
+            if self._must_be_seen_on(device) and "already off" in output.lower():
+                return self._unconfirmed(device)
+            if confirmation(device) is Confirmation.VCENTER:
+                await self._ask_manager(device, discard=True)
         result = await self.status(after_off=True)
-        if result.outcome == "on":
+        if result.outcome == "on" and not result.doubt and not self._paused:
             return FenceResult("failed", result.agent, "off succeeded, yet status says on")
         return result
 
@@ -124,23 +185,131 @@ class _Level:
         """`off` if all are off together, `on` if one is on.
 
         Several are looked at twice: outlets that somebody switches off and on again, one after
-        the other, are never off together.
+        the other, are never off together, and a guest may migrate between two looks.
         """
         polls = self._devices * (1 if len(self._devices) == 1 else 2)
-        seen: list[Outcome] = []
+        seen: list[tuple[str, libvirt.Domain]] = []
+        answers: list[Outcome] = []
         for device in polls:
-            code, output = await self._run_agent(device, "status")
-            seen.append(program.power_status(code, output, after_off=after_off))
-            if together(seen, len(polls)) == "on":
-                return FenceResult(
-                    "on", device.agent, "status says on", (label(device, self._node),)
-                )
-            if seen[-1] == "failed":
-                return FenceResult("failed", device.agent, _unclear(code, output))
-        assert together(seen, len(polls)) == "off"
+            if asks_libvirt(device):
+                seen += await self.look(device)
+                if any(domain.active for _, domain in seen):
+                    return self.judged(seen)
+                continue
+            result = await self._status_of(device, after_off=after_off)
+            answers.append(result.outcome)
+            if together(answers, len(answers)) != "off":
+                return result
+        if seen:
+            return self.judged(seen)
         return FenceResult("off", self.agents, "status says off", self._labels)
 
+    async def check(self, device: FenceDevice) -> FenceResult:
+        """What the agent says of a node that lives; and whether an `off` could be confirmed."""
+        result = await self._agent_status(device, after_off=False)
+        if result.outcome == "on" and confirmation(device) in _MANAGED:
+            await self._ask_manager(device)
+        return result
+
+    async def look(self, device: FenceDevice) -> list[tuple[str, libvirt.Domain]]:
+        """The node's guest on one hypervisor, with that hypervisor's name."""
+        login, found = await self._login(device), []
+        for guest in login.guests:
+            domain = await libvirt.look(login, guest)
+            if (login.host, guest) in self._discarded and domain.reason == "saved":
+                domain = replace(domain, reason="destroyed")  # libvirt keeps the old reason
+            found.append((login.host, domain))
+        self._paused = any(domain.state in ("paused", "pmsuspended") for _, domain in found)
+        return found
+
+    def judged(self, seen: list[tuple[str, libvirt.Domain]]) -> FenceResult:
+        """What these looks prove, if the level's other devices are off."""
+        verdict = libvirt.judge(
+            seen,
+            complete=bool(self._config.machine) or len(hypervisors(self._config)) > 1,
+            powered_off=any(worth(device) is None for device in self._devices),
+        )
+        return FenceResult(
+            _OUTCOMES[verdict.guest],
+            self.agents,
+            verdict.detail,
+            self._labels,
+            doubt=verdict.guest not in ("on", "off"),
+        )
+
+    async def _end_guests(self) -> FenceResult | None:
+        """Destroy the guest on every hypervisor, and then remove its managed saves.
+
+        A result: the level cannot succeed.
+        """
+        found = []
+        for device in self._hypervisors:
+            login = await self._login(device)
+            for guest in login.guests:
+                domain = await libvirt.look(login, guest)
+                if domain.active:
+                    await libvirt.end(await self._login(device), guest)
+                found.append((device, login.host, guest, domain))
+        for device, host, guest, domain in found:
+            if domain.managed_save:
+                try:
+                    await libvirt.discard(await self._login(device), guest)
+                except FenceError as error:
+                    return FenceResult("on", device.agent, error.problem, doubt=True)
+                self._discarded.add((host, guest))
+        saved = [(host, one) for _, host, _, one in found if one.saved_to_file]
+        return self.judged(saved) if saved else None
+
+    async def _status_of(self, device: FenceDevice, *, after_off: bool) -> FenceResult:
+        """The agent's status, with an `off` confirmed as far as that agent needs it."""
+        result = await self._agent_status(device, after_off=after_off)
+        if result.outcome != "off":
+            return result
+        if self._must_be_seen_on(device) and not after_off:
+            return self._unconfirmed(device)
+        power = await self._ask_manager(device) if confirmation(device) in _MANAGED else "off"
+        if power == "saved":
+            detail = "it is suspended, and can go on: delete its saved state, or resume it"
+            return replace(result, outcome="on", detail=detail, doubt=True)
+        return result if power == "off" else replace(result, outcome="on", detail="it is on")
+
+    async def _agent_status(self, device: FenceDevice, *, after_off: bool) -> FenceResult:
+        code, output = await self._run_agent(device, "status")
+        outcome = program.power_status(code, output, after_off=after_off)
+        if outcome == "failed":
+            return FenceResult("failed", device.agent, _unclear(code, output))
+        labels = (label(device, self._node),)
+        return FenceResult(outcome, device.agent, f"status says {outcome}", labels)
+
+    async def _ask_manager(self, device: FenceDevice, *, discard: bool = False) -> managers.Power:
+        login, proxmox = await self._login(device), confirmation(device) is Confirmation.PROXMOX
+        for guest in login.guests:
+            power = await managers.power(login, guest, proxmox=proxmox, discard=discard)
+            if power != "off":
+                return power
+        return "off"
+
+    def _must_be_seen_on(self, device: FenceDevice) -> bool:
+        return confirmation(device) is Confirmation.SEEN_ON and not self._config.never_paused
+
+    def _unconfirmed(self, device: FenceDevice) -> FenceResult:
+        known = worth(device)
+        assert known is not None
+        detail = (
+            f"it was off before it was fenced, but this agent also says off of a guest that "
+            f"{known.also_off}: use fence_virsh or fence_vmware_rest, or {ACCEPT}"
+        )
+        return FenceResult("failed", device.agent, detail, doubt=True)
+
+    async def _login(self, device: FenceDevice) -> Login:
+        return Login((await self._prepared(device))[1], device.timeout)
+
     async def _run_agent(self, device: FenceDevice, action: str) -> tuple[int, str]:
+        path, order = await self._prepared(device)
+        return await program.run(path, {**order, "action": action}, device.timeout)
+
+    async def _prepared(self, device: FenceDevice) -> tuple[Path, dict[str, str]]:
+        """The agent and its checked options, if the order still stands."""
         path = program.find(device.agent)
         agent = await program.describe(path)
         secrets: dict[str, str] = {}
@@ -157,5 +326,4 @@ class _Level:
                 place=device.agent,
                 cure="none is needed",
             )
-        order = options.order(agent, device, secrets, self._node, self._boot)
-        return await program.run(path, {**order, "action": action}, device.timeout)
+        return path, options.order(agent, device, secrets, self._node, self._boot)

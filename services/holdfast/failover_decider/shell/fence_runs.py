@@ -14,7 +14,7 @@ from holdfast.failover_decider.core.messages import (
 )
 from holdfast.failover_decider.core.nodes.fencing import stands
 from holdfast.failover_decider.core.state import DeviceAnswer, State
-from holdfast.failover_decider.shell.fence_agent import FenceResult, device_status, fence, label
+from holdfast.failover_decider.shell.fence_agent import FenceResult, check_each, fence
 from holdfast.fence_agents.check import check_devices
 
 END_WITHIN = 10.0
@@ -104,12 +104,8 @@ class FenceRuns:
         self._done(DevicesChecked(node=check.node, boot=check.boot, answers=answers))
 
     async def _poll_devices(self, check: CheckDevices) -> tuple[DeviceAnswer, ...]:
-        answers = []
-        for device in self._cluster.nodes[check.node].fence:
-            seen = await device_status(check.node, check.boot, device, lambda: True)
-            name = label(device, check.node)
-            answers.append(DeviceAnswer(name, seen.outcome, seen.detail[:300]))
-        return tuple(answers)
+        results = await check_each(check.node, check.boot, self._cluster.nodes[check.node])
+        return tuple(DeviceAnswer(name, seen.outcome, seen.detail[:400]) for name, seen in results)
 
     async def _end_check(self) -> None:
         if self._checking is not None and not self._checking.done():

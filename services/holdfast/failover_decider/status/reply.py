@@ -2,6 +2,7 @@
 
 from typing import Literal
 
+from holdfast.config import machines
 from holdfast.events.fields import path_probe
 from holdfast.failover_decider.core import cures
 from holdfast.failover_decider.core.nodes import device_checks, duplicates, monitors, silence
@@ -108,6 +109,7 @@ def _taken_out(state: State, node: str, copy: VolumePulse) -> bool:
 
 def _node(state: State, view: NodeView, now: float) -> NodeStatus:
     speaks = view.boot is not None and now - view.heard < state.timing.suspect_after
+    virtual = view.recovery is not None and bool(view.recovery.virtual)
     return NodeStatus(
         node=view.node,
         state=life(state, view, now),
@@ -122,6 +124,7 @@ def _node(state: State, view: NodeView, now: float) -> NodeStatus:
         configuration_problem=view.recovery.configuration_problem if view.recovery else "",
         command=cures.command(cures.of_node(state, view, now)),
         lease_kept_for=_kept_for(state, view, now),
+        risks=list(machines.risks(state.cluster, view.node, detected=virtual)),
         lease_lasts=max(0.0, view.recovery.lease_until - view.recovery.now)
         if view.recovery
         else 0.0,

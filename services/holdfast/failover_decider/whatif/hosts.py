@@ -41,6 +41,7 @@ class Host:
         self._signals, self._volumes = view.signals, view.volumes
         self.groups = {r.group: r for r in view.recovery.groups} if view.recovery else {}
         self._configuration = view.recovery.configuration if view.recovery else 0
+        self._watchdog = view.recovery.watchdog if view.recovery else None
         self._done: dict[str, float] = {}
         lease = node_lease(view.node)
         rounds = [voter.promised_round.get(lease, 0) for voter in voters.values()]
@@ -74,6 +75,7 @@ class Host:
             term=self.lease.term,
             lease_valid=self.lease.valid(clock + self._timing.stop_before),
             groups=list(self.groups.values()),
+            watchdog=self._watchdog,
             configuration=self._configuration,
         )
         services = {"monitor": (), **self._signals}

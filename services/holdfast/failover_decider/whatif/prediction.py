@@ -4,6 +4,7 @@ from typing import Any
 
 import msgspec
 
+from holdfast.config.machines import machine_of
 from holdfast.config.model import ClusterFile
 from holdfast.errors import HoldfastError
 from holdfast.events.ownership import (
@@ -119,7 +120,7 @@ def predict(
     before = {name: record.owner for name, (record, _) in world.records.items()}
     if new is not None:
         world.configure(new)
-    _change(world, question)
+    _change(world, question, cluster)
     rested = _to_rest(world)
     made, refused, moves, elected = _outcomes(world)
     kept = (new or cluster).groups
@@ -140,10 +141,15 @@ def predict(
     )
 
 
-def _change(world: World, question: Question) -> None:
+def _change(world: World, question: Question, cluster: ClusterFile) -> None:
     match question.change:
         case "lost" | "silent":
             world.remove(question.subject, silent=question.change == "silent")
+        case "machine":
+            for place in cluster.places():
+                if machine_of(cluster, place) == question.subject:
+                    world.remove(place, silent=False)
+                    world.without_machine.add(place)
         case "fails":
             record = world.records.get(question.subject)
             owner = record[0].owner if record else None

@@ -4,6 +4,7 @@ from typing import Literal
 
 import msgspec
 
+from holdfast.config import machines
 from holdfast.config.model import ClusterFile
 from holdfast.errors import HoldfastError
 
@@ -12,6 +13,7 @@ GRAMMAR = (
     "node NODE silent",
     "network partition NODE",
     "witness PLACE lost",
+    "machine MACHINE fails",
     "group GROUP fails",
     "switchover GROUP [to NODE]",
     "stop GROUP",
@@ -28,9 +30,9 @@ class BadQuestion(HoldfastError):
 class Question(msgspec.Struct, frozen=True, kw_only=True):
     """One change, made to the cluster all at once."""
 
-    change: Literal["lost", "silent", "fails", "switchover", "stop", "start", "config"]
+    change: Literal["lost", "silent", "machine", "fails", "switchover", "stop", "start", "config"]
     subject: str
-    """A place, a group, or a cluster file."""
+    """A place, a machine, a group, or a cluster file."""
     target: str | None = None
 
 
@@ -43,6 +45,9 @@ def parse(text: str, cluster: ClusterFile) -> Question:
             return Question(change="silent", subject=_node(text, name, cluster))
         case ["witness" | "place", name, "lost"]:
             return Question(change="lost", subject=_known(text, name, "place", cluster.places()))
+        case ["machine", name, "fails" | "lost"]:
+            known = {machines.machine_of(cluster, place): True for place in cluster.places()}
+            return Question(change="machine", subject=_known(text, name, "machine", known))
         case ["group", name, "fails"]:
             return Question(change="fails", subject=_group(text, name, cluster))
         case ["switchover" | "stop" | "start" as change, name]:

@@ -8,6 +8,7 @@ import itertools
 from collections.abc import Callable
 from typing import Any, Literal
 
+from holdfast.config.machines import devices_outlive
 from holdfast.config.model import ClusterFile
 from holdfast.events import Draft
 from holdfast.events.ownership import FenceFinished, FenceStarted
@@ -87,6 +88,8 @@ class World:
         self.answers: list[Begun | Refused] = []
         self.changed_at = 0.0
         """When something was last emitted or stored, questions to fence devices aside."""
+        self.without_machine: set[str] = set()
+        """Places whose physical machine is dead, and with it their hypervisor."""
         self._queue: list[tuple[float, int, Callable[[], None]]] = []
         self._order, self._ids = itertools.count(), itertools.count(1)
         self.places = {name: Place(snapshot) for name, snapshot in snapshots.items()}
@@ -243,11 +246,15 @@ class World:
         if run.action == "off" and host.boot == run.boot:
             self.remove(run.node, silent=False)
         on = host.state != "off" and host.boot == run.boot
-        agent = place.state.cluster.nodes[run.node].fence[0].agent
-        outcome: Literal["on", "off"] = "on" if on else "off"
+        config = place.state.cluster.nodes[run.node]
+        agent = config.fence[0].agent
+        outcome: Literal["on", "off", "failed"] = "on" if on else "off"
+        detail: str = outcome
+        if run.node in self.without_machine and not devices_outlive(config):
+            outcome, detail = "failed", "its hypervisor is lost with the machine"
         self._feed(
             name,
-            FenceDone(run.node, run.boot, run.action, outcome, agent, outcome, FENCE_TAKES),
+            FenceDone(run.node, run.boot, run.action, outcome, agent, detail, FENCE_TAKES),
         )
 
     # --- hosts ----------------------------------------------------------------------------

@@ -8,9 +8,12 @@ import contextlib
 import logging
 from collections.abc import Callable, Mapping
 
+from msgspec import UNSET
+
 from holdfast import clock
 from holdfast.bus import subjects
 from holdfast.bus.bus import BusError
+from holdfast.config import machines
 from holdfast.config.volume_check import copied
 from holdfast.events import Draft, Health, Layer
 from holdfast.events.fields import group_entity, node_entity
@@ -21,6 +24,7 @@ from holdfast.probes import ProbeName
 from holdfast.recovery.shell.groups.actor import Actor
 from holdfast.recovery.shell.lease.holder import LeaseHolder
 from holdfast.recovery.shell.lease.watchdog import Watchdog
+from holdfast.recovery.shell.lease.watchdog_device import SocketWatchdog, device
 from holdfast.recovery.shell.readiness.poller import Readiness
 from holdfast.service import Runtime
 from holdfast.wire import Acknowledged, RecoveryPulse, Watch, WatchdogReport, WatchedResource
@@ -113,6 +117,17 @@ class WatchdogSignals:
         self._emit(draft)
 
 
+def _in_virtual_machine(rt: Runtime) -> bool:
+    """Whether a hypervisor shows below this node. A simulated watchdog marks a simulated host."""
+    watchdog = rt.cluster.nodes[rt.place].watchdog
+    simulated = watchdog is not None and isinstance(device(watchdog.device), SocketWatchdog)
+    if simulated or not machine.is_virtual():
+        return False
+    for risk in machines.risks(rt.cluster, rt.place, detected=True):
+        _log.warning("%s", risk)
+    return True
+
+
 class Reporter:
     """Level-triggered: all is said again and again, so a lost message heals with the next."""
 
@@ -126,6 +141,7 @@ class Reporter:
         self._rt, self._lease, self._watchdog = rt, lease, watchdog
         self._watchdog_signals = WatchdogSignals(rt.place, rt.boot, emit)
         self._readiness_signals = ReadinessSignals(rt.place, emit)
+        self._virtual = _in_virtual_machine(rt)
         self.actors: Mapping[str, Actor] = {}
         self.leaving: Callable[[], str] = str
         """Why nothing is started here any more; empty: all is as ever."""
@@ -198,6 +214,7 @@ class Reporter:
             groups=[actor.report() for actor in self.actors.values()],
             watchdog=self._watchdog.report(),
             machine=machine.described(),
+            virtual=self._virtual or UNSET,
             looks=True,
             follows=True,
             leaving=self.leaving(),

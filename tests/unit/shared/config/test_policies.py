@@ -127,7 +127,7 @@ def clusters(draw: st.DrawFn) -> ClusterFile:
 @settings(max_examples=200, deadline=None)
 @given(file=clusters(), lost=st.sampled_from(["", "alpha", "beta", "delta"]))
 def test_no_plan_overfills_a_node_or_joins_what_is_kept_apart(file: ClusterFile, lost: str) -> None:
-    homes = place(file, {}, lost)
+    homes = place(file, {}, [lost])
     assert homes.keys() == file.groups.keys()
     for node, settings_ in file.nodes.items():
         there = [group for group, home in homes.items() if home == node]

@@ -3,8 +3,10 @@
 A device that fails, or reports a live node as off, would also do so in an emergency, so operators
 are warned early. A device that reported a live node as off is not trusted alone until it reports
 on. Every voter checks for itself, since each may have to fence: one place and one node at a time.
+A virtual machine is asked about after each of its boots, which may be on another hypervisor.
 """
 
+from holdfast.config import hypervisor_agents
 from holdfast.events.fields import Health, Layer, node_entity
 from holdfast.events.health import HealthSignal
 from holdfast.failover_decider.core.messages import CheckDevices, DevicesChecked
@@ -22,6 +24,7 @@ APART = 5.0
 EVERY = 6 * 3600.0
 AGAIN = 600.0
 """Seconds to the next question: when all was well, and when it was not."""
+_ELSEWHERE = " If it runs on another hypervisor, add a fence device for that one"
 
 
 def on_tick(step: Step) -> None:
@@ -33,6 +36,10 @@ def on_tick(step: Step) -> None:
         if not state.cluster.nodes[view.node].fence:
             continue
         known = step.state.device_checks.get(view.node) or DeviceCheck(due=_first(state, number))
+        if _is_guest(state, view) and view.boot and known.boot != view.boot:
+            due = min(known.due, step.now) if known.boot else known.due
+            known = replace(known, due=due, boot=view.boot)
+            _keep(step, view.node, known)
         if known.answered_at:
             _judge(step, view, known)
         elif step.now >= known.due and not _asking(step) and _lives(step, view, step.now):
@@ -95,6 +102,13 @@ def status_signals(state: State, view: NodeView) -> list[SignalSummary]:
     ]
 
 
+def _is_guest(state: State, view: NodeView) -> bool:
+    """By the node's own word too, which no journal of an earlier version has."""
+    devices = state.cluster.nodes[view.node].fence
+    virtual = view.recovery is not None and bool(view.recovery.virtual)
+    return virtual and any(map(hypervisor_agents.worth, devices))
+
+
 def _first(state: State, number: int) -> float:
     rank = state.cluster.cluster.all_voters().index(state.place)
     return state.started + FIRST + APART * (number + rank * len(state.nodes))
@@ -119,6 +133,7 @@ def _judge(step: Step, view: NodeView, known: DeviceCheck) -> None:
     lied = tuple(one.device for one in known.answers if one.outcome == "off")
     problem = "; ".join(
         f"{one.device} reports {view.node} as off, but that node is alive: is it this node's plug?"
+        f"{_ELSEWHERE if _is_guest(step.state, view) else ''}"
         if one.outcome == "off"
         else f"{one.device} would not fence {view.node} from {step.state.place}: {one.detail}"
         for one in known.answers
@@ -128,7 +143,7 @@ def _judge(step: Step, view: NodeView, known: DeviceCheck) -> None:
         alarm = _signal(step, view, problem, alarm)
     due = step.now + (AGAIN if problem else EVERY)
     judged = DeviceCheck(due=due, lied=lied, problem=problem, alarm=alarm if problem else None)
-    _keep(step, view.node, judged)
+    _keep(step, view.node, replace(judged, boot=known.boot))
 
 
 def _keep(step: Step, node: str, known: DeviceCheck) -> None:

@@ -90,6 +90,8 @@ def on_fence_done(step: Step, done: FenceDone) -> None:
         suspicion = replace(suspicion, fencing=None, last_answer=answer)
         suspicion = pausing(step.state, suspicion, done.action, step.now)
         step.set_suspicion(done.node, suspicion)
+        if (done.action, done.outcome) == ("off", "on"):
+            watchdog.on_still_on(step, done.node)
     on_tick(step)
 
 
@@ -131,7 +133,7 @@ def _without_device(step: Step, view: NodeView, suspicion: Suspicion) -> None:
         assert view.boot is not None
         _proven(step, view.node, suspicion, LeaseExpired(node=view.node, boot=view.boot))
     elif not suspicion.failures:
-        why = STOP_FAILED if lease_only else watchdog.unproven(view)
+        why = STOP_FAILED if lease_only else watchdog.unproven(step.state, view)
         unproven = replace(suspicion, failures=1, last_answer=why)
         step.set_suspicion(view.node, unproven)
 

@@ -9,8 +9,12 @@ that nothing of that boot runs.
 A node that is heard in the same boot when its watchdog should have ended it denies that, even if it
 falls silent later. Either recovery stopped all in time and disarmed it, and will say so; or the
 watchdog does not work, and what recovery ran goes on without it. So that is said at once.
+
+The watchdog of a virtual machine stands still while that is paused. It is no proof where the
+cluster file declares the node a guest, nor once a hypervisor says that it keeps the node's memory.
 """
 
+from holdfast.config import machines
 from holdfast.events.fields import Health, Layer, node_entity
 from holdfast.events.health import HealthSignal
 from holdfast.failover_decider.core.state import Cause, NodeView, State, Suspicion
@@ -31,6 +35,7 @@ def armed(state: State, view: NodeView) -> bool:
     if (
         reported is None
         or not reported.armed
+        or not machines.watchdog_proves(state.cluster, view.node)
         or reported.timeout > state.timing.ttl - state.timing.margin
     ):
         return False
@@ -68,8 +73,10 @@ def counts_on_for(proof: Proof | None) -> float:
     return proof.timeout if isinstance(proof, WatchdogExpired) else 0.0
 
 
-def unproven(view: NodeView) -> str:
+def unproven(state: State, view: NodeView) -> str:
     """Why neither a device nor a watchdog has ended it."""
+    if not machines.watchdog_proves(state.cluster, view.node):
+        return f"it has no fence device, and {machines.PAUSED}"
     if view.outlived:
         return (
             "it has no fence device, and its watchdog has not reset it: its monitor was still heard"
@@ -87,6 +94,13 @@ def outlived(state: State, view: NodeView, pulse: MonitorPulse | RecoveryPulse) 
         return False
     over = view.recovery.now + state.timing.ttl + reported.timeout + state.timing.suspect_after
     return view.outlived or (reported.armed and pulse.now >= over)
+
+
+def on_still_on(step: Step, node: str) -> None:
+    """After an order to switch it off, a hypervisor keeps the node's memory, watchdog included."""
+    view = step.node(node)
+    if armed(step.state, view):
+        step.set_node(replace(view, outlived=True))
 
 
 def on_tick(step: Step) -> None:

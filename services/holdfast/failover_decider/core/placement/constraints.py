@@ -4,6 +4,7 @@ A group counts at its owner and, while it moves, at its target, too: so two deci
 cannot both take the last room, and what is kept apart never meets.
 """
 
+from holdfast.config.machines import machine_of
 from holdfast.failover_decider.core.state import GroupView, State
 from holdfast.ownership import OwnershipRecord, Phase
 
@@ -33,6 +34,12 @@ def misgivings(state: State, group: str, node: str) -> list[str]:
         f"it prefers to run apart from {other}, which is there"
         for other in policy.prefer_apart_from
         if node in _places(groups[other])
+    ]
+    machine, neighbours = machine_of(state.cluster, node), state.nodes.keys() - {node}
+    found += [
+        f"it prefers another machine than {other}, which is also on {machine}"
+        for other in dict.fromkeys([*apart(state, group), *policy.prefer_apart_from])
+        if any(machine_of(state.cluster, n) == machine for n in neighbours & _places(groups[other]))
     ]
     return found + [
         f"it prefers to run with {other}, which is on {heading}"

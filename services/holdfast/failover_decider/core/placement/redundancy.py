@@ -1,9 +1,12 @@
-"""N+1: which groups would have no node if one node were lost.
+"""N+1: which groups would have no node if one node, or one physical machine, were lost.
 
 The placement itself is run on a copy of the state. The result is shown in `status`, raises an
 alarm, and limits admission and fencing.
 """
 
+from collections.abc import Iterator
+
+from holdfast.config import machines
 from holdfast.failover_decider.core.placement.placement import Choice, choose, only_failed_standbys
 from holdfast.failover_decider.core.state import GroupView, NodeView, State
 from holdfast.ownership import OwnershipRecord, Phase
@@ -11,7 +14,7 @@ from holdfast.structs import replace
 
 
 def losses(state: State, now: float) -> dict[str, str]:
-    """The nodes whose loss could not be borne, and which of their groups would have no place."""
+    """The places whose loss could not be borne, alone or with their machine, and why."""
     found = {}
     for node in state.nodes:
         without = homeless(state, node, now)
@@ -20,29 +23,54 @@ def losses(state: State, now: float) -> dict[str, str]:
                 without.setdefault(view.group, f"{view.group} may start nowhere else ({why})")
         if without:
             found[node] = "; ".join(without.values())[:1000]
+    for machine, places in machines.named(state.cluster).items():
+        for place, why in _with_machine(state, places, now):
+            if why not in found.get(place, ""):
+                text = f"with machine {machine} ({', '.join(places)}), {why}"
+                found[place] = "; ".join(filter(None, [found.get(place), text]))[:1000]
     return found
+
+
+def _with_machine(state: State, places: list[str], now: float) -> Iterator[tuple[str, str]]:
+    """What the loss of all these places at once would stop, and which place that concerns."""
+    if why := machines.without_majority(state.cluster, places):
+        yield places[0], why
+    nodes = [place for place in places if place in state.nodes]
+    without = _homeless(state, nodes, now)
+    for view in state.groups.values():
+        owner = view.record.owner
+        if owner is None or owner not in nodes:
+            continue
+        if why := without.get(view.group) or machines.unprovable(state.cluster, owner):
+            yield owner, why
 
 
 def homeless(state: State, node: str, now: float) -> dict[str, str]:
     """The groups of a node that would have no place without it, and why."""
-    theirs = [view for view in state.groups.values() if view.record.owner == node]
+    return _homeless(state, [node], now)
+
+
+def _homeless(state: State, lost: list[str], now: float) -> dict[str, str]:
+    theirs = [view for view in state.groups.values() if view.record.owner in lost]
     groups = dict(state.groups)
     for view in theirs:
         groups[view.group] = GroupView(view.group, OwnershipRecord(group=view.group))
-    without = replace(state, nodes={**state.nodes, node: NodeView(node)}, groups=groups)
+    without = replace(
+        state, nodes=state.nodes | {node: NodeView(node) for node in lost}, groups=groups
+    )
     found = {}
     for view in theirs:
         choice = choose(without, view.group, now, [])
         if choice.target is None:
-            found[view.group] = f"{view.group} would have no place ({_elsewhere(choice, node)})"
+            found[view.group] = f"{view.group} would have no place ({_elsewhere(choice, lost)})"
         placed = placed_on(without.groups[view.group], choice.target)
         without = replace(without, groups={**without.groups, view.group: placed})
     return found
 
 
-def _elsewhere(choice: Choice, lost: str) -> str:
+def _elsewhere(choice: Choice, lost: list[str]) -> str:
     """Why not on the nodes that would be left."""
-    others = [one for one in choice.alternatives if one.choice != lost]
+    others = [one for one in choice.alternatives if one.choice not in lost]
     return Choice(None, others).reasons() or "it may run on no other node"
 
 

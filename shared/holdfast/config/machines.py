@@ -1,0 +1,114 @@
+"""Places that are virtual machines: which share a physical machine, and what proves them off. Pure.
+
+A place without `machine` is a machine of its own, under its own name.
+"""
+
+from collections.abc import Collection, Iterator
+
+from holdfast.config import hypervisor_agents
+from holdfast.config.hypervisor_agents import Confirmation
+from holdfast.config.model import ClusterFile, Node
+
+PAUSED = "a watchdog stands still while its virtual machine is paused"
+ACCEPT = "set `never_paused = true` if nothing ever pauses, suspends or saves it"
+
+
+def machine_of(cluster: ClusterFile, place: str) -> str:
+    """The name of the physical machine that a place runs on."""
+    return cluster.places()[place].machine or place
+
+
+def named(cluster: ClusterFile) -> dict[str, list[str]]:
+    """The machines that some place names, each with all places on it."""
+    places = cluster.places()
+    return {
+        machine: [name for name in places if machine_of(cluster, name) == machine]
+        for machine in dict.fromkeys(place.machine for place in places.values() if place.machine)
+    }
+
+
+def is_guest(cluster: ClusterFile, place: str) -> bool:
+    """Whether the cluster file declares the place a virtual machine."""
+    return machine_of(cluster, place) != place
+
+
+def watchdog_proves(cluster: ClusterFile, node: str) -> bool:
+    """Whether the expiry of a watchdog on the node is taken as a proof."""
+    return not is_guest(cluster, node) or bool(cluster.nodes[node].never_paused)
+
+
+def devices_outlive(node: Node) -> bool:
+    """Whether a level can answer when the node's machine is dead: hypervisors alone cannot."""
+    return any(
+        hypervisor_agents.confirmation(device) is Confirmation.NONE
+        for level in hypervisor_agents.levels(node)
+        for device in level
+    )
+
+
+def unprovable(cluster: ClusterFile, node: str) -> str:
+    """Why nothing proves the node off once its machine is lost; empty if something does."""
+    config = cluster.nodes[node]
+    watched = config.watchdog is not None and watchdog_proves(cluster, node)
+    if not config.fence or watched or devices_outlive(config):
+        return ""
+    return (
+        f"nothing could prove {node} off, since its fence devices need that machine: add a level "
+        "that switches the machine off"
+    )
+
+
+def without_majority(cluster: ClusterFile, lost: list[str]) -> str:
+    """That the voters have no majority without these places; empty if they have one."""
+    for voters in cluster.cluster.voter_lists():
+        left = len(set(voters) - set(lost))
+        if left <= len(voters) // 2:
+            return (
+                f"{left} of {len(voters)} votes would be left, which is no majority: move a voter "
+                "to another machine"
+            )
+    return ""
+
+
+def risks(cluster: ClusterFile, node: str, *, detected: bool = False) -> Iterator[str]:
+    """What an operator must know of the proofs for a node that is a virtual machine.
+
+    `detected`: the node has found a hypervisor below itself.
+    """
+    config = cluster.nodes[node]
+    if config.never_paused:
+        return
+    known = {d.agent: worth for d in config.fence if (worth := hypervisor_agents.worth(d))}
+    if config.watchdog is not None and is_guest(cluster, node):
+        yield f"the watchdog of {node} is no proof, since {PAUSED}: {ACCEPT}"
+    elif config.watchdog is not None and (detected or known):
+        yield (
+            f"{node} is a virtual machine and its watchdog counts as a proof, but {PAUSED}, so a "
+            f"group may then run twice: give it a fence device and name its `machine`, or {ACCEPT}"
+        )
+    for agent, worth in known.items():
+        also = f"{agent} also says off of a guest that {worth.also_off}"
+        if worth.confirmation is Confirmation.SEEN_ON:
+            yield (
+                f"{also}, so there is no automatic failover if {node} is off before it is fenced: "
+                f"use fence_virsh or fence_vmware_rest, or {ACCEPT}"
+            )
+        elif worth.confirmation is Confirmation.NONE and worth.also_off:
+            yield f"{also}: keep hibernation disabled for {node}, and {ACCEPT}"
+
+
+def weaknesses(cluster: ClusterFile, detected: Collection[str] = ()) -> Iterator[str]:
+    """For `config check`, one sentence each. `detected`: nodes known to be virtual machines."""
+    for name, node in cluster.nodes.items():
+        yield from risks(cluster, name, detected=name in detected)
+        for level in hypervisor_agents.too_small(node):
+            yield (
+                f"the level of {name} with {level[0].agent} is not used, since it leaves a "
+                "hypervisor out: give it a device for each, fence_virsh or one for its power"
+            )
+        if len(hypervisor_agents.hypervisors(node)) == 1 and not node.machine:
+            yield (
+                f"fence_virsh asks one hypervisor about {name}, and proves nothing after a "
+                "migration or a restart of libvirt: add a device for each other hypervisor that "
+                "may run it, or name its only one with `machine`"
+            )
