@@ -7,6 +7,7 @@ it is asked again whether the order still stands. The `off` of an agent for virt
 confirmed as `holdfast.config.hypervisor_agents` says.
 """
 
+import contextlib
 from collections.abc import Callable, Sequence
 from dataclasses import dataclass, replace
 from pathlib import Path
@@ -175,7 +176,9 @@ class _Level:
             if self._must_be_seen_on(device) and "already off" in output.lower():
                 return self._unconfirmed(device)
             if confirmation(device) is Confirmation.VCENTER:
-                await self._ask_manager(device, discard=True)
+                # The status below tells whether that worked, and so whether memory is kept.
+                with contextlib.suppress(FenceError):
+                    await self._ask_manager(device, discard=True)
         result = await self.status(after_off=True)
         if result.outcome == "on" and not result.doubt and not self._paused:
             return FenceResult("failed", result.agent, "off succeeded, yet status says on")
