@@ -34,12 +34,15 @@ class _Api:
         if ":" in host and not host.startswith("["):
             host = f"[{host}]"
         self._base = f"{'https' if tls else 'http'}://{host}:{login.get('ipport', port)}{root}/"
-        self._context = ssl.create_default_context()
+        self._context: ssl.SSLContext | None = None
         if login.flag("ssl_insecure"):
+            self._context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
             self._context.check_hostname, self._context.verify_mode = False, ssl.CERT_NONE
         self.headers = {"Accept": "application/json"}
 
     async def call(self, method: str, path: str, form: dict[str, str] | None = None) -> Any:
+        if self._context is None:  # reading the system's certificates takes a while
+            self._context = await asyncio.to_thread(ssl.create_default_context)
         kind = {"Content-Type": "application/x-www-form-urlencoded"} if form else {}
         answer = await http_client.exchange(
             http_client.address(self._base + path),
