@@ -18,7 +18,7 @@ from holdfast.config.model import (
     VolumeResource,
     Witness,
 )
-from holdfast.config.ordering import find_cycle
+from holdfast.config.ordering import find_cycle, guest_of
 from holdfast.config.policy_check import policy_problems
 from holdfast.config.problem import Problem, did_you_mean
 from holdfast.config.volumes import DrbdVolume, ReplicatedVolume, Volume
@@ -298,6 +298,12 @@ def _group(cluster: ClusterFile, name: str, group: Group) -> Iterator[Problem]:
                 key=f"{key}.resources.{resource_name}.managed",
                 problem="what Holdfast does not stop cannot move to another node",
                 cure="leave only the node where it runs in `nodes`, or remove this key",
+            )
+        if resource.in_guest and guest_of(group.resources, resource_name) is None:
+            yield Problem(
+                key=f"{key}.resources.{resource_name}.after",
+                problem="it runs inside a guest, but does not start after exactly one `vm`",
+                cure='name the `vm` of this group that it runs in: `after = ["NAME"]`',
             )
         for fault in resource.faults():
             where = f"{key}.resources.{resource_name}.{fault.key}"

@@ -25,16 +25,28 @@ def with_dependents(resources: Mapping[str, ResourceSection], resource: str) -> 
     """The resource and all that, directly or not, needs it: what restarts with it, in order.
 
     A resource needs those that it names in `after`. One that names none needs the data that is
-    brought up before it.
+    brought up before it. A service in a guest needs that guest.
     """
     order = starting_order(resources)
     touched = [resource]
     for name in order[order.index(resource) + 1 :]:
         section = resources[name]
         data = any(resources[other].brings_data for other in touched)
-        if (not section.after and data) or set(touched) & set(section.after):
+        needed = {*section.after, guest_of(resources, name)}
+        if (not section.after and data) or needed.intersection(touched):
             touched.append(name)
     return tuple(touched)
+
+
+def guest_of(resources: Mapping[str, ResourceSection], resource: str) -> str | None:
+    """The guest in which a resource runs: the one in its `after`, or the only one before it."""
+    section = resources[resource]
+    if not section.in_guest:
+        return None
+    order = starting_order(resources)
+    before = [name for name in order[: order.index(resource)] if resources[name].is_guest]
+    guests = [name for name in before if name in section.after] or before
+    return guests[0] if len(guests) == 1 else None
 
 
 def find_cycle(waits: Mapping[str, Sequence[str]]) -> list[str]:

@@ -64,6 +64,10 @@ class RunAction(msgspec.Struct, frozen=True):
     """Seconds that a start may take beyond its time-out, as long as it lives."""
     handover: bool = False
     """Of a stop: the group is well, and is to start on another node within this incident."""
+    reset: bool = False
+    """Of a guest's stop: it is switched off at once, without an orderly shutdown."""
+    restart: bool = False
+    """Of a start in a guest that kept running: what may still run of the service is restarted."""
 
 
 class Spawned(msgspec.Struct, frozen=True):
@@ -84,6 +88,14 @@ class ActionFailed(Exception):
 
 class Unable(ActionFailed):
     """It cannot run on this node as that is: what is missing, and the cure. Nothing was begun."""
+
+
+class TooSlow(ActionFailed):
+    """A start that lived until its time was over."""
+
+
+class Postponed(ActionFailed):
+    """A start in a guest waited in vain for something that is no fault, such as a backup."""
 
 
 class RunsOn(ActionFailed):
@@ -108,12 +120,14 @@ class Stopped:
     """A stop's result: confirmed. `found`: something ran; `killed`: it had to be killed.
 
     `within`: the seconds that the resource itself asks for a stop, if it does. Processes that it
-    left behind are killed when they are over.
+    left behind are killed when they are over. `screenshot`: the file that shows a guest's screen
+    before its reset.
     """
 
     found: bool
     killed: bool = False
     within: float = math.inf
+    screenshot: str = ""
 
 
 class Kind(Protocol):

@@ -158,6 +158,10 @@ class ResourceSection(KindSection, frozen=True, kw_only=True):
 
     brings_data: ClassVar[bool] = False
     """Whether what starts later in the group lies on it, and restarts with it."""
+    is_guest: ClassVar[bool] = False
+    """Whether other resources of the group can run inside it."""
+    in_guest: ClassVar[bool] = False
+    """Whether it runs inside a guest of its group, and ends with that guest."""
     after: Annotated[list[Name], Meta(max_length=32)] = []
     start_timeout: Positive = 20.0
     stop_timeout: Positive = 10.0

@@ -6,6 +6,7 @@ from pathlib import Path
 
 from holdfast.bus.bus import Bus
 from holdfast.kinds.base import Host, Spawned
+from holdfast.kinds.section import ResourceSection
 from holdfast.workloads.deadman import DeadMan
 
 
@@ -23,3 +24,7 @@ class Site(Host):
     """The socket or device of each volume that this node has."""
     in_maintenance: Callable[[], bool] = lambda: False
     """Whether the resource's group is in maintenance now, so that nothing of it is repaired."""
+    guest: ResourceSection | None = None
+    """The guest in which the resource runs, if any."""
+    screenshots: Path | None = None
+    """The folder for pictures of guests' screens."""

@@ -58,7 +58,8 @@ class ActionDone(msgspec.Struct, frozen=True):
 
     `unbegun`: nothing of a failed start was executed. `runs_on`: a failed stop had no effect.
     `slow`: a start lived, and was given up at its time-out. `ended`: how the process of a failed
-    start or verify ended.
+    start or verify ended. `postponed`: a start in a guest could only wait. `screenshot`: the file
+    that shows a guest's screen before its reset.
     """
 
     number: int
@@ -73,6 +74,8 @@ class ActionDone(msgspec.Struct, frozen=True):
     runs_on: bool = False
     slow: bool = False
     ended: str = ""
+    postponed: bool = False
+    screenshot: str = ""
 
 
 class LeaseEnded(msgspec.Struct, frozen=True):

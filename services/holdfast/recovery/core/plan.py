@@ -63,6 +63,10 @@ class GroupPlan:
         """The resource and all that, directly or not, were started after it; starting order."""
         return ordering.with_dependents(self.resources, resource)
 
+    def guest_of(self, resource: str) -> str | None:
+        """The guest in which the resource runs; None if it runs on the host."""
+        return ordering.guest_of(self.resources, resource) if resource in self.resources else None
+
 
 def plans(cluster: ClusterFile, node: str, boot: str) -> dict[str, GroupPlan]:
     """The plan of every group that may run on `node`."""

@@ -96,6 +96,7 @@ class Journal:
         self._groups = folder / "groups"
         self._lease = folder / "lease.json"
         self.logs = folder / "log"
+        self.screenshots = folder / "screenshots"
         self._volatile = Volatile(folder)
         self._unstored: dict[Path, str] = {}
         self._stored: dict[Path, bytes] = {}

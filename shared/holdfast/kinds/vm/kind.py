@@ -18,7 +18,8 @@ from holdfast.kinds.base import (
     Unable,
     epoch_instance,
 )
-from holdfast.kinds.vm import definition, states
+from holdfast.kinds.site import Site
+from holdfast.kinds.vm import definition, screenshots, states
 from holdfast.kinds.vm.guard import Guard
 from holdfast.kinds.vm.memory import Memory
 from holdfast.kinds.vm.qemu import Qemu, find, qemu_footprint
@@ -40,7 +41,7 @@ _log = logging.getLogger("holdfast.recovery")
 
 def make(config: VmResource, host: Host) -> "VmKind":
     """For recovery."""
-    return VmKind(config)
+    return VmKind(config, host.screenshots if isinstance(host, Site) else None)
 
 
 async def missing(config: VmResource) -> str:
@@ -58,8 +59,8 @@ async def missing(config: VmResource) -> str:
 class VmKind:
     """libvirt starts it and asks it to shut down; ending it needs only the kernel."""
 
-    def __init__(self, config: VmResource) -> None:
-        self._name = config.domain
+    def __init__(self, config: VmResource, pictures: Path | None = None) -> None:
+        self._name, self._pictures = config.domain, pictures
         self._domain, self._guard = Domain(config.domain), Guard(config.domain)
         self._memory = Memory(self._domain, Path(config.memory_dir)) if config.memory_dir else None
         self._held: Qemu | None = None
@@ -81,12 +82,16 @@ class VmKind:
         return Running(epoch_instance(action), lives=self._lives)
 
     async def stop(self, action: RunAction) -> Stopped:
-        """Save the guest or shut it down; switch it off when its time is over."""
+        """Save the guest or shut it down; switch it off when its time is over, or for a reset."""
         self._guard.forbid()
         qemu = self._qemu()
         if qemu is None:
             await self._confirm_off(action.timeout)
             return Stopped(found=False)
+        if action.reset:
+            picture = await screenshots.take(self._domain, self._pictures) if self._pictures else ""
+            await self._switch_off(qemu)
+            return Stopped(found=True, screenshot=picture)
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(action.timeout):
                 if self._memory and action.handover:
@@ -94,11 +99,8 @@ class VmKind:
                 await self._shut_down(qemu, ours=action.known.state == "running")
         if qemu.ended:
             return Stopped(found=True)
-        for number, grace in GRACE.items():
-            qemu.send(number)
-            if await qemu.ends(grace):
-                return Stopped(found=True, killed=True)
-        raise ActionFailed(f"QEMU of {self._name} survives SIGKILL: see whether its storage hangs")
+        await self._switch_off(qemu)
+        return Stopped(found=True, killed=True)
 
     async def footprint(self, known: ResourceState) -> Footprint:
         """Its QEMU, which libvirt may forget."""
@@ -141,6 +143,13 @@ class VmKind:
                     return
                 await self._domain.do(command)
             await qemu.ends(PRESS_AGAIN)
+
+    async def _switch_off(self, qemu: Qemu) -> None:
+        for number, grace in GRACE.items():
+            qemu.send(number)
+            if await qemu.ends(grace):
+                return
+        raise ActionFailed(f"QEMU of {self._name} survives SIGKILL: see whether its storage hangs")
 
     async def _confirm_off(self, within: float) -> None:
         """No QEMU is seen. That is enough unless libvirt keeps saying otherwise."""

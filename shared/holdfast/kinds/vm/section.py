@@ -2,7 +2,7 @@
 
 import re
 from collections.abc import Iterator
-from typing import Annotated
+from typing import Annotated, ClassVar
 
 from msgspec import Meta
 
@@ -16,6 +16,7 @@ _ID_OR_UUID = re.compile(r"\d+|(?:[0-9a-fA-F]-?){32}")
 class VmResource(ResourceSection, frozen=True, kw_only=True, tag="vm"):
     """A virtual machine that is defined in libvirt on every node of the group."""
 
+    is_guest: ClassVar[bool] = True
     domain: Annotated[str, Meta(min_length=1, max_length=200)]
     memory_dir: Annotated[str, Meta(min_length=1, max_length=400)] | None = None
     start_timeout: Positive = 120.0

@@ -122,6 +122,7 @@ class Builder:
     def _kind(
         self, plan: GroupPlan, name: str, config: Resource, spawned: Callable[[Spawned], None]
     ) -> Kind:
+        guest = plan.guest_of(name)
         site = Site(
             node=plan.node,
             boot=plan.boot,
@@ -131,6 +132,8 @@ class Builder:
             bus=self._bus,
             volumes=self._sockets(),
             in_maintenance=lambda: self._maintenance.covers(plan.group, clock.monotonic()),
+            guest=plan.resources[guest] if guest else None,
+            screenshots=self._journal.screenshots,
         )
         kind = registry.make(config, site)
         if isinstance(kind, Announcing):

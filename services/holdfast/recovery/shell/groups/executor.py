@@ -8,7 +8,7 @@ import asyncio
 
 from holdfast import checks, clock
 from holdfast.config.model import ProcessCheck, Resource
-from holdfast.kinds.base import ActionFailed, Kind, Running, RunsOn, Unable
+from holdfast.kinds.base import ActionFailed, Kind, Postponed, Running, RunsOn, TooSlow, Unable
 from holdfast.local.stopping import end
 from holdfast.recovery.core.messages import ActionDone, RunAction
 from holdfast.recovery.core.plan import OVERTIME
@@ -20,10 +20,6 @@ SLOW_EVERY = 2.0
 """The same for what is slower than it may be, and goes on."""
 UNSEEN_START = 3.0
 """Seconds that a start is given to come up, or to end, when a check cannot see the resource."""
-
-
-class TooSlow(ActionFailed):
-    """A start that lived until its time was over."""
 
 
 class Ended(ActionFailed):
@@ -65,6 +61,7 @@ class Executor:
                 unbegun=isinstance(error, Unable),
                 runs_on=isinstance(error, RunsOn),
                 slow=isinstance(error, TooSlow),
+                postponed=isinstance(error, Postponed),
                 ended=error.how if isinstance(error, Ended) else "",
             )
         except TimeoutError:
@@ -84,7 +81,9 @@ class Executor:
             case "stop":
                 async with asyncio.timeout(action.timeout + OVERTIME):
                     stopped = await kind.stop(action)
-                return replace(done, found=stopped.found, killed=stopped.killed)
+                return replace(
+                    done, found=stopped.found, killed=stopped.killed, screenshot=stopped.screenshot
+                )
             case "verify":
                 return replace(done, checks=await self._verify(kind, action))
 

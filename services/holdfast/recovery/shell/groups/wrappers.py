@@ -87,7 +87,7 @@ class ConfirmedKind:
             _log.warning("%s: processes outlived its stop, and were %s", self._name, how)
         killed |= stopped.killed or self._killed_with_lease
         self._release()
-        return Stopped(found=stopped.found or found or killed, killed=killed)
+        return Stopped(stopped.found or found or killed, killed, screenshot=stopped.screenshot)
 
     def alive(self, known: ResourceState) -> bool:
         """As its kind sees it."""
@@ -180,7 +180,8 @@ class ChangedKind:
         if failures:
             raise failures[0]
         killed, within = any(one.killed for one in found), min(one.within for one in found)
-        return Stopped(any(one.found for one in found), killed, within)
+        screenshot = max(one.screenshot for one in found)
+        return Stopped(any(one.found for one in found), killed, within, screenshot)
 
     async def footprint(self, known: ResourceState) -> Footprint:
         """Of what runs."""
