@@ -4,7 +4,7 @@ from enum import StrEnum
 from typing import Annotated
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from holdfast.events.fields import (
     BootId,
@@ -14,6 +14,7 @@ from holdfast.events.fields import (
     IntentId,
     NodeName,
     Reason,
+    ResourceName,
 )
 from holdfast.events.ownership import MoveKind
 
@@ -59,6 +60,8 @@ class Intent(msgspec.Struct, frozen=True, kw_only=True):
     """Why an operator wanted it, in his words."""
     diagnosis: Annotated[str, Meta(max_length=64)] = ""
     """The name of the cause, if the move follows from a fault."""
+    unrestored: Annotated[list[ResourceName], Meta(max_length=64)] | UnsetType = UNSET
+    """Services in guests for which recovery had nothing left to try when the move began."""
     spent: Annotated[dict[str, float], Meta(max_length=16)] = {}
     """Seconds spent in finished phases, for the timeline; carried from leader to leader."""
 

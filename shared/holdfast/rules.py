@@ -79,6 +79,18 @@ class Rule(StrEnum):
     START_TOO_SLOW = "start_too_slow"
     """A restarted resource did not start in time, so the decider takes over."""
 
+    # A guest hangs, or a service in it fails
+    RESET_HUNG_GUEST = "reset_hung_guest"
+    """A guest hangs, so it is switched off after a screenshot, and started again."""
+    REBOOT_GUEST = "reboot_guest"
+    """Restarts did not restore a service in a guest, so the guest is shut down and started."""
+    RESET_GUEST = "reset_guest"
+    """A reboot did not restore a service in a guest, so the guest is reset after a screenshot."""
+    MOVE_GUEST = "move_guest"
+    """A reset did not restore a service in a guest, so the decider moves the group, once."""
+    STOP_TRYING = "stop_trying"
+    """The move did not restore a service in a guest: the guest keeps running, and a person acts."""
+
     # Policies
     FAILBACK = "failback"
     """A node that the group prefers has been healthy for `failback_after`, so it moves back."""

@@ -312,6 +312,8 @@ class Recovery:
         signals = tuple(signal for one in self._pulses.values() for signal in one.signals)
         for each in self._actors.values():
             each.signals = signals
+            if each.state.unrestored:
+                self._rt.spawn(each.notice_repairs(), "notice repairs")
         for signal in pulse.signals:
             kind, _, rest = signal.entity.partition("/")
             actor = self._actors.get(rest.partition("/")[0])

@@ -6,6 +6,7 @@ from msgspec import Meta
 
 from holdfast.events.fields import (
     BootId,
+    Command,
     Epoch,
     GroupName,
     IntentId,
@@ -84,6 +85,9 @@ class ResourceStopped(EventData, frozen=True, kw_only=True):
     epoch: Epoch
     took: Seconds
     killed: Annotated[bool, Meta(description="it did not stop in time and was killed")] = False
+    screenshot: Annotated[
+        str, Meta(max_length=1000, description="the file on the node with a reset guest's screen")
+    ] = ""
 
 
 @event("resource_failed")
@@ -164,13 +168,14 @@ class RecoverySucceeded(EventData, frozen=True, kw_only=True):
 
 @event("recovery_exhausted")
 class RecoveryExhausted(EventData, frozen=True, kw_only=True):
-    """Local restarts are impossible or used up, so the group is escalated to the decider."""
+    """Local restarts are impossible or used up, so the decider or a person must act."""
 
     group: GroupName
     resource: ResourceName
     node: NodeName
     epoch: Epoch
     reason: Reason
+    command: Command = ""
 
 
 @event("role_command_failed")

@@ -40,6 +40,11 @@ class Order(Message, frozen=True, kw_only=True, tag="order"):
     handover: bool | UnsetType = UNSET
     """Of a stop: a start on another node follows. Set only for groups that use it, so that older
     journals replay unchanged."""
+    unrestored: Annotated[list[ResourceName], Meta(max_length=64)] | UnsetType = UNSET
+    """Of a start: services in guests that the group has moved for. No second move follows."""
+    rearm: bool | UnsetType = UNSET
+    """Of a start at the epoch that runs: nothing is started, but recovery tries its unrestored
+    services again. Sent once; an older recovery refuses it as stale."""
 
 
 class PreflightRequest(Message, frozen=True, kw_only=True, tag="look"):

@@ -102,6 +102,8 @@ class GroupReport(msgspec.Struct, frozen=True, kw_only=True):
     """Resources that the node neither starts nor stops: `managed = false`."""
     kill: Kill | None = None
     """Of the group's last stop on the node, for a day."""
+    unrestored: Annotated[list[Name], Meta(max_length=64)] = []
+    """Services in guests that fail, and for which recovery there has nothing left to try."""
     diagnosed: Diagnosed | None = None
     """The last cause that recovery named for the group; it counts only within its incident."""
 

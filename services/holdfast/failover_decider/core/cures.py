@@ -98,9 +98,10 @@ def of_group(state: State, view: GroupView, now: float) -> Cure | None:
     if record.phase == Phase.HELD:
         lead = f"end what is left of it on {owner.node}; or switch {owner.node} off and run"
         return Cure(lead, f"holdfast fence confirm {owner.node}")
-    if record.phase != Phase.ACTIVE or not rule or maintenance.over(state, view):
+    if record.phase != Phase.ACTIVE or maintenance.over(state, view):
         return None
-    return _at_owner(state, view, owner, rule, now)
+    cure = _at_owner(state, view, owner, rule, now) if rule else None
+    return cure or _unrestored(state, view, owner)
 
 
 def passing(state: State, view: GroupView, now: float) -> bool:
@@ -138,6 +139,14 @@ def of_loss(state: State, node: str, now: float) -> Cure | None:
 
 def _clear(scope: Scope, name: str) -> Cure:
     return Cure("fix the cause, then run", f"holdfast {scope} clear {name}")
+
+
+def _unrestored(state: State, view: GroupView, owner: NodeView) -> Cure | None:
+    report, names = owner.report(view.group), reports.unrestored(state, view)
+    if not names or report is None or report.state not in ("active", "recovering"):
+        return None
+    lead = f"repair {', '.join(names)[:300]} in the guest; or, to have recovery try again, run"
+    return Cure(lead, f"holdfast group clear {view.group}")
 
 
 def _confirm(node: str) -> Cure:

@@ -187,6 +187,8 @@ def _owned(state: State, view: GroupView) -> GroupSummary | None:
         return replace(unknown, silent_for=owner.suspicion.raised - owner.suspicion.since)
     after = Cause(report.incident, report.event) if report.incident and report.event else None
     match report.state:
+        case "active" if report.unrestored:
+            return _of_owner(view, "failed", report.reason, unwanted=True, after=after)
         case "active":
             active = _of_owner(view, "active", "", unwanted=False, after=view.changed or after)
             # UUIDv7s sort by time: the later of the move's end and a local restart's.

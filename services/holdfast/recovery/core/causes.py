@@ -3,10 +3,10 @@
 from collections.abc import Sequence
 
 from holdfast.config.model import VolumeResource
-from holdfast.diagnosis import Diagnosis, concerning, diagnose
+from holdfast.diagnosis import Diagnosis, Response, concerning, diagnose
 from holdfast.events import Health, Layer
 from holdfast.events.fields import resource_entity
-from holdfast.recovery.core import restart
+from holdfast.recovery.core import escalation, restart
 from holdfast.recovery.core.messages import SignalReceived
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import GroupState, Withheld
@@ -66,9 +66,12 @@ def respond(step: Step, resource: str, received: SignalReceived) -> None:
     if diagnosis.restart:
         step.set_resource(resource, handled=signal.event)
         since = min(signal.since, step.now)
-        restart.recover(
-            step, resource, diagnosed, signal.incident, since, received.ended, diagnosis.response
-        )
+        guest, hung = step.plan.guest_of(resource), diagnosis.response is Response.RESET
+        if guest is None or hung:
+            target = guest or resource
+            restart.recover(step, target, diagnosed, signal.incident, since, received.ended, hung)
+        else:
+            escalation.recover(step, restart.failure(resource, diagnosed, signal.incident, since))
 
 
 def withheld_reason(state: GroupState, signals: Sequence[SignalSummary]) -> str:

@@ -8,9 +8,10 @@ never from the job.
 from holdfast.events import Health, Layer
 from holdfast.events.fields import resource_entity
 from holdfast.ids import Mint
-from holdfast.recovery.core import causes, jobs, orders, results, resume
+from holdfast.recovery.core import causes, escalation, jobs, orders, results, resume
 from holdfast.recovery.core.messages import (
     ActionDone,
+    ChecksPassed,
     Effect,
     Input,
     LeaseEnded,
@@ -46,6 +47,8 @@ def decide(
             orders.receive(step, event)
         case SignalReceived():
             _on_signal(step, event)
+        case ChecksPassed():
+            escalation.checks_passed(step, event)
         case Spawned():
             _spawned(step, event)
         case ActionDone():
@@ -63,7 +66,7 @@ def decide(
 
 def failed_resource(plan: GroupPlan, state: GroupState, signal: SignalSummary) -> str | None:
     """The resource that a signal would restart: it is ours, runs, and is not handled already."""
-    if state.phase != "active" or signal.state is not Health.FAILED:
+    if signal.state is not Health.FAILED:
         return None
     if signal.layer is not Layer.APPLICATION or signal.node != plan.node:
         return None
@@ -71,8 +74,22 @@ def failed_resource(plan: GroupPlan, state: GroupState, signal: SignalSummary) -
         ours = signal.entity == resource_entity(plan.group, name)
         running = bool(known.instance) and known.instance == signal.instance
         if ours and running and known.handled != signal.event:
-            return name
+            heeded = state.phase == "active" or _awaited_guest(plan, state) == name
+            return name if heeded and name not in state.unrestored else None
     return None
+
+
+def _awaited_guest(plan: GroupPlan, state: GroupState) -> str | None:
+    """The guest that a local recovery waits for, if its restart would do all that is left to do.
+
+    A guest that hangs is not left so for the whole `start_timeout` of a service in it.
+    """
+    job = state.work
+    guest = plan.guest_of(job.steps[0].resource) if job and job.kind == "recover" else None
+    if job is None or guest is None or any(one.verb == "stop" for one in job.steps):
+        return None
+    covered = {one.resource for one in job.steps} <= set(plan.with_dependents(guest))
+    return guest if covered else None
 
 
 def _on_signal(step: Step, received: SignalReceived) -> None:

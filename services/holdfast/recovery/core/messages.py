@@ -53,6 +53,13 @@ class SignalReceived(msgspec.Struct, frozen=True):
     signals: tuple[SignalSummary, ...] = ()
 
 
+class ChecksPassed(msgspec.Struct, frozen=True):
+    """Every check of an unrestored resource has passed."""
+
+    resource: str
+    instance: str
+
+
 class ActionDone(msgspec.Struct, frozen=True):
     """The end of action `number`. `found`: a stop saw something run. `took` is in seconds.
 
@@ -116,6 +123,7 @@ class ProbeNow(msgspec.Struct, frozen=True):
 Input = (
     OrderReceived
     | SignalReceived
+    | ChecksPassed
     | Spawned
     | ActionDone
     | LeaseEnded

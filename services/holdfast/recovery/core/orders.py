@@ -3,7 +3,7 @@
 from holdfast.events import Draft
 from holdfast.events.fields import group_entity
 from holdfast.events.hands import OrderAccepted, OrderRefused
-from holdfast.recovery.core import jobs
+from holdfast.recovery.core import escalation, jobs
 from holdfast.recovery.core.messages import OrderReceived, Refuse, Reply
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import GroupState, Job, JobKind, OrderState
@@ -24,6 +24,11 @@ def receive(step: Step, received: OrderReceived) -> None:
     refusal = _refusal(step, received)
     if refusal is not None:
         step.later(refuse(order, step.plan.node, step.mint(), *refusal))
+        return
+    if order.rearm:
+        event = _accepted(step, order, "rearm")
+        escalation.rearm(step)
+        step.later(Reply(OrderReply(intent=order.intent, accepted=True, done=True, event=event)))
         return
     known = step.state.order
     if known is None or not _same(known, order):
@@ -66,7 +71,8 @@ def begins(plan: GroupPlan, state: GroupState, received: OrderReceived, now: flo
     What says no here says no later, too: reasons to refuse an order do not pass.
     """
     order = received.order
-    if order.action != "start" or (state.order is not None and _same(state.order, order)):
+    repeated = state.order is not None and _same(state.order, order)
+    if order.action != "start" or order.rearm or repeated:
         return False
     # A refusal emits nothing, so this step needs no ids and is forgotten.
     return _refusal(Step(plan, state, now, str), replace(received, unguarded="")) is None
@@ -81,6 +87,9 @@ def _refusal(step: Step, received: OrderReceived) -> tuple[str, str] | None:
         return "stale", f"the order is for boot {order.boot}, this boot is {plan.boot}"
     if step.now > order.not_after:
         return "stale", f"the order expired {step.now - order.not_after:.3f} s ago"
+    if order.rearm:
+        runs = order.epoch == state.epoch and state.phase in ("active", "recovering")
+        return None if runs else ("stale", f"the group does not run here at epoch {order.epoch}")
     if state.order is not None and _same(state.order, order):
         return None
     if order.epoch < state.epoch:
@@ -118,20 +127,24 @@ def _reply(step: Step, order: Order) -> OrderReply:
     )
 
 
-def _accept(step: Step, order: Order, leaving: str) -> None:
-    """Begin what is ordered. A start on a machine that goes down is over at once: its epoch is used
-    up, so whoever ordered it may know from the next report that nothing runs here."""
-    accepted = step.emit(
+def _accepted(step: Step, order: Order, action: str) -> str:
+    return step.emit(
         OrderAccepted(
             group=order.group,
             node=step.plan.node,
-            action=order.action,
+            action=action,
             epoch=order.epoch,
             intent=order.intent,
         ),
         incident=order.incident,
         cause=order.cause,
     )
+
+
+def _accept(step: Step, order: Order, leaving: str) -> None:
+    """Begin what is ordered. A start on a machine that goes down is over at once: its epoch is used
+    up, so whoever ordered it may know from the next report that nothing runs here."""
+    accepted = _accepted(step, order, order.action)
     step.set(
         epoch=order.epoch,
         order=OrderState(
@@ -140,6 +153,7 @@ def _accept(step: Step, order: Order, leaving: str) -> None:
             intent=order.intent,
             patience=order.patience if order.action == "start" else 0.0,
             handover=order.handover is True,
+            unrestored=tuple(order.unrestored or ()),
         ),
         resumable=False,
     )
@@ -149,6 +163,7 @@ def _accept(step: Step, order: Order, leaving: str) -> None:
         step.set_order(done=True, error=leaving, event=accepted, lease_ended=True)
         kind, todo = "lease", jobs.stop_actions(names)
     elif order.action == "start":
+        escalation.begin_anew(step, tuple(order.unrestored or ()))
         # Whatever may be left of an earlier epoch goes first; nothing is taken for stopped.
         left = tuple(n for n in names if step.state.resource(n).state != "stopped")
         todo = jobs.stop_actions(left) + jobs.start_actions(step.plan.startable)

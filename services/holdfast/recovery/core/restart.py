@@ -3,10 +3,10 @@
 Times are monotonic seconds. The names of the rules appear in the events that they cause.
 """
 
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 
+from holdfast import structs
 from holdfast.config.model import LocalRecovery
-from holdfast.diagnosis import Response
 from holdfast.events.hands import RecoveryExhausted, RecoveryStarted
 from holdfast.recovery.core import jobs
 from holdfast.recovery.core.state import Job, Phase
@@ -15,6 +15,7 @@ from holdfast.rules import Rule
 from holdfast.timing import backoff
 
 RETIRED = "the cluster file no longer runs it here, so it is not started again"
+_REMEDIES = {Rule.REBOOT_GUEST: "its guest is rebooted", Rule.RESET_GUEST: "its guest is reset"}
 
 
 @dataclass(frozen=True, slots=True)
@@ -34,12 +35,17 @@ class Escalate:
     reason: str
 
 
-def judge(policy: LocalRecovery, attempts: tuple[float, ...], now: float) -> Restart | Escalate:
-    """The first restart is immediate, each further one of the window waits longer."""
+def judge(
+    policy: LocalRecovery, attempts: tuple[float, ...], now: float, failed: int = 0
+) -> Restart | Escalate:
+    """The first restart is immediate, each further one of the window waits longer.
+
+    `failed`: so many restarts have failed in a row, and count even if they outlasted the window.
+    """
     if policy.attempts == 0:
         rule = Rule.RECOVERY_DISABLED
         return Escalate(rule, f"{rule}: local recovery is off for this resource")
-    recent = len(within(policy, attempts, now))
+    recent = max(failed, len(within(policy, attempts, now)))
     if recent >= policy.attempts:
         rule = Rule.ATTEMPTS_USED_UP
         return Escalate(
@@ -56,20 +62,9 @@ def within(policy: LocalRecovery, attempts: tuple[float, ...], now: float) -> tu
     return tuple(at for at in attempts if now - at < policy.window)
 
 
-def recover(
-    step: Step,
-    resource: str,
-    cause: str,
-    incident: str,
-    since: float,
-    ended: str = "",
-    response: Response = Response.RESTART,
-) -> None:
-    """Restart a resource and what depends on it, or escalate. `since`: when it was seen to fail.
-
-    `ended`: how its process ended, if that is known. `response`: that of the diagnosis.
-    """
-    job = Job(
+def failure(resource: str, cause: str, incident: str, since: float) -> Job:
+    """A local recovery that has no actions yet. `since`: when the resource was seen to fail."""
+    return Job(
         kind="recover",
         steps=(),
         root=cause,
@@ -78,49 +73,75 @@ def recover(
         began=since,
         resource=resource,
     )
-    renamed = _renamed(step, resource)
-    if resource not in step.plan.startable and not renamed:
+
+
+def recover(
+    step: Step,
+    resource: str,
+    cause: str,
+    incident: str,
+    since: float,
+    ended: str = "",
+    hung: bool = False,
+) -> None:
+    """Restart a resource and what depends on it, or escalate. `since`: when it was seen to fail.
+
+    `ended`: how its process ended, if that is known. `hung`: it is a guest that needs a reset.
+    """
+    job = failure(resource, cause, incident, since)
+    if resource not in step.plan.startable and not _renamed(step, resource):
         escalate(step, job, cause=cause, reason=f"retired: {RETIRED}", phase="failed")
         return
     rules = step.plan.resources[resource].recovery
-    known = step.state.resource(resource)
-    verdict = judge(rules, known.attempts, step.now)
+    verdict = judge(rules, step.state.resource(resource).attempts, step.now)
     if isinstance(verdict, Escalate):
         reason = f"{verdict.reason}; {ended}"[:1000] if ended else verdict.reason
         escalate(step, job, cause=cause, reason=reason, phase="failed")
         return
-    attempts = (*within(rules, known.attempts, step.now), step.now)
-    step.set_resource(resource, attempts=attempts)
+    attempt(step, job, replace(verdict, rule=Rule.RESET_HUNG_GUEST) if hung else verdict, ended)
+
+
+def attempt(step: Step, job: Job, verdict: Restart, ended: str = "") -> None:
+    """Count a restart of `job.resource`, and begin it."""
+    name = job.resource
+    rules = step.plan.resources[name].recovery
+    before = within(rules, step.state.resource(name).attempts, step.now)
+    step.set_resource(name, attempts=(*before, step.now))
+    touched = _renamed(step, name) or step.plan.with_dependents(name)
+    begin(step, job, verdict, rules.attempts, touched, ended)
+
+
+def begin(
+    step: Step, job: Job, verdict: Restart, allowed: int, touched: tuple[str, ...], ended: str = ""
+) -> None:
+    """Stop and start the resources `touched`, in order to restore `job.resource`."""
     started = step.emit(
         RecoveryStarted(
             group=step.plan.group,
-            resource=resource,
+            resource=job.resource,
             node=step.plan.node,
             epoch=step.state.epoch,
             rule=verdict.rule,
             attempt=verdict.attempt,
-            attempts_allowed=rules.attempts,
+            attempts_allowed=allowed,
             delay=verdict.delay,
             ended=ended,
         ),
-        incident=incident,
-        cause=cause,
-        resource=resource,
+        incident=job.incident,
+        cause=job.last,
+        resource=job.resource,
     )
-    touched = renamed or step.plan.with_dependents(resource)
     again = tuple(name for name in touched if name not in step.plan.retired)
-    begun = Job(
-        kind="recover",
+    remedy = _REMEDIES.get(verdict.rule, f"restart {verdict.attempt} of {allowed}")
+    begun = structs.replace(
+        job,
         steps=jobs.stop_actions(touched) + jobs.start_actions(again),
         root=started,
         last=started,
-        incident=incident,
-        began=since,
         not_before=step.now + verdict.delay,
-        resource=resource,
         attempt=verdict.attempt,
-        reason=f"{resource} failed; restart {verdict.attempt} of {rules.attempts}",
-        response=response.value,
+        reason=f"{job.resource} failed; {remedy}",
+        rule=verdict.rule.value,
     )
     jobs.begin(step, begun, phase="recovering")
 

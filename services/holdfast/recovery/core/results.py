@@ -12,7 +12,7 @@ from holdfast.events.hands import (
 )
 from holdfast.events.health import HealthSignal
 from holdfast.probes import ProbeName
-from holdfast.recovery.core import jobs, restart
+from holdfast.recovery.core import escalation, jobs, restart
 from holdfast.recovery.core.messages import ActionDone
 from holdfast.recovery.core.state import Action, Job
 from holdfast.recovery.core.step import Step
@@ -34,8 +34,10 @@ def finish(step: Step) -> None:
     assert job is not None
     match job.kind:
         case "start":
-            jobs.settle(step, "active", event=_verified(step, job))
+            jobs.settle(step, "active", event=job.last if job.unwell else _verified(step, job))
             step.set_order(done=True, error="", event=step.state.event)
+        case "recover" if job.resource in job.unwell:
+            jobs.settle(step, "active", event=job.last)
         case "recover":
             jobs.settle(step, "active", event=_recovered(step, job))
         case "stop":
@@ -75,7 +77,10 @@ def failed(step: Step, action: Action, done: ActionDone) -> None:
         cause=job.root or None,
         resource=action.resource,
     )
-    if job.kind in jobs.UNORDERED:
+    if action.verb != "stop" and step.plan.guest_of(action.resource) is not None:
+        if escalation.start_failed(step, action, done, event) and not jobs.next_action(step):
+            finish(step)
+    elif job.kind in jobs.UNORDERED:
         _retry_later(step, job, event, message)
     elif job.kind == "stop":
         _stop_failed(step, job, action, event, message, runs_on=done.runs_on)
@@ -95,7 +100,9 @@ def failed(step: Step, action: Action, done: ActionDone) -> None:
         rule = Rule.START_TOO_SLOW
         restart.escalate(step, job, cause=event, reason=f"{rule}: {message}"[:1000], phase="failed")
     else:
-        restart.recover(step, job.resource, event, job.incident, job.began, done.ended)
+        # What fails on the host uses the guest's attempts, not the steps of a service in it.
+        again = step.plan.guest_of(job.resource) or job.resource
+        restart.recover(step, again, event, job.incident, job.began, done.ended)
 
 
 def _stop_failed(
@@ -222,6 +229,7 @@ def _stopped(step: Step, job: Job, action: Action, done: ActionDone) -> None:
             epoch=step.state.epoch,
             took=done.took,
             killed=done.killed,
+            screenshot=done.screenshot[-1000:],
         ),
         incident=job.incident,
         cause=job.root,

@@ -20,6 +20,12 @@ def resume(step: Step, resumed: Resumed) -> None:
         boot=resumed.boot,
         action=0,
         kill=state.kill if same_boot else None,
+        escalations=state.escalations if same_boot else {},
+        unrestored={
+            name: one
+            for name, one in state.unrestored.items()
+            if same_boot and step.plan.guest_of(name)
+        },
         resources={
             name: _carried_over(state.resource(name), same_boot=same_boot)
             for name in step.plan.names

@@ -26,6 +26,7 @@ class OrderState(msgspec.Struct, frozen=True, kw_only=True):
     runs_on: bool = False
     patience: float = 0.0
     handover: bool = False
+    unrestored: tuple[str, ...] = ()
 
 
 class Action(msgspec.Struct, frozen=True):
@@ -57,8 +58,25 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     """All of it was well when it was ordered to stop."""
     killed: tuple[str, ...] = ()
     """Resources that its stops had to kill."""
-    response: str = ""
-    """Of a local recovery: the `Response` that its diagnosis named."""
+    rule: str = ""
+    """Of a local recovery: the rule that it follows."""
+    unwell: tuple[str, ...] = ()
+    """Services in guests whose start has failed, without ending the job."""
+
+
+class Escalation(msgspec.Struct, frozen=True):
+    """The last step that was taken for the services of a guest, and its monotonic time."""
+
+    rule: str
+    at: float
+
+
+class Unrestored(msgspec.Struct, frozen=True):
+    """A service in a guest for which nothing is left to try on this node."""
+
+    event: str
+    incident: str
+    since: float
 
 
 class Withheld(msgspec.Struct, frozen=True):
@@ -97,6 +115,10 @@ class GroupState(msgspec.Struct, frozen=True, kw_only=True):
     """By resource, the last restart that was withheld."""
     diagnosed: Diagnosed | None = None
     """The last cause that was named, for the decider."""
+    escalations: dict[str, Escalation] = {}
+    """By guest."""
+    unrestored: dict[str, Unrestored] = {}
+    """By resource."""
     work: Job | None = None
     """The job in progress."""
     action: int = 0

@@ -10,6 +10,9 @@ from holdfast.ids import Mint
 from holdfast.recovery.core.messages import Effect, Emit, Journal, RunAction
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import Action, GroupState, Job, OrderState, ResourceState
+from holdfast.rules import Rule
+
+RESETS = (Rule.RESET_HUNG_GUEST, Rule.RESET_GUEST)
 
 
 class Step:
@@ -89,7 +92,10 @@ class Step:
         self.set(action=number, actions=number)
         timeout = config.stop_timeout if action.verb == "stop" else config.start_timeout
         order = self.state.order
-        ordered = action.verb == "start" and job.kind == "start" and order is not None
+        ordered = action.verb == "start" and job.kind == "start" and not config.in_guest
+        failed_guest = self.plan.guest_of(job.resource) or job.resource
+        guest = self.plan.guest_of(action.resource)
+        restarted = job.rule == Rule.RESTART_RESOURCE and guest and job.resource in self.plan.names
         self.later(
             RunAction(
                 number=number,
@@ -103,5 +109,7 @@ class Step:
                 cause=job.root,
                 patience=order.patience if ordered and order is not None else 0.0,
                 handover=job.kind == "stop" and job.ran and order is not None and order.handover,
+                reset=job.rule in RESETS and action.resource == failed_guest,
+                restart=bool(restarted) and guest not in self.plan.with_dependents(job.resource),
             )
         )

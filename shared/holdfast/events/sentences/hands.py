@@ -2,6 +2,9 @@
 
 from holdfast.events import hands
 from holdfast.events.sentences.words import number, say, seconds
+from holdfast.rules import Rule
+
+_GUEST_STEPS: dict[str, str] = {Rule.REBOOT_GUEST: "rebooted", Rule.RESET_GUEST: "reset"}
 
 
 @say.register
@@ -34,7 +37,8 @@ def _(data: hands.ResourceStarted) -> str:
 @say.register
 def _(data: hands.ResourceStopped) -> str:
     verb = "was killed" if data.killed else "stopped"
-    return f"{data.group}/{data.resource} {verb} on {data.node} in {seconds(data.took)}"
+    screen = f"; its last screen is {data.screenshot}" if data.screenshot else ""
+    return f"{data.group}/{data.resource} {verb} on {data.node} in {seconds(data.took)}{screen}"
 
 
 @say.register
@@ -67,10 +71,13 @@ def _(data: hands.GroupStopped) -> str:
 
 @say.register
 def _(data: hands.RecoveryStarted) -> str:
+    if (step := _GUEST_STEPS.get(data.rule)) is not None:
+        return f"{data.group}/{data.resource} still fails on {data.node}, so its guest is {step}"
+    verb = "reset" if data.rule == Rule.RESET_HUNG_GUEST else "restarted"
     wait = f" after {seconds(data.delay)}" if data.delay else ""
     why = f": {data.ended}" if data.ended else ""
     return (
-        f"{data.group}/{data.resource} is restarted on {data.node}{wait} "
+        f"{data.group}/{data.resource} is {verb} on {data.node}{wait} "
         f"(attempt {data.attempt} of {data.attempts_allowed}){why}"
     )
 

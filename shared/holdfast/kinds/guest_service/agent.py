@@ -143,6 +143,6 @@ def _classified(command: str, message: str) -> ActionFailed:
 
 def _decoded(data: str) -> str:
     try:
-        return base64.b64decode(data[: MAX_OUTPUT]).decode(errors="replace")
+        return base64.b64decode(data[:MAX_OUTPUT]).decode(errors="replace")
     except ValueError:
         return ""

@@ -9,7 +9,8 @@ from holdfast.events.ownership import OrderSent
 from holdfast.failover_decider.core.messages import OrderAnswered, SendOrder
 from holdfast.failover_decider.core.moves.writing import ORDERLY, cause_of
 from holdfast.failover_decider.core.rules.retry import extra_start_time
-from holdfast.failover_decider.core.state import GroupView, NodeView, State
+from holdfast.failover_decider.core.rules.verdicts import owner_of
+from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, State
 from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import Phase
 from holdfast.structs import replace
@@ -43,14 +44,39 @@ def keep_ordering(step: Step, view: GroupView, owner: NodeView) -> None:
                 intent=view.record.intent.step,
                 incident=view.order.incident,
                 cause=view.order.cause,
-                # On the receiver's clock, and early if anything: its pulse was older than we think.
-                not_after=owner.clock + (step.now - owner.heard) + step.state.timing.order_expiry,
+                not_after=_expiry(step, owner),
                 leader_term=step.state.leadership.term,
                 patience=extra_start_time(step.state, view, step.now) if action == "start" else 0.0,
                 handover=_handover(step.state, view) or msgspec.UNSET,
+                unrestored=view.record.intent.unrestored if action == "start" else msgspec.UNSET,
             )
         )
     )
+
+
+def rearm(step: Step, view: GroupView, request: Cause) -> None:
+    """Let the owner's recovery try its unrestored services again. `status` shows if it did not."""
+    owner = owner_of(step.state, view)
+    assert owner.boot is not None
+    order = Order(
+        action="start",
+        group=view.group,
+        node=owner.node,
+        boot=owner.boot,
+        epoch=view.record.epoch,
+        intent=step.mint(),
+        incident=request.incident,
+        cause=request.cause,
+        not_after=_expiry(step, owner),
+        leader_term=step.state.leadership.term,
+        rearm=True,
+    )
+    step.do(SendOrder(order))
+
+
+def _expiry(step: Step, owner: NodeView) -> float:
+    """On the receiver's clock, and early if anything: its pulse was older than we think."""
+    return owner.clock + (step.now - owner.heard) + step.state.timing.order_expiry
 
 
 def _handover(state: State, view: GroupView) -> bool:

@@ -200,6 +200,7 @@ def _decide(step: Step, view: GroupView, decision: Decision) -> None:
         group_entity(view.group),
         decision.after,
     )
+    unrestored = [] if decision.by_operator else reports.unrestored(step.state, view)
     intent = Intent(
         id=intent_id,
         step=step.mint(),
@@ -214,6 +215,7 @@ def _decide(step: Step, view: GroupView, decision: Decision) -> None:
         unplanned=decision.unplanned,
         diagnosis=decision.diagnosis,
         wish=decision.wish or _wish_still(record, decision),
+        unrestored=unrestored or msgspec.UNSET,
         spent={"suspect": round(decision.suspected_for, 4)} if decision.suspected_for else {},
     )
     write(

@@ -9,9 +9,11 @@ from holdfast.events.policies import Scope
 from holdfast.events.system import OperatorRequest
 from holdfast.failover_decider.core import overrides
 from holdfast.failover_decider.core.messages import Answer, OverrideAsked
+from holdfast.failover_decider.core.moves import orders
 from holdfast.failover_decider.core.moves.writing import write
 from holdfast.failover_decider.core.overrides import CATCHES_UP
 from holdfast.failover_decider.core.placement.placement import marked
+from holdfast.failover_decider.core.rules import reports
 from holdfast.failover_decider.core.state import Cause, GroupView, State
 from holdfast.failover_decider.core.step import Step
 from holdfast.overrides import Mark
@@ -78,7 +80,8 @@ def _impossible(step: Step, request: MaintenanceRequest | ClearRequest) -> str |
             if marked(state, "quarantine", Scope(scope), name):
                 return None
             view = state.groups.get(name) if scope == "group" else None
-            return None if view and _forgiven(view) else f"{scope} {name} has no failures to clear"
+            failed = view is not None and (_forgiven(view) or _unrestored(state, view))
+            return None if failed else f"{scope} {name} has no failures to clear"
 
 
 def _in_the_way(step: Step, request: MaintenanceRequest) -> str | None:
@@ -149,6 +152,12 @@ def _clear(step: Step, request: ClearRequest, root: Cause) -> None:
     forgiven = _forgiven(view) if view else None
     if view is not None and forgiven is not None:
         write(step, replace(view, done=root), forgiven)
+    if view is not None and _unrestored(step.state, view):
+        orders.rearm(step, view, root)
+
+
+def _unrestored(state: State, view: GroupView) -> bool:
+    return view.record.phase == Phase.ACTIVE and bool(reports.unrestored(state, view))
 
 
 def _forgiven(view: GroupView) -> OwnershipRecord | None:

@@ -49,3 +49,13 @@ def contradiction(state: State, view: GroupView) -> str:
         for node, report in above(state, view)
     )
     return f"its record says epoch {view.record.epoch}, but {text}"
+
+
+def unrestored(state: State, view: GroupView) -> list[str]:
+    """The services in guests that recovery has given up, at the owner or before this move."""
+    record = view.record
+    if record.intent is not None:
+        return record.intent.unrestored or []
+    owner = state.nodes.get(record.owner) if record.owner else None
+    report = owner.report(view.group) if owner else None
+    return report.unrestored if report is not None and report.epoch == record.epoch else []

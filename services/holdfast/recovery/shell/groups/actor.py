@@ -8,11 +8,13 @@ from collections.abc import Callable
 import msgspec
 
 from holdfast import clock, ids
+from holdfast.events.fields import Health, resource_entity
 from holdfast.local.stopping import end
 from holdfast.recovery.core.causes import diagnosis_of, withheld_reason
 from holdfast.recovery.core.decide import decide, failed_resource
 from holdfast.recovery.core.messages import (
     ActionDone,
+    ChecksPassed,
     Effect,
     Emit,
     Input,
@@ -158,6 +160,18 @@ class Actor:
         ended = self._executor.ended(name, signal.instance)
         return SignalReceived(self._recheck.updated(name, signal), ended, self.signals)
 
+    async def notice_repairs(self) -> None:
+        """Tell the core of each unrestored resource whose checks pass again.
+
+        That the pulses name no failure is not enough: a monitor that has just started names none.
+        """
+        failing = {one.entity for one in self.signals if one.state is Health.FAILED}
+        for name in self.state.unrestored if self.state.phase == "active" else ():
+            passed = ChecksPassed(name, self.state.resource(name).instance)
+            silent = resource_entity(self.plan.group, name) not in failing
+            if silent and await self._recheck.passes(name, self.state.epoch):
+                self.offer(passed)
+
     async def order(self, event: OrderReceived) -> OrderReply | None:
         """The answer to an order; None (no answer, ask again) when too many inputs wait."""
         return None if self._inputs.full else await self._inputs.ask(event)
@@ -166,11 +180,13 @@ class Actor:
         """What the pulse says. What is not stored is not said: a crash would take it back."""
         state, kill = self.state, self.state.kill
         withheld = withheld_reason(state, self.signals)
+        given_up = ", ".join(state.unrestored)[:800] if state.phase == "active" else ""
+        given_up = given_up and f"recovery has stopped trying to restore {given_up}"
         return GroupReport(
             group=self.plan.group,
             epoch=state.epoch,
             state="unknown" if self._problem else state.phase,
-            reason=self._problem or self._executor.slow or withheld or state.reason,
+            reason=self._problem or self._executor.slow or withheld or state.reason or given_up,
             event=state.event,
             incident=state.incident,
             left=self._left(),
@@ -178,6 +194,7 @@ class Actor:
             obstacle=self.readiness.obstacle,
             resumable=state.phase == "stopped" and state.resumable,
             unmanaged=list(state.unmanaged),
+            unrestored=list(state.unrestored),
             diagnosed=state.diagnosed,
             kill=kill if kill and clock.monotonic() - kill.at < KILL_REPORTED_FOR else None,
         )

@@ -18,6 +18,8 @@ from holdfast.recovery.core.plan import GroupPlan
 from holdfast.structs import replace
 from holdfast.wire import SignalSummary
 
+RUN_EVERY = 2.0
+"""Seconds between two runs of the checks of an unrestored resource."""
 _log = logging.getLogger("holdfast.recovery")
 
 
@@ -36,6 +38,7 @@ class Recheck:
     def __init__(self, plan: GroupPlan, emit: Callable[[Draft], object]) -> None:
         self._plan, self._emit = plan, emit
         self._rechecks: dict[tuple[str, str], _Rechecks] = {}
+        self._next_run: dict[str, float] = {}
 
     async def confirms(self, resource: str, epoch: int, signal: SignalSummary) -> bool:
         """Whether to act on a failed signal now. What is no check, as an exit, counts at once."""
@@ -64,6 +67,24 @@ class Recheck:
         if before is None:
             self._emit(self._not_restarted(signal, result))
         return False
+
+    async def passes(self, resource: str, epoch: int) -> bool:
+        """Whether all checks of the resource pass now. False if they have run a moment ago."""
+        if clock.monotonic() < self._next_run.get(resource, 0.0):
+            return False
+        self._next_run[resource] = float("inf")
+        plan, config = self._plan, self._plan.resources[resource]
+        setting = checks.Setting.of(config, plan.group, resource, epoch, plan.node)
+        try:
+            for check in checks.active(config).values():
+                if not (await checks.run(check, setting)).alive:
+                    return False
+        except Exception:  # as for a recheck
+            _log.exception("group %s: checks of %s", plan.group, resource)
+            return False
+        finally:
+            self._next_run[resource] = clock.monotonic() + RUN_EVERY
+        return True
 
     def updated(self, resource: str, signal: SignalSummary) -> SignalSummary:
         """The confirmed signal, which is `slow` if its recheck exceeded the deadline."""
