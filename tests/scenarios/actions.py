@@ -123,13 +123,28 @@ def recovery_runs_as(world: ScenarioWorld, node: str, group: str, name: str) -> 
 @action(f"{GROUP} crashes on {NODE}")
 def crashes(world: ScenarioWorld) -> None:
     """Recovery's real core handles the failure. No other group or node can be named."""
+    _local_recovery(world).crash()
+
+
+@action(f"the service in the guest of {GROUP} breaks on {NODE}")
+def service_breaks(world: ScenarioWorld) -> None:
+    """From now on no start of that service succeeds, on any node."""
+    _local_recovery(world).break_service()
+
+
+@action(f"the guest of {GROUP} hangs on {NODE}")
+def guest_hangs(world: ScenarioWorld) -> None:
+    _local_recovery(world).hang()
+
+
+def _local_recovery(world: ScenarioWorld) -> LocalRecovery:
     host = world.hosts[NODE]
     report = host.groups[GROUP]
     if not host.alive or report.state != "active":
         raise ValueError(f"{GROUP} is not active on {NODE}; move this line to a time when it is")
     if world.local_recovery is None or world.local_recovery.epoch != report.epoch:
         world.local_recovery = LocalRecovery(world)
-    world.local_recovery.crash()
+    return world.local_recovery
 
 
 @action("starts NODE hang")

@@ -5,10 +5,11 @@ from holdfast.config.model import ClusterFile
 from holdfast.events import Health, Layer
 from holdfast.events.fields import volume_entity
 from holdfast.failover_decider.core.messages import PulseHeard, ScheduleAsked, WallTime
-from holdfast.wire import Begun, MonitorPulse, Refused, ScheduleRequest, SignalSummary
+from holdfast.wire import Begun, MonitorPulse, Order, OrderReply, Refused, ScheduleRequest, SignalSummary
 from holdfast.wire.volumes import VolumePulse
 from tests.scenarios.local_recovery import LocalRecovery
-from tests.support.decider_world import World
+from tests.support.decider_world import Host, World
+from tests.support.recovery_world import GROUP
 
 MIDNIGHT = 1_798_761_600.0
 """The wall time at which every scenario begins: 2027-01-01, 00:00 UTC."""
@@ -48,6 +49,17 @@ class ScenarioWorld(World):
             incident=event,
             since=self.now,
         )
+
+    def _obey(self, host: Host, order: Order) -> OrderReply:
+        """A broken service moves with its guest's disk."""
+        new = order.action == "start" and order.intent not in host.done
+        reply = super()._obey(host, order)
+        broken = self.local_recovery is not None and self.local_recovery.service_fails
+        if new and broken and order.group == GROUP and reply.done and not reply.error:
+            self.local_recovery = LocalRecovery(self, order.node)
+            self.local_recovery.service_fails = True
+            self.local_recovery.start_again(order)
+        return reply
 
     def _deliver(self) -> None:
         pulses = [self._storage_pulse(node) for node in self._disks if self.hosts[node].alive]

@@ -5,7 +5,9 @@ epoch. Used by the tests of the core; it knows nothing of how the core works.
 """
 
 from dataclasses import dataclass, field, replace
+from typing import Any
 
+from holdfast import structs
 from holdfast.config.model import CommandResource, LocalRecovery, Resource
 from holdfast.events import Draft, EventData, Health, Layer, event_name
 from holdfast.events.fields import resource_entity
@@ -163,12 +165,14 @@ class World:
         self.state = self.stored or blank(self.plan.group, self.plan.names)
         self.feed(Resumed(boot=boot, adopt=adopt, alive=frozenset(self.running)))
 
-    def order(self, action: str, epoch: int, intent: str, not_after: float = 1e9) -> OrderReply:
+    def order(
+        self, action: str, epoch: int, intent: str, not_after: float = 1e9, **more: Any
+    ) -> OrderReply:
         """Send an order; returns the reply."""
         order = Order(
             action="start" if action == "start" else "stop",
             group=GROUP,
-            node=NODE,
+            node=self.plan.node,
             boot=self.plan.boot,
             epoch=epoch,
             intent=intent,
@@ -176,6 +180,7 @@ class World:
             cause="order-sent",
             not_after=not_after,
             leader_term=1,
+            **more,
         )
         self.feed(OrderReceived(order, self.act_until))
         return self.replies[-1]
@@ -184,7 +189,7 @@ class World:
         """A pulse says that a resource's current instance is in this state."""
         summary = SignalSummary(
             entity=resource_entity(GROUP, name),
-            node=NODE,
+            node=self.plan.node,
             layer=Layer(changes.get("layer", "application")),
             probe="http",
             state=state,
@@ -195,6 +200,23 @@ class World:
             instance=changes.get("instance", self.state.resource(name).instance),
         )
         self.feed(SignalReceived(summary))
+
+    def hang(self, guest: str, event: str) -> None:
+        """A pulse says that the guest hangs, and that its `vm` has failed for that reason."""
+        failed = SignalSummary(
+            entity=resource_entity(GROUP, guest),
+            node=self.plan.node,
+            layer=Layer.APPLICATION,
+            probe="vm",
+            state=Health.FAILED,
+            reason="its agent has missed 3 pings",
+            event=event,
+            incident="signal-incident",
+            since=self.now - 0.5,
+            instance=self.state.resource(guest).instance,
+        )
+        hung = structs.replace(failed, layer=Layer.GUEST_OS, probe="guest-hang", event=f"{event}-0")
+        self.feed(SignalReceived(failed, signals=(hung, failed)))
 
     def names(self) -> list[str]:
         """Names of all events so far."""

@@ -66,7 +66,7 @@ def start_failed(step: Step, action: Action, done: ActionDone, event: str) -> bo
     if job.kind == "start" and order is not None and name in order.unrestored:
         _remember(step, guest, Rule.MOVE_GUEST)
         _stop_trying(step, failure)
-    elif own and not _withheld(step, guest):
+    elif own and not _left_alone(step, guest):
         restarted = job.rule == Rule.RESTART_RESOURCE
         if not restarted:
             _remember(step, guest, Rule(job.rule))  # however long the boot took
@@ -119,10 +119,14 @@ def _remember(step: Step, guest: str, rule: Rule) -> None:
     step.set(escalations={**step.state.escalations, guest: Escalation(rule.value, step.now)})
 
 
-def _withheld(step: Step, guest: str) -> bool:
-    """Whether the guest itself has failed, for a cause that is only to be reported."""
+def _left_alone(step: Step, guest: str) -> bool:
+    """Whether maintenance has begun, or the guest has failed for a cause that is only reported.
+
+    The next step then waits for a signal of the monitor, and for its diagnosis.
+    """
     withheld = step.state.withheld.get(guest)
-    return withheld is not None and withheld.instance == step.state.resource(guest).instance
+    reported = withheld is not None and withheld.instance == step.state.resource(guest).instance
+    return reported or step.now < step.suspended_until
 
 
 def _stop_trying(step: Step, job: Job) -> None:

@@ -109,7 +109,7 @@ class Step:
                 cause=job.root,
                 patience=order.patience if ordered and order is not None else 0.0,
                 handover=job.kind == "stop" and job.ran and order is not None and order.handover,
-                reset=job.rule in RESETS and action.resource == failed_guest,
+                reset=job.rule in RESETS and action == Action("stop", failed_guest),
                 restart=bool(restarted) and guest not in self.plan.with_dependents(job.resource),
             )
         )
