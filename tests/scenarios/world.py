@@ -5,7 +5,15 @@ from holdfast.config.model import ClusterFile
 from holdfast.events import Health, Layer
 from holdfast.events.fields import volume_entity
 from holdfast.failover_decider.core.messages import PulseHeard, ScheduleAsked, WallTime
-from holdfast.wire import Begun, MonitorPulse, Order, OrderReply, Refused, ScheduleRequest, SignalSummary
+from holdfast.wire import (
+    Begun,
+    MonitorPulse,
+    Order,
+    OrderReply,
+    Refused,
+    ScheduleRequest,
+    SignalSummary,
+)
 from holdfast.wire.volumes import VolumePulse
 from tests.scenarios.local_recovery import LocalRecovery
 from tests.support.decider_world import Host, World

@@ -75,7 +75,11 @@ def test_each_step_is_taken_once_however_long_it_takes(takes):
         *("stop guest", "start guest", "start app"),
         *("reset guest", "start guest", "start app"),
     ]
-    assert (rules(world), world.phase, list(world.state.unrestored)) == (ALL_STEPS, "failed", ["app"])
+    assert (rules(world), world.phase, list(world.state.unrestored)) == (
+        ALL_STEPS,
+        "failed",
+        ["app"],
+    )
     assert "guest" in world.running
 
 
@@ -213,4 +217,6 @@ def test_whatever_happens_it_comes_to_rest_and_an_active_group_has_everything_st
             fail(world, slow=move == "slow")
     run(world, broken=("app", "db"))
     assert world.phase in ("active", "failed")
-    assert world.phase == "failed" or {r.state for r in world.state.resources.values()} == {"running"}
+    assert world.phase == "failed" or {r.state for r in world.state.resources.values()} == {
+        "running"
+    }

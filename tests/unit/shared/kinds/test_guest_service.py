@@ -143,7 +143,12 @@ def test_any_answer_is_understood_or_refused(text):
 
 
 def test_a_unit_is_one_argument():
-    assert managers.systemd("a b; reboot").restart[-1] == ("systemctl", "restart", "--", "a b; reboot")
+    assert managers.systemd("a b; reboot").restart[-1] == (
+        "systemctl",
+        "restart",
+        "--",
+        "a b; reboot",
+    )
 
 
 def problems_of(**resources):
