@@ -28,7 +28,7 @@ settings.load_profile("holdfast")
 
 # These probes watch the whole machine, where other tests fill file systems and stall devices.
 os.environ["HOLDFAST_DISABLED_PROBES"] = (
-    "smart ecc raid sensor bmc libvirt steal oom kernel hung-io space interface gateway"
+    "smart ecc raid sensor bmc libvirt steal oom kernel hung-io multipath space interface gateway"
 )
 
 CLEAN_UP = 240

@@ -129,6 +129,8 @@ class ProbeName(StrEnum):
         "The kernel has not recently logged a fault.")
     HUNG_IO = ("hung-io-<device>", "storage", "monitor",
         "A block device completes the requests that wait for it.")
+    MULTIPATH = ("multipath-<map>", "storage", "monitor",
+        "A multipath device has no failed path.")
     SPACE = ("space-<mount>", "storage", "monitor",
         "A mounted file system has enough free space and inodes.")
     PRESSURE = ("pressure-<resource>", "host_os", "monitor",

@@ -19,6 +19,7 @@ from holdfast.monitor.shell.probes import host_probes, resource_probes
 from holdfast.monitor.shell.probes.certificates import CertificatesProbe
 from holdfast.monitor.shell.probes.cluster_file import ClusterFileProbe
 from holdfast.monitor.shell.probes.peers import PathsProbe, PeersProbe
+from holdfast.monitor.shell.probes.places import Current
 from holdfast.monitor.shell.started import StartedSections
 from holdfast.monitor.shell.supervisor import Supervisor
 from holdfast.service import Runtime
@@ -74,7 +75,7 @@ class Monitor:
         rt.paths.start(rt.spawn)
         rt.spawn(names.keep_known(lambda: rt.cluster, rt.place), "names")
         self._cluster, rt.reconfigured = rt.cluster, self._reconfigured
-        self._of_host = self._supervisor.start(host_probes(rt.cluster, rt.place, rt.state))
+        self._of_host = self._supervisor.start(host_probes(self._current, rt.place, rt.state))
         self._supervisor.start([self._peers])
         self._supervisor.start([ClusterFileProbe(rt.place, rt.config_file, rt.home)])
         # The own nats-server, and those of places that have no monitor.
@@ -103,8 +104,12 @@ class Monitor:
         )
         fenced_otherwise = old.nodes[self._rt.place].fence != new.nodes[self._rt.place].fence
         if fenced_otherwise or (old.monitor, old.volumes) != (new.monitor, new.volumes):
-            self._supervisor.cancel(self._of_host)
-            self._of_host = self._supervisor.start(host_probes(new, self._rt.place, self._rt.state))
+            self._supervisor.retire(self._of_host)
+            probes = host_probes(self._current, self._rt.place, self._rt.state)
+            self._of_host = self._supervisor.start(probes)
+
+    def _current(self) -> Current:
+        return Current(self._rt.cluster, self._supervisor.watched())
 
     # --- observations --------------------------------------------------------------------------
 

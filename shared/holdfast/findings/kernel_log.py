@@ -58,6 +58,7 @@ _TABLE = (
         "", _WARN, "commands fail"),
     (r"INFO: task .* blocked (?:in I/O wait )?for more than \d+ seconds",
         "hung-task", _WARN, "a task hangs in the kernel, usually because storage does not answer"),
+    (r"device-mapper: multipath: (?:\S+ )?Failing path", "multipath", _WARN, "a path has failed"),
     (r"nfs: server \S+ not responding", "nfs", _WARN, "a server does not answer"),
     (r"EDAC \w+: \d+ UE |mce: Uncorrected hardware memory error|Memory failure: 0x\w+: recovery",
         "memory", _FAIL, "an error was not corrected"),

@@ -2,6 +2,7 @@
 
 import fcntl
 import ipaddress
+import os
 import socket
 import struct
 from functools import cache
@@ -36,6 +37,14 @@ def _head(path: Path) -> str:
             return file.read(8192)
     except OSError:
         return ""
+
+
+def in_container() -> bool:
+    """Whether this is a container, in which the kernel and the devices are another host's."""
+    if any(map(os.path.exists, ("/run/.containerenv", "/run/systemd/container"))):
+        return True
+    # Docker's mark alone says nothing: it stays in a machine that was made from an image.
+    return os.path.exists("/.dockerenv") and bool(os.statvfs("/sys").f_flag & os.ST_RDONLY)
 
 
 def _machine_id() -> str:

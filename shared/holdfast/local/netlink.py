@@ -10,7 +10,7 @@ import socket
 import struct
 import sys
 from collections.abc import Iterator
-from ipaddress import IPv4Interface, IPv6Interface, ip_interface
+from ipaddress import IPv4Address, IPv4Interface, IPv6Address, IPv6Interface, ip_interface
 
 import msgspec
 
@@ -23,6 +23,7 @@ DUMP_TRIES = 20
 _HEADER = struct.Struct("=IHHII")  # length, type, flags, sequence, port
 _IFINFO = struct.Struct("=BxHiII")  # family, device type, index, flags, changed flags
 _IFADDR = struct.Struct("=BBBBI")  # family, prefix length, flags, scope, index
+_NDMSG = struct.Struct("=BxxxiHBB")  # family, index, state, flags, type
 _ATTRIBUTE = struct.Struct("=HH")  # length, type
 _U32 = struct.Struct("=I")
 
@@ -30,6 +31,7 @@ _FAMILIES = {4: socket.AF_INET, 6: socket.AF_INET6}
 _NLMSG_ERROR, _NLMSG_DONE = 2, 3
 _RTM_NEWLINK, _RTM_DELLINK, _RTM_GETLINK, _RTM_SETLINK = 16, 17, 18, 19
 _RTM_NEWADDR, _RTM_DELADDR, _RTM_GETADDR = 20, 21, 22
+_RTM_GETNEIGH, _NDA_DST, _NDA_CACHEINFO, _NUD_INCOMPLETE, _NUD_FAILED = 30, 1, 3, 0x1, 0x20
 _NLM_F_REQUEST, _NLM_F_ACK, _NLM_F_DUMP_INTR = 0x1, 0x4, 0x10
 _NLM_F_REPLACE, _NLM_F_DUMP, _NLM_F_CREATE = 0x100, 0x300, 0x400
 _IFF_UP, _IFF_LOOPBACK, _IFF_NOARP, _IFF_LOWER_UP = 0x1, 0x8, 0x80, 0x10000
@@ -78,6 +80,18 @@ class Address(msgspec.Struct, frozen=True):
     metric: int = 0
 
 
+class Neighbour(msgspec.Struct, frozen=True):
+    """An entry of the neighbour table: its state (NUD_*), and the seconds since it was needed."""
+
+    state: int
+    unused: float
+
+    @property
+    def resolved(self) -> bool:
+        """Whether the neighbour has answered: the state is none of NONE, INCOMPLETE and FAILED."""
+        return bool(self.state & ~(_NUD_INCOMPLETE | _NUD_FAILED))
+
+
 LIST_ENDS = Link(name="")
 """Stands for the end of the reply to `list_request`."""
 
@@ -109,6 +123,26 @@ def addresses(version: int) -> list[Address]:
     # A kernel without IPv6 replies with the addresses of all other families.
     found = [one for one in _dump(request) if isinstance(one, Address)]
     return [one for one in found if one.address.version == version]
+
+
+def neighbour(index: int, address: IPv4Address | IPv6Address) -> Neighbour | None:
+    """The kernel's entry for an address on a link, if any. Nothing is sent on that link.
+
+    Raises OSError, with EOPNOTSUPP before Linux 5.0.
+    """
+    body = _NDMSG.pack(_FAMILIES[address.version], index, 0, 0, 0)
+    body += _attribute(_NDA_DST, address.packed)
+    try:
+        with _open() as kernel:
+            kernel.send(_request(_RTM_GETNEIGH, 0, body))
+            _, _, reply = next(_messages(_receive(kernel)))
+    except OSError as error:
+        if error.errno in (errno.ENOENT, errno.ENODEV):
+            return None
+        raise
+    times = _attributes(reply[_NDMSG.size :]).get(_NDA_CACHEINFO, bytes(16))
+    _, used, _, _ = struct.unpack_from("=4I", times)
+    return Neighbour(_NDMSG.unpack_from(reply)[2], used / os.sysconf("SC_CLK_TCK"))
 
 
 def add_address(new: Address, *, deprecated: bool = False) -> None:

@@ -5,7 +5,7 @@ A probe that raises is reported as `unknown`, and is run again after a growing d
 
 import asyncio
 import logging
-from collections.abc import Callable, Iterable
+from collections.abc import Callable, Iterable, Sequence
 
 from holdfast import clock
 from holdfast.errors import HoldfastError
@@ -13,6 +13,7 @@ from holdfast.events.fields import Health
 from holdfast.monitor.core.observation import Observation
 from holdfast.monitor.shell.probes import Probe, Report
 from holdfast.monitor.shell.probes.base import Unsupported
+from holdfast.structs import replace
 from holdfast.timing import backoff
 from holdfast.wire import WatchedResource
 
@@ -108,6 +109,19 @@ class Supervisor:
             task.cancel()
             self._latest.pop(task, None)
 
+    def retire(self, tasks: Sequence[asyncio.Task[None]]) -> None:
+        """As `cancel`, and end their findings: a successor ends only those that it has made."""
+        for task in tasks:
+            for seen in self._latest.get(task, {}).values():
+                if seen.object and seen.state is not Health.OK:
+                    reason = f"{seen.object}: inspected anew, because the cluster file has changed"
+                    self._report(replace(seen.subject.seen(Health.OK, reason), last=True))
+        self.cancel(tasks)
+
+    def watched(self) -> list[WatchedResource]:
+        """The resources that run here."""
+        return [watched for watched, _ in self._watched.values()]
+
     def latest(self) -> list[Observation]:
         """The last observation of each subject of each probe that was not cancelled."""
         return [seen for of_probe in self._latest.values() for seen in of_probe.values()]
@@ -132,7 +146,7 @@ class Supervisor:
 
     def observes(self, resources: Iterable[WatchedResource]) -> bool:
         """Whether probes observe each of these instances already."""
-        known = [watched for watched, _ in self._watched.values()]
+        known = self.watched()
         return all(resource in known for resource in resources)
 
     def replace_probes(self, wanted: Callable[[WatchedResource], bool]) -> None:

@@ -291,3 +291,6 @@ class State(Message, frozen=True, kw_only=True, tag="state"):
     """It does so now."""
     failed: int = 0
     """The errno after which the disk is not used any more; 0: it is fine."""
+    flushes: dict[str, tuple[int, float]] = {}
+    """Of a primary, for itself and each member that it waits for: how many flushes it has timed in
+    this role, and their seconds in all. Empty from the data path of an earlier version."""

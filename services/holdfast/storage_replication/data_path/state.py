@@ -34,7 +34,15 @@ def state(node: Node, volume: str, port: int) -> State:
         fallback=own.fallback,
         going_back=None if node.going_back is None else _comparison(node.going_back.progress),
         failed=node.disk.failed,
+        flushes=_flushes(primary, own.member) if primary is not None else {},
     )
+
+
+def _flushes(primary: Primary, own: str) -> dict[str, tuple[int, float]]:
+    """Async members are left out: they may be far away, and no write waits for them."""
+    times = {peer.name: peer.flush_times for peer in primary.counted.waited}
+    times[own] = primary.stream.flush_times
+    return {name: (one.count, one.seconds) for name, one in times.items()}
 
 
 def _frozen(primary: Primary, node: Node) -> str:

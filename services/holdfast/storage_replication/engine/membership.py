@@ -104,6 +104,7 @@ class Membership:
         peer.phase = Phase.RECONCILING if in_place else Phase.RESYNCING
         peer.seen = True
         peer.applied = peer.flushed = self._stream.seq  # what came before is in its dirty map
+        peer.flush_times.abandon()
         disk = self._stream.disk
         peer.resync = Resync(peer.dirty, disk.geometry, disk.superblock.size)
         peer.backlog = None if in_place else Backlog(self._settings.window)
@@ -140,6 +141,7 @@ class Membership:
     def flushed(self, peer: Peer, seq: int) -> None:
         """It has made durable everything up to `seq`."""
         peer.flushed = seq
+        peer.flush_times.ended(seq, peer.heard_at)
         peer.applied = max(peer.applied, seq)
         if peer.lag is not None:
             peer.lag.applied(seq)

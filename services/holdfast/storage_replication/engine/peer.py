@@ -11,6 +11,7 @@ from dataclasses import dataclass, field
 from enum import Enum
 
 from holdfast.storage_replication.disk.bitmap import Bitmap
+from holdfast.storage_replication.engine.flush_times import FlushTimes
 from holdfast.storage_replication.engine.resync import Resync
 from holdfast.storage_replication.engine.verify import Verify
 from holdfast.storage_replication.interfaces import Link
@@ -136,6 +137,7 @@ class Peer:
     phase: Phase = Phase.AWAY
     applied: int = 0
     flushed: int = 0
+    flush_times: FlushTimes = field(default_factory=FlushTimes)
     heard_at: float = 0.0
     silent: bool = False
     """For longer than it should be; not yet lost."""

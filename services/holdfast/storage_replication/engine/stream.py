@@ -6,8 +6,9 @@ Raises no OSError: a disk that fails does so through `MemberDisk.fail`, for good
 from collections.abc import Callable
 
 from holdfast.storage_replication.disk.member import MemberDisk
+from holdfast.storage_replication.engine.flush_times import FlushTimes
 from holdfast.storage_replication.engine.frames import MAX_PAYLOAD, PUNCH, Kind, encode
-from holdfast.storage_replication.engine.peer import FED, Peer
+from holdfast.storage_replication.engine.peer import FED, Peer, Phase
 from holdfast.storage_replication.engine.ports import Ports
 
 
@@ -34,6 +35,8 @@ class Stream:
         """The role is over: what is still under way says nothing about whoever has the disk now."""
         self.flushing = 0
         """Of the last flush."""
+        self.flush_times = FlushTimes()
+        """Of the own disk."""
         self.peers: dict[str, Peer] = {}
         self._fed: list[Peer] = []
         self._mapped: list[Peer] = []
@@ -140,9 +143,13 @@ class Stream:
         """Make durable what was written so far, here and at everybody who is fed."""
         self.seq = self.flushing = seq = self.seq + 1
         header = encode(Kind.FLUSH, self.epoch, seq)
+        now = self._ports.now()
         for peer in self._fed:
+            if peer.phase is Phase.STREAMING:
+                peer.flush_times.began(seq, now)
             if peer.link is not None:
                 peer.link.send(header, at_once=True)  # they sync while this disk does
+        self.flush_times.began(seq, now)
         self.disk.file.sync(lambda error: self._synced(seq, error))
         return seq
 
@@ -151,6 +158,7 @@ class Stream:
             self.disk.fail(error)
         if self.ended:
             return
+        self.flush_times.ended(seq, self._ports.now())
         self.synced = max(self.synced, seq)
         self.relieve()
         self._changed()

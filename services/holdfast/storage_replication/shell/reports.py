@@ -1,7 +1,7 @@
 """Publishes the health signals and events of replicated and DRBD volumes."""
 
 import logging
-from collections.abc import Callable, Collection
+from collections.abc import Callable, Collection, Mapping
 from typing import NamedTuple
 
 from holdfast import clock
@@ -95,6 +95,24 @@ class Reports:
                     well="it is no longer a member",
                 )
                 self.observe(seen, "")
+
+    def slow_copies(self, volume: str, epoch: int, problems: Mapping[str, str]) -> None:
+        """The copies that are slow now, as their primary. The signals of all others end."""
+        known = [
+            one.node
+            for one in self.signals.failing
+            if (one.entity, one.probe) == (volume_entity(volume), ProbeName.SLOW_COPY.of(one.node))
+        ]
+        for member in sorted({*known, *problems}):
+            seen = Observation(
+                volume=volume,
+                epoch=epoch,
+                probe=ProbeName.SLOW_COPY.of(member),
+                state=Health.DEGRADED,
+                about=member,
+                well=f"the copy on {member} is no longer seen to be slow",
+            )
+            self.observe(seen, problems.get(member, ""))
 
     def own(self, volume: str, epoch: int, problem: str) -> Cause | None:
         """A look at the copy here."""

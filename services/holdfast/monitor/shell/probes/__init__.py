@@ -1,20 +1,32 @@
 """The lists of probes for a host and for a resource. A new probe is added here."""
 
 import os
+from collections.abc import Callable
 from pathlib import Path
 
 from holdfast import checks
 from holdfast.checks import probe
-from holdfast.config.model import ClusterFile, ProcessCheck, Resource
+from holdfast.config.model import ProcessCheck, Resource
 from holdfast.events.fields import Layer, resource_entity
 from holdfast.kinds import registry
 from holdfast.kinds.base import ResourceState
 from holdfast.monitor.core.observation import Subject
-from holdfast.monitor.shell.probes import disk, hardware, host, pressure
-from holdfast.monitor.shell.probes.base import DisabledProbe, Probe, Report, UnavailableProbe
+from holdfast.monitor.shell.probes import disk, hardware, host, multipath, network, pressure, space
+from holdfast.monitor.shell.probes.base import (
+    DisabledProbe,
+    Probe,
+    Report,
+    UnavailableProbe,
+    host_subject,
+)
+from holdfast.monitor.shell.probes.hung_io import HungIoProbe
+from holdfast.monitor.shell.probes.inspecting import InspectingProbe
+from holdfast.monitor.shell.probes.kernel import KernelLogProbe
 from holdfast.monitor.shell.probes.links import LinksProbe
+from holdfast.monitor.shell.probes.places import Current
 from holdfast.monitor.shell.probes.process import ProcessProbe
 from holdfast.monitor.shell.probes.resource_checks import CheckProbe, KindProbe, OwnProbe
+from holdfast.monitor.shell.probes.steal import StealProbe
 from holdfast.probes import ProbeName
 from holdfast.wire import WatchedResource
 
@@ -23,31 +35,46 @@ __all__ = ["Probe", "Report", "host_probes", "resource_probes"]
 
 DISABLED = "HOLDFAST_DISABLED_PROBES"
 """The variable that names probes of the host which this monitor does not run."""
+_WOKEN_BY_THE_LOG = (ProbeName.SMART, ProbeName.ECC, ProbeName.RAID, ProbeName.MULTIPATH)
 
 
-def host_probes(cluster: ClusterFile, node: str, state: Path) -> list[Probe]:
+def host_probes(current: Callable[[], Current], node: str, state: Path) -> list[Probe]:
     """The probes of the host itself; the network's other half, `peers`, needs the bus as well."""
     disabled = os.environ.get(DISABLED, "").replace(",", " ").split()
     return [
         DisabledProbe(one.subject, f"{DISABLED} names it") if one.subject.probe in disabled else one
-        for one in _host_probes(cluster, node, state)
+        for one in _host_probes(current, node, state)
     ]
 
 
-def _host_probes(cluster: ClusterFile, node: str, state: Path) -> list[Probe]:
-    return [
+def _host_probes(current: Callable[[], Current], node: str, state: Path) -> list[Probe]:
+    cluster = current().cluster
+    interval = cluster.monitor.interval
+    found: list[Probe] = [
         # Hardware
         *hardware.probes(node, cluster),
         # Hypervisor
+        StealProbe(node, interval),
         # Host system
         *pressure.probes(node, cluster.monitor),
         host.memory_probe(node, cluster.monitor),
         host.load_probe(node, cluster.monitor),
+        KernelLogProbe(host_subject(node, ProbeName.OOM), interval),
         # Storage
+        HungIoProbe(node, current),
+        multipath.probe(node, interval),
+        space.probe(node, current, state),
         *disk.probes(node, cluster, state),
         # Network
         LinksProbe(node),
+        *network.probes(node, interval),
     ]
+    wakes = [
+        one.wake
+        for one in found
+        if isinstance(one, InspectingProbe) and one.subject.probe in _WOKEN_BY_THE_LOG
+    ]
+    return [*found, KernelLogProbe(host_subject(node, ProbeName.KERNEL), interval, wakes)]
 
 
 def resource_probes(resource: Resource | None, node: str, watched: WatchedResource) -> list[Probe]:

@@ -9,6 +9,7 @@ import msgspec
 
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import Health, Layer, node_entity
+from holdfast.local import machine
 from holdfast.monitor.core.observation import Observation, Subject
 
 Report = Callable[[Observation], None]
@@ -74,6 +75,12 @@ def read_kernel_file(path: Path, cure: str) -> str:
         return path.read_text(encoding="ascii")
     except OSError as error:
         raise ProbeUnavailable(error.strerror or str(error), place=str(path), cure=cure) from error
+
+
+def require_own_kernel() -> None:
+    """Raises Unsupported in a container."""
+    if machine.in_container():
+        raise Unsupported("this is a container: the kernel and the devices are its host's")
 
 
 class Threshold(msgspec.Struct, frozen=True, kw_only=True):

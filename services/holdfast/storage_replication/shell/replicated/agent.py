@@ -5,6 +5,7 @@ import logging
 from collections.abc import Callable
 
 from holdfast import clock
+from holdfast.config.model import Thresholds
 from holdfast.errors import HoldfastError
 from holdfast.events.storage import (
     VolumeActivated,
@@ -16,6 +17,7 @@ from holdfast.local.stopping import end
 from holdfast.storage_replication.control import Ask, DataPathEvent, Lease, State
 from holdfast.storage_replication.core.epochs import Mark, refusal
 from holdfast.storage_replication.core.pulse import lacking
+from holdfast.storage_replication.core.slow_copies import SlowCopies
 from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.storage_replication.shell.epoch_store import EpochStore, StoredEpoch
 from holdfast.storage_replication.shell.record_store import RecordStore
@@ -60,6 +62,8 @@ class Agent:
         self._unserved = ""
         """Why what is active here was not served again; empty: it is, or nothing is active."""
         self.changed: Callable[[], None] = lambda: None
+        self.thresholds: Callable[[], Thresholds] = Thresholds
+        self._slow_copies = SlowCopies()
         self._frozen_since: float | None = None
         self._again = asyncio.Event()
         self.supervisor = Supervisor(
@@ -197,6 +201,8 @@ class Agent:
         problem = broken(state)
         problem = problem or self._unserved or self._lease.problem or self._frozen(state)
         self.reports.own(self.volume, state.epoch, problem)
+        slow = self._slow_copies.take(state.flushes, clock.monotonic(), self.thresholds().interval)
+        self.reports.slow_copies(self.volume, state.epoch, slow)
         if state.role == "primary" and record is not None and record.epoch == state.epoch:
             for name in record.members:
                 if name != self.copy.node:

@@ -127,6 +127,7 @@ class ReplicatedVolumes:
             copy, rt.boot, self.record_store, self._epoch_store, self.reports
         )
         agent.changed = self._changed
+        agent.thresholds = lambda: rt.cluster.monitor
         self._creations[name] = AutoCreation(
             copy,
             self.record_store,

@@ -3,7 +3,7 @@
 import fcntl
 import os
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Literal
 
@@ -99,6 +99,17 @@ class AttachmentStore:
 
     def _path(self, volume: str) -> Path:
         return self.folder / f".{volume}.json"
+
+
+def served_paths() -> set[str]:
+    """The devices and files in the usual places through which this host attaches data paths."""
+    found = set()
+    for note in (*HOST_WIDE.glob(".*.json"), *HOST_WIDE.parent.glob("filesystems/*/.*.json")):
+        with suppress(OSError, msgspec.DecodeError):
+            attachment = msgspec.json.decode(note.read_bytes(), type=Attachment)
+            if attachment.how != "disk":
+                found.add(attachment.path)
+    return found
 
 
 def _unwritable(path: Path, error: OSError) -> AttachError:
