@@ -114,7 +114,8 @@ class Cause(StrEnum):
 
     # A resource is slow, and a restart would not cure that
     SLOW_STORAGE = ("slow_storage", "the storage is slow",
-        [_found(ProbeName.HUNG_IO, ProbeName.SLOW_COPY), _found(ProbeName.NEIGHBOUR.of("io"))],
+        [_found(ProbeName.HUNG_IO, ProbeName.SLOW_COPY),
+         _found(ProbeName.NEIGHBOUR.of("io"), ProbeName.OWN_LOAD)],
         Response.REPORT, True)
     OWN_LIMIT = ("own_limit", "the resource is held back by its own limit",
         [_found(ProbeName.OWN_LIMIT)], Response.REPORT, True)

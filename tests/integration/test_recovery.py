@@ -23,6 +23,7 @@ from holdfast.events.hands import (
     ResourceStopped,
 )
 from holdfast.events.health import CauseDiagnosed, HealthSignal
+from holdfast.local.cgroup import Cgroup
 from holdfast.timing import PROFILES
 from tests.support.buses import MakeBus
 from tests.support.nats import NatsServer, free_ports
@@ -104,6 +105,8 @@ async def test_a_past_epoch_is_refused_and_recorded_once(alpha: Host) -> None:
 async def test_a_service_whose_check_passes_again_is_not_restarted(alpha: Host) -> None:
     await alpha.done("start", 1, "a")
     pid = await alpha.pid()
+    (where,) = alpha.watches[-1].processes
+    assert pid in {*where.pids}.union(*(Cgroup(Path(one)).pids() for one in where.cgroups))
     await alpha.failed(probe="http-2")
     assert "not restarted" in str(decode_data(alpha.all(HealthSignal)[-1]))
     assert not gone(pid)

@@ -15,11 +15,12 @@ from holdfast.local import machine
 from holdfast.monitor.core import signals
 from holdfast.monitor.core.observation import Observation
 from holdfast.monitor.core.overview import overview
-from holdfast.monitor.shell.probes import host_probes, resource_probes
+from holdfast.monitor.shell.probes import Probe, host_probes, resource_probes
 from holdfast.monitor.shell.probes.certificates import CertificatesProbe
 from holdfast.monitor.shell.probes.cluster_file import ClusterFileProbe
 from holdfast.monitor.shell.probes.peers import PathsProbe, PeersProbe
 from holdfast.monitor.shell.probes.places import Current
+from holdfast.monitor.shell.probes.strain import Strains
 from holdfast.monitor.shell.started import StartedSections
 from holdfast.monitor.shell.supervisor import Supervisor
 from holdfast.service import Runtime
@@ -60,14 +61,8 @@ class Monitor:
         peers = [node for node in rt.cluster.nodes if node != rt.place]
         self._peers = PeersProbe(rt.place, peers, rt.timing, lambda: rt.bus.connected)
         self._started = StartedSections(rt.state, rt.boot)
-        self._supervisor = Supervisor(
-            self._report,
-            lambda watched: resource_probes(
-                self._started.section(rt.cluster, watched), rt.place, watched
-            ),
-            self._ended,
-            rt.bus.on_fault,
-        )
+        self._strains = Strains(rt.place)
+        self._supervisor = Supervisor(self._report, self._probes_of, self._ended, rt.bus.on_fault)
 
     async def run(self) -> None:
         """Start the probes, listen, and send pulses until stopping."""
@@ -94,6 +89,11 @@ class Monitor:
                 await self._next_pulse()
         finally:
             await self._supervisor.stop()
+
+    def _probes_of(self, watched: WatchedResource) -> list[Probe]:
+        section = self._started.section(self._rt.cluster, watched)
+        probes = resource_probes(section, self._rt.place, watched, self._strains.sampled)
+        return self._strains.around(probes, section, watched)
 
     def _reconfigured(self) -> None:
         """The cluster file is another one now."""
@@ -193,6 +193,7 @@ class Monitor:
             return Acknowledged(ok=False, error=problem)
         if not self._supervisor.observes(watch.resources):
             await self._rt.catch_up()  # they run as recovery's cluster file has them
+        self._strains.watch(watch)
         self._supervisor.watch(watch.resources)
         self._started.only(watch.resources)
         return Acknowledged(ok=True)

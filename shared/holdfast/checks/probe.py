@@ -94,12 +94,12 @@ class Own:
         environment = setting.environment | commands.environment | pace
         return cls(check, Setting(environment, commands.wrapped([])))
 
-    async def run(self) -> tuple[CheckResult, bool]:
-        """What the probe found, and whether it hung; a probe that hung has failed."""
+    async def run(self) -> CheckResult:
+        """What the probe found. A probe that hung has failed, and is `slow`."""
         result = await command.run(self.check, self.setting.environment, self.setting.wrapper)
         if "exit_code" not in result.measurements:
-            return result, not result.unknown
+            return result
         answer, code = _read(result)
         if answer in (Answer.RUNNING, Answer.STOPPED) or code == ERROR:
-            return result, False
-        return inconclusive(f"{result.reason}; {explain(code)}"), False
+            return result
+        return inconclusive(f"{result.reason}; {explain(code)}")

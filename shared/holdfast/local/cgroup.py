@@ -118,6 +118,12 @@ def named(name: str) -> Cgroup:
     return Cgroup(ours[0] / name.lstrip("/")) if ours and name.strip("/") else nowhere()
 
 
+def top() -> Path | None:
+    """Where version 2 is mounted; None if it is not."""
+    ours = _ours()
+    return ours[0] if ours else None
+
+
 def of_systemd(name: str) -> Cgroup:
     """The group at a path below systemd's root, which in a container may not be the kernel's."""
     return named(f"{name_of(1).rpartition('/init.scope')[0]}/{name}")

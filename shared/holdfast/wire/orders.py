@@ -120,12 +120,22 @@ class WatchedResource(msgspec.Struct, frozen=True, kw_only=True):
     epoch: Annotated[int, Meta(ge=0, description="for the environment of its checks")] = 0
 
 
+class WatchedProcesses(msgspec.Struct, frozen=True, kw_only=True):
+    """Where the processes of a running resource are. That may change while one instance runs."""
+
+    group: GroupName
+    resource: ResourceName
+    cgroups: Annotated[list[str], Meta(max_length=8, description="paths of control groups")] = []
+    pids: Annotated[list[int], Meta(max_length=16, description="processes outside of them")] = []
+
+
 class Watch(Message, frozen=True, kw_only=True, tag="watch"):
     """Everything that runs on this node, whole each time, so a lost message heals itself."""
 
     node: NodeName
     boot: BootId
     resources: Annotated[list[WatchedResource], Meta(max_length=256)]
+    processes: Annotated[list[WatchedProcesses], Meta(max_length=256)] = []
 
 
 class VolumeOrder(Message, frozen=True, kw_only=True, tag="volume_order"):

@@ -27,6 +27,7 @@ STALLED = signal("hung-io-sdb", "degraded")
         ([TIMED_OUT, NEIGHBOUR], "noisy_neighbour", False),
         ([TIMED_OUT, NEIGHBOUR, STALLED], "noisy_neighbour", False),
         ([TIMED_OUT, signal("neighbour-io", "degraded", WEB), STALLED], "slow_storage", False),
+        ([TIMED_OUT, signal("own-load", "degraded", WEB), STALLED], "slow_storage", False),
         ([TIMED_OUT, NEIGHBOUR, signal("own-limit", "degraded", WEB)], "own_limit", False),
         ([TIMED_OUT, signal("own-load", "degraded", WEB)], "own_load", False),
         ([EXITED, signal("killed-by-limit", "degraded", WEB)], "memory_limit", True),

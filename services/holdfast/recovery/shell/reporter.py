@@ -8,6 +8,7 @@ import contextlib
 import logging
 from collections.abc import Callable, Mapping
 
+import msgspec
 from msgspec import UNSET
 
 from holdfast import clock
@@ -27,7 +28,15 @@ from holdfast.recovery.shell.lease.watchdog import Watchdog
 from holdfast.recovery.shell.lease.watchdog_device import SocketWatchdog, device
 from holdfast.recovery.shell.readiness.poller import Readiness
 from holdfast.service import Runtime
-from holdfast.wire import Acknowledged, RecoveryPulse, Watch, WatchdogReport, WatchedResource
+from holdfast.structs import replace
+from holdfast.wire import (
+    MAX_MESSAGE_BYTES,
+    Acknowledged,
+    RecoveryPulse,
+    Watch,
+    WatchdogReport,
+    WatchedResource,
+)
 from holdfast.wire.volumes import NodeLease
 
 WATCH_EVERY = 2.0
@@ -171,7 +180,7 @@ class Reporter:
         """Tell the monitor what runs until cancelled: every WATCH_EVERY, at once on a change."""
         while True:
             self._watch_changed.clear()
-            watch = Watch(node=self._rt.place, boot=self._rt.boot, resources=self._watched)
+            watch = self._watch()
             subject = subjects.command(self._rt.place, "monitor")
             try:
                 reply = await self._rt.bus.request(
@@ -203,6 +212,17 @@ class Reporter:
             with contextlib.suppress(BusError):
                 await self._rt.bus.publish(subject, lease)
             await asyncio.sleep(self._rt.timing.renew_every)
+
+    def _watch(self) -> Watch:
+        """With the processes of as many resources as fit into one message."""
+        watch = Watch(node=self._rt.place, boot=self._rt.boot, resources=self._watched)
+        processes = [one for actor in self.actors.values() for one in actor.processes()]
+        while processes:
+            whole = replace(watch, processes=processes)
+            if len(msgspec.json.encode(whole)) <= MAX_MESSAGE_BYTES:
+                return whole
+            processes = processes[: len(processes) * 3 // 4]
+        return watch
 
     def _pulse(self) -> RecoveryPulse:
         return RecoveryPulse(

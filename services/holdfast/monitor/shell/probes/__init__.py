@@ -25,7 +25,13 @@ from holdfast.monitor.shell.probes.kernel import KernelLogProbe
 from holdfast.monitor.shell.probes.links import LinksProbe
 from holdfast.monitor.shell.probes.places import Current
 from holdfast.monitor.shell.probes.process import ProcessProbe
-from holdfast.monitor.shell.probes.resource_checks import CheckProbe, KindProbe, OwnProbe
+from holdfast.monitor.shell.probes.resource_checks import (
+    CheckProbe,
+    KindProbe,
+    OwnProbe,
+    Sampled,
+    unsampled,
+)
 from holdfast.monitor.shell.probes.steal import StealProbe
 from holdfast.probes import ProbeName
 from holdfast.wire import WatchedResource
@@ -77,7 +83,9 @@ def _host_probes(current: Callable[[], Current], node: str, state: Path) -> list
     return [*found, KernelLogProbe(host_subject(node, ProbeName.KERNEL), interval, wakes)]
 
 
-def resource_probes(resource: Resource | None, node: str, watched: WatchedResource) -> list[Probe]:
+def resource_probes(
+    resource: Resource | None, node: str, watched: WatchedResource, sampled: Sampled = unsampled
+) -> list[Probe]:
     """The probes of one running resource: its process, if it has one, and its checks."""
     if resource is None:
         reason = "this monitor's cluster file does not know the resource: its checks do not run"
@@ -89,9 +97,9 @@ def resource_probes(resource: Resource | None, node: str, watched: WatchedResour
         found.append(UnavailableProbe(_subject(node, watched, ProbeName.PROCESS), reason))
     setting = checks.Setting.of(resource, watched.group, watched.resource, _epoch(watched), node)
     for name, check in checks.active(resource).items():
-        found.append(CheckProbe(_subject(node, watched, name), check, setting))
+        found.append(CheckProbe(_subject(node, watched, name), check, setting, sampled))
     if (own := probe.Own.of(resource, setting)) is not None:
-        found.append(OwnProbe(_subject(node, watched, ProbeName.PROBE), own))
+        found.append(OwnProbe(_subject(node, watched, ProbeName.PROBE), own, sampled))
     if registry.complete(resource):
         known = ResourceState(state="running", instance=watched.instance)
         subject = _subject(node, watched, str(resource.__struct_config__.tag))

@@ -1,10 +1,11 @@
 """The probes that poll a resource: its checks, its own `probe` command, its kind's watcher."""
 
 import asyncio
+from collections.abc import Awaitable, Callable
 
 from holdfast import checks, clock
 from holdfast.checks.probe import Own
-from holdfast.checks.result import INCONCLUSIVE
+from holdfast.checks.result import INCONCLUSIVE, CheckResult
 from holdfast.events.fields import Health
 from holdfast.kinds.base import Watcher
 from holdfast.monitor.core.observation import Subject
@@ -15,23 +16,37 @@ MIN_PAUSE = 0.05
 """Seconds between the end of a check and the next, however short the interval."""
 HANGS = 3
 """Runs in a row that exceed the deadline, after which the resource has failed."""
+Run = Callable[[], Awaitable[CheckResult]]
+Sampled = Callable[[Subject, checks.ActiveCheck, Run], Awaitable[CheckResult]]
+"""Runs a check, and meanwhile finds out why it is slow."""
+
+
+async def unsampled(subject: Subject, check: checks.ActiveCheck, run: Run) -> CheckResult:
+    """Only run the check."""
+    return await run()
 
 
 class CheckProbe:
     """Runs one check again and again; its deadline bounds each run."""
 
     def __init__(
-        self, subject: Subject, check: checks.ActiveCheck, setting: checks.Setting
+        self,
+        subject: Subject,
+        check: checks.ActiveCheck,
+        setting: checks.Setting,
+        sampled: Sampled = unsampled,
     ) -> None:
         self.subject = subject
-        self._check, self._setting = check, setting
+        self._check, self._setting, self._sampled = check, setting, sampled
 
     async def run(self, report: Report) -> None:
         """Check, report, wait for the rest of the interval."""
         check = self._check
         while True:
             started = clock.monotonic()
-            result = await checks.run(check, self._setting)
+            result = await self._sampled(
+                self.subject, check, lambda: checks.run(check, self._setting)
+            )
             seen = self.subject.seen(
                 result.health, result.reason, result.measurements, failures=check.failures
             )
@@ -47,16 +62,17 @@ class OwnProbe:
     `unknown`. A command that hangs again and again waits for a resource that hangs.
     """
 
-    def __init__(self, subject: Subject, own: Own) -> None:
+    def __init__(self, subject: Subject, own: Own, sampled: Sampled = unsampled) -> None:
         self.subject = subject
-        self._own = own
+        self._own, self._sampled = own, sampled
 
     async def run(self, report: Report) -> None:
         """Ask, report, wait for the rest of the interval."""
         check, hangs = self._own.check, 0
         while True:
             started = clock.monotonic()
-            result, hung = await self._own.run()
+            result = await self._sampled(self.subject, check, self._own.run)
+            hung = result.slow
             hangs = hangs + 1 if hung else 0
             state, reason, failures = result.health, result.reason, check.failures
             if hangs >= HANGS:

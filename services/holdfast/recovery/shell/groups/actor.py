@@ -44,6 +44,7 @@ from holdfast.wire import (
     SignalSummary,
     WatchedResource,
 )
+from holdfast.wire.orders import WatchedProcesses
 
 MAX_WAITING = 64
 GIVE_UP_WITHIN = 5.0
@@ -246,6 +247,17 @@ class Actor:
             )
             for name, known in self.state.resources.items()
             if known.state == "running"
+        ]
+
+    def processes(self) -> list[WatchedProcesses]:
+        """Where the monitor finds the processes of the watched resources that have any."""
+        found = {one.resource: self._executor.processes(one.resource) for one in self.watched()}
+        return [
+            WatchedProcesses(
+                group=self.plan.group, resource=name, cgroups=cgroups[:8], pids=pids[:16]
+            )
+            for name, (cgroups, pids) in found.items()
+            if cgroups or pids
         ]
 
     async def run(self) -> None:

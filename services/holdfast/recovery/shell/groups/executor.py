@@ -12,6 +12,7 @@ from holdfast.kinds.base import ActionFailed, Kind, Postponed, Running, RunsOn, 
 from holdfast.local.stopping import end
 from holdfast.recovery.core.messages import ActionDone, RunAction
 from holdfast.recovery.core.plan import OVERTIME
+from holdfast.recovery.shell.groups.wrappers import ConfirmedKind
 from holdfast.structs import replace
 
 CHECK_EVERY = 0.05
@@ -47,6 +48,11 @@ class Executor:
         if running is None or running.instance != instance or running.died is None:
             return ""
         return running.how()[:800] if running.died.is_set() else ""
+
+    def processes(self, resource: str) -> tuple[list[str], list[int]]:
+        """The resource's control groups and its other processes, as far as they are traced."""
+        kind = self._kinds.get(resource)
+        return kind.processes() if isinstance(kind, ConfirmedKind) else ([], [])
 
     async def run(self, action: RunAction) -> ActionDone:
         """Never raises for a failed action; the reason is in the result."""

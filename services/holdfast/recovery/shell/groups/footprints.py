@@ -87,6 +87,10 @@ def _users(device: Device, table: list[Mount]) -> Iterator[str]:
         yield f"the file system on {path} is still in use: unmounted lazily, or in a namespace"
 
 
+def _occupied(footprint: Footprint) -> list[str]:
+    return sorted({str(one.path) for one in footprint.workload().cgroups if one.populated()})
+
+
 class FootprintTracker:
     """`name` identifies the resource in the journal. `footprint` may be read by any thread."""
 
@@ -98,6 +102,8 @@ class FootprintTracker:
         self._current = self._stored = StoredFootprint(boot=boot)
         self._writing = threading.Lock()
         self._following: asyncio.Task[None] | None = None
+        self.occupied: list[str] = []
+        """The control groups that held its processes at the last trace, login sessions included."""
 
     @property
     def footprint(self) -> Footprint:
@@ -196,6 +202,7 @@ class FootprintTracker:
             named = named.only_processes()
         self._current = replace(self._current, footprint=self.footprint | named)
         followed = await asyncio.to_thread(self.footprint.followed)
+        self.occupied = await asyncio.to_thread(_occupied, followed)
         # The kind's own control groups stay, also while they are empty.
         self._current = replace(
             self._current, footprint=followed | Footprint(cgroups=named.cgroups)

@@ -105,12 +105,7 @@ class Recheck:
             return None
         # Twice the time tells a probe that is slow from one that hangs.
         extended = probe.Own(replace(own.check, deadline=2 * own.check.deadline), own.setting)
-
-        async def run() -> CheckResult:
-            result, _ = await extended.run()
-            return result
-
-        return own.check, run
+        return own.check, extended.run
 
     def _not_restarted(self, signal: SignalSummary, result: CheckResult) -> Draft:
         data = HealthSignal(

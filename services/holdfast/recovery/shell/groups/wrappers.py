@@ -93,6 +93,11 @@ class ConfirmedKind:
         """As its kind sees it."""
         return self._kind.alive(known)
 
+    def processes(self) -> tuple[list[str], list[int]]:
+        """The control groups that hold its processes, and the other processes, the oldest first."""
+        others = sorted(self._tracker.footprint.processes, key=lambda one: (one.ticks, one.pid))
+        return self._tracker.occupied, [one.pid for one in others]
+
     def hold(self, known: ResourceState) -> None:
         """What may run is under the switch again."""
         self._kind.hold(known)
