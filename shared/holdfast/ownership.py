@@ -66,6 +66,13 @@ class Intent(msgspec.Struct, frozen=True, kw_only=True):
     """Seconds spent in finished phases, for the timeline; carried from leader to leader."""
 
 
+class Precaution(msgspec.Struct, frozen=True, kw_only=True):
+    """A finding on a host that no further automatic move may answer."""
+
+    boot: BootId
+    signal: EventId
+
+
 class OwnershipRecord(msgspec.Struct, frozen=True, kw_only=True):
     """The value stored under the group's name in `ha_ownership`."""
 
@@ -89,6 +96,9 @@ class OwnershipRecord(msgspec.Struct, frozen=True, kw_only=True):
     """Where it ran last."""
     since: EventId = ""
     """The event that proved that it runs; its id tells people the time. Empty: not known."""
+    precaution: Precaution | None = None
+    """Of the last decision: the finding that it moved the group away from, or in spite of which an
+    operator moved the group there."""
 
     @property
     def ordered_down(self) -> bool:

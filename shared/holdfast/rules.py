@@ -69,6 +69,16 @@ class Rule(StrEnum):
     OWNER_RUNS_IT_STILL = "owner_runs_it_still"
     """A stop had no effect and the group is healthy, so it counts as active on its owner again."""
 
+    # A group still serves, but its host is failing or a neighbour starves it
+    HOST_FAILING = "host_failing"
+    """The owner's hardware, storage or hypervisor is failing, so the group is switched over."""
+    NOISY_NEIGHBOUR = "noisy_neighbour"
+    """A neighbour has made checks time out for long, so the group moves to a calmer host."""
+    NO_SOUND_HOST = "no_sound_host"
+    """The group stays on a failing or busy host, because no other host is known to be better."""
+    PRECAUTION_TRIED = "precaution_tried"
+    """The group stays on a failing or busy host: its move has failed, or an operator chose it."""
+
     # Local recovery
     RESTART_RESOURCE = "restart_resource"
     """A resource failed, and is restarted on the same node."""

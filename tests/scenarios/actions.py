@@ -7,6 +7,7 @@ valid values `scenario.py` checks.
 from collections.abc import Callable
 
 from holdfast.config.model import ClusterFile
+from holdfast.events.fields import resource_entity
 from holdfast.structs import replace
 from holdfast.wire import Begun, GroupReport, Refused
 from tests.scenarios.local_recovery import LocalRecovery
@@ -179,6 +180,14 @@ def probe_warns(world: ScenarioWorld, node: str, probe: str, text: str) -> None:
 @action("probe NODE NAME clears")
 def probe_clears(world: ScenarioWorld, node: str, probe: str) -> None:
     world.finds(node, probe, "ok")
+
+
+@action("neighbour NODE starves GROUP")
+def neighbour_starves(world: ScenarioWorld, node: str, group: str) -> None:
+    """The group's first resource waits for the processors, and its check times out."""
+    entity = resource_entity(group, next(iter(world.file.groups[group].resources)))
+    world.finds(node, "neighbour-cpu", "degraded", entity=entity, reason="batch takes the CPUs")
+    world.finds(node, "http-0", entity=entity, reason="no answer in time", slow=True)
 
 
 # --- storage --------------------------------------------------------------------------------

@@ -7,7 +7,7 @@ from typing import TYPE_CHECKING
 from holdfast.events import Health, Layer
 from holdfast.events.fields import resource_entity
 from holdfast.monitor.core import signals
-from holdfast.monitor.core.observation import Subject
+from holdfast.monitor.core.observation import Observation, Subject
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.wire import MonitorPulse, SignalSummary, Watch, WatchedResource
 from tests.simulation.simulator.places import Place, Service
@@ -43,6 +43,8 @@ class Machine:
         self.timer = Timer(world, place) if config.watchdog else None
         self.moods: set[str] = set()
         """Of: start_fails, start_hangs, stop_hangs, unkillable."""
+        self.layers: dict[Subject, Health] = {}
+        """What the probes of the lower layers find; a reboot repairs nothing."""
         self.stuck: set[str] = set()
         """Groups whose processes hang in the kernel, as far as the lease alone covers that."""
         self.unstopped: set[tuple[str, str]] = set()
@@ -174,14 +176,17 @@ class MonitorService(Service):
             instance=resource.instance,
         )
         reason = "its process lives" if state is Health.OK else "its process ended"
-        self._state, drafts = signals.observe(
-            self._state, subject.seen(state, reason), self.clock(), self.world.mint
-        )
+        self._observe(subject.seen(state, reason))
+
+    def _observe(self, seen: Observation) -> None:
+        self._state, drafts = signals.observe(self._state, seen, self.clock(), self.world.mint)
         for draft in drafts:
             self.world.emitted(self.place, self.slot, draft)
         self._signals = signals.pulse_signals(self._state)
 
     def _beat(self) -> None:
+        for subject, state in self.world.machines[self.place.name].layers.items():
+            self._observe(subject.seen(state, f"{subject.probe} is {state}"))
         self._pulse()
         self.after(self.world.timing.pulse_every, self._beat)
 

@@ -7,12 +7,19 @@ can meet for a moment when a late write of a former leader lands. It is put righ
 from typing import TYPE_CHECKING
 
 from holdfast.events import Draft
+from holdfast.events.health import CauseDiagnosed
 from holdfast.events.ownership import DecisionMade
 from holdfast.failover_decider.core.state import State
 from holdfast.ownership import OwnershipRecord, Phase
+from tests.simulation.simulator.failing_layers import PROBES
 
 if TYPE_CHECKING:
     from tests.simulation.simulator.world import World
+
+DIAGNOSED_FIRST = {
+    *("owner_proven_dead", "owner_silent_past_ttl", "owner_rebooted", "reboot_unconfirmed"),
+    *("owner_leaves", "volume_unserved", "host_failing"),
+}
 
 
 class PolicyBroken(Exception):
@@ -31,6 +38,11 @@ class PolicyInvariants:
         self._seen: set[str] = set()
         self._asked: set[str] = set()
         """Intents that an operator asked for."""
+        self._diagnoses: set[str] = set()
+        self._precautions: set[str] = set()
+        """Intents of precautionary moves."""
+        self._moving: set[str] = set()
+        """Groups whose stored record has such a move under way."""
 
     def on_write(self, state: State, record: OwnershipRecord) -> None:
         """A start that is about to be stored; repetitions of the write are let pass."""
@@ -55,12 +67,32 @@ class PolicyInvariants:
 
         But it is active again if the stop failed and all of it runs well: nothing is done then.
         """
+        self._one_at_a_time(record)
         intent = record.intent
         if not before.ordered_down or intent is None or record.ordered_down:
             return
         if intent.id not in self._asked:
             text = f"an operator stopped {record.group}, and nobody asked for its {intent.kind}"
             raise PolicyBroken("word", text)
+
+    def _one_at_a_time(self, record: OwnershipRecord) -> None:
+        """Judged by the store, so also across a change of leader."""
+        self._moving.discard(record.group)
+        precaution = record.intent is not None and record.intent.id in self._precautions
+        if precaution and record.phase in (Phase.STOPPING, Phase.FENCING, Phase.STARTING):
+            self._moving.add(record.group)
+        if len(self._moving) > 1:
+            text = f"{' and '.join(sorted(self._moving))} are moved as a precaution at once"
+            raise PolicyBroken("precaution", text)
+
+    def _precaution(self, state: State, made: DecisionMade) -> None:
+        """From a host that reports a failing layer to one that reports none."""
+        self._precautions.add(made.intent)
+        for node, must_fail in ((made.source, True), (made.target, False)):
+            signals = state.nodes[node or ""].signals.get("monitor", ())
+            if any(one.probe in PROBES for one in signals) != must_fail:
+                text = f"{made.group} is moved from {made.source} to {made.target} for nothing"
+                raise PolicyBroken("precaution", text)
 
     def _apart(self, record: OwnershipRecord, there: list[str]) -> None:
         groups = self._world.file.groups
@@ -80,8 +112,14 @@ class PolicyInvariants:
     def on_decision(self, state: State, draft: Draft) -> None:
         """Nobody but an operator decides about what is in maintenance."""
         made = draft.data
+        if isinstance(made, CauseDiagnosed):
+            self._diagnoses.add(draft.id)
         if not isinstance(made, DecisionMade):
             return
+        if made.rule in DIAGNOSED_FIRST and draft.cause not in self._diagnoses:
+            raise PolicyBroken("diagnosis", f"{made.rule} for {made.group} follows no diagnosis")
+        if made.rule == "host_failing":
+            self._precaution(state, made)
         if made.rule.startswith("operator_"):
             self._asked.add(made.intent)
             return

@@ -10,6 +10,7 @@ from holdfast.failover_decider.core import decide
 from holdfast.failover_decider.core.messages import Emit, Tick
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.structs import replace
+from tests.simulation.simulator import failing_layers
 from tests.simulation.simulator.decider import DeciderService
 from tests.simulation.simulator.engine import Endless
 from tests.simulation.simulator.faults import Faults
@@ -62,6 +63,7 @@ def run(seed: int, tape: "Tape | None" = None) -> Result:
     if not world.next_voters:
         Clones(world).plan()
     LateKills(world, faults).plan()
+    failing_layers.plan(world)
     if world.programs is not None:
         world.programs.plan()
     if tape is not None:

@@ -10,7 +10,7 @@ from holdfast.events.hands import (
     RecoverySucceeded,
     ResourceStarted,
 )
-from holdfast.events.health import NodeCleared
+from holdfast.events.health import CauseDiagnosed, NodeCleared
 from holdfast.events.ownership import (
     DecisionMade,
     DecisionRefused,
@@ -32,6 +32,8 @@ def _outcome(data: EventData) -> str:
     match data:
         case DecisionMade():
             return f"decided: {data.rule}"
+        case CauseDiagnosed():
+            return f"diagnosed: {data.cause}"
         case MoveCompleted():
             return f"completed: {data.kind}"
         case DecisionRefused():

@@ -18,7 +18,14 @@ from holdfast.failover_decider.core.placement.placement import (
     only_failed_standbys,
     why_not,
 )
-from holdfast.failover_decider.core.rules import maintenance, planned, reports, retry, unmanaged
+from holdfast.failover_decider.core.rules import (
+    maintenance,
+    planned,
+    precautions,
+    reports,
+    retry,
+    unmanaged,
+)
 from holdfast.failover_decider.core.rules.verdicts import Refusal, owner_of
 from holdfast.failover_decider.core.rules.volumes import volume_unserved
 from holdfast.failover_decider.core.state import GroupView, NodeView, State
@@ -38,9 +45,10 @@ _NOT_WAITING = frozenset(
         Rule.OWNER_RUNS_IT_STILL,
         Rule.REBOOT_UNCONFIRMED,
         Rule.RECORD_REBUILT,
+        *precautions.RULES,
     }
 )
-"""The rules whose refusal answers a request, or only explains the next step."""
+"""The rules whose refusal answers a request, explains the next step, or leaves a group serving."""
 
 
 class Cure(msgspec.Struct, frozen=True):

@@ -34,7 +34,8 @@ def quarantine_group(step: Step, view: GroupView, refusal: Refusal) -> None:
 def note(step: Step, before: OwnershipRecord, after: OwnershipRecord) -> None:
     """Count what a change of a record tells: a move that ended, a failure at the owner."""
     kind = before.intent.kind if before.intent else None
-    if after.phase == Phase.ACTIVE and before.phase == Phase.STARTING and kind in COUNTED:
+    ended = after.phase == Phase.ACTIVE and before.phase == Phase.STARTING and kind in COUNTED
+    if ended or _precaution_begins(before, after):
         view = step.group(after.group)
         step.set_group(replace(view, moved_at=(*view.moved_at, step.now)[-KEPT:]))
     what, group = _failure(before, after)
@@ -44,6 +45,12 @@ def note(step: Step, before: OwnershipRecord, after: OwnershipRecord) -> None:
         if not same:
             failures = (*node.failures, Failure(step.now, what, group))[-KEPT:]
             step.set_node(replace(node, failures=failures))
+
+
+def _precaution_begins(before: OwnershipRecord, after: OwnershipRecord) -> bool:
+    """Such a move counts when it begins, so one that is called off counts too."""
+    begins = (before.phase, after.phase) == (Phase.ACTIVE, Phase.STOPPING)
+    return begins and after.precaution is not None and after.precaution.boot == before.boot
 
 
 def on_tick(step: Step) -> None:

@@ -164,6 +164,8 @@ class NodeView(msgspec.Struct, frozen=True):
     """The lease_revoked event: no majority will renew this boot's lease again."""
     well_since: float = 0.0
     """Since when this boot beats, holds its lease and has no complaints. 0: it is not well."""
+    sound_since: float = 0.0
+    """Since when its monitor is heard and shows no failing layer; 0 if that is not so."""
     failures: tuple[Failure, ...] = ()
     """Of all its boots, the oldest first."""
     booted: float | None = None
@@ -360,8 +362,7 @@ class State(msgspec.Struct, frozen=True):
     windows: frozenset[str] = frozenset()
     """Groups whose failback window is open now."""
     configuration: int = 0
-    """The number of the one that `cluster` is; 0: nobody applied one, it is the place's own file.
-    """
+    """The number of the one that `cluster` is; 0: none was applied, it is the place's own file."""
     configured_at: float = 0.0
     """When it was taken over."""
     diagnosed: dict[str, Diagnosed] | None = None

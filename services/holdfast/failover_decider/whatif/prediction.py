@@ -177,7 +177,7 @@ def _to_rest(world: World) -> bool:
     while world.now < LONGEST:
         world.run(SLICE)
         moving = any(record.phase in MOVING for record, _ in world.records.values())
-        if not moving and world.now - world.changed_at >= QUIET:
+        if not moving and world.now - world.changed_at >= QUIET and not world.precaution_pending():
             return True
     return False
 

@@ -37,6 +37,7 @@ from holdfast.failover_decider.core.messages import (
     WriteDone,
     WriteOverrides,
 )
+from holdfast.failover_decider.core.rules import precautions
 from holdfast.failover_decider.core.state import State
 from holdfast.failover_decider.inputs.codec import Snapshot
 from holdfast.failover_decider.whatif.hosts import FENCE_TAKES, Host
@@ -138,6 +139,15 @@ class World:
             if place.state.leading and place.state.leadership.valid(place.clock(self.now)):
                 return name
         return None
+
+    def precaution_pending(self) -> bool:
+        """Whether the leader only waits for time to pass before it judges a failing host."""
+        place = self.places.get(self.leader() or "")
+        return place is not None and any(
+            precautions.pending(place.state, view, place.clock(self.now))
+            for view in place.state.groups.values()
+            if view.record.owner in place.state.nodes
+        )
 
     # --- time -----------------------------------------------------------------------------
 

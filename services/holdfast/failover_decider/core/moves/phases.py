@@ -17,7 +17,14 @@ from holdfast.failover_decider.core.moves.writing import (
     write,
     write_again,
 )
-from holdfast.failover_decider.core.rules import failures, planned, reboots, starting, unmanaged
+from holdfast.failover_decider.core.rules import (
+    failures,
+    planned,
+    precautions,
+    reboots,
+    starting,
+    unmanaged,
+)
 from holdfast.failover_decider.core.rules.maintenance import permitted
 from holdfast.failover_decider.core.rules.verdicts import Refusal, RuleCheck, current_report
 from holdfast.failover_decider.core.rules.volumes import volume_unserved
@@ -71,13 +78,14 @@ def _held(step: Step, view: GroupView) -> None:
 
 
 def _active(step: Step, view: GroupView) -> None:
-    view = _noted(step, view)
+    view = diagnosing.review_finding(step, _noted(step, view))
     further = (
         unmanaged.unmanaged_at_owner,
         failures.failed_at_owner,
         failures.owner_lost_track,
         volume_unserved,
         planned.disabled,
+        precautions.precaution,
         planned.misplaced,
         planned.failback,
     )

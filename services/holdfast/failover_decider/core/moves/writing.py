@@ -234,6 +234,7 @@ def _decide(step: Step, view: GroupView, decision: Decision) -> None:
             home=record.owner if record.phase == Phase.ACTIVE else record.home,
             avoid=[] if decision.by_operator else [*record.avoid, *decision.failed][-15:],
             failed_starts={} if decision.by_operator else record.failed_starts,
+            precaution=decision.precaution,
         ),
     )
 

@@ -8,6 +8,7 @@ from holdfast.events.fields import Health, Layer, node_entity
 from holdfast.events.health import HealthSignal, NodeCleared, NodeSeen, NodeSuspected
 from holdfast.failover_decider.core.nodes import boots, monitors, proofs, silence, watchdog
 from holdfast.failover_decider.core.nodes.leadership import STAND_APART, rank, votes
+from holdfast.failover_decider.core.placement import layers
 from holdfast.failover_decider.core.placement.placement import well
 from holdfast.failover_decider.core.state import NodeView, State, Suspicion
 from holdfast.failover_decider.core.step import Step
@@ -158,10 +159,14 @@ def _known(step: Step, view: NodeView) -> NodeView:
 
 
 def _judged(step: Step, view: NodeView) -> NodeView:
-    """Note since when the node is well. Every decider does, so a new leader need not begin anew."""
+    """Note since when the node is well, and sound. Every decider does, for when it leads."""
     fine = well(step.state, view, step.now)
     if fine != (view.well_since > 0):
         view = replace(view, well_since=step.now if fine else 0.0)
+        step.set_node(view)
+    sound = step.state.diagnosed is not None and layers.sound(step.state, view, step.now)
+    if sound != (view.sound_since > 0):
+        view = replace(view, sound_since=step.now if sound else 0.0)
         step.set_node(view)
     return view
 

@@ -64,6 +64,13 @@ def misplaced_because(state: State, view: GroupView) -> str | None:
     return None
 
 
+def precaution_under_way(state: State) -> bool:
+    """Whether a group is being moved as a precaution."""
+    records = [view.writing or view.record for view in state.groups.values()]
+    ordered = (Phase.STOPPING, Phase.STARTING)  # fencing may wait for a person
+    return any(one.precaution is not None and one.phase in ordered for one in records)
+
+
 def free(state: State, group: str, node: str) -> float | None:
     """What other groups leave of a node's capacity; None: it has no limit."""
     capacity = state.cluster.nodes[node].capacity

@@ -2,6 +2,7 @@
 
 from holdfast.config.model import VolumeResource
 from holdfast.diagnosis import Diagnosis, Response, concerning, diagnose
+from holdfast.events.fields import Health
 from holdfast.failover_decider.core.state import NodeView, State
 from holdfast.wire import SignalSummary
 
@@ -9,6 +10,18 @@ from holdfast.wire import SignalSummary
 def own_signals(node: NodeView) -> list[SignalSummary]:
     """All that the node last said of itself and of what runs on it."""
     return [one for signals in node.signals.values() for one in signals if one.node == node.node]
+
+
+def any_failed(node: NodeView) -> bool:
+    """Whether the node reports a failure. Only then is it worth diagnosing in every step."""
+    return any(one.state is Health.FAILED for signals in node.signals.values() for one in signals)
+
+
+def sound(state: State, node: NodeView, now: float) -> bool:
+    """Whether the node's monitor is heard, and shows no failing layer of the host."""
+    if not node.monitor_heard or now - node.monitor_heard >= state.timing.suspect_after:
+        return False
+    return not (any_failed(node) and failing(concerning(own_signals(node), node.node)))
 
 
 def signals_for(state: State, node: NodeView, group: str) -> list[SignalSummary]:

@@ -1,5 +1,6 @@
 """Chooses the node for a group, and gives the reason against every other node."""
 
+from collections.abc import Callable
 from itertools import chain
 
 import msgspec
@@ -10,7 +11,7 @@ from holdfast.diagnosis import advisory
 from holdfast.events.fields import Health, Layer, volume_entity
 from holdfast.events.ownership import Alternative
 from holdfast.events.policies import Scope
-from holdfast.failover_decider.core.placement import constraints, copies
+from holdfast.failover_decider.core.placement import constraints, copies, layers
 from holdfast.failover_decider.core.state import GroupView, NodeView, State
 from holdfast.overrides import Mark
 from holdfast.ownership import Phase
@@ -40,20 +41,23 @@ def choose(
     wanted: str | None = None,
     home: str | None = None,
     orderly: bool = False,
+    against: Callable[[NodeView], str] | None = None,
 ) -> Choice:
     """The wanted node if it may run the group, else the first of the group's preference that may.
 
-    Nodes whose copy of a volume lacks something come last, before them those that are not ready,
-    those in quarantine, degraded ones, then those that leave a wish open.
+    Nodes whose copy of a volume lacks something come last, before them those with a failing layer,
+    those that are not ready, those in quarantine, degraded ones, then those that leave a wish open.
     `tried` are boots on which the group already failed in this move. `home` is where it ran before
     the move: it may go back there although somebody works on that node. `orderly`: it is stopped
-    where it runs before it starts elsewhere.
+    where it runs before it starts elsewhere. `against` gives further reasons that exclude a node.
     """
     rejected: list[Alternative] = []
     eligible: list[tuple[NodeView, list[list[str]]]] = []
     for name in state.cluster.groups[group].nodes:
         view = state.nodes[name]
         reason = _unfit(state, group, view, now, tried, home, orderly)
+        if reason is None and against is not None:
+            reason = against(view)[:1000] or None
         if reason is None:
             eligible.append((view, _drawbacks(state, group, view)))
         else:
@@ -181,17 +185,28 @@ def _without_storage(state: State, group: str, view: NodeView) -> str | None:
     return None
 
 
+def doubts(state: State, group: str, view: NodeView) -> list[str]:
+    """The drawbacks of a node for which a group that still serves is not moved there."""
+    return list(chain(*_grave_drawbacks(state, group, view)))
+
+
 def _drawbacks(state: State, group: str, view: NodeView) -> list[list[str]]:
     """What speaks against a node that may run the group, the weightiest first."""
+    wishes = constraints.misgivings(state, group, view.node)
+    return [*_grave_drawbacks(state, group, view), _complaints(view), wishes]
+
+
+def _grave_drawbacks(state: State, group: str, view: NodeView) -> list[list[str]]:
+    diagnose = state.diagnosed is not None and layers.any_failed(view)
+    failing = layers.failing(layers.signals_for(state, view, group)) if diagnose else None
     mark = marked(state, "quarantine", Scope.NODE, view.node)
     quarantine = [f"it is in quarantine: {mark.reason}"] if mark else []
     report = view.report(group)
     return [
         copies.misgivings(state, group, view),
+        [failing.text] if failing else [],
         [f"it is not ready: {report.obstacle}"] if report and report.obstacle else [],
         quarantine,
-        _complaints(view),
-        constraints.misgivings(state, group, view.node),
     ]
 
 

@@ -11,7 +11,7 @@ from holdfast.events.system import OperatorRequest
 from holdfast.failover_decider.core.messages import Answer, GroupAsked
 from holdfast.failover_decider.core.moves.preflight import unstoppable
 from holdfast.failover_decider.core.moves.writing import carry_out
-from holdfast.failover_decider.core.placement import constraints
+from holdfast.failover_decider.core.placement import constraints, layers
 from holdfast.failover_decider.core.placement.placement import Choice, choose
 from holdfast.failover_decider.core.rules import reports, unmanaged
 from holdfast.failover_decider.core.rules.verdicts import (
@@ -23,7 +23,7 @@ from holdfast.failover_decider.core.rules.verdicts import (
 )
 from holdfast.failover_decider.core.state import Cause, GroupView, State
 from holdfast.failover_decider.core.step import Step
-from holdfast.ownership import Phase
+from holdfast.ownership import Phase, Precaution
 from holdfast.rules import Rule
 from holdfast.structs import replace
 from holdfast.wire import Begun, GroupRequest, Refused
@@ -111,7 +111,17 @@ def judge(
         reason = f"no node may run it: {choice.reasons(request.target)}"
         return Refusal(rule, reason[:1000], root)
     decision = chosen(rule, kind, first, choice, root)
-    return replace(decision, by_operator=True, wish=request.reason)
+    accepted = _accepted(state, view.group, choice.target) if orderly else None
+    return replace(decision, by_operator=True, wish=request.reason, precaution=accepted)
+
+
+def _accepted(state: State, group: str, target: str) -> Precaution | None:
+    """The failing layer of a switchover's target: no precaution undoes the operator's choice."""
+    node = state.nodes[target]
+    failing = layers.failing(layers.signals_for(state, node, group))
+    if failing is None or node.boot is None or state.diagnosed is None:
+        return None
+    return Precaution(boot=node.boot, signal=failing.signal.event)
 
 
 def _stop(rule: Rule, view: GroupView, request: GroupRequest, root: Cause) -> Decision:

@@ -167,6 +167,9 @@ def _forgiven(view: GroupView) -> OwnershipRecord | None:
         return None
     if intent is not None and intent.tried:
         intent = msgspec.structs.replace(intent, tried=[])
-    if intent == record.intent and not record.avoid and not record.failed_starts:
+    failed = record.avoid or record.failed_starts or record.precaution
+    if intent == record.intent and not failed:
         return None
-    return msgspec.structs.replace(record, intent=intent, avoid=[], failed_starts={})
+    return msgspec.structs.replace(
+        record, intent=intent, avoid=[], failed_starts={}, precaution=None
+    )

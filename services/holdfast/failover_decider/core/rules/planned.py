@@ -13,6 +13,7 @@ from holdfast.events.policies import Scope
 from holdfast.failover_decider.core.placement import constraints
 from holdfast.failover_decider.core.placement.placement import Choice, choose, marked
 from holdfast.failover_decider.core.rules import retry
+from holdfast.failover_decider.core.rules.sound_hosts import recently_left
 from holdfast.failover_decider.core.rules.verdicts import (
     DISABLED,
     Refusal,
@@ -35,7 +36,7 @@ STOP_AGAIN = 10.0
 def misplaced(state: State, view: GroupView, now: float) -> Verdict:
     """A required affinity does not hold, because another group moved or the file changed."""
     reason = constraints.misplaced_because(state, view)
-    if reason is None:
+    if reason is None or constraints.precaution_under_way(state):
         return None
     owner, report = owner_of(state, view), current_report(state, view, now)
     if report is None or report.state != "active" or owner.seen is None:
@@ -63,6 +64,7 @@ def failback(state: State, view: GroupView, now: float) -> Verdict:
         name
         for name in _before(policy, view.record.owner)
         if _trusted(state, state.nodes[name], now, policy.failback_after)
+        and not recently_left(state, view, state.nodes[name], now)
     ]
     if not ready:
         return None

@@ -7,7 +7,7 @@ import msgspec
 from holdfast.events.ownership import Alternative, MoveKind
 from holdfast.failover_decider.core.placement.placement import Choice, alive, choose
 from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, State
-from holdfast.ownership import Phase
+from holdfast.ownership import Phase, Precaution
 from holdfast.rules import Rule
 from holdfast.wire import GroupReport
 
@@ -46,6 +46,7 @@ class Decision(msgspec.Struct, frozen=True):
     """Every node was tried before, in vain."""
     diagnosis: str = ""
     """The name of the cause, if the move follows from a fault."""
+    precaution: Precaution | None = None
 
 
 class Refusal(msgspec.Struct, frozen=True):

@@ -40,15 +40,15 @@ def _shared_disk_lost(state: State, group: str, owner: NodeView) -> SignalSummar
     """What the owner's storage service says against a disk, once the others have looked, too."""
     for name, volume in copies.reached(state, group):
         signal = _failed_signal(owner, name)
-        if signal is not None and owner.clock - signal.since >= _probe_round(volume):
+        if signal is not None and owner.clock - signal.since >= probe_round(volume):
             return signal
     return None
 
 
-def _reached_throughout(state: State, group: str, node: str) -> bool:
+def reached_throughout(state: State, group: str, node: str) -> bool:
     """Whether a node is better off than an owner who lost one."""
     return all(
-        (disk := state.nodes[node].copy(name)) and disk.reached_for >= _probe_round(volume)
+        (disk := state.nodes[node].copy(name)) and disk.reached_for >= probe_round(volume)
         for name, volume in copies.reached(state, group)
     )
 
@@ -57,7 +57,7 @@ def awaits_disk_probes(state: State, view: GroupView, owner: NodeView, down_for:
     """Whether a group that failed at its owner may have failed for a disk that others lack, too,
     and will be told so."""
     return any(
-        (disk := owner.copy(name)) is not None and disk.problem and down_for < _probe_round(volume)
+        (disk := owner.copy(name)) is not None and disk.problem and down_for < probe_round(volume)
         for name, volume in copies.reached(state, view.group)
     )
 
@@ -71,7 +71,8 @@ def _failed_signal(owner: NodeView, volume: str) -> SignalSummary | None:
     return None
 
 
-def _probe_round(volume: ReachedVolume) -> float:
+def probe_round(volume: ReachedVolume) -> float:
+    """Seconds within which every node has probed a shared disk, and reported it."""
     return volume.probe_interval + volume.probe_deadline + REPORTED_WITHIN
 
 
@@ -96,7 +97,7 @@ def volume_unserved(state: State, view: GroupView, now: float) -> Verdict:
     choice = Choice(found.target, [_why_not(owner, signal, one) for one in found.alternatives])
     if choice.target is None:
         return nowhere(Rule.VOLUME_UNSERVED, choice, after)
-    if not _reached_throughout(state, view.group, choice.target):
+    if not reached_throughout(state, view.group, choice.target):
         return None
     move = chosen(Rule.VOLUME_UNSERVED, MoveKind.RELOCATE, Phase.STOPPING, choice, after)
     return retry.held_back(state, view, now, after) or replace(move, failed=there)
