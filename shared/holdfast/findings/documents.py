@@ -44,13 +44,14 @@ def text(value: object, *path: str) -> str:
 
 def count(value: object, *path: str) -> int:
     """The count at a path; 0 if there is none."""
-    found = at(value, *path)
-    return found if type(found) is int and 0 <= found < _LARGEST else 0
+    return max(0, int(number(value, *path) or 0))
 
 
 def number(value: object, *path: str) -> float | None:
-    """The finite number at a path."""
+    """The finite number at a path, also if it is written as text."""
     found = at(value, *path)
+    if isinstance(found, str) and re.fullmatch(r"-?[0-9]{1,30}(\.[0-9]+)?", found):
+        return float(found)
     if isinstance(found, bool) or not isinstance(found, int | float):
         return None
     return float(found) if abs(found) < _LARGEST else None

@@ -1,12 +1,12 @@
 """`holdfast health explain`: what a saved report of a disk, a board or the kernel means."""
 
+import re
 import sys
+from json import dumps
 from pathlib import Path
 from typing import Annotated
 
-import msgspec
 from cyclopts import Parameter
-from rich.console import Console
 
 from holdfast.checks.result import printable
 from holdfast.errors import HoldfastError
@@ -26,6 +26,7 @@ _VERDICTS = {
 """The worst first."""
 _EXIT_CODES = {"ok": 0, "warn": 1, "failing": 1, "unknown": 2}
 _PLAIN = str.maketrans({**dict.fromkeys(BLANKS, " "), **dict.fromkeys(UNSEEN)})
+_COLOUR = re.compile(r"\x1b\[[0-9;]*m")
 _UNRECOGNISED = (
     "no health data: give the output of `smartctl --json --all`, `ipmitool sdr elist` or `dmesg`, "
     "a Redfish resource, or /proc/mdstat"
@@ -61,11 +62,12 @@ def explain(
             }
             for one in found
         ]
-        lines = [msgspec.json.encode({"verdict": verdict, "findings": rows}).decode()]
+        lines = [dumps({"verdict": verdict, "findings": rows})]
     else:
         lines = [verdict]
         lines += [f"  {_VERDICTS[one.state]:<8} {printable(one.reason)}" for one in found]
-    Console(highlight=False).out("\n".join(lines))
+    said = "".join(f"{line}\n" for line in lines)
+    sys.stdout.buffer.write(said.encode(sys.stdout.encoding, errors="replace"))
     return _EXIT_CODES[verdict]
 
 
@@ -74,7 +76,7 @@ def findings_in(raw: bytes) -> list[Finding]:
     if len(raw) > MAX_BYTES:
         return [_unknown(f"larger than {MAX_BYTES >> 20} MiB: give a part of it")]
     try:
-        content = decoded_loosely(raw, "the file")[0].translate(_PLAIN)
+        content = _COLOUR.sub("", decoded_loosely(raw, "the file")[0]).translate(_PLAIN)
     except TextError as error:
         return [_unknown(f"{error.problem}: {error.cure}")]
     found = [*mdstat.findings(content), *ipmi.findings(content), *kernel_log.findings(content)]

@@ -40,5 +40,5 @@ def probes(node: str, cluster: ClusterFile) -> list[Probe]:
         probe(ProbeName.ECC, kernel_files.Memory(SYS, PROC).inspect, 30),
         probe(ProbeName.RAID, kernel_files.Arrays(PROC).inspect, 15),
         probe(ProbeName.SENSOR, kernel_files.Sensors(SYS).inspect, 30, failures=2),
-        probe(ProbeName.BMC, own_board.inspect, 60, board.DEADLINE),
+        probe(ProbeName.BMC, own_board.inspect, 100, board.DEADLINE),
     ]

@@ -20,9 +20,8 @@ from holdfast.monitor.shell.probes.hardware import kernel_files, programs
 from holdfast.monitor.shell.probes.hardware.kernel_files import read
 
 DISK_DEADLINE = 60.0
-DISKS_A_POLL = 2
-"""A host with more takes them in turns, so that its idle load stays low."""
 MAX_TURNS = 6
+"""The disks take turns, to keep the idle load low. Each is asked once in so many polls."""
 MAX_PROGRAMS = 4
 DEADLINE = 600.0
 ASLEEP = 3
@@ -57,7 +56,7 @@ class Disks:
         self._verdicts = {name: one for name, one in self._verdicts.items() if name in names}
         self._with_data &= names
         self._turn += 1
-        turns = min(MAX_TURNS, -(-len(disks) // DISKS_A_POLL))
+        turns = min(MAX_TURNS, len(disks))
         due = [
             disk
             for position, disk in enumerate(disks)
