@@ -124,7 +124,9 @@ class Sensors(_Files):
     def _look(self) -> list[Finding]:
         chips = sorted(self._chips.glob("hwmon*"))
         # The number of a hwmon folder changes from boot to boot; its device's name does not.
-        names = distinct([(read(one / "name") or one.name, (one / "device").resolve().name) for one in chips])
+        names = distinct(
+            [(read(one / "name") or one.name, (one / "device").resolve().name) for one in chips]
+        )
         found = [one for chip, name in zip(chips, names, strict=True) for one in _chip(chip, name)]
         if not found:
             raise Unsupported("no sensor has an alarm (hwmon)")
