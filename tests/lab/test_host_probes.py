@@ -11,18 +11,21 @@ from holdfast.clock import monotonic
 from holdfast.monitor.shell.probes.hung_io import FAILED_AFTER
 from holdfast.wire import SignalSummary
 from tests.lab.cluster import BIN
-from tests.lab.machines import HERE_OCTET, LAN, Machine, machines, need
+from tests.lab.machines import Machine, machines, need
 from tests.lab.probing import INTERVAL, SIGNALS
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(300)]
 ROOT = Path(__file__).parents[2]
-GATEWAY = f"10.9.{LAN}.{HERE_OCTET}"
+GATEWAYS = {"10.7.0.1": "10.7.0.1/24", "fd07::1": "fd07::1/64 nodad"}
 NODE = "node/alpha"
 SECTORS = 65536
 WRITE = "dd if=/dev/zero of={} bs=4k count=1 oflag=direct conv=notrunc >/dev/null 2>&1 &"
 SET_UP = f"""set -e
-modprobe -a fuse loop nbd dm-mod dm-multipath dm-round-robin ipip
-ip route replace default via {GATEWAY}
+modprobe -a fuse loop nbd dm-mod dm-multipath dm-round-robin ipip veth ipv6
+ip netns add router; ip link add up0 type veth peer name lan netns router
+ip link set up0 up; ip -n router link set lan up
+ip address add 10.7.0.2/24 dev up0; ip route add default via 10.7.0.1
+ip address add fd07::2/64 dev up0 nodad; ip route add default via fd07::1
 mkdir -p /mnt/data /mnt/files /mnt/small /mnt/other
 for disk in 0 1 2; do
     nbdkit --unix /run/disk$disk --pidfile /run/disk$disk.pid memory {SECTORS * 512}
@@ -122,13 +125,15 @@ def test_space_and_inodes_run_out_and_come_back(host):
     shows(host, "space")
 
 
-def test_a_gateway_stops_answering(host):
-    send = f"timeout 20 bash -c 'while sleep 0.2; do echo >/dev/udp/{GATEWAY}/9; done'"
-    host.unplug(LAN)
-    host.run(f"ip neighbour flush dev eth{LAN}; {send} >/dev/null 2>&1 &")
-    shows(host, "gateway", (f"gateway-{GATEWAY}", NODE, "degraded"))
-    host.plug_in(LAN)
+@pytest.mark.parametrize("gateway", GATEWAYS)
+def test_a_gateway_does_not_answer(host, gateway):
+    assert host.run(f"ip neighbour show {gateway}").strip() == "", "the probe has sent nothing"
+    send = f"while sleep 0.2; do echo >/dev/udp/{gateway}/9; done"
+    sender = host.run(f"bash -c '{send}' >/dev/null 2>&1 & echo $!")
+    shows(host, "gateway", (f"gateway-{gateway}", NODE, "degraded"))
+    host.run(f"ip -n router address add {GATEWAYS[gateway]} dev lan")
     shows(host, "gateway")
+    host.run(f"kill {sender}")
 
 
 def test_an_interface_counts_errors(host):
