@@ -23,8 +23,7 @@ _DATE = r"\[\S+ \S+ +\d+ \d\d:\d\d:\d\d \d{4}\]|\d{4}-\d\d-\d\dT[\d:]+,\d+[-+][\
 _JOURNAL = re.compile(rf"[^;]{{0,60}}?\d\]? \S+ kernel: (?:{_STAMP} )?(.*)")
 _DMESG = re.compile(rf"(?:<\d+>|kern *:\w+ *: )?(?:{_STAMP}|{_DATE}) (.*)")
 _OOM = re.compile(
-    r"oom-kill:constraint=CONSTRAINT_(?P<constraint>\w+),.*?(?:,oom_memcg=(?P<limit>.*?))?"
-    r"(?:,global_oom)?(?:,task_memcg=(?P<cgroup>.*?))?,task=(?P<task>.*),pid=(?P<pid>\d+)"
+    r"oom-kill:constraint=CONSTRAINT_(?P<constraint>\w+),(?P<rest>.*),pid=(?P<pid>\d+)"
 )
 _PARTITION = re.compile(r"((?:sd|vd|xvd|hd|ubd)[a-z]+)\d+|(.*\d)p\d+")
 _DEVICE = r"(?P<device>[\w!-]+)"
@@ -137,11 +136,15 @@ def _disk(device: str) -> str:
 
 
 def _oom_kill(killed: re.Match[str]) -> Finding:
-    victim = f"{killed['task']} (pid {killed['pid']})"
-    if killed["cgroup"] and killed["cgroup"] != killed["limit"]:
-        victim += f" of {killed['cgroup']}"
-    if killed["limit"]:
-        name, why = killed["limit"], f"cgroup {killed['limit']} reached its own memory limit"
+    # No pattern: on a crafted name of a cgroup, one with three open fields would take too long.
+    rest, _, task = killed["rest"].rpartition(",task=")
+    rest, _, cgroup = rest.partition(",task_memcg=")
+    limit = rest.partition(",oom_memcg=")[2]
+    victim = f"{task} (pid {killed['pid']})"
+    if cgroup and cgroup != limit:
+        victim += f" of {cgroup}"
+    if limit:
+        name, why = limit, f"cgroup {limit} reached its own memory limit"
     elif killed["constraint"] == "NONE":
         name, why = "host", "the host ran out of memory"
     else:

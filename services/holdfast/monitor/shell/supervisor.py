@@ -39,7 +39,7 @@ async def supervise(probe: Probe, report: Report) -> None:
             return
         except Unsupported as lack:
             report(probe.subject.unsupported(str(lack)))
-            await asyncio.sleep(RETRY_UNSUPPORTED)
+            await asyncio.sleep(lack.retry or RETRY_UNSUPPORTED)
             continue
         except HoldfastError as error:
             _log.warning("probe %s cannot run: %s", _name(probe), error)

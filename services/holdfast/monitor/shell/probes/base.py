@@ -25,6 +25,11 @@ class ProbeUnavailable(HoldfastError):
 class Unsupported(Exception):
     """This machine lacks what the probe needs. The text says what; nobody has to act."""
 
+    def __init__(self, lack: str, *, retry: float | None = None) -> None:
+        """`retry`: seconds after which to look again, for what often appears later."""
+        super().__init__(lack)
+        self.retry = retry
+
 
 class Probe(Protocol):
     """Looks at something, and reports what it sees; often, for unchanged reports cost nothing.

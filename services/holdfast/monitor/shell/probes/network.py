@@ -35,7 +35,7 @@ Gateway = tuple[str, IPv4Address | IPv6Address]
 def probes(node: str, interval: float) -> list[Probe]:
     """Both probes. Each reads in a thread, because a driver that hangs holds the kernel's locks."""
     errors = SharedCall(InterfaceErrors().inspect)
-    gateways = SharedCall(lambda: inspect_gateways(FORGET_AFTER * interval))
+    gateways = SharedCall(lambda: inspect_gateways(interval))
     return [
         InspectingProbe(
             subject=host_subject(node, ProbeName.INTERFACE, Layer.NETWORK),
@@ -98,11 +98,12 @@ def counters(text: str) -> Counters:
     return found
 
 
-def inspect_gateways(forget_after: float) -> list[Finding]:
+def inspect_gateways(interval: float) -> list[Finding]:
     """One finding for each default gateway that the neighbour table knows. May block."""
     gateways = default_gateways(_routes("route"), _routes("ipv6_route"))
     if not gateways:
-        raise Unsupported("no default route leads through a gateway")
+        raise Unsupported("no default route leads through a gateway", retry=EVERY * interval)
+    forget_after = FORGET_AFTER * interval
     found: dict[str, Finding] = {}
     for interface, address in gateways:
         try:
