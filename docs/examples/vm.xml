@@ -20,6 +20,7 @@
       <model type="virtio"/>
     </interface>
     <serial type="pty"/>
+    <channel type="unix"><target type="virtio" name="org.qemu.guest_agent.0"/></channel>
     <panic model="isa"/>
   </devices>
 </domain>

@@ -104,9 +104,9 @@ class ProbeName(StrEnum):
     LIBVIRT = ("libvirt", "hypervisor", "monitor",
         "libvirt answers.")
     QEMU = ("qemu", "hypervisor", "monitor",
-        "The QEMU process of a running domain answers.")
+        "The QEMU process of a running domain is not frozen, and answers.")
     VM_DISK = ("vm-disk", "hypervisor", "monitor",
-        "The domain is not paused by an I/O error.")
+        "The domain is not paused by an I/O error or by full storage.")
     STEAL = ("steal", "hypervisor", "monitor",
         "The hypervisor below this host seldom withholds its processors.")
 

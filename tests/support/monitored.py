@@ -140,11 +140,14 @@ class Monitored:
 
 @asynccontextmanager
 async def monitored(
-    server: NatsServer, bus: Bus, folder: Path, checks: str = ""
+    server: NatsServer, bus: Bus, folder: Path, checks: str = "", more: str = ""
 ) -> AsyncIterator[Monitored]:
-    """Run `python -m holdfast.monitor` of node alpha; it must end in order."""
+    """Run `python -m holdfast.monitor` of node alpha; it must end in order.
+
+    `more` is added to the cluster file.
+    """
     await ensure_streams(bus, len(bus.servers))
-    process = _start(server, folder, checks)
+    process = _start(server, folder, checks, more)
     try:
         host = Monitored(bus, process.pid)
         await host.listen()
@@ -158,10 +161,10 @@ async def monitored(
         process.wait(PATIENCE)
 
 
-def _start(server: NatsServer, folder: Path, checks: str) -> subprocess.Popen[bytes]:
+def _start(server: NatsServer, folder: Path, checks: str, more: str) -> subprocess.Popen[bytes]:
     folder.mkdir(exist_ok=True)
     config = folder / "cluster.toml"
-    config.write_text(_CLUSTER.format(port=server.port, ports=free_ports(8), checks=checks))
+    config.write_text(_CLUSTER.format(port=server.port, ports=free_ports(8), checks=checks) + more)
     seed = nkeys.encode_seed(os.urandom(32), nkeys.PREFIX_BYTE_USER)
     (folder / "monitor.nk").write_bytes(seed)
     environment = {

@@ -18,6 +18,7 @@ from holdfast.monitor.core.overview import overview
 from holdfast.monitor.shell.probes import Probe, host_probes, resource_probes
 from holdfast.monitor.shell.probes.certificates import CertificatesProbe
 from holdfast.monitor.shell.probes.cluster_file import ClusterFileProbe
+from holdfast.monitor.shell.probes.guests import Guests, is_hypervisor
 from holdfast.monitor.shell.probes.peers import PathsProbe, PeersProbe
 from holdfast.monitor.shell.probes.places import Current
 from holdfast.monitor.shell.probes.strain import Strains
@@ -62,6 +63,7 @@ class Monitor:
         self._peers = PeersProbe(rt.place, peers, rt.timing, lambda: rt.bus.connected)
         self._started = StartedSections(rt.state, rt.boot)
         self._strains = Strains(rt.place)
+        self._guests = Guests()
         self._supervisor = Supervisor(self._report, self._probes_of, self._ended, rt.bus.on_fault)
 
     async def run(self) -> None:
@@ -93,6 +95,7 @@ class Monitor:
     def _probes_of(self, watched: WatchedResource) -> list[Probe]:
         section = self._started.section(self._rt.cluster, watched)
         probes = resource_probes(section, self._rt.place, watched, self._strains.sampled)
+        probes = self._guests.extend(probes, self._rt.cluster, watched)
         return self._strains.around(probes, section, watched)
 
     def _reconfigured(self) -> None:
@@ -103,7 +106,8 @@ class Monitor:
             lambda watched: section(old, watched) != section(new, watched)
         )
         fenced_otherwise = old.nodes[self._rt.place].fence != new.nodes[self._rt.place].fence
-        if fenced_otherwise or (old.monitor, old.volumes) != (new.monitor, new.volumes):
+        guests = is_hypervisor(old, self._rt.place) != is_hypervisor(new, self._rt.place)
+        if fenced_otherwise or guests or (old.monitor, old.volumes) != (new.monitor, new.volumes):
             self._supervisor.retire(self._of_host)
             probes = host_probes(self._current, self._rt.place, self._rt.state)
             self._of_host = self._supervisor.start(probes)

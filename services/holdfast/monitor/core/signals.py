@@ -10,7 +10,7 @@ from types import MappingProxyType
 import msgspec
 
 from holdfast.events import Draft
-from holdfast.events.fields import Health
+from holdfast.events.fields import Health, Layer
 from holdfast.events.health import HealthSignal
 from holdfast.ids import Mint
 from holdfast.kinds.base import PAUSED
@@ -120,7 +120,7 @@ def _fails_otherwise(series: Series, seen: Observation) -> bool:
 
 def _unless_paused(probes: MappingProxyType[str, Series], seen: Observation) -> Observation:
     """A check that fails could not tell, while another probe sees the resource paused."""
-    if seen.state is Health.FAILED:
+    if seen.state is Health.FAILED and seen.subject.layer is Layer.APPLICATION:
         for name, other in probes.items():
             same = name != seen.subject.probe and other.instance == seen.subject.instance
             other_reason = (

@@ -8,11 +8,13 @@ import signal
 import weakref
 from pathlib import Path
 
+from holdfast.kinds.vm.judgement import Thread
 from holdfast.local import pidfds, proctable
 from holdfast.workloads import processes
 from holdfast.workloads.footprint import Footprint
 
 PID_FILES = Path("/run/libvirt/qemu")
+MAX_THREADS = 1024
 
 
 class Qemu:
@@ -29,6 +31,16 @@ class Qemu:
         poll = select.poll()
         poll.register(self._fd, select.POLLIN)
         return bool(poll.poll(0))
+
+    def threads(self, *, only_main: bool = False) -> list[Thread]:
+        """Its threads, the main one first; none if it has ended. None of these files can hang."""
+        pid, found = self.process.pid, []
+        with contextlib.suppress(OSError):
+            others = [] if only_main else os.listdir(f"/proc/{pid}/task")[:MAX_THREADS]
+            for number in dict.fromkeys([str(pid), *others]):
+                with contextlib.suppress(OSError, ValueError):
+                    found.append(_thread(f"/proc/{pid}/task/{number}"))
+        return [] if self.ended else found
 
     def send(self, number: signal.Signals) -> None:
         """Never waits; any thread may call it."""
@@ -48,6 +60,17 @@ class Qemu:
             loop.remove_reader(own)
             os.close(own)
         return self.ended
+
+
+def _thread(folder: str) -> Thread:
+    def read(name: str) -> str:
+        with contextlib.suppress(FileNotFoundError), open(f"{folder}/{name}", "rb", 0) as file:
+            return file.read(4096).decode(errors="replace")
+        return ""  # not every kernel has `wchan` and `schedstat`
+
+    name, _, rest = read("stat").partition(" (")[2].rpartition(") ")
+    ran, queued = (read("schedstat") or "0 0").split()[:2]
+    return Thread(name, rest[:1], read("wchan"), int(ran) / 1e9, int(queued) / 1e9)
 
 
 def find(domain: str) -> Qemu | None:

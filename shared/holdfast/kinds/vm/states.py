@@ -31,10 +31,17 @@ class State(NamedTuple):
         return self.name == "running"
 
     @property
+    def crash(self) -> str:
+        """What has ended the guest's system while its QEMU is still there; "" if nothing has."""
+        if self == ("paused", "watchdog"):
+            return "its watchdog has fired"
+        panicked = self.name == "crashed" or self == ("paused", "crashed")
+        return "its kernel has panicked" if panicked else ""
+
+    @property
     def broken(self) -> bool:
         """Whether QEMU is there but the guest will not go on by itself."""
-        stuck = self.name == "paused" and self.reason in ("crashed", "watchdog", "I/O error")
-        return stuck or self.name == "crashed"
+        return bool(self.crash) or self == DISK_ERROR
 
 
 DISK_ERROR = State("paused", "I/O error")

@@ -19,6 +19,7 @@ from holdfast.monitor.shell.probes.base import (
     UnavailableProbe,
     host_subject,
 )
+from holdfast.monitor.shell.probes.guests import libvirt_probe
 from holdfast.monitor.shell.probes.hung_io import HungIoProbe
 from holdfast.monitor.shell.probes.inspecting import InspectingProbe
 from holdfast.monitor.shell.probes.kernel import KernelLogProbe
@@ -61,6 +62,7 @@ def _host_probes(current: Callable[[], Current], node: str, state: Path) -> list
         *hardware.probes(node, cluster),
         # Hypervisor
         StealProbe(node, interval),
+        libvirt_probe(cluster, node),
         # Host system
         *pressure.probes(node, cluster.monitor),
         host.memory_probe(node, cluster.monitor),

@@ -91,8 +91,8 @@ class KindProbe:
 
     def __init__(self, subject: Subject, watcher: Watcher) -> None:
         self.subject = subject
-        self._watcher = watcher
+        self.watcher = watcher
 
     async def run(self, report: Report) -> None:
         """Until the watcher has nothing left to see."""
-        await self._watcher.run(lambda health, why: report(self.subject.seen(health, why)))
+        await self.watcher.run(lambda health, why: report(self.subject.seen(health, why)))
