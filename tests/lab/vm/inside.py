@@ -235,6 +235,12 @@ async def test_it_is_stopped_while_libvirt_and_qemu_hang(vm):
         assert not qemu()
 
 
+async def test_a_frozen_qemu_is_not_given_the_time_of_a_shutdown(vm):
+    await vm.start()
+    os.kill(qemu(), signal.SIGSTOP)
+    assert (await vm.kind.stop(replace(STOP, timeout=3600.0))).killed
+
+
 async def test_it_is_cut_off_and_missed_without_libvirt(vm):
     await vm.start()
     async with watched() as seen, libvirt_away():

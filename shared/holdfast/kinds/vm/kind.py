@@ -33,6 +33,8 @@ BACK_WITHIN = 20.0
 """Seconds that a start waits for a libvirt that is being restarted."""
 PRESS_AGAIN = 3.0
 """Seconds between two presses of the power button: a guest that is still booting misses it."""
+FROZEN_AFTER = 10.0
+"""Seconds after which a QEMU that is stopped by a signal is not expected to shut its guest down."""
 GRACE = {signal.SIGTERM: 1.5, signal.SIGKILL: 3.5}
 """Seconds for QEMU to end. On SIGTERM it still writes out its own caches."""
 GUARD_PAUSES = (1.0, 2.0, 5.0, 15.0, 60.0, 300.0, 0.0)
@@ -136,7 +138,7 @@ class VmKind:
         await self._domain.do("resume", within=None)
 
     async def _shut_down(self, qemu: Qemu, *, ours: bool) -> None:
-        while not qemu.ended:
+        while not qemu.ended and not await qemu.stays_stopped(FROZEN_AFTER):
             with contextlib.suppress(ActionFailed):  # libvirt may be back in time
                 command = states.towards_shutdown(await self._domain.state(), ours=ours)
                 if command is None:

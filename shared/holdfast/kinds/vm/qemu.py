@@ -8,6 +8,7 @@ import signal
 import weakref
 from pathlib import Path
 
+from holdfast import clock
 from holdfast.kinds.vm.judgement import Thread
 from holdfast.local import pidfds, proctable
 from holdfast.workloads import processes
@@ -41,6 +42,15 @@ class Qemu:
                 with contextlib.suppress(OSError, ValueError):
                     found.append(_thread(f"/proc/{pid}/task/{number}"))
         return [] if self.ended else found
+
+    async def stays_stopped(self, seconds: float) -> bool:
+        """Whether it is stopped for so long. Returns as soon as it is not."""
+        deadline = clock.monotonic() + seconds
+        while any(main.stopped for main in self.threads(only_main=True)):
+            if clock.monotonic() >= deadline:
+                return True
+            await self.ends(0.5)
+        return False
 
     def send(self, number: signal.Signals) -> None:
         """Never waits; any thread may call it."""

@@ -9,12 +9,12 @@ from dataclasses import dataclass
 from holdfast import clock
 from holdfast.checks.result import INCONCLUSIVE, printable
 from holdfast.config.model import ClusterFile
+from holdfast.config.ordering import guest_of, starting_order
 from holdfast.events.fields import Health, Layer
 from holdfast.findings.finding import Finding
 from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.vm.connection import Connection
 from holdfast.kinds.vm.judgement import Check, Look, Verdict
-from holdfast.kinds.vm.section import VmResource
 from holdfast.kinds.vm.virsh import NOT_INSTALLED
 from holdfast.kinds.vm.watch import VmWatcher
 from holdfast.monitor.core.observation import Observation, Subject
@@ -50,7 +50,7 @@ _LAYERS = {
 def is_hypervisor(cluster: ClusterFile, node: str) -> bool:
     """Whether a `vm` may run on the node."""
     groups = (group for group in cluster.groups.values() if node in group.nodes)
-    return any(isinstance(one, VmResource) for group in groups for one in group.resources.values())
+    return any(one.is_guest for group in groups for one in group.resources.values())
 
 
 def libvirt_probe(cluster: ClusterFile, node: str) -> Probe:
@@ -93,25 +93,29 @@ class Guests:
         self, probes: Sequence[Probe], cluster: ClusterFile, watched: WatchedResource
     ) -> list[Probe]:
         """The probes of one resource, with what it needs because of a guest."""
-        group = cluster.groups.get(watched.group)
-        resources = group.resources if group else {}
-        vm, inside = watched.resource, False
-        for name, section in resources.items() if watched.resource in resources else ():
-            if isinstance(section, VmResource):
-                vm = name
-            if name == watched.resource:
-                inside = name == vm or section.in_guest
-                break
-        key, found = (watched.group, vm), list[Probe]()
+        vm, inside = _vm_before(cluster, watched)
+        key, found = (watched.group, vm or watched.resource), list[Probe]()
         for one in probes:
             if isinstance(one, KindProbe) and isinstance(one.watcher, VmWatcher):
                 guest = self._running[key] = GuestProbe(one.subject, one.watcher)
                 found += [guest, SpaceProbe(guest, cluster.monitor.disk_free_degraded)]
-            elif isinstance(one, CheckProbe) and isinstance(resources.get(vm), VmResource):
+            elif isinstance(one, CheckProbe) and vm:
                 found.append(GuestCheck(one, lambda: self._running.get(key), inside))
             else:
                 found.append(one)
         return found
+
+
+def _vm_before(cluster: ClusterFile, watched: WatchedResource) -> tuple[str, bool]:
+    """The `vm` that the resource is, runs in or starts after; whether its checks reach into it."""
+    group, name = cluster.groups.get(watched.group), watched.resource
+    if group is None or name not in group.resources:
+        return "", False
+    if guest := guest_of(group.resources, name):
+        return guest, True
+    order = starting_order(group.resources)
+    guests = [one for one in order[: order.index(name) + 1] if group.resources[one].is_guest]
+    return (guests[-1], guests[-1] == name) if guests else ("", False)
 
 
 class GuestProbe:
@@ -122,7 +126,7 @@ class GuestProbe:
         self.answering = asyncio.Event()
         """Set while the guest's agent is known to work."""
         self._held: deque[tuple[float, GuestCheck, Observation]] = deque(maxlen=MAX_HELD)
-        self._watching = False
+        self._watching = self._failed = False
 
     async def run(self, report: Report) -> None:
         """Until it is ended."""
@@ -141,6 +145,8 @@ class GuestProbe:
             return True
         if seen.state is Health.OK:
             self.drop(check)
+            if self._failed:
+                self.watcher.wake.set()  # nothing may be done to a guest that works again
         return False
 
     def drop(self, check: "GuestCheck") -> None:
@@ -149,6 +155,7 @@ class GuestProbe:
 
     def _tell(self, report: Report, look: Look, verdicts: Sequence[Verdict]) -> None:
         """Nothing is awaited here, so a failure and what explains it are in the same pulse."""
+        self._failed = verdicts[-1].health is Health.FAILED
         for probe, health, reason in verdicts:
             subject = replace(self.subject, probe=probe, layer=_LAYERS[probe])
             if health is None:
