@@ -255,3 +255,26 @@ def advisory(signal: SignalSummary) -> bool:
     needs. Such a signal makes neither the cluster unhealthy nor the node a worse choice."""
     family = ProbeName.family_of(signal.probe) or signal.probe
     return signal.state is not Health.FAILED and family in _ADVISORY
+
+
+_EXPLANATORY = (
+    *HARDWARE,
+    *_ADVISORY,
+    ProbeName.LIBVIRT,
+    ProbeName.QEMU,
+    ProbeName.VM_DISK,
+    ProbeName.GUEST_AGENT,
+    ProbeName.GUEST_HANG,
+    ProbeName.GUEST_CRASH,
+    ProbeName.GUEST_SPACE,
+    ProbeName.KILLED_BY_HOST,
+    ProbeName.KILLED_BY_LIMIT,
+    ProbeName.SLOW_COPY,
+    ProbeName.MULTIPATH,
+)
+
+
+def explanatory(probe: str) -> bool:
+    """Whether the probe looks for causes in a machine or a guest. The other probes say whether a
+    resource, a volume or Holdfast itself works."""
+    return (ProbeName.family_of(probe) or probe) in _EXPLANATORY

@@ -103,6 +103,7 @@ async def test_a_failover_is_one_trace(
     told = {key: root.attributes[f"holdfast.{key}"] for key in ("group", "kind", "from", "to")}
     assert told == {"group": GROUP, "kind": "failover", "from": lost, "to": other}
     assert root.attributes["holdfast.rule"]
+    assert root.attributes["holdfast.cause"] == "host_lost"
     took = root.span.end_time_unix_nano - root.span.start_time_unix_nano
     assert took == pytest.approx(moved.data["total"] * 1e9, rel=0.01)
     assert steps.keys() == {*names}

@@ -195,6 +195,16 @@ def _alpha_loses_power(record: Recorder, steps: Steps) -> None:
         ),
         off,
     )
+    cause = CauseDiagnosed(
+        node="alpha",
+        cause=Cause.HOST_LOST.value,
+        layer=Layer.HOST_OS,
+        object="node/alpha",
+        response=Cause.HOST_LOST.response.value,
+        reason=f"{Cause.HOST_LOST.sentence}: its pulses have stopped",
+        signals=[silence.id],
+    )
+    diagnosed = record("beta", DECIDER, cause, revoked)
     decision = record(
         "beta",
         DECIDER,
@@ -215,7 +225,7 @@ def _alpha_loses_power(record: Recorder, steps: Steps) -> None:
                 Alternative(choice="hold", rejected_because="beta is healthy and in the list"),
             ],
         ),
-        revoked,
+        diagnosed,
     )
     moved = steps.start(
         "beta", "beta", decision, epoch=2, phases={"suspect": 1.52, "fence": 0.18, "decide": 0.02}

@@ -4,7 +4,7 @@ from typing import Literal
 
 from holdfast.events.fields import Health
 from holdfast.events.hands import ResourceStopped
-from holdfast.events.health import HealthSignal
+from holdfast.events.health import CauseDiagnosed, HealthSignal
 from holdfast.events.incidents import IncidentOpened, IncidentUpdated
 from holdfast.events.ownership import FenceFinished, GroupHeld
 from holdfast.events.registry import EventData, event_name
@@ -68,6 +68,8 @@ def severity(data: EventData) -> Severity:
             return "critical"  # a person has to shut one of them down
         case HealthSignal():
             return "info" if data.state is Health.OK else "warning"
+        case CauseDiagnosed():
+            return "info" if data.cause == "host_shutdown" else "warning"  # that is planned
         case FenceFinished():
             return "warning" if data.outcome in ("failed", "timeout") else "info"
         case ChannelState():

@@ -7,6 +7,7 @@ import msgspec
 
 from holdfast.events import EventData
 from holdfast.events.hands import RecoveryExhausted, RecoverySucceeded
+from holdfast.events.health import CauseDiagnosed
 from holdfast.events.ownership import FenceFinished, MoveCompleted, MoveFailed
 
 
@@ -24,6 +25,7 @@ class Metric(msgspec.Struct, frozen=True):
 
 GROUP, NODE, KIND, OUTCOME = "holdfast.group", "holdfast.node", "holdfast.kind", "holdfast.outcome"
 VOLUME, MEMBER = "holdfast.volume", "holdfast.member"
+CAUSE, RESPONSE = "holdfast.cause", "holdfast.response"
 
 METRICS = (
     Metric(
@@ -57,6 +59,14 @@ METRICS = (
         (NODE, OUTCOME),
         "the leading decider",
         "answers of fence devices about a node: `off`, `on`, `failed`, `timeout`",
+    ),
+    Metric(
+        "holdfast.diagnoses",
+        "counter",
+        "{diagnosis}",
+        (CAUSE, RESPONSE, NODE),
+        "recovery, the leading decider",
+        "[causes](causes.md) that were named, by the node that they are about",
     ),
     Metric(
         "holdfast.group.active",
@@ -150,6 +160,9 @@ def counted(data: EventData) -> Iterator[tuple[str, dict[str, str]]]:
         case RecoverySucceeded() | RecoveryExhausted():
             outcome = "succeeded" if isinstance(data, RecoverySucceeded) else "exhausted"
             yield "holdfast.restarts", {GROUP: data.group, OUTCOME: outcome}
+        case CauseDiagnosed():
+            about = {CAUSE: data.cause, RESPONSE: data.response, NODE: data.node}
+            yield "holdfast.diagnoses", about
         case FenceFinished():
             yield "holdfast.fences", {NODE: data.node, OUTCOME: data.outcome}
         case _:

@@ -27,6 +27,8 @@ from holdfast.events.hands import (
     ResourceStarted,
     ResourceStopped,
 )
+from holdfast.events.health import CauseDiagnosed
+from holdfast.events.incidents import IncidentOpened, IncidentUpdated
 from holdfast.events.ownership import DecisionMade, GroupHeld, MoveCompleted, MoveFailed
 from holdfast.events.sentences import sentence
 from holdfast.events.storage import VolumeActivated
@@ -94,6 +96,8 @@ class Course(msgspec.Struct):
     step_since: float = 0.0
     """When the step that is under way here began, for those that do not say how long they took."""
     decision: DecisionMade | None = None
+    cause: dict[str, Value] = {}
+    """The attributes that name the latest diagnosis."""
     failure: str = ""
     rooted: bool = False
     notes: list[Note] = []
@@ -115,6 +119,10 @@ class Spans:
         if group is None or trace_id(draft.correlation) is None:
             return []
         course = self._course(draft.correlation, group)
+        of_the_host = self._courses.get((draft.correlation, ""))
+        if of_the_host is not None and of_the_host.cause and not course.cause:
+            course.cause = of_the_host.cause  # one diagnosis for all groups of a host
+            course.notes += of_the_host.notes[: MAX_NOTES - len(course.notes)]
         if len(course.notes) < MAX_NOTES:
             text = sentence(data, draft.entity)
             course.notes.append(Note(now, event_name(data), text))
@@ -134,6 +142,15 @@ def _complete(
     data: EventData, incident: str, group: str, course: Course, now: float
 ) -> Iterator[Span]:
     match data:
+        case CauseDiagnosed():
+            course.cause = {
+                "holdfast.cause": data.cause,
+                "holdfast.cause.layer": data.layer.value,
+                "holdfast.cause.object": data.object,
+                "holdfast.cause.response": data.response,
+            }
+        case IncidentOpened() | IncidentUpdated() if data.cause and not course.cause:
+            course.cause = {"holdfast.cause": data.cause}  # recovery or another leader named it
         case DecisionMade():
             course.decision, course.began, course.failure = data, now, ""
         case OrderAccepted():
@@ -231,7 +248,7 @@ def _root(
     group = getattr(data, "group", "")
     trace = trace_id(incident, group, part)
     assert trace is not None
-    attributes = _attributes(data, incident)
+    attributes = _attributes(data, incident) | course.cause
     if course.decision is not None and not part:
         decision = course.decision
         fields = {"from": decision.source, "to": getattr(data, "node", None), "rule": decision.rule}

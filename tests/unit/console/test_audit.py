@@ -42,8 +42,11 @@ def test_the_tree_tells_the_whole_incident_and_fits_the_screen(width: int) -> No
 
 def test_the_tree_at_full_width_shows_cause_branches_and_evidence() -> None:
     lines = [line.rstrip() for line in _shown(_decision(1).id[:-2], 120).splitlines()]
-    assert lines[0] == f"Incident {_decision(1).correlationid}"
-    assert lines[2] == "ledger runs, verified, on beta; the failover took 2.12 s"
+    assert (
+        lines[0] == "Cause: host_lost on alpha: the host does not answer: its pulses have stopped"
+    )
+    assert lines[1] == f"Incident {_decision(1).correlationid}"
+    assert lines[3] == "ledger runs, verified, on beta; the failover took 2.12 s"
     tree = [line[8:] for line in lines if line.startswith(("+", "-"))]
     assert tree[0].startswith("beta/decider     ● node/alpha is unknown")
     assert tree[1] == "beta/decider     ↓ alpha is suspected: silent for 1.52 s"
@@ -53,6 +56,15 @@ def test_the_tree_at_full_width_shows_cause_branches_and_evidence() -> None:
     assert "rule owner_proven_dead" in notes
     assert "rejected wait for alpha: its fence device says that it is off" in notes
     assert "hold: beta is healthy and in the list" in notes
+
+
+def test_an_incident_of_a_version_without_diagnoses_begins_with_its_id() -> None:
+    older = [one for one in RECORD if "cause_diagnosed" not in one.type]
+    found = why.explain(older, _decision(1).correlationid)
+    console = Console(record=True, width=120, file=io.StringIO())
+    why.show(found, console)
+    assert console.export_text().splitlines()[0].rstrip() == f"Incident {found.id}"
+    assert why.to_json(found)["causes"] == []
 
 
 def test_the_timeline_adds_up_and_tells_start_from_verify() -> None:

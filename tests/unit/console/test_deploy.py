@@ -12,6 +12,7 @@ import pytest
 from holdfast.config.live import fixed
 from holdfast.console import cli
 from holdfast.console.client.connection import Which
+from holdfast.console.client.findings import degradations
 from holdfast.console.config import copies
 from holdfast.console.deploy import bundle, cluster_file, installer, remote
 from holdfast.console.deploy.bundle import read_package
@@ -25,6 +26,7 @@ from holdfast.lease.voter import NO_MEMORY
 from holdfast.structs import replace
 from holdfast.wire import MarkStatus
 from tests.support.documents import DOCS
+from tests.support.signals import signal
 from tests.unit.console.test_commands import GROUP, NODE, REPLY
 
 PLACES = "--node alpha=10.0.0.1 --node beta=10.0.0.2 --witness witness=10.0.0.3"
@@ -175,6 +177,28 @@ def test_a_maintenance_hides_no_doubt(trouble):
     status = replace(REPLY, marks=[MarkStatus(kind="maintenance", left=60, **about)])
     assert not health_problems(status)
     assert health_problems(replace(status, **trouble))
+
+
+@pytest.mark.parametrize(
+    ("probe", "state", "blocks"),
+    [
+        ("smart-sda", "degraded", False),
+        ("smart-sda", "failed", False),
+        ("bmc", "unknown", False),
+        ("libvirt", "degraded", False),
+        ("guest-space-/var", "degraded", False),
+        ("slow-copy-beta", "degraded", False),
+        ("hung-io-sda", "failed", True),
+        ("guest-hang", "failed", True),
+        ("boots", "failed", True),
+        ("replica-beta", "degraded", True),
+        ("path-second", "degraded", True),
+    ],
+)
+def test_warnings_and_failing_hardware_do_not_stop_a_rollout(probe, state, blocks):
+    status = replace(REPLY, nodes=[replace(NODE, signals=[signal(probe, state)])])
+    assert list(degradations(status))
+    assert bool(health_problems(status)) is blocks
 
 
 def test_a_deployment_does_not_wait_for_the_copy_of_a_blank_host():

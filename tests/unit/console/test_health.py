@@ -8,12 +8,14 @@ import pytest
 from holdfast.bus.errors import BusTimeout
 from holdfast.config.model import ClusterFile, Thresholds
 from holdfast.console.client import layers
+from holdfast.console.client.findings import degradations
 from holdfast.console.client.layers import Scope
 from holdfast.console.commands import health
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import Health, Layer
+from holdfast.failover_decider.shell.admin import fitting
 from holdfast.structs import replace
-from holdfast.wire import GroupStatus, NodeStatus, StatusReply, StatusRequest
+from holdfast.wire import MAX_MESSAGE_BYTES, GroupStatus, NodeStatus, StatusReply, StatusRequest
 from holdfast.wire.observations import ObservationsReply, Observed
 from tests.support.signals import signal
 
@@ -146,6 +148,30 @@ def test_a_busy_host_is_a_warning_and_no_reason_for_exit_code_1():
     reply = status(signal("pressure-cpu", "degraded"))
     assert states(report(reply))["host_os"] == "warn"
     assert not layers.wrong(layers.within(reply, CLUSTER, EVERYTHING))
+
+
+def test_status_counts_many_like_findings_and_stays_within_one_message():
+    def many(node):
+        disks = [signal(f"smart-sd{n}", "degraded", node=node, reason="x" * 300) for n in range(60)]
+        return [
+            *disks,
+            signal("smart-nvme0", node=node),
+            signal("link-eth0", "degraded", node=node),
+        ]
+
+    whole = status(*(one for node in CLUSTER.nodes for one in many(node)))
+    assert len(msgspec.json.encode(whole)) > MAX_MESSAGE_BYTES
+    sent = fitting(whole)
+    assert len(msgspec.json.encode(sent)) <= MAX_MESSAGE_BYTES
+    for node in sent.nodes:
+        assert [one.probe for one in node.signals[:2]] == ["link-eth0", "smart-nvme0"]
+
+    said = list(degradations(status(*many("alpha"))))
+    assert len(said) == 5
+    assert "smart-nvme0" in said[0]
+    assert (
+        said[-1] == "node alpha has 58 more findings in the layer hardware: `holdfast health alpha`"
+    )
 
 
 def test_foreign_text_reaches_the_terminal_without_control_characters():

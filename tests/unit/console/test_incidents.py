@@ -6,9 +6,12 @@ from rich.console import Console
 
 from holdfast.console.commands.incidents import _show, summaries
 from holdfast.console.history import why
-from holdfast.events import Envelope
+from holdfast.diagnosis import diagnose
+from holdfast.events import ChainHead, Draft, Envelope, seal
 from holdfast.events.audit import group_of, read
 from holdfast.events.incidents import IncidentResolved
+from holdfast.ids import uuid7
+from tests.support.signals import signal
 
 RECORD = record()
 
@@ -72,3 +75,19 @@ def test_the_cause_has_the_whole_width() -> None:
     lines = shown.get().splitlines()
     assert max(map(len, lines)) <= 80
     assert len(lines) <= 1 + 3 * len(listed)
+
+
+def test_a_withheld_restart_is_the_groups_last_incident_and_names_its_cause() -> None:
+    crowded = signal("neighbour-cpu", "degraded", "resource/ledger/server", object="batch.slice")
+    diagnosis = diagnose([crowded]).event("alpha", "ledger", "server")
+    draft = Draft(id=uuid7(), data=diagnosis, entity=crowded.entity, incident=crowded.incident)
+    withheld, _ = seal(
+        draft, ChainHead(), source="/demo/alpha/recovery", time="2099-01-01T00:00:00Z"
+    )
+
+    found = why.explain([*RECORD, withheld], "ledger")
+    (cause,) = why.to_json(found)["causes"]
+    assert (cause["cause"], cause["object"]) == ("noisy_neighbour", "batch.slice")
+    newest, *older = summaries([*RECORD, withheld])
+    assert (newest.cause, newest.outcome, newest.outage) == ("noisy_neighbour", "reported", None)
+    assert {"host_lost", "application"} <= {one.cause for one in older}

@@ -10,9 +10,10 @@ from docs.generate.metrics import page
 
 from holdfast import ids
 from holdfast.events import Draft, EventData, Health, Layer, hands, health
+from holdfast.events.incidents import IncidentOpened
 from holdfast.events.ownership import DecisionMade, GroupHeld, MoveCompleted, MoveFailed, MoveKind
 from holdfast.events.storage import VolumeActivated
-from holdfast.telemetry.metrics import METRICS, prometheus
+from holdfast.telemetry.metrics import METRICS, counted, prometheus
 from holdfast.telemetry.spans import RECOVERY, Span, Spans, root_span, trace_id, traceparent
 
 DOCS = Path(__file__).parents[3] / "docs"
@@ -59,6 +60,42 @@ def failed(step: str = "start") -> MoveFailed:
 ORDER = hands.OrderAccepted(action="start", intent=ids.uuid7(), **WHERE)
 STARTED = hands.ResourceStarted(resource="http", instance="1:2", took=0.4, **WHERE)
 VERIFIED = hands.GroupVerified(checks=1, took=0.1, **WHERE)
+
+
+def diagnosed(cause: str, response: str, group: str = "") -> health.CauseDiagnosed:
+    fault = {"layer": Layer.HOST_OS, "object": "node/one", "reason": "it is so"}
+    return health.CauseDiagnosed(node="one", group=group, cause=cause, response=response, **fault)
+
+
+def test_the_root_names_the_cause_of_its_group_or_of_its_host() -> None:
+    root, *_ = spans_of(diagnosed("host_lost", "fail_over"), decided(), completed())
+    assert {key: value for key, value in root.attributes.items() if ".cause" in key} == {
+        "holdfast.cause": "host_lost",
+        "holdfast.cause.layer": "host_os",
+        "holdfast.cause.object": "node/one",
+        "holdfast.cause.response": "fail_over",
+    }
+    assert [one.name for one in root.notes] == [
+        "cause_diagnosed",
+        "decision_made",
+        "move_completed",
+    ]
+
+    own, other = (diagnosed("hardware_failing", "switch_over", name) for name in ("web", "db"))
+    assert spans_of(own, decided(), completed())[0].attributes["holdfast.cause"] == own.cause
+    assert "holdfast.cause" not in spans_of(other, decided(), completed())[0].attributes
+
+
+def test_a_move_takes_the_cause_that_another_service_named_from_the_incident() -> None:
+    standing = {"state": "recovering", "node": "one", "severity": "warning", "reason": ""}
+    opened = IncidentOpened(group="web", key=INCIDENT, since="", cause="guest_hung", **standing)
+    assert spans_of(opened, decided(), completed())[0].attributes["holdfast.cause"] == "guest_hung"
+
+
+def test_diagnoses_are_counted_by_cause() -> None:
+    ((name, attributes),) = counted(diagnosed("own_load", "report", "web"))
+    assert attributes["holdfast.cause"] == "own_load"
+    assert tuple(attributes) == next(one.attributes for one in METRICS if one.name == name)
 
 
 def test_a_failover_is_a_root_with_its_steps_in_order() -> None:

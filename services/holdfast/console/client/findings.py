@@ -4,13 +4,15 @@ A problem needs a person. What an operator ordered, and a busy machine, are only
 no reason for an exit code that wakes somebody.
 """
 
+from collections import Counter
 from collections.abc import Iterator
 
 import msgspec
 
 from holdfast.console.client import arguments, volume_view
-from holdfast.diagnosis import advisory
+from holdfast.diagnosis import advisory, explanatory
 from holdfast.events.fields import Health, Layer
+from holdfast.events.sentences.words import number
 from holdfast.probes import ProbeName
 from holdfast.structs import replace
 from holdfast.wire import (
@@ -22,6 +24,8 @@ from holdfast.wire import (
     StatusReply,
 )
 
+MOST_ALIKE = 3
+"""Findings of explanatory probes that get a line each, for one node and layer."""
 BACK_WITHIN = 600.0
 """Seconds for which a machine that was shut down in order is taken to reboot."""
 LASTS = 0.97
@@ -153,12 +157,26 @@ def _node(node: NodeStatus, dead: set[str]) -> Iterator[Finding]:
         yield Finding(f"the watchdog of {node.node} cannot be armed: {node.watchdog.problem}")
     for risk in node.risks:
         yield Finding(risk, wrong=False)
-    for signal in node.signals:
-        # That another node is silent is said once, with the time until now.
-        if signal.probe != ProbeName.PULSE or signal.node not in dead:
-            probe = f"{signal.layer}, {signal.probe}"
-            text = f"{signal.entity} is {signal.state} ({probe}): {signal.reason}"
-            yield Finding(text, not (_busy(signal) or _early(signal) or advisory(signal)))
+    yield from _signals(node, dead)
+
+
+def _signals(node: NodeStatus, dead: set[str]) -> Iterator[Finding]:
+    """One fault can give a finding for each of many disks or mounts. Those are counted."""
+    alike: Counter[tuple[Layer, bool]] = Counter()
+    for signal in sorted(node.signals, key=lambda one: one.state is not Health.FAILED):
+        if signal.probe == ProbeName.PULSE and signal.node in dead:
+            continue  # that another node is silent is said once, with the time until now
+        wrong = not (_busy(signal) or _early(signal) or advisory(signal))
+        if explanatory(signal.probe):
+            alike[signal.layer, wrong] += 1
+            if alike[signal.layer, wrong] > MOST_ALIKE:
+                continue
+        probe = f"{signal.layer}, {signal.probe}"
+        yield Finding(f"{signal.entity} is {signal.state} ({probe}): {signal.reason}", wrong)
+    for (layer, wrong), count in alike.items():
+        if count > MOST_ALIKE:
+            more = f"{number(count - MOST_ALIKE, 'more finding')} in the layer {layer}"
+            yield Finding(f"node {node.node} has {more}: `holdfast health {node.node}`", wrong)
 
 
 def _configured(node: NodeStatus, leaders: int) -> str:

@@ -12,10 +12,11 @@ from holdfast.console.client import arguments
 from holdfast.console.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.console.history import event_log, why
 from holdfast.console.history.feed import replay
+from holdfast.diagnosis import Response
 from holdfast.events import Envelope, Health, MalformedEvent, decode_envelope, event_type
 from holdfast.events.audit import group_of, read
 from holdfast.events.hands import RecoveryExhausted, RecoverySucceeded
-from holdfast.events.health import HealthSignal
+from holdfast.events.health import CauseDiagnosed, HealthSignal
 from holdfast.events.incidents import IncidentResolved
 from holdfast.events.ownership import (
     DecisionMade,
@@ -34,6 +35,7 @@ SHORT_ID = 18
 """Characters of an id: its time and a few random ones, enough for `why`."""
 _RESTARTS = (Rule.OWNER_REBOOTED, Rule.OWNER_STOPPED_IT, Rule.OWNER_LOST_TRACK, Rule.TRIED_AGAIN)
 """Rules that start a group because it has ended unplanned."""
+_WITHOUT_ACTION = (Response.REPORT, Response.MOVE_IF_LASTING)
 _STYLES = {"cured": "green", "open": "bold red"}
 
 
@@ -50,7 +52,10 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     the work was planned."""
     outcome: str
     """cured, open, or cured later: by what another incident tells of. No outages: ordered (a
-    stop), planned (a start or an orderly move), refused (a request)."""
+    stop), planned (a start or an orderly move), refused (a request), reported (a cause about
+    which nothing was done)."""
+    cause: str = ""
+    """The name of the first cause that was diagnosed; empty if none was."""
 
 
 async def incidents(
@@ -110,6 +115,7 @@ def summaries(event_log: Iterable[Envelope]) -> list[Summary]:
             first = next(step for step, data in decoded if group_of(step, data) == group)
             began = next((s for s, data in decoded if _begins(s, data, group)), first)
             if (made := _summary(incident, began, group, own)) is not None:
+                made = msgspec.structs.replace(made, cause=_cause(decoded, group))
                 found.append(_as_resolved(made, ends.get((incident, group), [])))
     found.sort(key=lambda one: (one.began, one.incident), reverse=True)
     served: set[str] = set()
@@ -120,6 +126,11 @@ def summaries(event_log: Iterable[Envelope]) -> list[Summary]:
         if one.outcome in ("cured", "planned"):
             served.add(one.group)
     return found
+
+
+def _cause(events: list[tuple[Envelope, EventData | None]], group: str) -> str:
+    named = (data for _, data in events if isinstance(data, CauseDiagnosed))
+    return next((one.cause for one in named if one.group in ("", group)), "")
 
 
 def _ends(event_log: Iterable[Envelope]) -> dict[tuple[str, str], list[IncidentResolved]]:
@@ -148,7 +159,7 @@ def _as_resolved(made: Summary, ends: list[IncidentResolved]) -> Summary:
 def _summary(
     incident: str, began: Envelope, group: str, own: list[EventData | None]
 ) -> Summary | None:
-    """None if nothing was done or refused: a signal alone is no incident."""
+    """None if nothing was done, refused or withheld: a signal alone is no incident."""
     outage, outcome = 0.0, ""
     for data in own:
         match data:
@@ -164,6 +175,8 @@ def _summary(
                 outcome = "ordered"
             case DecisionRefused() if data.rule in (*OPERATOR_RULES, Rule.IN_MAINTENANCE):
                 outcome = outcome or "refused"
+            case CauseDiagnosed() if data.response in _WITHOUT_ACTION:
+                outcome = outcome or "reported"
             case MoveFailed() | RecoveryExhausted() | GroupHeld() | DecisionRefused():
                 outcome = "open"
             case _:
@@ -230,7 +243,8 @@ def _show(listed: list[Summary], console: Console) -> None:
     console.print(Text(head, "bold"), soft_wrap=True)
     for one, line in zip(listed, lines, strict=True):
         console.print(Text(line, _STYLES.get(one.outcome, "")), soft_wrap=True)
-        console.print(Padding(Text(one.what, "dim"), (0, 0, 0, 2), expand=False))
+        what = f"{one.cause}: {one.what}" if one.cause else one.what
+        console.print(Padding(Text(what, "dim"), (0, 0, 0, 2), expand=False))
 
 
 async def explain_incident(

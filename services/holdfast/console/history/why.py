@@ -22,7 +22,7 @@ from holdfast.events.audit import (
 )
 from holdfast.events.audit.causes import references
 from holdfast.events.hands import RecoveryExhausted, RecoveryStarted, RecoverySucceeded
-from holdfast.events.health import HealthSignal
+from holdfast.events.health import CauseDiagnosed, HealthSignal
 from holdfast.events.incidents import IncidentOpened, IncidentResolved, IncidentUpdated
 from holdfast.events.ownership import (
     DecisionMade,
@@ -73,6 +73,15 @@ def traces(found: Incident) -> dict[str, str]:
         if trace is not None:
             made[name] = f"{trace:032x}"
     return made
+
+
+def causes(found: Incident) -> list[CauseDiagnosed]:
+    """The first diagnosis of each cause on each node, in order. Older versions name none."""
+    first: dict[tuple[str, str], CauseDiagnosed] = {}
+    for step in found.steps():
+        if isinstance(step.data, CauseDiagnosed):
+            first.setdefault((step.data.cause, step.data.node), step.data)
+    return list(first.values())
 
 
 def explain(event_log: Iterable[Envelope], wanted: str | None) -> Incident:
@@ -132,6 +141,7 @@ def to_json(found: Incident, now: IncidentState | None = None) -> dict[str, Any]
     """The same for programs: envelopes as they are, nested by cause, plus the sentences."""
     return {
         "incident": found.id,
+        "causes": msgspec.to_builtins(causes(found)),
         "left_out": found.left_out,
         "traces": traces(found),
         "roots": [_node(step) for step in found.roots],
@@ -167,7 +177,11 @@ def _plain(envelope: Envelope) -> Any:
 def _heading(found: Incident) -> RenderableType:
     steps = found.steps()
     began = steps[0].envelope.time.replace("T", " ")[:19]
-    text = Text.assemble(("Incident ", "bold"), (found.id, "bold cyan"))
+    text = Text()
+    for number, one in enumerate(causes(found)):
+        text.append(f"{'Then' if number else 'Cause'}: {one.cause}", "bold yellow")
+        text.append(f" on {one.node}: {one.reason}\n")
+    text.append("Incident ", "bold").append(found.id, "bold cyan")
     text.append(f"\n{began} UTC, {len(steps)} events", "dim")
     if found.left_out:
         more = f"; {found.left_out} of other groups: `holdfast why {found.id}` shows all"
@@ -233,6 +247,10 @@ def _notes(
     match data:
         case DecisionMade() | DecisionRefused() | RecoveryStarted():
             yield "rule", data.rule
+        case CauseDiagnosed():
+            yield "cause", f"{data.cause} ({data.layer}, {data.object}); response: {data.response}"
+            for id_ in data.signals[1:]:  # the sentence quotes the first
+                yield "because", _evidence(id_, known, found)
         case LeaderElected():
             yield "proof", data.proof
         case LeaseRevoked():
@@ -276,7 +294,7 @@ def _style(step: Step) -> str:
     match step.data:
         case HealthSignal():
             return "green" if step.data.state == "ok" else "bold yellow"
-        case DecisionMade():
+        case DecisionMade() | CauseDiagnosed():
             return "bold cyan"
         case NotificationSent():
             return "dim"

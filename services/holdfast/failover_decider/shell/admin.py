@@ -12,6 +12,8 @@ from functools import partial
 from pathlib import Path
 from typing import Protocol
 
+import msgspec
+
 from holdfast import clock
 from holdfast.applied import restarts
 from holdfast.applied.cluster_file import one_line
@@ -19,7 +21,9 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.config import ClusterFile
 from holdfast.confirmation import ConfirmationError, verify
+from holdfast.diagnosis import explanatory
 from holdfast.errors import HoldfastError
+from holdfast.events.fields import Health
 from holdfast.failover_decider.core.messages import (
     FenceAsked,
     GroupAsked,
@@ -39,6 +43,7 @@ from holdfast.ownership import Phase
 from holdfast.service import Runtime
 from holdfast.structs import replace
 from holdfast.wire import (
+    MAX_MESSAGE_BYTES,
     AdminRequest,
     Begun,
     ClearRequest,
@@ -49,6 +54,7 @@ from holdfast.wire import (
     PreflightReply,
     Refused,
     ScheduleRequest,
+    SignalSummary,
     SnapshotReply,
     SnapshotRequest,
     StatusReply,
@@ -77,6 +83,21 @@ MOST_PROBLEMS = 10
 Applying = AppliedReply | ConfigurationReply | PlaceReply
 FromNodes = TryReply | SurveyReply | ObservationsReply
 Reply = StatusReply | Begun | Refused | SnapshotReply | FromNodes | Applying
+
+
+def fitting(reply: StatusReply) -> StatusReply:
+    """The status within one message. Each node's signals may fill most of one, so the least
+    important are left out; `holdfast health` has them all."""
+
+    def importance(signal: SignalSummary) -> tuple[bool, bool]:
+        return explanatory(signal.probe), signal.state is not Health.FAILED
+
+    most = max((len(node.signals) for node in reply.nodes), default=0)
+    while most and len(msgspec.json.encode(reply)) > MAX_MESSAGE_BYTES:
+        most = most * 3 // 4
+        nodes = [replace(n, signals=sorted(n.signals, key=importance)[:most]) for n in reply.nodes]
+        reply = replace(reply, nodes=nodes)
+    return reply
 
 
 async def survey(bus: Bus, state: State, request: SurveyRequest) -> SurveyReply:
@@ -226,7 +247,7 @@ class Admin:
                 return await observations(self._rt.bus, node)
             case StatusRequest():
                 reply = status(self._state(), clock.monotonic())
-                return replace(reply, overridden=list(self._rt.overridden))
+                return fitting(replace(reply, overridden=list(self._rt.overridden)))
             case GroupRequest():
                 await self._preflight_first(request)
                 number = next(self._numbers)
@@ -254,7 +275,7 @@ class Admin:
             case LeadRequest():
                 reply = status(self._state(), clock.monotonic())
                 self._feed(LeadAsked(request))
-                return reply
+                return fitting(reply)
 
     async def _preflight_first(self, request: GroupRequest) -> None:
         """Run a preflight on each of the group's nodes that supports it: whether each could run

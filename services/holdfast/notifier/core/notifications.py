@@ -4,6 +4,7 @@ from collections.abc import Iterable
 
 import msgspec
 
+from holdfast.diagnosis import Response, explanatory
 from holdfast.errors import HoldfastError
 from holdfast.events import Envelope, EventData, Health, Layer, event_name, event_types
 from holdfast.events.audit import read
@@ -11,7 +12,7 @@ from holdfast.events.fields import (
     CHECK_PROBES,
     PATH_PROBE,
 )
-from holdfast.events.health import HealthSignal
+from holdfast.events.health import CauseDiagnosed, HealthSignal
 from holdfast.events.ownership import FenceFinished
 from holdfast.events.sentences import describe
 from holdfast.events.severity import command, severity
@@ -62,6 +63,12 @@ _SERVICES = frozenset({ProbeName.VOTE, ProbeName.VOTERS, ProbeName.MONITOR})
 which only recovery sends pulses."""
 _SPACE = frozenset({ProbeName.DISK, ProbeName.FILESYSTEM})
 """Probes that say `degraded` of a file system that is nearly full."""
+_NEED_A_PERSON = frozenset(
+    {ProbeName.SPACE, ProbeName.GUEST_SPACE, ProbeName.LIBVIRT, ProbeName.MULTIPATH}
+)
+"""Explanatory probes whose warnings are notified, as are all those about hardware."""
+_NAMED_BY_THE_INCIDENT = frozenset({Response.RESTART, Response.RESET, Response.FAIL_OVER})
+"""Responses after which the events of the outage are notified, and name the cause."""
 _NAMES = frozenset(event_name(cls) for cls in event_types().values())
 
 
@@ -137,6 +144,10 @@ def retry_pause(attempt: int) -> float:
 def _serious(data: EventData) -> bool:
     """Events that are notable for what they say."""
     match data:
+        case CauseDiagnosed():
+            return data.response not in _NAMED_BY_THE_INCIDENT
+        case HealthSignal() if explanatory(data.probe):
+            return _alarming(data, data.previous if data.state is Health.OK else data.state)
         case HealthSignal():
             if data.probe == ProbeName.REDUNDANCY:
                 return True
@@ -153,3 +164,11 @@ def _serious(data: EventData) -> bool:
             return data.outcome in ("failed", "timeout")
         case _:
             return False
+
+
+def _alarming(data: HealthSignal, state: Health) -> bool:
+    """Whether people are told when an explanatory probe enters this state, and returns to ok."""
+    if state is Health.FAILED:
+        return data.layer in _BELOW or data.layer is Layer.GUEST_OS
+    family = ProbeName.family_of(data.probe) or data.probe
+    return state is Health.DEGRADED and (data.layer is Layer.HARDWARE or family in _NEED_A_PERSON)

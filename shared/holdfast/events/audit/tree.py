@@ -7,6 +7,7 @@ from holdfast.errors import HoldfastError
 from holdfast.events.audit.causes import references
 from holdfast.events.audit.roles import is_action
 from holdfast.events.envelope import Envelope, MalformedEvent
+from holdfast.events.health import CauseDiagnosed
 from holdfast.events.registry import EventData, decode_data
 
 MIN_PREFIX = 4
@@ -65,7 +66,7 @@ def incident(envelopes: Iterable[Envelope], id: str) -> Incident:
     named = {
         other
         for step in steps.values()
-        for other in (step.envelope.causationid, *references(step.data))
+        for other in (step.envelope.causationid, *references(step.data), *_signals(step.data))
         if other is not None and other not in steps
     }
     return Incident(id, roots, {other: every[other] for other in named if other in every})
@@ -139,8 +140,13 @@ def read(envelope: Envelope) -> EventData | None:
         return None
 
 
+def _signals(data: EventData | None) -> list[str]:
+    """The evidence of a diagnosis. The record need not hold it: a lost host keeps its spool."""
+    return data.signals if isinstance(data, CauseDiagnosed) else []
+
+
 def _latest(record: list[Envelope], place: str, problem: str) -> str:
-    """The incident whose latest action or refusal is the latest of all."""
+    """The incident whose latest action, refusal or diagnosis is the latest of all."""
     telling = [e for e in record if _telling(e)]
     if not telling:
         raise NotFound(problem, place=place, cure="`holdfast events` lists what is in the record")
@@ -149,7 +155,8 @@ def _latest(record: list[Envelope], place: str, problem: str) -> str:
 
 def _telling(envelope: Envelope) -> bool:
     name = envelope.type.split(".")[1:2]
-    return bool(name) and (name[0] == "decision_refused" or is_action(name[0], read(envelope)))
+    no_actions = ("decision_refused", "cause_diagnosed")
+    return bool(name) and (name[0] in no_actions or is_action(name[0], read(envelope)))
 
 
 def _groups(envelope: Envelope) -> set[str]:

@@ -4,8 +4,10 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from holdfast.events import Envelope, EventData
+from holdfast.diagnosis import explanatory
+from holdfast.events import Envelope, EventData, Health
 from holdfast.events.audit import read
+from holdfast.events.health import CauseDiagnosed, HealthSignal
 from holdfast.events.incidents import IncidentOpened, IncidentResolved, IncidentUpdated
 from holdfast.events.sentences import describe
 from holdfast.events.severity import command, severity
@@ -30,7 +32,8 @@ def is_alertmanager(url: str) -> bool:
 def alerts(envelope: Envelope) -> bytes:
     """The body: one alert. Without an end it is resolved by Alertmanager's `resolve_timeout`.
 
-    An incident is one alert from its first event to its last, so its labels must not change.
+    An incident is one alert from its first event to its last, so its labels must not change. The
+    same holds for the finding of an explanatory probe, which ends when that probe is ok again.
     """
     name, (_, cluster, *_) = envelope.type.split(".")[1], envelope.source.split("/", 2)
     data = read(envelope)
@@ -45,6 +48,12 @@ def alerts(envelope: Envelope) -> bytes:
     for key in ("group", "node", "volume"):
         if value := getattr(data, key, None):
             labels[key] = str(value)
+    ends = {}
+    if isinstance(data, CauseDiagnosed):
+        labels["cause"] = data.cause
+    elif isinstance(data, HealthSignal) and explanatory(data.probe):
+        labels |= {"probe": data.probe, "layer": data.layer.value}
+        ends = {"endsAt": envelope.time} if data.state is Health.OK else {}
     alert = {
         "labels": labels,
         "annotations": {
@@ -55,7 +64,7 @@ def alerts(envelope: Envelope) -> bytes:
         },
         "startsAt": envelope.time,
     }
-    return msgspec.json.encode([alert])
+    return msgspec.json.encode([alert | ends])
 
 
 def _incident(
@@ -74,6 +83,7 @@ def _incident(
             "summary": describe(envelope),
             "incident": data.key,
             "event": envelope.id,
+            **({"cause": data.cause} if data.cause else {}),
             **_command(data),
         },
         "startsAt": data.since,
