@@ -7,6 +7,7 @@ import time
 from dataclasses import dataclass
 from typing import Protocol
 
+from holdfast.clock import wall_time
 from tests.causes import score
 from tests.causes.table import NONE
 
@@ -20,8 +21,9 @@ class Site(Protocol):
     def spawn(self, *arguments, stdout) -> subprocess.Popen:
         """`holdfast ARGUMENTS` as an operator."""
 
-    def settle(self) -> None:
-        """Return when all hosts are up, and each group runs and is free to restart and move."""
+    def settle(self, row) -> None:
+        """Return when all hosts are up, and each group runs where the row needs it and is free to
+        restart and move."""
 
 
 @dataclass(frozen=True)
@@ -103,8 +105,8 @@ def _clears(site, named, injected):
 
 def run(site, row, inject, all_events):
     """`inject(site)` is a context manager that yields `Injected`."""
-    site.settle()
-    since = time.strftime("%Y-%m-%dT%H:%M:%S", time.gmtime(time.time()))
+    site.settle(row)
+    since = wall_time()
 
     def events():
         return sorted((e for e in all_events() if e["time"] >= since), key=lambda e: e["time"])

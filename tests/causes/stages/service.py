@@ -1,0 +1,51 @@
+"""service.py HOST PORT FOLDER: a web service whose answers take 150 ms of processor time.
+
+A file in FOLDER changes how it behaves: `errors`, `miss` (one answer is late), `overload`.
+"""
+
+import http.server
+import multiprocessing
+import os
+import sys
+import time
+from pathlib import Path
+
+WORKERS = 24
+
+
+def work(orders):
+    while (orders / "overload").exists():
+        compute(0.05)
+
+
+def compute(seconds):
+    end = time.thread_time() + seconds
+    while time.thread_time() < end:
+        pass
+
+
+def main(host, port, orders):
+    class Page(http.server.BaseHTTPRequestHandler):
+        def do_GET(self):
+            if (orders / "miss").exists():
+                (orders / "miss").unlink()
+                time.sleep(3)
+            if (orders / "overload").exists() and not multiprocessing.active_children():
+                for _ in range(WORKERS):
+                    multiprocessing.Process(target=work, args=[orders]).start()
+            compute(0.15)
+            self.send_response(500 if (orders / "errors").exists() else 200)
+            self.send_header("Content-Length", "0")
+            self.end_headers()
+
+        def log_message(self, *_):
+            pass
+
+    (orders / "errors").unlink(missing_ok=True)  # a restart cures them
+    (orders / "pid").write_text(str(os.getpid()))
+    os.sched_setaffinity(0, [min(os.sched_getaffinity(0))])
+    http.server.HTTPServer((host, port), Page).serve_forever()
+
+
+if __name__ == "__main__":
+    main(sys.argv[1], int(sys.argv[2]), Path(sys.argv[3]))
