@@ -4,6 +4,7 @@ import asyncio
 import resource
 import signal
 from collections.abc import AsyncIterator
+from contextlib import closing
 from pathlib import Path
 
 import msgspec
@@ -13,6 +14,7 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
 from holdfast.events import decode_data
 from holdfast.events.system import MessageRejected
+from holdfast.outbox.spool import Cursor
 from holdfast.wire import RecoveryPulse, WatchedResource
 from tests.support.buses import MakeBus
 from tests.support.monitored import PATIENCE, Monitored, monitored, watched, workload
@@ -171,8 +173,14 @@ async def test_what_happens_while_the_bus_is_away_is_told_afterwards(
 
 
 async def test_a_disk_that_takes_nothing_delays_the_record_and_not_the_pulse(
-    host: Monitored,
+    host: Monitored, tmp_path: Path
 ) -> None:
+    def published() -> bool:
+        with closing(Cursor(next(tmp_path.glob("alpha/state/**/cursor")))) as cursor:
+            return cursor.head.sequence > 0
+
+    # Unlike a full disk, the limit also refuses to overwrite the cursor, which ends the monitor.
+    await until(published, what="the event of its start is published")
     with workload() as process:
         await host.watch(watched(process))
         limits = resource.prlimit(host.pid, resource.RLIMIT_FSIZE)
