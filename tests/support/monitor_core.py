@@ -30,12 +30,13 @@ class Run:
         failures: int = 1,
         hold: float = 0.0,
         reason: str = "",
+        layer: Layer = Layer.APPLICATION,
     ) -> Draft | None:
         seen = Observation(
             subject=Subject(
                 entity=entity,
                 node="alpha",
-                layer=Layer.APPLICATION,
+                layer=layer,
                 probe=probe,
                 instance=instance,
             ),

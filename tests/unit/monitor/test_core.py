@@ -47,6 +47,7 @@ def test_a_check_cannot_tell_while_its_resource_is_paused() -> None:
     run.see(DEGRADED, probe="container", reason=f"{PAUSED}: db waits")
     assert health(run.see(FAILED)).state is UNKNOWN
     assert health(run.see(FAILED, entity="resource/g/other")).state is FAILED
+    assert health(run.see(FAILED, probe="vm-disk", layer=Layer.HYPERVISOR)).state is FAILED
     run.see(OK, probe="container")
     assert run.see(FAILED, failures=2) is None
     assert health(run.see(FAILED, failures=2)).state is FAILED
