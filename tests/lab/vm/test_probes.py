@@ -235,12 +235,12 @@ async def test_hung_storage_is_no_hang_and_a_disk_error_is_a_failure(host, watch
             with stopped(server.pid):
                 guest.spawn("killall -STOP qemu-ga httpd")  # as if they waited for the disk, too
                 await seen.shows(guest, "http-1", "failed")
-                # To pause the guest, QEMU's main loop waits for the disk.
-                pausing = asyncio.create_task(do(host.virsh, "suspend", "erp"))
+                # Before it refuses this, QEMU's main loop waits for the disk.
+                resize = ("blockresize", "erp", "vda", "128M")
+                waiting = asyncio.create_task(do(lambda: host.virsh(*resize, check=False)))
                 await seen.shows(guest, "qemu", "degraded")
                 assert seen.ever(guest, "failed") == {"http-1"}
-            await pausing
-            host.virsh("resume", "erp")
+            await waiting
             await seen.shows(guest, "qemu", None)
             server.kill()
             await seen.shows(guest, "vm-disk", "failed")

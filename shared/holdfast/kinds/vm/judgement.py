@@ -188,7 +188,7 @@ def excuse(history: History, look: Look, check: Check, boot_within: float) -> st
     if (booting or _going_down(history, look, boot_within)) and failing < 2 * boot_within:
         return "it boots" if booting else "it may be rebooting"
     if history.answered and look.agent is Agent.BUSY and failing < boot_within:
-        return "its agent is busy, as at the start of a backup"
+        return "its agent cannot be asked now"
     if history.answered and look.agent is Agent.SILENT and failing < UNDECIDED_FOR:
         return "it may hang"
     if (look.occupied or _stuck(look)) and failing < UNDECIDED_FOR:
@@ -262,7 +262,9 @@ def _agent(history: History, look: Look) -> Verdict:
         return Verdict(ProbeName.GUEST_AGENT, None, _no_agent(look))
     closed = look.agent is Agent.CLOSED
     if look.at - history.missed_at < (AGENT_AWAY_FOR if closed else QUIET_FOR):
-        return Verdict(ProbeName.GUEST_AGENT, Health.OK, "its agent answers")
+        answers = look.agent in (Agent.ANSWERS, Agent.FROZEN)
+        reason = "its agent answers" if answers else "its agent has answered in this boot"
+        return Verdict(ProbeName.GUEST_AGENT, Health.OK, reason)
     reason = "has stopped: start qemu-guest-agent in the guest" if closed else "does not answer"
     waits = ", and the guest waits for its storage" if look.in_flight else ""
     return Verdict(ProbeName.GUEST_AGENT, Health.DEGRADED, f"its agent {reason}{waits}")
