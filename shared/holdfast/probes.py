@@ -6,6 +6,7 @@ a later version and of other kinds. docs/probes.md is generated from this file.
 """
 
 from enum import StrEnum
+from functools import lru_cache
 from typing import Self
 
 
@@ -37,6 +38,7 @@ class ProbeName(StrEnum):
         return f"{self.prefix}{suffix}"
 
     @staticmethod
+    @lru_cache(maxsize=1024)  # the decider asks in every step while a fault stands
     def family_of(probe: str) -> "ProbeName | None":
         """The family that a probe such as `smart-sda` belongs to; None if it stands alone."""
         return next((one for one in _FAMILIES if probe.startswith(one.prefix)), None)
