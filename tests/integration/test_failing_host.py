@@ -51,7 +51,7 @@ async def test_the_groups_leave_an_overheating_host_one_after_the_other(
                 await cluster.seen("move_completed", since=began, group=group, node="beta")
 
             signal = await cluster.seen(
-                "health_signal", since=began, layer="hardware", state="failed"
+                "health_signal", since=began, object="CPU Temp", state="failed"
             )
             seen = sorted(cluster.follower.since(began), key=lambda one: one.envelope.time)
             (diagnosis,) = filter(event("cause_diagnosed"), seen)
