@@ -140,8 +140,7 @@ class NodeView(msgspec.Struct, frozen=True):
     """What it says of its machine."""
     heard: float = 0.0
     clock: float = 0.0
-    """The node's own clock, as of `heard`; an estimate made from it can only be early. 0: none of
-    its pulses came here yet; then its boot is that of a record."""
+    """The node's own clock at `heard`, or less. 0: never heard, so its boot is that of a record."""
     recovery: RecoveryPulse | None = msgspec.field(name="hands", default=None)
     recovery_heard: float = msgspec.field(name="hands_heard", default=0.0)
     monitor_heard: float = 0.0
