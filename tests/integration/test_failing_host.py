@@ -17,7 +17,7 @@ from tests.support.policy_cluster import Policy, PolicyCluster
 pytestmark = pytest.mark.chaos
 
 INTERVAL = 0.2
-"""Boards are read every 12 s then, and a precaution waits for 14 s."""
+"""Boards are read every 20 s then, and a precaution waits for 6 s."""
 
 
 async def test_the_groups_leave_an_overheating_host_one_after_the_other(

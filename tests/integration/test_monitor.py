@@ -1,6 +1,7 @@
 """The monitor as it runs: real processes, sockets and bus; its signals, pulses and refusals."""
 
 import asyncio
+import os
 import resource
 import signal
 from collections.abc import AsyncIterator
@@ -9,13 +10,16 @@ from pathlib import Path
 
 import msgspec
 import pytest
+import tomlkit
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
 from holdfast.events import decode_data
 from holdfast.events.system import MessageRejected
 from holdfast.outbox.spool import Cursor
-from holdfast.wire import RecoveryPulse, WatchedResource
+from holdfast.wire import MonitorPulse, RecoveryPulse, WatchedResource
+from tests.support import signals
+from tests.support.boards import redfish_board
 from tests.support.buses import MakeBus
 from tests.support.monitored import PATIENCE, Monitored, monitored, watched, workload
 from tests.support.nats import NatsServer
@@ -191,3 +195,22 @@ async def test_a_disk_that_takes_nothing_delays_the_record_and_not_the_pulse(
         resource.prlimit(host.pid, resource.RLIMIT_FSIZE, limits)
         event, _ = await host.signal("process", "failed")
         assert event.id == shown.event
+
+
+async def test_the_board_is_read_at_once_when_that_of_another_host_fails(
+    nats_server, bus, tmp_path, monkeypatch
+):
+    others = os.environ["HOLDFAST_DISABLED_PROBES"].replace("bmc", "")
+    monkeypatch.setenv("HOLDFAST_DISABLED_PROBES", others)
+    async with redfish_board(tmp_path) as board:
+        device = {key: getattr(board.device, key) for key in ("agent", "options", "secret_file")}
+        more = f"[[nodes.alpha.fence]]\n{tomlkit.dumps(device)}".replace(
+            "[options]", "[nodes.alpha.fence.options]"
+        )
+        async with monitored(nats_server, bus, tmp_path / "alpha", more=more):
+            await until(lambda: "Thermal" in board.asked)
+            board.asked.clear()
+            hot = [signals.signal("bmc-inlet", node="beta")]
+            pulse = MonitorPulse(node="beta", boot="b", now=1.0, signals=hot)
+            await bus.publish(subjects.pulse("beta"), pulse)
+            await until(lambda: "Thermal" in board.asked)  # the next poll is 200 s away

@@ -120,6 +120,7 @@ class RedfishBoard:
 
     def __init__(self, certificate: Path) -> None:
         self.certificate = certificate
+        self.asked: list[str] = []
         self.resources: dict[str, Any] = {
             "": {"Systems": link("Systems")},
             "Systems": {"Members": [link("Systems/1")]},
@@ -132,7 +133,8 @@ class RedfishBoard:
     async def serve(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
         with contextlib.closing(writer):
             head = await reader.readuntil(b"\r\n\r\n")
-            found = self.resources.get(head.split()[1].decode()[len("/redfish/v1/") :])
+            self.asked.append(head.split()[1].decode()[len("/redfish/v1/") :])
+            found = self.resources.get(self.asked[-1])
             status = 200 if found else 404
             if b64encode(f"{USER}:{PASSWORD}".encode()) not in head:
                 status, found = 401, None

@@ -19,6 +19,7 @@ from holdfast.monitor.shell.probes import Probe, host_probes, resource_probes
 from holdfast.monitor.shell.probes.certificates import CertificatesProbe
 from holdfast.monitor.shell.probes.cluster_file import ClusterFileProbe
 from holdfast.monitor.shell.probes.guests import Guests, is_hypervisor
+from holdfast.monitor.shell.probes.hardware import OtherBoards
 from holdfast.monitor.shell.probes.peers import PathsProbe, PeersProbe
 from holdfast.monitor.shell.probes.places import Current
 from holdfast.monitor.shell.probes.strain import Strains
@@ -64,6 +65,7 @@ class Monitor:
         self._started = StartedSections(rt.state, rt.boot)
         self._strains = Strains(rt.place)
         self._guests = Guests()
+        self._other_boards = OtherBoards()
         self._supervisor = Supervisor(self._report, self._probes_of, self._ended, rt.bus.on_fault)
 
     async def run(self) -> None:
@@ -72,7 +74,7 @@ class Monitor:
         rt.paths.start(rt.spawn)
         rt.spawn(names.keep_known(lambda: rt.cluster, rt.place), "names")
         self._cluster, rt.reconfigured = rt.cluster, self._reconfigured
-        self._of_host = self._supervisor.start(host_probes(self._current, rt.place, rt.state))
+        self._start_host_probes()
         self._supervisor.start([self._peers])
         self._supervisor.start([ClusterFileProbe(rt.place, rt.config_file, rt.home)])
         # The own nats-server, and those of places that have no monitor.
@@ -109,8 +111,12 @@ class Monitor:
         guests = is_hypervisor(old, self._rt.place) != is_hypervisor(new, self._rt.place)
         if fenced_otherwise or guests or (old.monitor, old.volumes) != (new.monitor, new.volumes):
             self._supervisor.retire(self._of_host)
-            probes = host_probes(self._current, self._rt.place, self._rt.state)
-            self._of_host = self._supervisor.start(probes)
+            self._start_host_probes()
+
+    def _start_host_probes(self) -> None:
+        probes = host_probes(self._current, self._rt.place, self._rt.state)
+        self._of_host = self._supervisor.start(probes)
+        self._other_boards.wake(probes)
 
     def _current(self) -> Current:
         return Current(self._rt.cluster, self._supervisor.watched())
@@ -179,7 +185,10 @@ class Monitor:
     # --- messages in ---------------------------------------------------------------------------
 
     def _on_pulse(self, pulse: Pulse) -> None:
-        if not self._peers.heard(pulse.node) and pulse.node != self._rt.place:
+        if self._peers.heard(pulse.node):
+            if isinstance(pulse, MonitorPulse) and pulse.service == "monitor":
+                self._other_boards.heard(pulse.node, pulse.signals)
+        elif pulse.node != self._rt.place:
             reason = f"a pulse of {pulse.node}, which is not in this cluster file"
             self._rt.rejects.reject(subjects.PULSES, "forged", reason)
 

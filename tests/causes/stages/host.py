@@ -135,7 +135,7 @@ def _heat(degrees):
     @contextlib.contextmanager
     def inject(site):
         site.call(_soon(site.ipmi.heat, degrees))
-        yield Injected("CPU Temp")
+        yield Injected("CPU Temp", within=120)
         site.call(_soon(site.ipmi.heat, 40))
 
     return inject

@@ -208,7 +208,7 @@ def test_a_failing_host_is_the_last_choice_but_a_choice() -> None:
 
 
 def test_whatif_waits_for_the_boards_of_the_other_hosts_too() -> None:
-    world = running(with_monitor(cluster(), interval=0.32))
+    world = running(with_monitor(cluster(), interval=0.75))
     world.finds("alpha", "bmc-psu")
     world.run(0.5)
     prediction = predict("witness gamma lost", snapshots(world))

@@ -33,9 +33,9 @@ from holdfast.wire import SignalSummary
 RULES = (Rule.HOST_FAILING, Rule.NOISY_NEIGHBOUR, Rule.NO_SOUND_HOST, Rule.PRECAUTION_TRIED)
 LASTS = 5.0
 """Seconds for which a finding must last, and the target must have had none."""
-BOARD_INTERVALS = 70
-"""The same for heat and power, which hosts share, in `[monitor] interval`s. A host's silence on
-them counts only once it has read its board and sensors again, which takes up to 65 intervals."""
+BOARD_INTERVALS = 30
+"""The same for heat and power, which hosts share, in `[monitor] interval`s. A host reads its board
+when another's verdict changes, and once more after 5 intervals. A reading can take 20 s."""
 NEW_LEADER_WAITS = 15.0
 """Seconds in which a move that the previous leader began shows, even if the store stalls."""
 
@@ -140,7 +140,7 @@ def _wait(state: State, view: GroupView, found: Diagnosis, signal: SignalSummary
     """Seconds after which the other hosts would show the signal, too, if they shared its cause."""
     if found.response is Response.REPORT:
         return LASTS
-    if ProbeName.family_of(signal.probe) in (ProbeName.BMC, ProbeName.SENSOR):
+    if ProbeName.family_of(signal.probe) is ProbeName.BMC:
         return max(LASTS, BOARD_INTERVALS * state.cluster.monitor.interval)
     shared = copies.reached(state, view.group) if found.cause is Named.STORAGE_FAILING else ()
     return max([LASTS, *(volumes.probe_round(volume) for _, volume in shared)])

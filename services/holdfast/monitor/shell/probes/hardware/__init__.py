@@ -1,15 +1,17 @@
 """The probes of the hardware. Their intervals are multiples of `[monitor] interval`."""
 
-from collections.abc import Awaitable, Callable, Sequence
+import asyncio
+from collections.abc import Awaitable, Callable, Iterable, Sequence
 from pathlib import Path
 
 from holdfast.config.model import ClusterFile
-from holdfast.events.fields import Layer
+from holdfast.events.fields import Health, Layer
 from holdfast.findings.finding import Finding
 from holdfast.monitor.shell.probes.base import PROC, Probe, host_subject
 from holdfast.monitor.shell.probes.hardware import board, disks, kernel_files
 from holdfast.monitor.shell.probes.inspecting import InspectingProbe
 from holdfast.probes import ProbeName
+from holdfast.wire import SignalSummary
 
 SYS = Path("/sys")
 DEV = Path("/dev")
@@ -42,3 +44,27 @@ def probes(node: str, cluster: ClusterFile) -> list[Probe]:
         probe(ProbeName.SENSOR, kernel_files.Sensors(SYS).inspect, 30, failures=2),
         probe(ProbeName.BMC, own_board.inspect, 100, board.DEADLINE),
     ]
+
+
+class OtherBoards:
+    """Has this host's board read when another's verdict changes: hosts share heat and power."""
+
+    def __init__(self) -> None:
+        self._wakes: list[asyncio.Event] = []
+        self._failing: dict[str, bool] = {}
+
+    def wake(self, running: Iterable[Probe]) -> None:
+        """Name the host's probes, among which is that of its board."""
+        boards = (one for one in running if one.subject.probe == ProbeName.BMC)
+        self._wakes = [one.wake for one in boards if isinstance(one, InspectingProbe)]
+
+    def heard(self, node: str, signals: Iterable[SignalSummary]) -> None:
+        """Take in the signals of another node's monitor."""
+        failing = any(
+            one.state is Health.FAILED and one.probe.startswith(ProbeName.BMC.prefix)
+            for one in signals
+        )
+        if failing != self._failing.get(node, False):
+            for wake in self._wakes:
+                wake.set()
+        self._failing[node] = failing
