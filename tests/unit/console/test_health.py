@@ -81,6 +81,7 @@ def test_only_what_a_probe_saw_is_ok_and_a_line_names_what_the_machine_lacks():
         seen("pressure-cpu", "host_os", "no PSI", supported=False),
         seen("links", "network", "it has no result yet", state=Health.UNKNOWN),
         seen("cluster-file", "application"),
+        seen("own-load", "host_os", entity="resource/db/app", supported=False),
         scope=Scope(node="alpha"),
         left_out={Layer.STORAGE: 3},
     )
@@ -88,7 +89,8 @@ def test_only_what_a_probe_saw_is_ok_and_a_line_names_what_the_machine_lacks():
         "node alpha, owner of web",
         "hardware unsupported smart: no smartctl",
         "hypervisor unsupported no probe runs here",
-        "host_os ok 80 % of memory available; unsupported: pressure-cpu",
+        "host_os ok 80 % of memory available; unsupported: pressure-cpu; "
+        "unsupported for db/app: own-load",
         "network unknown links",
         "storage unknown 3 more results did not fit into the answer",
         "guest_os unsupported no guest is watched here",

@@ -17,6 +17,7 @@ from holdfast.console.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.console.client.layers import HealthReport, LayerHealth, NamedCause, ProbeHealth, Scope
 from holdfast.console.client.leader import read_status
 from holdfast.console.commands.health_explain import explain
+from holdfast.diagnosis import explanatory
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import node_entity
 from holdfast.probes import ProbeName
@@ -140,20 +141,30 @@ def _findings(layer: LayerHealth) -> list[ProbeHealth]:
 def _summary(layer: LayerHealth, node: str) -> str:
     """The probes with findings, else what was seen; then what the machine lacks."""
     found = ", ".join(dict.fromkeys(one.probe for one in _findings(layer)))
-    ordered = sorted(layer.probes, key=lambda one: one.probe in _OF_HOLDFAST)
-    sound = [_seen(one, node) for one in ordered if one.state == "ok"]
+    ordered = sorted(
+        layer.probes, key=lambda one: (one.probe in _OF_HOLDFAST, explanatory(one.probe))
+    )
+    sound = list(dict.fromkeys(_seen(one, node) for one in ordered if one.state == "ok"))
     fitting = 1
     while fitting < len(sound) and len("; ".join(sound[: fitting + 1])) <= SEEN_WIDTH:
         fitting += 1
-    more = f"{len(sound) - fitting} more are ok" if len(sound) > fitting else ""
-    lacking = [one for one in layer.probes if one.state == "unsupported"]
-    names = ", ".join(dict.fromkeys(one.probe for one in lacking))
-    if layer.state == "unsupported" and len({one.reason for one in lacking}) == 1:
-        names = f"{names}: {lacking[0].reason}"
-    elif layer.state != "unsupported" and names:
-        names = f"unsupported: {names}"
+    more = f"{len(sound) - fitting} more ok" if len(sound) > fitting else ""
     parts = [found] if found else [*sound[:fitting], more]
-    return "; ".join(filter(None, [*parts, names, layer.note]))
+    return "; ".join(filter(None, [*parts, *_lacking(layer, node), layer.note]))
+
+
+def _lacking(layer: LayerHealth, node: str) -> Iterator[str]:
+    """The unsupported probes of each entity."""
+    lacking = [one for one in layer.probes if one.state == "unsupported"]
+    for entity in dict.fromkeys(one.entity for one in lacking):
+        own = [one for one in lacking if one.entity == entity]
+        names = ", ".join(one.probe for one in own)
+        if entity != node_entity(node):
+            yield f"unsupported for {entity.partition('/')[2]}: {names}"
+        elif layer.state != "unsupported":
+            yield f"unsupported: {names}"
+        else:
+            yield f"{names}: {own[0].reason}" if len({one.reason for one in own}) == 1 else names
 
 
 def _seen(one: ProbeHealth, node: str) -> str:

@@ -37,7 +37,8 @@ class StealProbe:
         samples = deque([self._ticks()], maxlen=SAMPLES + 1)
         if not samples[0][0]:
             raise Unsupported("no steal is counted: bare metal, or a hypervisor that hides it")
-        report(self.subject.seen(Health.OK, "steal is being measured"))
+        so_far = f"steal {100 * samples[0][0] / samples[0][1]:.1f} % since the boot"
+        report(self.subject.seen(Health.OK, so_far))
         gaps: deque[float] = deque(maxlen=SAMPLES)
         exceeded = False
         while True:
