@@ -29,6 +29,7 @@ _PROBES = {"process", "http", "pulse", "lease"}
 """Those whose signals are steps. Any other tells of this machine's load."""
 _ASIDE = {
     *("notification_sent", "notification_failed", "service_started", "service_stopped"),
+    "channel_state",
     # These sum steps up for subscribers.
     *("group_state", "group_failed", "node_state", "volume_state"),
     *("incident_opened", "incident_updated", "incident_resolved"),
