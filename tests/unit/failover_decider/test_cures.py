@@ -7,6 +7,7 @@ import pytest
 
 from holdfast.console.client.findings import Finding, findings
 from holdfast.events import EventData
+from holdfast.events.incidents import IncidentOpened
 from holdfast.events.ownership import DecisionRefused
 from holdfast.events.sentences import sentence
 from holdfast.events.severity import command, severity
@@ -17,7 +18,7 @@ from holdfast.failover_decider.status.reply import status
 from holdfast.notifier.core.notifications import notable
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.structs import replace
-from holdfast.wire import Begun, PreflightReply, WatchdogReport
+from holdfast.wire import Begun, Order, OrderReply, PreflightReply, WatchdogReport
 from tests.support.decider_world import cluster
 from tests.support.publishing_world import PublishingWorld
 from tests.unit.failover_decider import test_copies
@@ -260,3 +261,24 @@ def test_an_owner_that_is_not_worth_fencing_names_what_frees_the_standby() -> No
     world.run(20.0)
     assert world.emitted(DecisionRefused)[-1].rule == "nothing_to_gain"
     assert {command(one) for one in notified(world)} == {"", "holdfast maintenance off --node beta"}
+
+
+def test_a_service_that_was_given_up_is_critical_until_its_command_reaches_recovery() -> None:
+    world, orders = started(), []
+    host = world.hosts[world.record().owner or ""]
+    well = host.groups["g0"]
+    host.groups["g0"] = replace(well, unrestored=["app"])
+    world.run(30.0)
+    assert [one.command for one in wrong(world)] == ["holdfast group clear g0"]
+    assert [one.command for one in world.of(IncidentOpened)] == ["holdfast group clear g0"]
+
+    def obey(_: object, order: Order) -> OrderReply:
+        orders.append(order)
+        host.groups["g0"] = well
+        return OrderReply(intent=order.intent, accepted=True, done=True)
+
+    world._obey = obey
+    assert isinstance(world.clear("group", "g0"), Begun)
+    world.run(10.0)
+    assert [(one.rearm, one.epoch) for one in orders] == [(True, well.epoch)]
+    assert (wrong(world), world.record().epoch) == ([], well.epoch)
