@@ -17,7 +17,6 @@ import pytest
 from holdfast.clock import monotonic, wall_time
 from holdfast.console.sandbox.demo.processes import run
 from holdfast.kinds.guest_service.kind import GRACE
-from holdfast.kinds.vm.guard import MARKS
 from tests.lab.vm.linux_guest import WITHIN, LinuxGuest, blank, disk, hypervisor
 from tests.support.cluster import RunningCluster
 from tests.support.cluster_fixture import running
@@ -39,6 +38,11 @@ START_UP = """
 modprobe -a crc32c_generic ext4; mount -t ext4 -o sync /dev/vda /mnt
 mkdir /www; echo ok >/www/index.html
 """
+OWN_RUN = """
+mount -t tmpfs run /run; mkdir /run/libvirt; mount --bind "$1/run" /run/libvirt
+ln -s libvirt/libvirtd.pid /run/libvirtd.pid
+"""
+"""Each host has its own /run, where recovery finds libvirtd and keeps the permit for a start."""
 GROUP = """
 [groups.ledger.resources.guest]
 kind = "vm"
@@ -111,15 +115,15 @@ def entering(host, function):
 
 
 @pytest.fixture
-def office(tmp_path):
+def guests(tmp_path):
     image = blank(tmp_path / "disk.raw")
     subprocess.run(["mke2fs", "-q", "-t", "ext4", image], check=True, timeout=WITHIN)
     with contextlib.ExitStack() as stack:
         hosts = {}
         for name in "alpha", "beta":
             hosts[name] = stack.enter_context(hypervisor(tmp_path / name))
-            MARKS.mkdir(parents=True, exist_ok=True)
-            subprocess.run(["mount", "-t", "tmpfs", "marks", MARKS], check=True, timeout=WITHIN)
+            script = ["sh", "-ec", OWN_RUN, "sh", hosts[name].folder]
+            subprocess.run([*hosts[name].enter, *script], check=True, timeout=WITHIN)
         first = hosts["alpha"].define(
             "erp",
             files={"/bin/systemctl": SYSTEMCTL},
@@ -129,10 +133,12 @@ def office(tmp_path):
         )
         hosts["beta"].virsh("define", str(first.xml))
         second = LinuxGuest(hosts["beta"], "erp", first.folder, first.port)
-        yield Office(tmp_path / "cluster", {"alpha": first, "beta": second})
+        yield {"alpha": first, "beta": second}
 
 
-def test_a_restart_waits_for_a_backup_and_a_reboot_and_a_hung_guest_is_reset(office):
+def test_a_backup_a_reboot_and_a_hang(tmp_path, guests, record_property):
+    office = Office(tmp_path / "cluster", guests)
+
     async def scene():
         guest, began = office.guests["alpha"], wall_time()
         await office.in_guest("run", "killall httpd")
@@ -141,7 +147,7 @@ def test_a_restart_waits_for_a_backup_and_a_reboot_and_a_hung_guest_is_reset(off
         since = wall_time()
         await office.in_guest("spawn", "sleep 5; killall httpd")
         await office.in_guest("agent", "guest-fsfreeze-freeze")
-        await office.seen("recovery_started", since=since)
+        await office.seen("health_signal", probe="http-1", since=since)
         await asyncio.sleep(GRACE + 5)  # the backup outlasts the patience with a refusal
         await office.in_guest("agent", "guest-fsfreeze-thaw")
         await office.restored(since)
@@ -158,30 +164,35 @@ def test_a_restart_waits_for_a_backup_and_a_reboot_and_a_hung_guest_is_reset(off
         await office.in_guest("hang")
         hung_at = monotonic()
         await office.seen("resource_stopped", resource="guest", since=since, timeout=WITHIN)
-        print(f"switched off {monotonic() - hung_at:.0f} s after it hung")
+        record_property("seconds from the hang to the reset", round(monotonic() - hung_at))
         await office.restored(since, "guest")
         assert office.steps(since)[-1] == ("alpha", "reset_hung_guest")
-        assert "halted" not in guest.console
+        assert "Power down" not in guest.console
         await office.audit()
 
     asyncio.run(playing(office, scene))
 
 
-def test_the_whole_escalation(office):
+def test_the_whole_escalation(tmp_path, guests):
+    office = Office(tmp_path / "cluster", guests)
+
     async def scene():
         guest, since = office.guests["alpha"], wall_time()
         await office.in_guest("run", "touch /mnt/broken; killall httpd")
         await office.given_up(since)
         here = ["restart_resource", "reboot_guest", "reset_guest", "move_guest"]
         assert office.steps(since) == [*(("alpha", one) for one in here), ("beta", "stop_trying")]
-        assert (guest.boots, guest.console.count("halted")) == (4, 2), "the reset is not in order"
+        assert guest.boots == 4
+        assert guest.console.count("Power down") == 2, "for the reboot and the move, not the reset"
         (picture,) = office.local.run_dir.glob("alpha/recovery/screenshots/erp/*")
         assert picture.read_bytes().startswith((b"\x89PNG", b"P6"))
         await office.seen("resource_stopped", screenshot=str(picture))
         code, status = await office.says("status")
-        print(status, (await office.says("why", "ledger"))[1])
+        _, why = await office.says("why", "ledger")
+        (tmp_path / "said.txt").write_text(status + why)
         assert code != 0
         assert "holdfast group clear ledger" in " ".join(status.split())
+        assert all(rule in why for rule in [*here, "stop_trying"]), why
 
         since = wall_time()
         await office.in_guest("run", "rm /mnt/broken; systemctl start -- app.service")
