@@ -13,7 +13,7 @@ from holdfast.errors import HoldfastError
 _COMMANDS = {
     "demo": (
         "holdfast.console.commands.demo:demo",
-        "Demonstrate a local restart and a failover on this machine.",
+        "Demonstrate a restart, a failover and a diagnosis on this machine.",
     ),
     "up": ("holdfast.console.commands.up:up", "Run a whole cluster on this machine."),
     "down": ("holdfast.console.commands.up:down", "Stop the cluster that `up` left running."),

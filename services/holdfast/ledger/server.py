@@ -30,6 +30,9 @@ _DISCARD_BYTES = 64 * 1024
 Answer = tuple[int, dict[str, object]]
 MAX_CONNECTIONS = 64
 DRAIN_SECONDS = 1.0
+EFFORT_SECONDS = 0.1
+"""Processor time of a health check after `POST /effort`, as a real application's query needs."""
+MAX_EFFORT_FOR = 60
 
 
 if TYPE_CHECKING:
@@ -72,6 +75,7 @@ class Ledger(Protocol):
 
     journal: Journal
     draining: bool
+    effort_until: float
 
     def request_in_flight(self) -> contextlib.AbstractContextManager[bool]:
         """Held from a request's first line to the end of its answer; False: it came too late."""
@@ -97,7 +101,7 @@ def plain_response(status: int, answer: dict[str, object]) -> bytes:
 
 
 class LedgerHandler(BaseHTTPRequestHandler):
-    """`POST /entries`, `GET /entries`, `GET /healthz`; JSON in and out."""
+    """`POST /entries`, `GET /entries`, `GET /healthz`, `POST /effort`; JSON in and out."""
 
     protocol_version = "HTTP/1.1"
     server_version = "holdfast-ledger"
@@ -169,7 +173,17 @@ class LedgerHandler(BaseHTTPRequestHandler):
             "total": len(journal),
         }
 
+    def _effort(self) -> Answer:
+        body = self._body()
+        if not (body.isdigit() and len(body) < 16 and int(body) <= MAX_EFFORT_FOR):
+            raise _RefusedError(400, f"send a number of seconds, 0 to {MAX_EFFORT_FOR}")
+        self._ledger.effort_until = time.monotonic() + int(body)
+        return 200, {"seconds": int(body)}
+
     def _health(self) -> Answer:
+        done = time.thread_time() + EFFORT_SECONDS
+        while time.monotonic() < self._ledger.effort_until and time.thread_time() < done:
+            pass
         journal = self._ledger.journal
         answer: dict[str, object] = {
             "entries": len(journal),
@@ -228,6 +242,7 @@ LedgerHandler._routes = {
     ("POST", "/entries"): LedgerHandler._append,
     ("GET", "/entries"): LedgerHandler._list,
     ("GET", "/healthz"): LedgerHandler._health,
+    ("POST", "/effort"): LedgerHandler._effort,
 }
 
 
@@ -278,6 +293,7 @@ class LedgerServer(ThreadingHTTPServer):
     def __init__(self, address: tuple[str, int], journal: Journal) -> None:
         self.journal = journal
         self.draining = False
+        self.effort_until = 0.0
         self._slots = threading.BoundedSemaphore(MAX_CONNECTIONS)
         self._idle = threading.Condition()
         self._in_flight = 0

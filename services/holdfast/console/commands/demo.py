@@ -106,7 +106,7 @@ async def demo(
     json: bool = False,
     folder: Annotated[Path, Parameter(name=["--folder"])] = FOLDER,
 ) -> int:
-    """Run a real cluster on this machine, kill a service, kill a host, and explain everything.
+    """Run a real cluster on this machine, kill a service and a host, starve a service, explain it.
 
     Exit code 0: every check passed; 1: one failed.
 

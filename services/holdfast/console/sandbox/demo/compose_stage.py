@@ -196,6 +196,12 @@ class ComposeStage:
         program = ["python", "-m", "holdfast.ledger.client", "--until-stdin-closes", "--json"]
         return ["docker", "exec", "--interactive", self._containers[CONSOLE], *program, *urls]
 
+    def neighbour(self, host: str, pid: int) -> list[str]:
+        """The command that starves the ledger in its own container; `pid` is one of that host."""
+        (url,) = (one for one in URLS if f"//{host}:" in one)
+        program = ["python", "-m", "holdfast.ledger.neighbour", "--pid", str(pid), "--url", url]
+        return ["docker", "exec", "--interactive", self._containers[host], *program]
+
     async def kill_ledger(self, pid: int) -> None:
         """SIGKILL; `pid` is one of alpha's PID namespace. Raises HoldfastError."""
         kill = ["sh", "-c", 'kill -KILL "$1"', "sh", str(pid)]

@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from asyncio.subprocess import DEVNULL, PIPE
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 from typing import Any, NamedTuple
 
 import msgspec
@@ -110,6 +110,21 @@ class Watcher:
                 self.seen.append(decode_envelope(line.strip(), place="holdfast events"))
                 assert len(self.seen) < MAX_KEPT, "a demonstration makes far fewer events"
                 self._changed.notify_all()
+
+
+@contextlib.asynccontextmanager
+async def meanwhile(command: list[str]) -> AsyncIterator[None]:
+    """Run a command that ends when its input closes, as it does if this process is killed."""
+    process = await _spawn(command, stdin=PIPE)
+    try:
+        yield
+    finally:
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(END_TIMEOUT):
+                assert process.stdin is not None
+                process.stdin.close()
+                await process.wait()
+        await _end(process)
 
 
 def is_event(name: str, **wanted: object) -> Any:

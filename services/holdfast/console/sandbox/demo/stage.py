@@ -37,6 +37,10 @@ class Stage(Protocol):
         """The command that runs the ledger's outside observer."""
         ...
 
+    def neighbour(self, host: str, pid: int) -> list[str]:
+        """The command that starves the ledger's process on a host, until its input closes."""
+        ...
+
     async def kill_ledger(self, pid: int) -> None:
         """SIGKILL for the ledger's process on the host that runs it."""
 
@@ -74,6 +78,10 @@ class LocalStage:
     def observer(self) -> list[str]:
         program = [sys.executable, "-m", "holdfast.ledger.client"]
         return [*program, "--url", self.url, "--until-stdin-closes", "--json"]
+
+    def neighbour(self, host: str, pid: int) -> list[str]:
+        program = [sys.executable, "-m", "holdfast.ledger.neighbour"]
+        return [*program, "--pid", str(pid), "--url", self.url]
 
     async def kill_ledger(self, pid: int) -> None:
         os.kill(pid, signal.SIGKILL)

@@ -1,6 +1,7 @@
 """The steps of the demonstration, and their promises, each checked from outside."""
 
 import asyncio
+import os
 import time
 from dataclasses import dataclass, field
 from typing import Any, Protocol
@@ -12,6 +13,7 @@ from holdfast.console.sandbox.demo.processes import (
     ask,
     fields,
     is_event,
+    meanwhile,
     run,
 )
 from holdfast.console.sandbox.demo.stage import Stage
@@ -107,6 +109,7 @@ class Story:
             await self._kill_the_ledger()
             await self._kill_the_host()
             await self._host_returns()
+            await self._starve_the_ledger()
             await self._verdict()
             return self.outcome
         finally:
@@ -234,6 +237,38 @@ class Story:
             f"{sent / 1024:.0f} KiB sent, in sync after {took:.1f} s",
             0 < sent < MOST_RESENT and await all_in_sync(self._stage),
         )
+
+    async def _starve_the_ledger(self) -> None:
+        self._screen.step("a batch job on beta takes the ledger's processor: its checks time out")
+        if len(os.sched_getaffinity(0)) < 2:
+            self._screen.note("left out: with one processor it would starve the whole cluster")
+            return
+        started = is_event("resource_started", resource="web", node="beta")
+        pid = int(fields([*filter(started, self._watcher.seen)][-1])["instance"].split(":")[0])
+        since = len(self._watcher.seen)
+        await self._observer.mark("starved")
+        async with meanwhile(self._stage.neighbour("beta", pid)):
+            named = await self._watcher.wait_for(
+                "the diagnosis",
+                is_event("cause_diagnosed", resource="web", node="beta"),
+                since=since,
+                timeout=ACT_TIMEOUT,
+            )
+        await self._watcher.wait_for(
+            "a check that passes again",
+            is_event("health_signal", probe="http-2", node="beta", state="ok"),
+            since=since,
+            timeout=ACT_TIMEOUT,
+        )
+        cause, culprit = fields(named)["cause"], fields(named)["object"]
+        restarts = sum(map(is_event("recovery_started"), self._watcher.seen[since:]))
+        self._screen.note(fields(named)["reason"])
+        self._promise(
+            "a noisy neighbour is named, and its victim left alone",
+            f"{cause}: {culprit}; {restarts} restarts",
+            (cause, restarts) == ("noisy_neighbour", 0),
+        )
+        self.outcome.incidents.append(("a neighbour starved the ledger", named.correlationid))
 
     async def _verdict(self) -> None:
         self._screen.step("reading everything back, and asking why")
