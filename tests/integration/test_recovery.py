@@ -107,6 +107,9 @@ async def test_a_service_whose_check_passes_again_is_not_restarted(alpha: Host) 
     pid = await alpha.pid()
     (where,) = alpha.watches[-1].processes
     assert pid in {*where.pids}.union(*(Cgroup(Path(one)).pids() for one in where.cgroups))
+    await alpha.failed(probe="http-2", excuse="own-load")
+    await until(lambda: "by its own load" in alpha.pulses[-1].groups[0].reason, within=PATIENCE)
+    assert "second-look" not in str([decode_data(one) for one in alpha.all(HealthSignal)])
     await alpha.failed(probe="http-2")
     assert "not restarted" in str(decode_data(alpha.all(HealthSignal)[-1]))
     assert not gone(pid)
@@ -117,7 +120,7 @@ async def test_a_service_whose_check_passes_again_is_not_restarted(alpha: Host) 
     begun = await alpha.event(RecoveryStarted)
     data = decode_data(begun)
     assert isinstance(data, RecoveryStarted)
-    diagnosed = await alpha.event(CauseDiagnosed)
+    diagnosed = await alpha.event(CauseDiagnosed, 2)
     assert (diagnosed.causationid, begun.causationid, data.attempt) == (cause, diagnosed.id, 1)
     assert "ended by signal 9" in data.ended
 

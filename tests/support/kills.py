@@ -51,6 +51,7 @@ FAILOVER_VICTIMS = [
 
 RECOVERY_STEPS = {
     "health_signal": event("health_signal", probe="process", state="failed"),
+    "cause_diagnosed": event("cause_diagnosed", resource="web"),
     "recovery_started": event("recovery_started", resource="web"),
     "resource_started": event("resource_started", resource="web"),
     "recovery_succeeded": event("recovery_succeeded", resource="web"),

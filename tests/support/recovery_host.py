@@ -16,6 +16,7 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
 from holdfast.bus.streams import ensure_streams
 from holdfast.events import Envelope, EventData, Health, Layer, decode_data
+from holdfast.structs import replace
 from holdfast.wire import (
     Acknowledged,
     Claim,
@@ -274,7 +275,9 @@ class Host:
         seen = len(self.pulses)
         await until(lambda: len(self.pulses) > seen, within=PATIENCE)
 
-    async def failed(self, resource: str = "server", probe: str = "process") -> str:
+    async def failed(
+        self, resource: str = "server", probe: str = "process", excuse: str = ""
+    ) -> str:
         """Say, as the monitor does with every pulse, that the watched instance failed, until
         something follows from it. Returns the event's id."""
         watched = next(w for w in self.watches[-1].resources if w.resource == resource)
@@ -292,7 +295,11 @@ class Host:
             since=now,
             instance=watched.instance,
         )
-        pulse = MonitorPulse(node="alpha", boot=BOOT, now=now, signals=[summary])
+        signals = [summary]
+        if excuse:
+            finding = replace(summary, probe=excuse, state=Health.DEGRADED, event=ids.uuid7())
+            signals = [replace(summary, slow=True), finding]
+        pulse = MonitorPulse(node="alpha", boot=BOOT, now=now, signals=signals)
         deadline = now + PATIENCE
         while not any(seen.envelope.causationid == event for seen in self.follower.seen):
             assert clock.monotonic() < deadline, "nothing follows from it"
