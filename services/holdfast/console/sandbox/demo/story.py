@@ -17,6 +17,7 @@ from holdfast.console.sandbox.demo.processes import (
     run,
 )
 from holdfast.console.sandbox.demo.stage import Stage
+from holdfast.probes import ProbeName
 
 VOLUME = "ledger"
 STATUS_TIMEOUT = 75.0
@@ -256,7 +257,7 @@ class Story:
             )
         await self._watcher.wait_for(
             "a check that passes again",
-            is_event("health_signal", probe="http-2", node="beta", state="ok"),
+            is_event("health_signal", probe=ProbeName.HTTP.of("2"), node="beta", state="ok"),
             since=since,
             timeout=ACT_TIMEOUT,
         )
