@@ -14,6 +14,8 @@ from tests.support.waiting import until
 TOP = Path("/sys/fs/cgroup")
 SPIN = "while :; do :; done"
 GROW = "exec tail /dev/zero"
+FILL = "mount -o remount,size=400M /run; head -c 300M /dev/zero >/run/ballast"
+"""User-mode Linux cannot map enough pages for one process to use up the guest's memory alone."""
 CHECK = replace(HANGING, deadline=6.0)
 
 
@@ -49,7 +51,7 @@ async def main() -> None:
     await case("parent", SPIN, {"../cpu.max": "10000 100000"}, [CHECK])
     await case("high", GROW, {"memory.high": "8M"}, [CHECK])
     await case("max", GROW, {"memory.max": "16M"})
-    await case("host", f"echo 1000 >/proc/self/oom_score_adj; {GROW}", {})
+    await case("host", f"{FILL}; echo 1000 >/proc/self/oom_score_adj; {GROW}", {})
     with running("batch", SPIN, {"../cpu.weight": "1000"}) as (neighbour, _):
         neighbour.stdin.close()
         await case("victim", SPIN, {}, [CHECK])
