@@ -14,7 +14,8 @@ _RESPONSES = {
     Response.FAIL_OVER: "The groups start on other hosts, once the host is proven off or has "
     "stopped them.",
     Response.SWITCH_OVER: "The groups move cleanly to a sound host, one at a time. A resource that "
-    "fails meanwhile is restarted as usual.",
+    "fails meanwhile is restarted as usual. A guest whose QEMU or disk has failed is restarted "
+    "only if no move has begun after 15 s.",
     Response.RESTART: "Recovery restarts the resource. When its attempts are used up, the group "
     "moves.",
     Response.RESET: "As `restart`, without waiting for the guest to shut down.",

@@ -169,7 +169,7 @@ class Diagnosis:
     response: Response
     """That of the cause, unless `report_only` names the cause."""
     restart: bool
-    """Whether recovery restarts the failed resource. It does not wait for a move that may never
+    """Whether recovery restarts the failed resource. It does not rely on a move that may never
     come: the decider may find no sound host."""
 
     @property

@@ -6,7 +6,7 @@ import pytest
 
 from holdfast.events.hands import RecoveryExhausted
 from holdfast.events.health import CauseDiagnosed
-from holdfast.recovery.core.causes import withheld_reason
+from holdfast.recovery.core.causes import MOVE_GOES_FIRST, withheld_reason
 from holdfast.recovery.core.messages import SignalReceived
 from holdfast.structs import replace
 from tests.support.recovery_world import GROUP, NODE, World, plan_of, resource
@@ -96,6 +96,26 @@ def test_report_only_withholds_the_restart_for_as_long_as_it_is_set(world: World
     world.plan = plan
     pulse(world, dead)
     assert world.names()[1:] == RESTARTED
+
+
+@pytest.mark.parametrize("probe", ["qemu", "vm-disk"])
+@pytest.mark.parametrize("failed", ["db", "web"])
+def test_a_restart_that_would_hide_a_failing_layer_waits_for_the_move(world, probe, failed) -> None:
+    layer, dead = about(world, "db", probe, since=world.now), about(world, failed, "vm")
+    pulse(world, dead, layer)
+    world.now += MOVE_GOES_FIRST - 1
+    pulse(world, dead, layer)
+    assert (world.phase, world.names()) == ("active", ["cause_diagnosed"])
+    world.now += 2
+    pulse(world, dead, layer)
+    assert world.names()[1:] == RESTARTED
+
+
+def test_a_failing_host_delays_no_restart(world: World) -> None:
+    dying = signal("smart-sda", "failed", f"node/{NODE}", NODE, since=world.now)
+    pulse(world, about(world, "web", "process"), dying)
+    assert world.names() == RESTARTED
+    assert world.last(CauseDiagnosed).data.cause == "hardware_failing"
 
 
 def test_an_escalation_descends_from_the_diagnosis(world: World) -> None:

@@ -14,6 +14,9 @@ from holdfast.recovery.core.step import Step
 from holdfast.wire import SignalSummary
 from holdfast.wire.pulses import Diagnosed
 
+MOVE_GOES_FIRST = 15.0
+"""Seconds for which a restart leaves a resource's failing layer to the decider's switchover."""
+
 
 def diagnosis_of(plan: GroupPlan, resource: str, received: SignalReceived) -> Diagnosis | None:
     """The cause of one resource's failure.
@@ -44,7 +47,8 @@ def respond(step: Step, resource: str, received: SignalReceived) -> None:
     diagnosis = diagnosis_of(step.plan, resource, received)
     if diagnosis is None:
         return
-    if diagnosis.restart:
+    restarts = diagnosis.restart and not _move_goes_first(step, diagnosis)
+    if restarts:
         step.set(withheld={name: one for name, one in before.items() if name != resource})
     else:
         reason = f"{resource} is not restarted, because {diagnosis.text}"[:1000]
@@ -63,7 +67,7 @@ def respond(step: Step, resource: str, received: SignalReceived) -> None:
         cause=diagnosis.cause.value, signal=signal.event, event=diagnosed, incident=signal.incident
     )
     step.set(diagnosed=named)
-    if diagnosis.restart:
+    if restarts:
         step.set_resource(resource, handled=signal.event)
         since = min(signal.since, step.now)
         guest, hung = step.plan.guest_of(resource), diagnosis.response is Response.RESET
@@ -72,6 +76,20 @@ def respond(step: Step, resource: str, received: SignalReceived) -> None:
             restart.recover(step, target, diagnosed, signal.incident, since, received.ended, hung)
         else:
             escalation.recover(step, restart.failure(resource, diagnosed, signal.incident, since))
+
+
+def _move_goes_first(step: Step, diagnosis: Diagnosis) -> bool:
+    """Whether a restart now would end the finding for which the group is to move.
+
+    A finding about a resource, as about its QEMU, ends with the resource. One about the host stays.
+    """
+    if diagnosis.response is not Response.SWITCH_OVER:
+        return False
+    of_the_group = resource_entity(step.plan.group, "")
+    return all(
+        one.entity.startswith(of_the_group) and step.now - one.since < MOVE_GOES_FIRST
+        for one in diagnosis.evidence
+    )
 
 
 def withheld_reason(state: GroupState, signals: Sequence[SignalSummary]) -> str:
