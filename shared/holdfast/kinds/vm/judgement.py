@@ -228,7 +228,7 @@ def _qemu(history: History, look: Look, checks: Collection[Check]) -> Verdict:
     passed = any(look.at - one.passed_at < STUCK_FOR for one in checks)
     if look.at - history.stuck_at >= STUCK_FOR and not passed:
         how = "is stopped" if look.threads[0].stopped else "waits for a lock"
-        return Verdict(ProbeName.QEMU, Health.FAILED, f"its QEMU is frozen: the process {how}")
+        return Verdict(ProbeName.QEMU, Health.FAILED, f"the guest's QEMU is frozen: it {how}")
     if look.state is None:
         return Verdict(ProbeName.QEMU, Health.UNKNOWN, look.problem)
     if look.at - history.occupied_at >= UNDECIDED_FOR:
@@ -241,9 +241,9 @@ def _qemu(history: History, look: Look, checks: Collection[Check]) -> Verdict:
 
 def _disk(look: Look) -> Verdict:
     if look.disk_full:
-        return Verdict(ProbeName.VM_DISK, Health.DEGRADED, "the storage of its disk is full")
+        return Verdict(ProbeName.VM_DISK, Health.DEGRADED, "the guest's storage is full")
     if look.state == states.DISK_ERROR:
-        return Verdict(ProbeName.VM_DISK, Health.FAILED, "an I/O error of its disk has paused it")
+        return Verdict(ProbeName.VM_DISK, Health.FAILED, "a disk's I/O error has paused the guest")
     return Verdict(ProbeName.VM_DISK, Health.OK, "no error of a disk has paused it")
 
 
