@@ -12,6 +12,7 @@ import sys
 import time
 from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
+from typing import IO
 
 from holdfast.config.load import load
 from holdfast.console.client.connection import Unreachable, connect
@@ -87,6 +88,16 @@ class Cluster:
                 check=False,
             )
         return done.returncode, done.stdout + done.stderr
+
+    def spawn(self, *arguments: str, stdout: IO[bytes] | int) -> subprocess.Popen[bytes]:
+        """The same, without waiting for its end."""
+        with lab.inside(self._namespace):
+            return subprocess.Popen(
+                [BIN / "holdfast", *arguments],
+                env=self._environment(self._folder / "secrets"),
+                stdout=stdout,
+                stderr=subprocess.DEVNULL,
+            )
 
     def until(self, wanted: Callable[[StatusReply], bool], what: str) -> StatusReply:
         """The first status that is as wanted."""

@@ -1,12 +1,13 @@
 """service.py HOST PORT FOLDER: a web service whose answers take 150 ms of processor time.
 
-A file in FOLDER changes how it behaves: `errors`, `miss` (one answer is late), `overload`.
+A file in FOLDER changes how it behaves: `errors`, `miss` (one answer is late), `overload`, `leak`.
 """
 
 import http.server
 import multiprocessing
 import os
 import sys
+import threading
 import time
 from pathlib import Path
 
@@ -16,6 +17,12 @@ WORKERS = 24
 def work(orders):
     while (orders / "overload").exists():
         compute(0.05)
+
+
+def leak():
+    kept = []
+    while True:
+        kept.append(b"x" * 2**20)
 
 
 def compute(seconds):
@@ -33,6 +40,9 @@ def main(host, port, orders):
             if (orders / "overload").exists() and not multiprocessing.active_children():
                 for _ in range(WORKERS):
                     multiprocessing.Process(target=work, args=[orders]).start()
+            if (orders / "leak").exists():
+                (orders / "leak").unlink()
+                threading.Thread(target=leak).start()
             compute(0.15)
             self.send_response(500 if (orders / "errors").exists() else 200)
             self.send_header("Content-Length", "0")
