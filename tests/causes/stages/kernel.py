@@ -153,7 +153,7 @@ def _job(site, script, limits=":"):
 
 def _limited(site, file, value):
     """The service's own control group has this limit. A restart makes a new group."""
-    group = CGROUPS + site.run(f"cut -d: -f3 /proc/$(cat {ORDERS}/pid)/cgroup").strip()
+    group = CGROUPS + site.run(f"cut -d: -f3- /proc/$(cat {ORDERS}/pid)/cgroup").strip()
     controllers = f"{group}/../cgroup.subtree_control"
     change = f"echo +cpu +memory >{controllers}; echo {value} >{group}/{file}"
     return _changed(site, change, f"echo -cpu -memory >{controllers}")

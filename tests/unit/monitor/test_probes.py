@@ -183,6 +183,7 @@ def test_only_a_link_that_was_up_can_go_down() -> None:
     (down,) = links.take(Link(name="eth0", enabled=True))
     assert down.state is Health.DEGRADED
     assert "no carrier" in down.reason
+    assert down.object == "eth0"
     assert states(links.take(up("eth0"))) == [("link-eth0", Health.OK)]
     assert states(links.take(up("eth1"))) == [("link-eth1", Health.OK)]
     (removed,) = links.take(Link(name="eth1", removed=True))

@@ -114,9 +114,8 @@ class Links:
         return self._seen(change.name, Health.DEGRADED, f"interface down: {why}", hold)
 
     def _seen(self, name: str, state: Health, reason: str, hold: float = 0.0) -> Observation:
-        return _subject(self._node, ProbeName.LINK.of(name)).seen(
-            state, f"{name}: {reason}", hold=hold
-        )
+        subject = _subject(self._node, ProbeName.LINK.of(name))
+        return replace(subject.seen(state, f"{name}: {reason}", hold=hold), object=name)
 
 
 def _subject(node: str, probe: str) -> Subject:
