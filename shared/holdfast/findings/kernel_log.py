@@ -28,7 +28,12 @@ _OOM = re.compile(
 _PARTITION = re.compile(r"((?:sd|vd|xvd|hd|ubd)[a-z]+)\d+|(.*\d)p\d+")
 _DEVICE = r"(?P<device>[\w!-]+)"
 # Empty drives fail each read, and so does an NBD device that udev examines while it is detached.
-_HARMLESS = re.compile(r"[\w/ :]*error, dev (?:(?:fd|sr)\d+,|nbd\d+, sector \d+ op 0x0:)")
+# A SCSI disk that lacks an optional command, which mkfs tries, refuses it as a target error.
+_HARMLESS = re.compile(
+    r"[\w/ :]*error, dev (?:(?:fd|sr)\d+,|nbd\d+, sector \d+ op 0x0:)"
+    r"|(?:\w+: )?critical target error, dev [\w!-]+, sector \d+ op \w+:"
+    r"\((?:DISCARD|WRITE_SAME|WRITE_ZEROES)\)"
+)
 _IO_ERROR = (
     r"(?:blk_update_request: |print_req_error: )?"
     r"(?:I/O|timeout|critical (?:medium|target|nexus|space allocation)|recoverable transport)"

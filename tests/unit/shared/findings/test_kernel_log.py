@@ -23,6 +23,7 @@ OOM = "oom-kill:constraint=CONSTRAINT_{},nodemask=(null),cpuset=/,mems_allowed=0
 OOM += "task_memcg=/web/worker,task=php,pid=71,uid=33"
 FAULTS = {
     "critical medium error, dev sdb, sector 9 op 0x0:(READ)": ("sdb", Health.DEGRADED),
+    "critical target error, dev sdb, sector 9 op 0x1:(WRITE)": ("sdb", Health.DEGRADED),
     "I/O error, dev nbd0, sector 9 op 0x1:(WRITE)": ("nbd0", Health.DEGRADED),
     "EXT4-fs (nvme0n1p2): Remounting filesystem read-only": ("nvme0n1", Health.FAILED),
     "XFS (dm-3): Filesystem has been shut down due to log error (0x2).": ("dm-3", Health.FAILED),
@@ -51,6 +52,8 @@ def test_each_fault_is_found_in_each_format(form: str) -> None:
         "ACPI Error: AE_NOT_FOUND, while resolving a named reference",
         "I/O error, dev sr0, sector 0 op 0x0:(READ)",
         "I/O error, dev nbd0, sector 0 op 0x0:(READ)",
+        "critical target error, dev dm-0, sector 32770 op 0x9:(WRITE_ZEROES) flags 0x8000800",
+        "blk_update_request: critical target error, dev sdb, sector 8 op 0x3:(DISCARD)",
         "operation not supported error, dev loop0, sector 8 op 0x9:(WRITE_ZEROES)",
         "traps: app[9] general protection fault ip:1 sp:2 error:0",
         "app\\x0aKernel panic - [9]: segfault at 0",
