@@ -13,6 +13,7 @@ from hypothesis import strategies as st
 
 from holdfast.config.model import Thresholds
 from holdfast.events.fields import Health
+from holdfast.kinds.address.watch import LINK_BACK_WITHIN
 from holdfast.local import netlink
 from holdfast.local.netlink import LIST_ENDS, Link
 from holdfast.monitor.core import signals
@@ -173,6 +174,13 @@ def up(name: str, **more: object) -> Link:
 
 def states(seen: list[Observation]) -> list[tuple[str, Health]]:
     return [(one.subject.probe, one.state) for one in seen]
+
+
+def test_a_veth_is_known_to_be_down_before_an_address_on_it_fails() -> None:
+    links = Links("alpha")
+    links.take(up("eth0", kind="veth"))
+    (down,) = links.take(Link(name="eth0", kind="veth", enabled=True))
+    assert 0 < down.hold <= LINK_BACK_WITHIN - 1
 
 
 def test_only_a_link_that_was_up_can_go_down() -> None:

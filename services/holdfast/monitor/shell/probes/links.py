@@ -18,8 +18,9 @@ from holdfast.structs import replace
 
 _VIRTUAL_UPLINKS = ("bond", "team", "vlan")
 _PAIR = "veth"
-ENDS_WITHIN = 3.0
-"""Seconds for which a veth must be down to count: a container that ends takes its own along."""
+ENDS_WITHIN = 2.0
+"""Seconds for which a veth must be down to count: a container that ends takes its own along.
+A service address on the veth fails later, so that the link is known as the cause."""
 
 
 class LinksProbe:
