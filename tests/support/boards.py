@@ -28,6 +28,7 @@ set_working_mc 0x20
     allowed_auths_admin none md5 straight
     guid a123456789abcdefa123456789abcdef
   endlan
+  chassis_control "{{control}}"
   user 2 true "{USER}" "{PASSWORD}" admin 10 none md5 straight
 """
 
@@ -87,7 +88,10 @@ async def ipmi_board(folder: Path) -> AsyncIterator[IpmiBoard]:
     with socket.socket(type=socket.SOCK_DGRAM) as free:
         free.bind(("127.0.0.1", 0))
         port = free.getsockname()[1]
-    (folder / "lan.conf").write_text(_LAN.format(port=port))
+    control = folder / "control"
+    control.write_text("#!/bin/sh\necho power:1\n")  # for the fence agent: the host is on
+    control.chmod(0o755)
+    (folder / "lan.conf").write_text(_LAN.format(port=port, control=control))
     (folder / "commands").write_text(_COMMANDS)
     options = {"ip": "127.0.0.1", "ipport": str(port), "lanplus": "1", "cipher": "3"}
     device = FenceDevice(agent="fence_ipmilan", options=options, secret_file=_secret_file(folder))
@@ -124,7 +128,7 @@ class RedfishBoard:
         self.resources: dict[str, Any] = {
             "": {"Systems": link("Systems")},
             "Systems": {"Members": [link("Systems/1")]},
-            "Systems/1": part("System", Links={"Chassis": [link("Chassis/1")]}),
+            "Systems/1": part("System", PowerState="On", Links={"Chassis": [link("Chassis/1")]}),
             "Chassis/1": {"Power": link("Power"), "Thermal": link("Thermal")},
             "Power": {"PowerSupplies": [part("PS1"), part("PS2")]},
             "Thermal": {"Temperatures": [part("CPU Temp", ReadingCelsius=40)]},
