@@ -221,7 +221,7 @@ def qemu_frozen(site):
 @contextlib.contextmanager
 def libvirt_frozen(site):
     with _frozen(site.guest().host.pid):
-        yield Injected("libvirt")
+        yield Injected("libvirt", within=150)
 
 
 @contextlib.contextmanager
@@ -273,7 +273,7 @@ def guest_hang(site):
 @contextlib.contextmanager
 def guest_disk_full(site):
     site.guest().run("mount -o remount,async /mnt; cat /dev/zero >/mnt/all; sync")
-    yield Injected("/mnt")
+    yield Injected("/mnt", within=150, clears_within=150)
     site.guest().run("rm /mnt/all; mount -o remount,sync /mnt; sync")
 
 
