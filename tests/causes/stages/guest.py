@@ -17,8 +17,18 @@ from holdfast.console.sandbox.local_cluster import LocalCluster
 from tests.causes.stages import host
 from tests.causes.table import SWITCHOVER
 from tests.causes.trial import Injected
-from tests.lab.vm.linux_guest import NVME, WITHIN, LinuxGuest, blank, disk, hypervisor, wait_for
-from tests.lab.vm.test_guest_service import OWN_RUN, SYSTEMCTL, entering
+from tests.lab.vm.linux_guest import (
+    NVME,
+    OWN_RUN,
+    SYSTEMCTL,
+    WITHIN,
+    LinuxGuest,
+    blank,
+    disk,
+    entering,
+    hypervisor,
+    wait_for,
+)
 from tests.support.waiting import gone
 from tests.volumes.tools import need
 

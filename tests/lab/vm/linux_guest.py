@@ -39,7 +39,7 @@ import tempfile
 import time
 from collections.abc import Callable, Iterator, Mapping
 from pathlib import Path
-from typing import Any
+from typing import IO, Any
 
 import pytest
 
@@ -51,6 +51,23 @@ WITHIN = 240.0
 WEB = "mkdir -p /www; echo ok >/www/index.html; httpd -h /www"
 """Start-up commands for a web server at the forwarded port."""
 NVME = "/machine/peripheral/nvme0"
+SYSTEMCTL = """\
+#!/bin/sh
+[ "$2 $3" = "-- app.service" ] || exit 5
+case $1 in
+is-active) pidof httpd >/dev/null && echo active || { echo failed; exit 3; };;
+start|restart)
+    [ -e /mnt/broken ] && { echo "Job for $3 failed." >&2; exit 1; }
+    [ $1 = restart ] && killall -q -9 httpd && sleep 1
+    pidof httpd >/dev/null || httpd -h /www >/dev/null 2>&1;;
+esac
+"""
+"""Stands in for `systemctl`, with the web server as app.service."""
+OWN_RUN = """
+mount -t tmpfs run /run; mkdir /run/libvirt; mount --bind "$1/run" /run/libvirt
+ln -s libvirt/libvirtd.pid /run/libvirtd.pid
+"""
+"""Each host has its own /run, where recovery finds libvirtd and keeps the permit for a start."""
 _CLONE_NEWNS, _CLONE_FS = 0x20000, 0x200
 _PRIVATE = ("/etc", "/run", "/var/lib", "/var/log", "/var/cache")
 _SETTINGS = {
@@ -292,6 +309,27 @@ def hypervisor(folder: Path) -> Iterator[Hypervisor]:
             yield host
         finally:
             host.end()
+
+
+def entering(host: Hypervisor, function: Callable[..., Any]) -> Callable[..., Any]:
+    """The function, run in the mount namespace of that libvirtd."""
+    libc = ctypes.CDLL(None)
+
+    def enter(file: IO[str]) -> None:
+        here = Path.cwd()
+        assert libc.unshare(_CLONE_FS) == libc.setns(file.fileno(), _CLONE_NEWNS) == 0
+        assert libc.chdir(bytes(here)) == 0
+
+    def entered(*arguments: object) -> Any:
+        namespace = host.enter[1].removeprefix("--mount=")
+        with open("/proc/thread-self/ns/mnt") as home, open(namespace) as there:
+            enter(there)
+            try:
+                return function(*arguments)
+            finally:
+                enter(home)
+
+    return entered
 
 
 @contextlib.contextmanager

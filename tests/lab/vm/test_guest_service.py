@@ -6,43 +6,33 @@ script stands in for `systemctl`, and the service does not start with the guest.
 
 import asyncio
 import contextlib
-import ctypes
 import json
 import re
 import subprocess
-from pathlib import Path
 
 import pytest
 
 from holdfast.clock import monotonic, wall_time
 from holdfast.console.sandbox.demo.processes import run
 from holdfast.kinds.guest_service.kind import GRACE
-from tests.lab.vm.linux_guest import WITHIN, LinuxGuest, blank, disk, hypervisor
+from tests.lab.vm.linux_guest import (
+    OWN_RUN,
+    SYSTEMCTL,
+    WITHIN,
+    LinuxGuest,
+    blank,
+    disk,
+    entering,
+    hypervisor,
+)
 from tests.support.cluster import RunningCluster
 from tests.support.cluster_fixture import running
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(1200)]
-CLONE_FS, CLONE_NEWNS = 0x200, 0x20000
-SYSTEMCTL = """\
-#!/bin/sh
-[ "$2 $3" = "-- app.service" ] || exit 5
-case $1 in
-is-active) pidof httpd >/dev/null && echo active || { echo failed; exit 3; };;
-start|restart)
-    [ -e /mnt/broken ] && { echo "Job for $3 failed." >&2; exit 1; }
-    [ $1 = restart ] && killall -q -9 httpd && sleep 1
-    pidof httpd >/dev/null || httpd -h /www >/dev/null 2>&1;;
-esac
-"""
 START_UP = """
 modprobe -a crc32c_generic ext4; mount -t ext4 -o sync /dev/vda /mnt
 mkdir /www; echo ok >/www/index.html
 """
-OWN_RUN = """
-mount -t tmpfs run /run; mkdir /run/libvirt; mount --bind "$1/run" /run/libvirt
-ln -s libvirt/libvirtd.pid /run/libvirtd.pid
-"""
-"""Each host has its own /run, where recovery finds libvirtd and keeps the permit for a start."""
 GROUP = """
 [groups.ledger.resources.guest]
 kind = "vm"
@@ -91,27 +81,6 @@ class Office(RunningCluster):
 
     async def says(self, *arguments):
         return await run(self.holdfast(*arguments), timeout=WITHIN)
-
-
-def entering(host, function):
-    """The function, run in the mount namespace of that libvirtd."""
-    libc = ctypes.CDLL(None)
-
-    def enter(file):
-        here = Path.cwd()
-        assert libc.unshare(CLONE_FS) == libc.setns(file.fileno(), CLONE_NEWNS) == 0
-        assert libc.chdir(bytes(here)) == 0
-
-    def entered(*arguments):
-        namespace = host.enter[1].removeprefix("--mount=")
-        with open("/proc/thread-self/ns/mnt") as home, open(namespace) as there:
-            enter(there)
-            try:
-                return function(*arguments)
-            finally:
-                enter(home)
-
-    return entered
 
 
 @pytest.fixture
