@@ -9,7 +9,7 @@ STAMP := $(VENV)/.installed
 # compiles some hundred files, while its lease runs out.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo compose-demo test test-loaded test-newest test-oldest constraints check soak-part lab-and-models-part chaos-part soak-all compose-part compose chaos drills fencing network network-soak volumes postgres causes lab lab-all year year-part traces simulation simulate crash crash-replay soak model bench generate clean
+.PHONY: demo compose-demo test test-loaded test-newest test-oldest constraints check soak-part lab-and-models-part chaos-part soak-all compose-part compose chaos drills fencing network network-soak volumes postgres causes causes-part lab lab-all year year-part traces simulation simulate crash crash-replay soak model bench generate clean
 
 $(STAMP): pyproject.toml constraints.txt
 	$(PYTHON) -m venv --clear $(VENV)
@@ -149,6 +149,9 @@ traces: $(STAMP) $(BACKEND)/bin/jaeger-all-in-one
 # tests/causes/table.py (root; tests/lab/packages).
 causes: $(STAMP)
 	$(BIN)/python -m tests.causes --keep $(ONLY)
+
+causes-part: $(STAMP)
+	$(BIN)/python -m tests.causes process-killed process-frozen neighbour-program
 
 # Machines with real kernels, whose power and cables are cut, N times for each storage driver (root).
 # A scenario is skipped if it lacks its programs; tests/lab/packages names them for Debian.

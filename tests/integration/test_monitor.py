@@ -16,7 +16,7 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
 from holdfast.events import decode_data
 from holdfast.events.system import MessageRejected
-from holdfast.outbox.spool import Cursor
+from holdfast.outbox.spool import SLOT_BYTES, Cursor
 from holdfast.wire import MonitorPulse, RecoveryPulse, WatchedResource
 from tests.support import signals
 from tests.support.boards import redfish_board
@@ -183,12 +183,12 @@ async def test_a_disk_that_takes_nothing_delays_the_record_and_not_the_pulse(
         with closing(Cursor(next(tmp_path.glob("alpha/state/**/cursor")))) as cursor:
             return cursor.head.sequence > 0
 
-    # Unlike a full disk, the limit also refuses to overwrite the cursor, which ends the monitor.
     await until(published, what="the event of its start is published")
     with workload() as process:
         await host.watch(watched(process))
         limits = resource.prlimit(host.pid, resource.RLIMIT_FSIZE)
-        resource.prlimit(host.pid, resource.RLIMIT_FSIZE, (1, limits[1]))
+        # As on a full disk, the cursor's two slots can still be overwritten.
+        resource.prlimit(host.pid, resource.RLIMIT_FSIZE, (2 * SLOT_BYTES, limits[1]))
         process.kill()
         shown = await host.shows("process", "failed")
         assert host.signals("process", "failed") == []

@@ -1,5 +1,6 @@
 """Routine work, as docs/operate.md describes it."""
 
+import json
 import re
 from dataclasses import replace
 
@@ -63,6 +64,16 @@ def maintenance(site: Site, scope: str) -> None:
     site.desk.run(f"holdfast maintenance on {flag} --for 10m --reason work")
     site.check()
     site.desk.run(f"holdfast maintenance off {flag}")
+
+
+@step(1)
+def health(site: Site) -> None:
+    def answered() -> bool:
+        nodes = json.loads(site.desk.run("holdfast health --json || true"))["nodes"]
+        states = [one["state"] for n in nodes for one in n["layers"] if one["layer"] == "host_os"]
+        return len(states) == len(site.model.hosts) and set(states) <= {"ok", "warn"}
+
+    site.until("`holdfast health` shows the system of every host", answered)
 
 
 @step(
