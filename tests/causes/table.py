@@ -94,7 +94,7 @@ FAULTS = (
 )
 
 HARMLESS = (
-    Row("worn-counters", GUEST, "hardware", "a sound NVMe disk has entries in its error log"),
+    Row("worn-counters", GUEST, "hardware", "a sound NVMe disk rejects invalid commands"),
     Row("empty-bay", HOST, "hardware", "Redfish warns of an empty power bay"),
     Row("board-restart", HOST, "hardware", "the management board stops answering for a while"),
     Row("raid-check", KERNEL, "hardware", "a RAID array is checked"),

@@ -79,13 +79,13 @@ class Site:
 
     def settle(self, row):
         """The rows of a board need the group on that board's host."""
-        self._healthy()
+        self.healthy()
         wanted = "alpha" if row.name.startswith("ipmi") else "beta" if row.name in _REDFISH else ""
         if wanted and self.owner() != wanted:
             assert self.holdfast("switchover", "web", "--to", wanted)[0] == 0
-            self._healthy()
+            self.healthy()
 
-    def _healthy(self):
+    def healthy(self):
         end = time.monotonic() + SETTLES_WITHIN
         while (status := self.holdfast("status"))[0] != 0:
             assert time.monotonic() < end, status[1].decode()
@@ -123,6 +123,7 @@ def running(folder):
             stack.push_async_callback(site.local.stop)
             call(site.local.start())
             call(site.local.ready(SETTLES_WITHIN))
+            site.healthy()
             yield site
         finally:
             call(stack.aclose())
