@@ -1,9 +1,8 @@
 """The hosts are process groups on one machine, each with a libvirtd and an NBD path of its own to
 the disk of a Linux guest, which has the stock agent and a script in place of `systemctl`. A host's
-NVMe disk is QEMU's, in a further guest: `smartctl` is forwarded to the real one there, the entries
-in /sys and /dev are stand-ins, and the row of the error log shows only that rejected commands do no
-harm, since QEMU logs none. `[monitor] interval` is 0.2 s, the profile is `tolerant`, a check may
-take 5 s, and the limits on restarts, moves and failures are raised."""
+NVMe disk is QEMU's, in a second guest: `smartctl` is forwarded to the real one there, and the entries
+in /sys and /dev are stand-ins. `[monitor] interval` is 0.2 s, the profile is `tolerant`, a check
+may take 5 s, and the limits on restarts, moves and failures are raised."""
 
 import contextlib
 import os
@@ -125,7 +124,7 @@ class Site(host.Site):
 
     def settle(self, row):
         """A group does not return to a host that it has just left, until that is cleared."""
-        self._healthy()
+        self.healthy()
         self.guest().wait_for_agent()
         if row.action == SWITCHOVER:
             self.holdfast("group", "clear", "office")
@@ -179,7 +178,7 @@ def running(folder):
         stack.callback(lambda: call(site.local.stop()))
         call(site.local.start())
         call(site.local.ready(host.SETTLES_WITHIN))
-        site._healthy()  # events cannot be followed before their stream exists
+        site.healthy()  # events cannot be followed before their stream exists
         yield site
 
 
