@@ -1,8 +1,8 @@
 """The hosts are process groups on one machine, each with a libvirtd and an NBD path of its own to
 the disk of a Linux guest, which has the stock agent and a script in place of `systemctl`. A host's
-NVMe disk is QEMU's, in a second guest: `smartctl` is forwarded to the real one there, and the entries
-in /sys and /dev are stand-ins. `[monitor] interval` is 0.2 s, the profile is `tolerant`, a check
-may take 5 s, and the limits on restarts, moves and failures are raised."""
+NVMe disk is QEMU's, in a second guest: `smartctl` is forwarded to the real one there, and the
+entries in /sys and /dev are stand-ins. `[monitor] interval` is 0.2 s, the profile is `tolerant`, a
+check may take 5 s, and the limits on restarts, moves and failures are raised."""
 
 import contextlib
 import os
