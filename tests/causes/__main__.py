@@ -11,6 +11,7 @@ import json
 import shutil
 import sys
 import tempfile
+import traceback
 from pathlib import Path
 
 from tests.causes import score, trial
@@ -42,7 +43,11 @@ def run_stage(name, rows, folder):
     stage = stage_of(name)
     with stage.running(folder) as site, trial.following(site, folder / "events") as events:
         for row in rows:
-            result = trial.run(site, row, stage.INJECTIONS[row.name], events)
+            try:
+                result = trial.run(site, row, stage.INJECTIONS[row.name], events)
+            except Exception:  # the other rows may still run
+                say(f"NOT RUN {row.name}: {traceback.format_exc()}")
+                continue
             say(f"{'right' if score.right(row, result) else 'WRONG'} {row.name}: {result}")
             yield row.name, result
 
@@ -65,11 +70,12 @@ def main():
                 results[name] = result
                 if given.keep:
                     keep(name, result)
-    if all(score.right(ROWS[name], one) for name, one in results.items()):
+    complete = len(results) == len(chosen)
+    if complete and all(score.right(ROWS[name], one) for name, one in results.items()):
         shutil.rmtree(folder)
     if not given.only:
         say(score.headline(results))
-    return 0 if score.meets_goal(results) else 1
+    return 0 if complete and score.meets_goal(results) else 1
 
 
 if __name__ == "__main__":

@@ -45,6 +45,8 @@ def action(events):
     if of_type(events, "recovery_started"):
         responses = [one["response"] for one in of_type(events, "cause_diagnosed")]
         done.append(RESET if "reset" in responses else RESTART)
+    else:  # the move for an unserved volume is a relocation too, but follows no restart
+        done = [SWITCHOVER if one == RELOCATE else one for one in done]
     return max(done, key=_HARM.index, default=NONE)
 
 
