@@ -15,7 +15,7 @@ _RESPONSES = {
     "stopped them.",
     Response.SWITCH_OVER: "The groups move cleanly to a sound host, one at a time. A resource that "
     "fails meanwhile is restarted as usual. A guest whose QEMU or disk has failed is restarted "
-    "only if no move has begun after 15 s.",
+    "only if no move has begun after 15 s, and a resource on a failed volume after 30 s.",
     Response.RESTART: "Recovery restarts the resource. When its attempts are used up, the group "
     "moves.",
     Response.RESET: "As `restart`, without waiting for the guest to shut down.",

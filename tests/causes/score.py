@@ -86,15 +86,17 @@ def headline(results):
 
 
 _METHOD = """
-`make causes` writes this page. Each row runs once in a real cluster of two hosts and a witness. The
-expected [cause](../causes.md) and action are in `tests/causes/table.py`. They were written by those
-who wrote the diagnosis, which was then corrected against these rows. So the score shows that these
-cases work, and does not predict the share of real incidents.
+`make causes` writes this page. It shows the last run of each row, in a real cluster of two hosts
+and a witness on one machine with two cores. The expected [cause](../causes.md) and action in
+`tests/causes/table.py` are model-labelled. They were written down before the rows ran, and the
+product was then corrected against them. So the score shows that these cases work, and does not
+predict the share of real incidents. On an overloaded machine, rows of the stage `kernel` fail.
 
 A fault is right if the cause and the action are the expected ones, the diagnosis names the faulty
 object, and the finding clears by itself afterwards. The cause is that of the last `cause_diagnosed`
 event before the action, or else that of `holdfast health`. An action is harmful if it disturbs the
-service more than the expected one. *Seconds* is the time until the cause was seen to be named.
+service more than the expected one. *Seconds* is the time until the cause was seen to be named. In a
+harmless situation only the action is judged; `host_warning` there means that the machine was busy.
 """
 
 

@@ -1,12 +1,14 @@
 """Recovery names the cause of a failure before it restarts, and withholds a useless restart."""
 
 import dataclasses
+from dataclasses import replace as replace_plan
 
 import pytest
 
+from holdfast.config.model import VolumeResource
 from holdfast.events.hands import RecoveryExhausted
 from holdfast.events.health import CauseDiagnosed
-from holdfast.recovery.core.causes import MOVE_GOES_FIRST, withheld_reason
+from holdfast.recovery.core.causes import MOVE_GOES_FIRST, VOLUME_MOVE_GOES_FIRST, withheld_reason
 from holdfast.recovery.core.messages import SignalReceived
 from holdfast.structs import replace
 from tests.support.recovery_world import GROUP, NODE, World, plan_of, resource
@@ -108,6 +110,19 @@ def test_a_restart_that_would_hide_a_failing_layer_waits_for_the_move(world, pro
     assert (world.phase, world.names()) == ("active", ["cause_diagnosed"])
     world.now += 2
     pulse(world, dead, layer)
+    assert world.names()[1:] == RESTARTED
+
+
+def test_a_restart_on_a_failed_volume_waits_for_the_move(world: World) -> None:
+    lost = signal("volume", "failed", "volume/data", NODE, since=world.now)
+    store = VolumeResource(volume="data")
+    world.plan = replace_plan(world.plan, resources={**world.plan.resources, "other": store})
+    dead = about(world, "web", "process")
+    world.now += VOLUME_MOVE_GOES_FIRST - 1
+    pulse(world, dead, lost)
+    assert (world.phase, world.names()) == ("active", ["cause_diagnosed"])
+    world.now += 2
+    pulse(world, dead, lost)
     assert world.names()[1:] == RESTARTED
 
 

@@ -1,5 +1,6 @@
 """Names the cause of a failure before anything is restarted, and withholds a useless restart."""
 
+import math
 from collections.abc import Sequence
 
 from holdfast.config.model import VolumeResource
@@ -16,6 +17,8 @@ from holdfast.wire.pulses import Diagnosed
 
 MOVE_GOES_FIRST = 15.0
 """Seconds for which a restart leaves a resource's failing layer to the decider's switchover."""
+VOLUME_MOVE_GOES_FIRST = 30.0
+"""The same for a volume, of which the decider first awaits the other nodes' probes."""
 
 
 def diagnosis_of(plan: GroupPlan, resource: str, received: SignalReceived) -> Diagnosis | None:
@@ -79,15 +82,16 @@ def respond(step: Step, resource: str, received: SignalReceived) -> None:
 
 
 def _move_goes_first(step: Step, diagnosis: Diagnosis) -> bool:
-    """Whether a restart now would end the finding for which the group is to move.
+    """Whether a restart now would only be in the way of the move.
 
-    A finding about a resource, as about its QEMU, ends with the resource. One about the host stays.
+    A finding about a resource, as about its QEMU, would end with the resource. On a failed volume
+    each restart fails, while the decider waits for it. A finding about the host delays nothing.
     """
     if diagnosis.response is not Response.SWITCH_OVER:
         return False
-    of_the_group = resource_entity(step.plan.group, "")
+    waits = {"resource": MOVE_GOES_FIRST, "volume": VOLUME_MOVE_GOES_FIRST}
     return all(
-        one.entity.startswith(of_the_group) and step.now - one.since < MOVE_GOES_FIRST
+        step.now - one.since < waits.get(one.entity.partition("/")[0], -math.inf)
         for one in diagnosis.evidence
     )
 
