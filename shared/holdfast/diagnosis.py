@@ -220,7 +220,7 @@ def diagnose(
 
     `others` holds the signals of each other host that the group could move to.
     """
-    ordered = sorted(signals, key=lambda one: (one.since, one.event))
+    ordered = sorted(signals, key=lambda one: (one.slow, one.since, one.event))
     found = [(cause, evidence) for cause in Cause if (evidence := cause.evidence(ordered))]
     if not found:
         return None

@@ -7,7 +7,7 @@ from hypothesis import strategies as st
 from holdfast.events.fields import Health, Layer
 from holdfast.ids import uuid7
 from holdfast.monitor.core import signals, strain
-from holdfast.monitor.core.neighbours import MEBIBYTE, User, busiest
+from holdfast.monitor.core.neighbours import MEBIBYTE, Usage, User, busiest, used_before
 from holdfast.monitor.core.observation import Subject
 from holdfast.monitor.core.strain import Findings, Limits, Reading, Task, judge
 from holdfast.structs import replace
@@ -128,3 +128,13 @@ def test_a_change_between_slow_and_outright_is_a_new_signal_of_the_same_incident
         shown += signals.pulse_signals(state)
     assert [one.slow for one in shown] == [True, True, True, True, False]
     assert (len({one.event for one in shown}), len({one.incident for one in shown})) == (2, 1)
+
+
+def test_a_parent_is_not_blamed_for_what_its_ended_children_used_earlier():
+    before = {
+        10: Usage("make", 1, 1.0),
+        11: Usage("sh", 10, 2.0),
+        12: Usage("cc", 11, 40.0),
+        13: Usage("cc", 10, 7.0),
+    }
+    assert used_before(before, {1, 10, 13}) == {10: 43.0, 13: 7.0}

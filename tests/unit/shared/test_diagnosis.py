@@ -55,6 +55,11 @@ def test_the_event_names_the_object_and_the_evidence():
     assert event.signals[0] == NEIGHBOUR.event
 
 
+def test_an_exit_is_named_rather_than_the_time_out_before_it():
+    exited = signal("process", entity=WEB)
+    assert diagnose([TIMED_OUT, exited, NEIGHBOUR]).signal == exited
+
+
 def test_a_fault_of_every_host_moves_nothing():
     others = [[signal("smart-sda", node="beta")], [signal("bmc-Fan 1", node="gamma")]]
     found = diagnose([DYING], others)

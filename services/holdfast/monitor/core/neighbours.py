@@ -2,7 +2,7 @@
 
 import re
 from collections import Counter, defaultdict
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
 from holdfast.monitor.core.strain import Scarce
@@ -12,6 +12,30 @@ NOTABLE: dict[Scarce, float] = {"cpu": 0.05, "memory": 16 * MEBIBYTE, "io": 64 *
 """Nobody is blamed for less: processors, bytes, bytes per second."""
 _DOMAIN = re.compile(r"machine-qemu-\d+-(.+)\.scope|qemu-\d+-(.+)\.libvirt-qemu")
 _UNIT = re.compile(r".+\.(service|scope)")
+
+
+@dataclass(frozen=True, slots=True)
+class Usage:
+    """A counter of one process. The kernel adds to it that of each child that ends."""
+
+    program: str
+    parent: int
+    amount: float
+
+
+def used_before(before: Mapping[int, Usage], living: Collection[int]) -> dict[int, float]:
+    """The part of each living process's counter that was used up to the reading `before`.
+
+    That includes what its descendants, which have ended since, had used by then.
+    """
+    used = defaultdict[int, float](float)
+    for pid, one in before.items():
+        heir, passed = pid, set()
+        while heir not in living and heir in before and heir not in passed:
+            passed.add(heir)
+            heir = before[heir].parent
+        used[heir] += one.amount
+    return dict(used)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)

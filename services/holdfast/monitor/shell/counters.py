@@ -15,7 +15,7 @@ from pathlib import Path
 from holdfast import clock
 from holdfast.local import cgroup, proctable
 from holdfast.local.cgroup import Cgroup
-from holdfast.monitor.core.neighbours import User, domain_of
+from holdfast.monitor.core.neighbours import Usage, User, domain_of, used_before
 from holdfast.monitor.core.strain import Limits, Reading, Scarce, Task
 
 MAX_TASKS = 512
@@ -26,6 +26,7 @@ SCAN_WINDOW = 0.4
 """Seconds between the two readings of all processes."""
 _MAX_FILE = 16_384
 # Positions in /proc/PID/stat, counted from the field after the name.
+_PARENT = 1
 _TIMES, _THREADS, _RESIDENT, _PROCESSOR = slice(11, 15), 17, 21, 36
 
 
@@ -122,15 +123,17 @@ def users(
 ) -> tuple[float, list[User]]:
     """How much the victim uses, and the other processes that use any. Takes SCAN_WINDOW."""
     if scarce == "memory":
-        used = dict(_usage(scarce, victim.cpus))
+        used = {pid: (one.program, one.amount) for pid, one in _usage(scarce, victim.cpus)}
     else:
         began, known = clock.monotonic(), set(proctable.pids())
         before = dict(_usage(scarce, frozenset()))
         time.sleep(SCAN_WINDOW)
         span = clock.monotonic() - began
+        after = dict(_usage(scarce, victim.cpus))
+        earlier = used_before(before, set(proctable.pids()))
         used = {
-            pid: (program, (amount - before.get(pid, ("", 0.0))[1]) / span)
-            for pid, (program, amount) in _usage(scarce, victim.cpus)
+            pid: (one.program, max(0.0, one.amount - earlier.get(pid, 0.0)) / span)
+            for pid, one in after.items()
             if pid in before or pid not in known
         }
     own = sum(used.pop(pid)[1] for pid in victim.pids & used.keys())
@@ -143,7 +146,6 @@ def users(
             group = cgroup.name_of(pid)
             user = User(
                 program=program,
-                # A parent inherits the whole time of a child that ends.
                 amount=min(amount, max(1, len(victim.cpus))) if scarce == "cpu" else amount,
                 cgroup="" if group in shared else group,
                 resource=owners.get(pid, ""),
@@ -153,22 +155,24 @@ def users(
     return own, found
 
 
-def _usage(scarce: Scarce, cpus: frozenset[int]) -> Iterator[tuple[int, tuple[str, float]]]:
+def _usage(scarce: Scarce, cpus: frozenset[int]) -> Iterator[tuple[int, Usage]]:
     """Each process's program and counter. With `cpus`, only those that compete for them."""
     tick, page = os.sysconf("SC_CLK_TCK"), os.sysconf("SC_PAGE_SIZE")
     for pid in proctable.pids():
         with contextlib.suppress(OSError, ValueError, IndexError):
             program, fields = _stat(str(pid))
+            parent = int(fields[_PARENT])
             if scarce == "memory":
-                yield pid, (program, int(fields[_RESIDENT]) * page)
+                yield pid, Usage(program, parent, int(fields[_RESIDENT]) * page)
             elif scarce == "io":
                 moved = numbers(f"/proc/{pid}/io")
-                yield pid, (program, moved.get("read_bytes", 0) + moved.get("write_bytes", 0))
+                size = moved.get("read_bytes", 0) + moved.get("write_bytes", 0)
+                yield pid, Usage(program, parent, size)
             else:
                 single = fields[_THREADS] == "1"
                 on = {int(fields[_PROCESSOR])} if single else os.sched_getaffinity(pid)
                 if not cpus or on & cpus:  # with its children that ended, as a build's do
-                    yield pid, (program, sum(map(int, fields[_TIMES])) / tick)
+                    yield pid, Usage(program, parent, sum(map(int, fields[_TIMES])) / tick)
 
 
 def _domain(pid: int) -> str:
