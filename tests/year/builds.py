@@ -50,13 +50,16 @@ def build(version: str) -> Build:
 def _make(folder: Path, version: str) -> None:
     base, wheels, environment = _dependencies(), folder / "wheels", folder / "environment"
     shutil.copytree(base / "wheels", wheels)
-    source = ROOT
+    source, only_then = ROOT, []
     if version == "released":
+        pinned = ("--constraint", ROOT / "constraints.txt")
+        _pip(base / "environment", "wheel", *pinned, "--wheel-dir", wheels, "pyroute2")
+        only_then = list(wheels.glob("pyroute2-*"))  # today's version no longer depends on it
         source = folder / "source.tar"
         _run("git", "-C", ROOT, "archive", "--prefix=holdfast/", "--output", source, RELEASED)
     _pip(base / "environment", "wheel", "--no-deps", "--wheel-dir", wheels, source)
     _run("cp", "-al", base / "environment", environment)
-    _pip(environment, "install", "--no-index", "--no-deps", *wheels.glob("holdfast-*"))
+    _pip(environment, "install", "--no-index", "--no-deps", *wheels.glob("holdfast-*"), *only_then)
     command = environment / "bin/holdfast"
     command.write_text(_ANYWHERE + command.read_text())
     (environment / "complete").touch()
