@@ -288,3 +288,10 @@ def _basic(parts: SplitResult) -> str:
         return ""
     pair = f"{unquote(parts.username or '')}:{unquote(parts.password or '')}"
     return f"Basic {b64encode(pair.encode()).decode('ascii')}"
+
+
+def unverified() -> ssl.SSLContext:
+    """A context for TLS that accepts any certificate."""
+    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
+    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
+    return context

@@ -12,10 +12,10 @@ from collections.abc import Awaitable, Callable
 from typing import Any
 
 from holdfast import clock
-from holdfast.checks.http import unverified
 from holdfast.checks.names import Addresses, resolve
 from holdfast.checks.result import CheckResult, despite, inconclusive, printable, unconnected
 from holdfast.checks.tcp import connect
+from holdfast.http_client import unverified
 from holdfast.kinds.section import MysqlCheck, PostgresqlCheck, RedisCheck
 from holdfast.structs import replace
 

@@ -8,7 +8,7 @@ import asyncio
 import functools
 import ssl
 
-from holdfast import clock
+from holdfast import clock, http_client
 from holdfast.checks.names import Addresses, resolve
 from holdfast.checks.result import CheckResult, despite, inconclusive, unconnected
 from holdfast.checks.tcp import connect
@@ -33,7 +33,9 @@ async def run(check: HttpCheck, prepare_within: float) -> CheckResult:
     if not addresses:
         return inconclusive(doubts[0])
     if not check.verifies:
-        return despite(doubts, await _ask(check, to, addresses, unverified() if to.tls else None))
+        return despite(
+            doubts, await _ask(check, to, addresses, http_client.unverified() if to.tls else None)
+        )
     try:
         context = await _authorities(check.ca_file)(prepare_within)
     except (OSError, ValueError) as error:
@@ -50,7 +52,7 @@ async def run(check: HttpCheck, prepare_within: float) -> CheckResult:
     public = replace(to, authorization="", target=to.target.partition("?")[0])
     if public != to:  # another request than the configured one: any answer will do
         check = replace(check, status=["100-599"], contains=None)
-    return despite(doubts, await _ask(check, public, addresses, unverified()))
+    return despite(doubts, await _ask(check, public, addresses, http_client.unverified()))
 
 
 async def _ask(
@@ -106,10 +108,3 @@ def _authorities(ca_file: str | None) -> SharedCall[ssl.SSLContext]:
         return context
 
     return SharedCall(load)
-
-
-def unverified() -> ssl.SSLContext:
-    """A context for TLS that accepts any certificate."""
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    return context

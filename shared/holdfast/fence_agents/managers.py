@@ -36,8 +36,7 @@ class _Api:
         self._base = f"{'https' if tls else 'http'}://{host}:{login.get('ipport', port)}{root}/"
         self._context: ssl.SSLContext | None = None
         if login.flag("ssl_insecure"):
-            self._context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-            self._context.check_hostname, self._context.verify_mode = False, ssl.CERT_NONE
+            self._context = http_client.unverified()
         self.headers = {"Accept": "application/json"}
 
     async def call(self, method: str, path: str, form: dict[str, str] | None = None) -> Any:

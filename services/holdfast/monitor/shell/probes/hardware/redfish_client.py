@@ -105,6 +105,4 @@ def _context(verify: bool) -> ssl.SSLContext:
     if verify:
         # The agent uses the library requests, which reads this variable.
         return ssl.create_default_context(cafile=os.environ.get("REQUESTS_CA_BUNDLE"))
-    context = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-    context.check_hostname, context.verify_mode = False, ssl.CERT_NONE
-    return context
+    return http_client.unverified()
