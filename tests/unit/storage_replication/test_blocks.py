@@ -1,7 +1,9 @@
 """Files and devices under a volume: exclusive, durable or failed for good, and zeroes."""
 
 import asyncio
+import ctypes
 import errno
+import mmap
 import os
 import threading
 from collections.abc import Callable
@@ -182,22 +184,30 @@ async def test_extents_are_bounded(backing: Path, monkeypatch: pytest.MonkeyPatc
     file.close()
 
 
-@pytest.mark.skipif(not hasattr(os, "RWF_NOWAIT"), reason="this Python cannot see the cache")
+def first_page_is_cached(path: Path) -> bool:
+    """Not by `peek`: a read that may not wait starts the disk's read, which can end first."""
+    resident = ctypes.c_ubyte()
+    with path.open("rb") as file, mmap.mmap(file.fileno(), 1, access=mmap.ACCESS_COPY) as page:
+        start = ctypes.c_void_p(ctypes.addressof(ctypes.c_char.from_buffer(page)))
+        assert ctypes.CDLL(None).mincore(start, ctypes.c_size_t(1), ctypes.byref(resident)) == 0
+    return bool(resident.value & 1)
+
+
 async def test_a_start_sees_the_disk_and_not_what_an_earlier_run_left_in_the_cache(
     backing: Path,
 ) -> None:
     file = RawFile(backing)
     file.pwrite(0, b"x" * MIB)
     assert await ends(file.sync) == (0,)
-    assert bytes(file.peek(0, 4096) or b"") == b"x" * 4096
-    os.posix_fadvise(file._fd, 0, 0, os.POSIX_FADV_DONTNEED)
-    if file.peek(0, 4096) is not None:
+    os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+    if first_page_is_cached(backing):
+        file.close()
         pytest.skip("this file system has no disk behind its cache")
     assert file.pread(0, 4096) == b"x" * 4096
-    assert file.peek(0, 4096) is not None
     file.close()
+    assert first_page_is_cached(backing)
     again = RawFile(backing)
-    assert again.peek(0, 4096) is None
+    assert not first_page_is_cached(backing)
     assert again.pread(0, 4096) == b"x" * 4096
     again.close()
 
