@@ -5,6 +5,7 @@ from holdfast.config.model import ClusterFile
 from holdfast.events import Health, Layer
 from holdfast.events.fields import volume_entity
 from holdfast.failover_decider.core.messages import PulseHeard, ScheduleAsked, WallTime
+from holdfast.structs import replace
 from holdfast.wire import (
     Begun,
     MonitorPulse,
@@ -67,6 +68,9 @@ class ScenarioWorld(World):
             self.local_recovery = LocalRecovery(self, order.node)
             self.local_recovery.service_fails = True
             self.local_recovery.start_again(order)
+            resources = self.file.groups[GROUP].resources
+            failing = [name for name, one in resources.items() if one.in_guest]
+            reply = host.done[order.intent] = replace(reply, failing=failing)
         return reply
 
     def _deliver(self) -> None:

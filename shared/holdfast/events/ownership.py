@@ -16,6 +16,7 @@ from holdfast.events.fields import (
     Name,
     NodeName,
     Reason,
+    ResourceName,
     Seconds,
     Term,
 )
@@ -166,7 +167,7 @@ class OrderSent(EventData, frozen=True, kw_only=True):
 
 @event("move_completed")
 class MoveCompleted(EventData, frozen=True, kw_only=True):
-    """The group is running on its target node, and its checks have passed.
+    """The group is running on its target node, and its checks have passed, except for `failing`.
 
     It is missing if the leader dies just after it stored that. `group_state` is sent in any case.
     """
@@ -181,6 +182,10 @@ class MoveCompleted(EventData, frozen=True, kw_only=True):
         dict[str, float],
         Meta(max_length=16, description="seconds in each phase: suspect, decide, fence, start"),
     ]
+    failing: Annotated[
+        list[ResourceName],
+        Meta(max_length=64, description="services in guests that did not come up"),
+    ] = []
 
 
 @event("move_failed")

@@ -6,7 +6,7 @@ from holdfast.events.fields import Health
 from holdfast.events.hands import ResourceStopped
 from holdfast.events.health import CauseDiagnosed, HealthSignal
 from holdfast.events.incidents import IncidentOpened, IncidentUpdated
-from holdfast.events.ownership import FenceFinished, GroupHeld
+from holdfast.events.ownership import FenceFinished, GroupHeld, MoveCompleted
 from holdfast.events.registry import EventData, event_name
 from holdfast.events.standings import VolumeState
 from holdfast.events.system import ChannelState
@@ -74,7 +74,7 @@ def severity(data: EventData) -> Severity:
             return "warning" if data.outcome in ("failed", "timeout") else "info"
         case ChannelState():
             return "info" if data.works else "warning"
-        case ResourceStopped(killed=True):
+        case ResourceStopped(killed=True) | MoveCompleted(failing=[_, *_]):
             return "warning"
         case GroupHeld(ordered=True) | GroupHeld(passing=True):
             return "info"

@@ -195,7 +195,8 @@ def _complete(
 def _move(done: MoveCompleted, incident: str, course: Course) -> Iterator[Span]:
     """The root, and the steps of which only the decider knows how long they took."""
     first = not course.rooted
-    root = _root(str(done.kind), done, incident, course, done.total, course.failure)
+    error = f"{', '.join(done.failing)} did not come up" if done.failing else course.failure
+    root = _root(str(done.kind), done, incident, course, done.total, error)
     yield root
     left = done.total
     for phase, took in done.phases.items():

@@ -108,6 +108,8 @@ class OrderReply(Message, frozen=True, kw_only=True, tag="order_reply"):
     file may be another one than the decider's."""
     kill: Kill | None = None
     """As in the group's report."""
+    failing: Annotated[list[ResourceName], Meta(max_length=64)] = []
+    """Of a start that is done: services in guests that did not come up."""
 
 
 class WatchedResource(msgspec.Struct, frozen=True, kw_only=True):

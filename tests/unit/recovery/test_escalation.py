@@ -121,6 +121,7 @@ def test_an_ordinary_start_succeeds_without_the_service_whose_signal_then_restar
     run(world)
     assert (world.phase, world.order("start", 1, "a").error) == ("active", "")
     assert "group_verified" not in world.names()
+    assert world.order("start", 1, "a").failing == ["app"]
     world.signal("app", "s1")
     assert run(world, broken=()) == ["restart app"]
 

@@ -13,6 +13,7 @@ from holdfast.events import Draft, EventData, Health, Layer, hands, health
 from holdfast.events.incidents import IncidentOpened
 from holdfast.events.ownership import DecisionMade, GroupHeld, MoveCompleted, MoveFailed, MoveKind
 from holdfast.events.storage import VolumeActivated
+from holdfast.structs import replace
 from holdfast.telemetry.metrics import METRICS, counted, prometheus
 from holdfast.telemetry.spans import RECOVERY, Span, Spans, root_span, trace_id, traceparent
 
@@ -90,6 +91,11 @@ def test_a_move_takes_the_cause_that_another_service_named_from_the_incident() -
     standing = {"state": "recovering", "node": "one", "severity": "warning", "reason": ""}
     opened = IncidentOpened(group="web", key=INCIDENT, since="", cause="guest_hung", **standing)
     assert spans_of(opened, decided(), completed())[0].attributes["holdfast.cause"] == "guest_hung"
+
+
+def test_a_move_after_which_a_service_in_a_guest_fails_is_an_error() -> None:
+    root, *_ = spans_of(decided(), replace(completed(), failing=["app"]))
+    assert root.error == "app did not come up"
 
 
 def test_diagnoses_are_counted_by_cause() -> None:

@@ -165,6 +165,8 @@ def _summary(
         match data:
             case MoveCompleted(kind="stop"):
                 outcome = "ordered"
+            case MoveCompleted(failing=[_, *_]):
+                outcome = "open"
             case MoveCompleted() if not any(map(_unplanned, own)):
                 outcome = "planned"
             case MoveCompleted():

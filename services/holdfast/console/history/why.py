@@ -287,6 +287,8 @@ def _evidence(id_: str, known: dict[str, Envelope], found: Incident) -> str:
 
 
 def _style(step: Step) -> str:
+    if isinstance(step.data, MoveCompleted) and step.data.failing:
+        return "bold yellow"
     if _name(step) in GOOD:
         return "bold green"
     if _name(step) in BAD | WORSE:

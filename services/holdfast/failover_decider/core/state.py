@@ -234,6 +234,8 @@ class GroupView(msgspec.Struct, frozen=True):
     """The ownership_changed event that began the current phase."""
     done: Cause | None = None
     """The event that ended the current phase: recovery's confirmation, or a failure."""
+    failing: tuple[str, ...] = ()
+    """What did not come up in the start that recovery confirmed."""
     refused: tuple[str, str] = ("", "")
     """Rule and reason of the last refusal, which is said once."""
     moved_at: tuple[float, ...] = ()

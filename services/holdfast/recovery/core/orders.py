@@ -123,6 +123,7 @@ def _reply(step: Step, order: Order) -> OrderReply:
         lease_ended=state.order.lease_ended,
         runs_on=state.order.runs_on,
         kill=state.kill,
+        failing=list(state.order.failing),
         takes=step.plan.takes(order.action) + state.order.patience * len(step.plan.startable),
     )
 

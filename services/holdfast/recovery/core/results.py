@@ -35,7 +35,7 @@ def finish(step: Step) -> None:
     match job.kind:
         case "start":
             jobs.settle(step, "active", event=job.last if job.unwell else _verified(step, job))
-            step.set_order(done=True, error="", event=step.state.event)
+            step.set_order(done=True, error="", event=step.state.event, failing=job.unwell)
         case "recover" if job.resource in job.unwell:
             jobs.settle(step, "active", event=job.last)
         case "recover":

@@ -27,6 +27,7 @@ class OrderState(msgspec.Struct, frozen=True, kw_only=True):
     patience: float = 0.0
     handover: bool = False
     unrestored: tuple[str, ...] = ()
+    failing: tuple[str, ...] = ()
 
 
 class Action(msgspec.Struct, frozen=True):

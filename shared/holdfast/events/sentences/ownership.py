@@ -84,8 +84,12 @@ def _(data: ownership.OrderSent) -> str:
 @say.register
 def _(data: ownership.MoveCompleted) -> str:
     _, noun = _MOVES[data.kind]
+    took = f"the {noun} took {seconds(data.total)}"
+    if data.failing:
+        failing = ", ".join(data.failing)
+        return f"{data.group} runs on {data.node}, but {failing} did not come up; {took}"
     done = "is stopped" if data.kind == "stop" else "runs, verified,"
-    return f"{data.group} {done} on {data.node}; the {noun} took {seconds(data.total)}"
+    return f"{data.group} {done} on {data.node}; {took}"
 
 
 @say.register

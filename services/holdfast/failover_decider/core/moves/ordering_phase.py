@@ -40,7 +40,7 @@ def on_order_answered(step: Step, answer: OrderAnswered) -> None:
     note(step, answer)
     after = cause_of(view)
     done = Cause(after.incident, reply.event) if reply.event else after
-    view = replace(view, done=done)
+    view = replace(view, done=done, failing=tuple(reply.failing))
     step.set_group(view)
     if reply.error:
         if reply.runs_on and view.record.phase == Phase.STOPPING:

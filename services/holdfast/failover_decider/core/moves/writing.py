@@ -342,6 +342,7 @@ def _completed(step: Step, fresh: GroupView, before: GroupView, intent: Intent) 
             epoch=record.epoch,
             total=round(sum(phases.values()), 4),
             phases=phases,
+            failing=list(before.failing),
         ),
         group_entity(fresh.group),
         fresh.changed,

@@ -97,6 +97,6 @@ def _command(data: EventData | None) -> dict[str, str]:
 
 
 def _severity(name: str, data: EventData | None) -> str:
-    if data is not None and severity(data) == "critical":
-        return "critical"
+    if data is not None and severity(data) != "info":
+        return severity(data)
     return "info" if name in _GOOD else "warning"
