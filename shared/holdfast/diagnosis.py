@@ -156,6 +156,8 @@ class Cause(StrEnum):
         return [one for found in matches for one in found] if all(matches) else []
 
 
+WITHOUT_ACTION = (Response.REPORT, Response.MOVE_IF_LASTING)
+"""The responses after which nothing is restarted or moved for now."""
 _MOVES = (Response.SWITCH_OVER, Response.MOVE_IF_LASTING)
 _OF_THE_HOST = (Response.FAIL_OVER, Response.SWITCH_OVER)
 

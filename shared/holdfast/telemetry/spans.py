@@ -2,7 +2,8 @@
 
 A move of a group is one trace. Its root, `failover web`, comes from the decider when the move has
 ended; below it are the steps: detect, decide and fence from the decider's account of time, promote,
-stop, start and verify from those who did them. A local recovery is a trace of its own.
+stop, start and verify from those who did them. A local recovery is a trace of its own, and so is a
+diagnosis that no action follows.
 
 A trace is what happened to one group in one incident. Each service finds the same id for it, and
 for its root span, which whoever ends the move sends last.
@@ -15,6 +16,7 @@ from uuid import UUID
 
 import msgspec
 
+from holdfast.diagnosis import WITHOUT_ACTION
 from holdfast.events import Draft, EventData, event_name
 from holdfast.events.chain import group_named
 from holdfast.events.hands import (
@@ -126,7 +128,10 @@ class Spans:
         if len(course.notes) < MAX_NOTES:
             text = sentence(data, draft.entity)
             course.notes.append(Note(now, event_name(data), text))
-        return list(_complete(data, draft.correlation, group, course, now))
+        spans = list(_complete(data, draft.correlation, group, course, now))
+        if isinstance(data, CauseDiagnosed) and data.response in WITHOUT_ACTION:
+            spans.append(_diagnosis(data, draft, course))
+        return spans
 
     def _course(self, incident: str, group: str) -> Course:
         key = (incident, group)
@@ -190,6 +195,21 @@ def _complete(
             yield _root("recover", data, incident, course, took, data.reason, RECOVERY)
         case _:
             pass
+
+
+def _diagnosis(data: CauseDiagnosed, draft: Draft, course: Course) -> Span:
+    """The event's id is part of the trace's: an incident can have several, from two services."""
+    trace = trace_id(draft.correlation, data.group, draft.id)
+    assert trace is not None
+    about = {"holdfast.node": data.node, "holdfast.incident": draft.correlation}
+    about |= {"holdfast.group": data.group} if data.group else {}
+    return Span(
+        name=f"diagnose {data.group or data.node}",
+        trace=trace,
+        own=root_span(trace),
+        took=0.0,
+        attributes={**about, "holdfast.reason": data.reason, **course.cause},
+    )
 
 
 def _move(done: MoveCompleted, incident: str, course: Course) -> Iterator[Span]:

@@ -11,6 +11,7 @@ from holdfast.events import ChainHead, Draft, Envelope, seal
 from holdfast.events.audit import group_of, read
 from holdfast.events.incidents import IncidentResolved
 from holdfast.ids import uuid7
+from holdfast.telemetry.spans import Spans
 from tests.support.signals import signal
 
 RECORD = record()
@@ -88,6 +89,8 @@ def test_a_withheld_restart_is_the_groups_last_incident_and_names_its_cause() ->
     found = why.explain([*RECORD, withheld], "ledger")
     (cause,) = why.to_json(found)["causes"]
     assert (cause["cause"], cause["object"]) == ("noisy_neighbour", "batch.slice")
+    (span,) = Spans({}).see(draft, 0.0)
+    assert why.traces(found) == {"diagnosis noisy_neighbour of ledger": f"{span.trace:032x}"}
     newest, *older = summaries([*RECORD, withheld])
     assert (newest.cause, newest.outcome, newest.outage) == ("noisy_neighbour", "reported", None)
     assert {"host_lost", "application"} <= {one.cause for one in older}

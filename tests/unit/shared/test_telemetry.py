@@ -98,6 +98,20 @@ def test_a_move_after_which_a_service_in_a_guest_fails_is_an_error() -> None:
     assert root.error == "app did not come up"
 
 
+def test_each_diagnosis_that_no_action_follows_is_a_trace() -> None:
+    starved = diagnosed("noisy_neighbour", "move_if_lasting", "web")
+    full, failed = (
+        diagnosed("storage_warning", "report"),
+        diagnosed("application", "restart", "web"),
+    )
+    spans = spans_of(starved, full, failed, starved)
+    assert [one.name for one in spans] == ["diagnose web", "diagnose one", "diagnose web"]
+    assert len({one.trace for one in spans}) == 3
+    assert all((one.own, one.parent) == (root_span(one.trace), None) for one in spans)
+    assert spans[0].attributes["holdfast.cause"] == "noisy_neighbour"
+    assert spans[1].attributes["holdfast.cause"] == "storage_warning"
+
+
 def test_diagnoses_are_counted_by_cause() -> None:
     ((name, attributes),) = counted(diagnosed("own_load", "report", "web"))
     assert attributes["holdfast.cause"] == "own_load"

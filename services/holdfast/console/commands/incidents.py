@@ -12,7 +12,7 @@ from holdfast.console.client import arguments
 from holdfast.console.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.console.history import event_log, why
 from holdfast.console.history.feed import replay
-from holdfast.diagnosis import Response
+from holdfast.diagnosis import WITHOUT_ACTION
 from holdfast.events import Envelope, Health, MalformedEvent, decode_envelope, event_type
 from holdfast.events.audit import group_of, read
 from holdfast.events.hands import RecoveryExhausted, RecoverySucceeded
@@ -35,7 +35,6 @@ SHORT_ID = 18
 """Characters of an id: its time and a few random ones, enough for `why`."""
 _RESTARTS = (Rule.OWNER_REBOOTED, Rule.OWNER_STOPPED_IT, Rule.OWNER_LOST_TRACK, Rule.TRIED_AGAIN)
 """Rules that start a group because it has ended unplanned."""
-_WITHOUT_ACTION = (Response.REPORT, Response.MOVE_IF_LASTING)
 _STYLES = {"cured": "green", "open": "bold red"}
 
 
@@ -177,7 +176,7 @@ def _summary(
                 outcome = "ordered"
             case DecisionRefused() if data.rule in (*OPERATOR_RULES, Rule.IN_MAINTENANCE):
                 outcome = outcome or "refused"
-            case CauseDiagnosed() if data.response in _WITHOUT_ACTION:
+            case CauseDiagnosed() if data.response in WITHOUT_ACTION:
                 outcome = outcome or "reported"
             case MoveFailed() | RecoveryExhausted() | GroupHeld() | DecisionRefused():
                 outcome = "open"

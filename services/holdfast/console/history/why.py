@@ -10,6 +10,7 @@ from rich.table import Table
 from rich.text import Text
 
 from holdfast.console.history import timeline
+from holdfast.diagnosis import WITHOUT_ACTION
 from holdfast.events import Envelope, EventData, encode_envelope, event_name, event_type
 from holdfast.events.audit import (
     Incident,
@@ -67,6 +68,9 @@ def traces(found: Incident) -> dict[str, str]:
                 name, part = f"move of {step.data.group}", ""
             case RecoverySucceeded() | RecoveryExhausted():
                 name, part = f"recovery of {step.data.group}", RECOVERY
+            case CauseDiagnosed() if step.data.response in WITHOUT_ACTION:
+                about = step.data.group or step.data.node
+                name, part = f"diagnosis {step.data.cause} of {about}", step.envelope.id
             case _:
                 continue
         trace = trace_id(found.id, step.data.group, part)
