@@ -5,9 +5,10 @@ conditions hold is the cause, so a failing layer stands above the layers that it
 are published and never change. docs/causes.md is generated from this file.
 """
 
-from collections.abc import Collection, Iterable, Sequence
+from collections.abc import Collection, Iterable, Mapping, Sequence
 from dataclasses import dataclass
 from enum import StrEnum
+from functools import lru_cache
 from typing import Self
 
 from holdfast.events.fields import Health, Layer, node_entity, resource_entity, volume_entity
@@ -222,20 +223,29 @@ def diagnose(
 
     `others` holds the signals of each other host that the group could move to.
     """
-    ordered = sorted(signals, key=lambda one: (one.slow, one.since, one.event))
-    found = [(cause, evidence) for cause in Cause if (evidence := cause.evidence(ordered))]
+    found = _holding(tuple(signals))
     if not found:
         return None
 
     def response(cause: Cause) -> Response:
         return Response.REPORT if cause.optional and cause in report_only else cause.response
 
-    local = next((cause for cause, _ in found if cause.response not in _OF_THE_HOST), None)
+    local = next((cause for cause in found if cause.response not in _OF_THE_HOST), None)
     restart = local is not None and response(local) in (Response.RESTART, Response.RESET)
-    cause, evidence = found[0]
-    if cause.response in _MOVES and others and all(cause.evidence(other) for other in others):
+    cause, evidence = next(iter(found.items()))
+    if cause.response in _MOVES and others and all(cause in _holding(tuple(one)) for one in others):
         cause = Cause.EVERY_HOST
-    return Diagnosis(cause, tuple(evidence[:MAX_EVIDENCE]), response(cause), restart)
+    return Diagnosis(cause, evidence, response(cause), restart)
+
+
+@lru_cache(maxsize=1024)
+def _holding(signals: tuple[SignalSummary, ...]) -> Mapping[Cause, tuple[SignalSummary, ...]]:
+    """The causes whose conditions hold, in the table's order, each with its evidence.
+
+    Cached: while a fault stands, the decider asks for each group in every step.
+    """
+    ordered = sorted(signals, key=lambda one: (one.slow, one.since, one.event))
+    return {one: tuple(found[:MAX_EVIDENCE]) for one in Cause if (found := one.evidence(ordered))}
 
 
 _ADVISORY = (
