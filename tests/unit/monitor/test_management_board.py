@@ -108,9 +108,10 @@ async def test_credentials_come_as_for_the_agent_and_no_message_has_them(tmp_pat
         device = replace(service.device, secret_file=None)
         script = f"echo noise >&2; echo {PASSWORD}"
         assert await faults(probe(device, login="holdfast", passwd_script=script)) == {}
+        assert await faults(probe(device, username="holdfast", password=f'"{PASSWORD}"')) == {}
         for board, why in (
             (probe(device, login="other", passwd=PASSWORD), "status 401"),
-            (probe(device, password_script=f"{script}; false"), "password_script"),
+            (probe(device, login="holdfast", password_script="false"), "status 401"),
             (probe(replace(device, secret_file=str(tmp_path / "none"))), "cannot read the secret"),
             (probe(replace(device, agent="fence_dummy")), "no fence device that speaks"),
         ):

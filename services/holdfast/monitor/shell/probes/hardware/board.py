@@ -10,6 +10,9 @@ from holdfast.config.model import FenceDevice
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import Health
 from holdfast.fence_agents import secret_file
+from holdfast.fence_agents.login import Login
+from holdfast.fence_agents.metadata import OLD_NAMES
+from holdfast.fence_agents.options import YES
 from holdfast.findings import ipmi
 from holdfast.findings.finding import Finding
 from holdfast.http_client import NoAnswer
@@ -25,14 +28,6 @@ MISSES = 3
 _REDFISH = "fence_redfish"
 _LANPLUS = ("fence_ipmilanplus", "fence_ilo3", "fence_ilo4", "fence_ilo5")
 _AGENTS = (_REDFISH, "fence_ipmilan", "fence_idrac", "fence_imm", *_LANPLUS)
-_YES = ("1", "on", "yes", "true")
-_OLD_NAMES = {
-    "ipaddr": "ip",
-    "login": "username",
-    "passwd": "password",
-    "passwd_script": "password_script",
-    "port": "plug",
-}
 _IPMITOOL_FLAGS = {
     "ip": "-H",
     "ipport": "-p",
@@ -88,7 +83,7 @@ class Board:
         async with asyncio.timeout(READ_DEADLINE):
             options = await _options(device)
             if agent == _REDFISH:
-                verify = options.get("ssl_insecure", "").lower() not in _YES
+                verify = options.get("ssl_insecure", "").lower() not in YES
                 found = await self._redfish.read(options, verify=verify)
             else:
                 found = await _read_ipmi(options, lanplus=agent in _LANPLUS)
@@ -102,29 +97,23 @@ def _faults(findings: Sequence[Finding]) -> set[tuple[str, Health]]:
 
 
 async def _options(device: FenceDevice) -> dict[str, str]:
-    """Those of the device and its secret file, by their current names. Raises NoAnswer."""
+    """Those of the device and its secret file, as the agent reads them. Raises HoldfastError."""
     given = {"plug": device.plug or "", **device.options}
     if device.secret_file is not None:
         given |= (await asyncio.to_thread(secret_file.read, Path(device.secret_file))).values
-    plain = {name.replace("-", "_"): value for name, value in given.items()}
-    options = {_OLD_NAMES.get(name, name): value for name, value in plain.items() if value}
-    if options.get("port_as_ip", "").lower() in _YES and "plug" in options:
+    login = Login({name.replace("-", "_"): value for name, value in given.items()}, SCRIPT_DEADLINE)
+    names = [OLD_NAMES.get(name, name) for name in login.order]
+    options = {name: value for name in names if (value := login.get(name))}
+    if login.flag("port_as_ip") and "plug" in options:
         options["ip"] = options["plug"]
     if "ip" not in options:
         raise NoAnswer("the fence device has no option `ip`")
-    if "password_script" in options:
-        words = ["/bin/sh", "-c", 'eval "$SCRIPT" 2>/dev/null']
-        script = {"SCRIPT": options["password_script"]}
-        result, password = await programs.run(words, SCRIPT_DEADLINE, script)
-        if not result.ok:  # its reason would quote the output
-            raise NoAnswer("the fence device's `password_script` fails")
-        options["password"] = password.rstrip()
-    return options
+    return options | {"password": await login.password()}
 
 
 async def _read_ipmi(options: Mapping[str, str], *, lanplus: bool) -> list[Finding]:
     if "lanplus" in options:
-        lanplus = options["lanplus"].lower() in _YES
+        lanplus = options["lanplus"].lower() in YES
     program = await asyncio.to_thread(
         programs.find, options.get("ipmitool_path", "ipmitool"), "ipmitool"
     )
