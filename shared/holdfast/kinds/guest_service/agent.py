@@ -9,6 +9,7 @@ import msgspec
 
 from holdfast.checks.result import printable
 from holdfast.kinds.base import ActionFailed
+from holdfast.kinds.vm import answers
 from holdfast.kinds.vm.virsh import Domain
 
 ANSWER_WITHIN = 5
@@ -133,12 +134,14 @@ def parse(text: str, shape: type[T]) -> T:
 
 
 def _classified(command: str, message: str) -> ActionFailed:
-    _, refused, why = message.partition("unable to execute QEMU agent command")
-    if refused:
-        return Refused(f"the guest agent refuses {command}: {printable(why.partition(': ')[2])}")
-    if "guest agent is not configured" in message:
-        return Refused("the domain has no channel org.qemu.guest_agent.0 for a guest agent")
-    return Silent(f"the guest agent does not answer ({printable(message)})")
+    match answers.agent_of_error(message):
+        case answers.Agent.ANSWERS:
+            why = message.partition(answers.REFUSED)[2].partition(": ")[2]
+            return Refused(f"the guest agent refuses {command}: {printable(why)}")
+        case answers.Agent.ABSENT:
+            return Refused("the domain has no channel org.qemu.guest_agent.0 for a guest agent")
+        case _:
+            return Silent(f"the guest agent does not answer ({printable(message)})")
 
 
 def _decoded(data: str) -> str:

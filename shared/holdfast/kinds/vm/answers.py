@@ -8,6 +8,7 @@ from typing import NamedTuple
 import msgspec
 
 MAX_FILE_SYSTEMS = 256
+REFUSED = "unable to execute QEMU agent command"
 _ALWAYS_FULL = ("squashfs", "erofs", "cramfs", "iso9660", "udf", "cdfs")
 _REQUESTS = re.compile(r"block\.\d+\.(?:rd|wr|fl)\.reqs=(\d{1,20})$", re.MULTILINE)
 _SENT = re.compile(r"net\.\d+\.tx\.pkts=(\d{1,20})$", re.MULTILINE)
@@ -33,7 +34,7 @@ class Agent(Enum):
 
 def agent_of_error(error: str) -> Agent:
     """From libvirt's error. A refusal is an answer, whatever the guest has written into it."""
-    if "unable to execute QEMU agent command" in error:
+    if REFUSED in error:
         return Agent.ANSWERS
     if "agent is not configured" in error:
         return Agent.ABSENT

@@ -159,6 +159,7 @@ def test_no_excuse_for_a_sound_guest_a_check_that_has_passed_since_the_boot_or_a
         ("argument unsupported: QEMU guest agent is not configured", Agent.ABSENT),
         ("Guest agent is not responding: QEMU guest agent is not connected", Agent.CLOSED),
         ("Guest agent is not responding: Guest agent not available for now", Agent.SILENT),
+        ("guest agent command timed out: guest agent didn't respond to command", Agent.SILENT),
         ("Timed out during operation: cannot acquire state change lock", Agent.BUSY),
         ("unable to execute QEMU agent command 'x': agent is not connected", Agent.ANSWERS),
     ],
