@@ -14,9 +14,20 @@ from holdfast.config.load import in_order, read
 from holdfast.config.problem import ConfigError, Problem
 from holdfast.console.config import validation
 from holdfast.console.config.explain import Facts, facts, lines
-from holdfast.fence_agents.check import Checked, check_devices
+from holdfast.fence_agents.check import check_devices
 
 MAX_SHOWN = 50
+
+
+class _Result(msgspec.Struct, frozen=True, kw_only=True):
+    """The fields are the keys of `--json`."""
+
+    problems: list[Problem]
+    claims: list[str] = []
+    weaknesses: list[str] = []
+    notes: list[str] = []
+    unchecked: list[str] = []
+    explained: Facts | None = None
 
 
 def check(file: Path, /, *, explain: bool = False, json: bool = False) -> int:
@@ -38,70 +49,65 @@ def check(file: Path, /, *, explain: bool = False, json: bool = False) -> int:
         that is a conflict of claims], "weaknesses": [text], "notes": [text], "unchecked": [agent]};
         with `--explain` "explained", too.
     """
-    problems: list[Problem] = []
-    claimed: list[Problem] = []
-    weak: list[str] = []
-    notes: list[str] = []
-    devices = Checked()
-    explained: Facts | None = None
     try:
-        cluster, text = read(file, verify_files=True, new=True)
+        result = _examine(file, explain=explain)
     except ConfigError as error:
-        problems = error.problems
+        result = _Result(problems=error.problems)
+    console = Console(highlight=False)
+    if json:
+        report = {"file": str(file), **msgspec.structs.asdict(result)}
+        if not explain:
+            del report["explained"]
+        console.out(msgspec.json.encode(report).decode())
     else:
-        devices = asyncio.run(check_devices(cluster))
-        explained = facts(cluster) if explain else None
-        known = validation.resolve(validation.names_of(cluster))
-        claimed = validation.claim_problems(cluster)
-        found = [
-            *refused(cluster),
-            *validation.own_names(cluster, known),
-            *claimed,
-            *devices.problems,
-        ]
-        problems = in_order(text, found)
-        notes = [*text.notes, *devices.notes]
-        weak = [
+        _show(console, file, result)
+    return 2 if result.problems else 0
+
+
+def _examine(file: Path, *, explain: bool) -> _Result:
+    """Raises ConfigError."""
+    cluster, text = read(file, verify_files=True, new=True)
+    devices = asyncio.run(check_devices(cluster))
+    known = validation.resolve(validation.names_of(cluster))
+    claimed = validation.claim_problems(cluster)
+    found = [*refused(cluster), *validation.own_names(cluster, known), *claimed, *devices.problems]
+    return _Result(
+        problems=in_order(text, found),
+        claims=[one.key for one in claimed],
+        weaknesses=[
             *weaknesses(cluster),
             *voter_weaknesses(cluster),
             *machines.weaknesses(cluster, detected=validation.virtual_here(cluster)),
             *volume_check.weaknesses(cluster),
             *addresses.weaknesses(cluster),
             *validation.unknown_names(known),
-        ]
-    console = Console(highlight=False)
-    if json:
-        report: dict[str, object] = {
-            "file": str(file),
-            "problems": problems,
-            "claims": [one.key for one in claimed],
-            "weaknesses": weak,
-            "notes": notes,
-            "unchecked": devices.unchecked,
-        }
-        if explain:
-            report["explained"] = explained
-        console.out(msgspec.json.encode(report).decode())
-    elif problems:
+        ],
+        notes=[*text.notes, *devices.notes],
+        unchecked=devices.unchecked,
+        explained=facts(cluster) if explain else None,
+    )
+
+
+def _show(console: Console, file: Path, result: _Result) -> None:
+    if result.problems:
         table = Table(title=Text(f"{file} cannot be used"))
         table.add_column("line", justify="right")
         for heading in ("key", "problem", "cure"):
             table.add_column(heading, overflow="fold")
-        for problem in problems[:MAX_SHOWN]:
+        for problem in result.problems[:MAX_SHOWN]:
             texts = (str(problem.line or ""), problem.key, problem.problem, problem.cure)
             table.add_row(*map(Text, texts))
         console.print(table)
-        if len(problems) > MAX_SHOWN:
-            console.print(f"and {len(problems) - MAX_SHOWN} more; `--json` has all of them")
+        if len(result.problems) > MAX_SHOWN:
+            console.print(f"and {len(result.problems) - MAX_SHOWN} more; `--json` has all of them")
     else:
         console.print(Text(f"{file} can be used", style="green"))
-        for one in [*notes, *weak]:
+        for one in [*result.notes, *result.weaknesses]:
             console.print(Text(f"! {one}", style="yellow"))
-        if explained is not None:
+        if result.explained is not None:
             console.print()
-            for line in lines(explained):
+            for line in lines(result.explained):
                 console.print(Text(line), soft_wrap=True)
-    if devices.unchecked and not json:
-        agents = ", ".join(devices.unchecked)
+    if result.unchecked:
+        agents = ", ".join(result.unchecked)
         console.print(Text(f"not installed here, so their options were not checked: {agents}"))
-    return 2 if problems else 0
