@@ -109,6 +109,14 @@ def test_a_silent_host_is_unknown_in_every_layer_and_is_the_cause():
     assert not layers.wrong(layers.within(reply, CLUSTER, Scope(node="beta")))
 
 
+def test_the_cause_has_the_latest_figure_of_its_probe():
+    began = status(signal("smart-sda"))
+    worse = seen("smart-sda", "hardware", "2 % of spare is left", state=Health.FAILED)
+    assert report(began, worse).nodes[0].diagnosis.reason.endswith("2 % of spare is left")
+    unconfirmed = seen("smart-sda", "hardware")
+    assert report(began, unconfirmed).nodes[0].diagnosis.reason.endswith("smart-sda is failed")
+
+
 def test_without_the_monitors_answer_the_faults_of_its_pulse_still_show():
     found = report(status(signal("smart-sda", object="/dev/sda")), problem="an older version")
     assert states(found) == dict.fromkeys(Layer, "unknown") | {"hardware": "failing"}

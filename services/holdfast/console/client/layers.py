@@ -130,6 +130,7 @@ def report(
     answers: Mapping[str, ObservationsReply],
 ) -> HealthReport:
     """`answers` holds the reply of each live node within the scope."""
+    status = replace(status, nodes=[_updated(one, answers.get(one.node)) for one in status.nodes])
     shown = within(status, cluster, scope)
     return HealthReport(
         nodes=[
@@ -149,6 +150,17 @@ def report(
             for one in shown.groups
         ],
     )
+
+
+def _updated(node: NodeStatus, answer: ObservationsReply | None) -> NodeStatus:
+    """The node with its probes' latest reasons: a signal keeps the figures with which it began."""
+    observed = answer.observed if answer is not None else []
+    latest = {(one.entity, one.probe, one.state): one.reason for one in observed}
+    signals = [
+        replace(one, reason=latest.get((one.entity, one.probe, one.state), one.reason))
+        for one in node.signals
+    ]
+    return replace(node, signals=signals)
 
 
 def _volumes(cluster: ClusterFile, group: str) -> list[str]:
