@@ -74,3 +74,17 @@ async def test_a_kill_is_reported_before_the_death(tmp_path: Path, oom, vanishes
                 (own / "memory.events").unlink()
             victim.kill()
             assert [one.subject.probe for one in await until_failed(seen)] == [probe, "process"]
+
+
+async def test_a_kill_at_a_limit_that_was_set_since_the_last_look_is_reported(tmp_path: Path):
+    """A control group has no counters until its memory controller is turned on."""
+    own = tmp_path / "web.service"
+    own.mkdir()
+    (own / "cgroup.procs").touch()
+    with workload() as victim:
+        async with observed(victim.pid, cgroups=[own]) as seen:
+            await until(lambda: any(one.subject.probe == "process" for one in seen))
+            (own / "memory.events").write_text("oom 1\noom_kill 1\n")
+            victim.kill()
+            found = await until_failed(seen)
+    assert [one.subject.probe for one in found] == ["killed-by-limit", "process"]

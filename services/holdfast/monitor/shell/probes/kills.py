@@ -45,7 +45,7 @@ class KillsProbe:
                 for one in (self.subject, self._by_host):
                     sound = one.seen(Health.OK, "no process was killed recently")
                     lack = one.unsupported("no control group counts its memory")
-                    report(sound if self._counted else lack)
+                    report(sound if any(self._counted.values()) else lack)
             await asyncio.sleep(INTERVAL)
 
     def before(self, seen: Observation) -> None:
@@ -59,11 +59,11 @@ class KillsProbe:
     def _look(self, *, failed: bool) -> bool:
         location, before = self._location(), self._counted
         groups = (*location.own, *location.above)
-        self._counted = now = {
-            path: found for path in groups if (found := counters.numbers(path / "memory.events"))
-        }
+        self._counted = {path: counters.numbers(path / "memory.events") for path in groups}
+        now = {path: found for path, found in self._counted.items() if found}
 
         def rose(path: Path, name: str) -> bool:
+            """Counters that have appeared since the last look, as with a new limit, began at 0."""
             return path in before and now[path].get(name, 0) > before[path].get(name, 0)
 
         speaking = [path for path in location.own if path in now]
