@@ -133,13 +133,16 @@ class Cause(StrEnum):
     HARDWARE_WARNING = ("hardware_warning", "the hardware needs attention",
         [_found(layer=Layer.HARDWARE)], Response.REPORT)
     HYPERVISOR_WARNING = ("hypervisor_warning", "the hypervisor needs attention",
-        [_found(layer=Layer.HYPERVISOR)], Response.REPORT)
+        [_found(ProbeName.LIBVIRT, ProbeName.QEMU, ProbeName.VM_DISK)], Response.REPORT)
     STORAGE_WARNING = ("storage_warning", "the storage needs attention",
         [_found(layer=Layer.STORAGE)], Response.REPORT)
     NETWORK_WARNING = ("network_warning", "the network needs attention",
         [_found(layer=Layer.NETWORK)], Response.REPORT)
     GUEST_WARNING = ("guest_warning", "the guest's system needs attention",
         [_found(layer=Layer.GUEST_OS)], Response.REPORT)
+    # Steal can last for good. It explains a host's pressure, and none of the warnings above.
+    HYPERVISOR_BUSY = ("hypervisor_busy", "the hypervisor is busy",
+        [_found(ProbeName.STEAL)], Response.REPORT)
     HOST_WARNING = ("host_warning", "the host's system needs attention",
         [_found(layer=Layer.HOST_OS)], Response.REPORT)
     # fmt: on

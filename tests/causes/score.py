@@ -96,7 +96,8 @@ A fault is right if the cause and the action are the expected ones, the diagnosi
 object, and the finding clears by itself afterwards. The cause is that of the last `cause_diagnosed`
 event before the action, or else that of `holdfast health`. An action is harmful if it disturbs the
 service more than the expected one. *Seconds* is the time until the cause was seen to be named. In a
-harmless situation only the action is judged; `host_warning` there means that the machine was busy.
+harmless situation only the action is judged; `host_warning` and `hypervisor_busy` there mean that the
+machine was busy.
 """
 
 

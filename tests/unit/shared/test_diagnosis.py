@@ -13,6 +13,7 @@ TIMED_OUT = signal("http-1", entity=WEB, slow=True)
 NEIGHBOUR = signal("neighbour-cpu", "degraded", WEB, object="/batch.slice")
 DYING = signal("smart-nvme0", object="nvme0")
 WORN = signal("smart-sda", "degraded")
+STEAL = signal("steal", "degraded")
 STALLED = signal("hung-io-sdb", "degraded")
 
 
@@ -37,6 +38,9 @@ STALLED = signal("hung-io-sdb", "degraded")
         ([DYING, signal("pulse")], "host_lost", False),
         ([TIMED_OUT, signal("guest-hang", entity=WEB)], "guest_hung", True),
         ([WORN], "hardware_warning", False),
+        ([STEAL, signal("pressure-cpu", "degraded")], "hypervisor_busy", False),
+        ([STEAL, signal("libvirt", "degraded")], "hypervisor_warning", False),
+        ([STEAL, signal("guest-space-/mnt", "degraded", WEB)], "guest_warning", False),
     ],
 )
 def test_the_lowest_layer_that_explains_the_failure_is_the_cause(signals, cause, restart):
