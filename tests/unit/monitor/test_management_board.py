@@ -111,7 +111,7 @@ async def test_credentials_come_as_for_the_agent_and_no_message_has_them(tmp_pat
         assert await faults(probe(device, username="holdfast", password=f'"{PASSWORD}"')) == {}
         for board, why in (
             (probe(device, login="other", passwd=PASSWORD), "status 401"),
-            (probe(device, login="holdfast", password_script="false"), "status 401"),
+            (probe(device, password_script="false"), "password_script"),
             (probe(replace(device, secret_file=str(tmp_path / "none"))), "cannot read the secret"),
             (probe(replace(device, agent="fence_dummy")), "no fence device that speaks"),
         ):

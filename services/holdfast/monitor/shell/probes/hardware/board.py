@@ -108,7 +108,10 @@ async def _options(device: FenceDevice) -> dict[str, str]:
         options["ip"] = options["plug"]
     if "ip" not in options:
         raise NoAnswer("the fence device has no option `ip`")
-    return options | {"password": await login.password()}
+    password = await login.password()
+    if "password_script" in options and not password:  # failed logins can lock the fence account
+        raise NoAnswer("the fence device's `password_script` prints nothing")
+    return options | {"password": password}
 
 
 async def _read_ipmi(options: Mapping[str, str], *, lanplus: bool) -> list[Finding]:
