@@ -19,6 +19,8 @@ from holdfast.structs import replace
 from holdfast.wire import GroupReport, SignalSummary
 
 _OF_A_FAILURE = (Rule.FAILED_AT_OWNER, Rule.NO_OTHER_NODE)
+_OF_MEMORY = (ProbeName.MEMORY, ProbeName.PRESSURE.of("memory"), ProbeName.OOM.of("host"))
+"""A host without free memory can stand still for longer than its lease before the kernel kills."""
 
 
 def behind(state: State, view: GroupView, rule: Rule, after: Cause) -> CauseDiagnosed | None:
@@ -77,10 +79,11 @@ def of_outage(state: State, view: GroupView) -> str:
 
 
 def _of_the_host(owner: NodeView, probe: ProbeName, reason: str, seen: Cause) -> CauseDiagnosed:
-    """The host is gone. A failing layer in its last signals may be why."""
+    """The host is gone, or stood still. Its last signals may say why."""
     signal = _signal(owner, node_entity(owner.node), Layer.HOST_OS, probe, reason, seen)
     found = _diagnosed([signal]).event(owner.node)
-    before = layers.failing(layers.own_signals(owner))
+    signals = layers.own_signals(owner)
+    before = layers.failing(signals) or diagnose(one for one in signals if one.probe in _OF_MEMORY)
     if before is None:
         return found
     return replace(
