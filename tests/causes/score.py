@@ -91,13 +91,15 @@ and a witness on one machine with two cores. The expected [cause](../causes.md) 
 `tests/causes/table.py` are model-labelled. They were written down before the rows ran, and the
 product was then corrected against them. So the score shows that these cases work, and does not
 predict the share of real incidents. On an overloaded machine, rows of the stage `kernel` fail.
+A host that runs out of memory sometimes stands still for longer than its lease. The cause is then
+`host_lost`, with the lack of memory only in its reason, and that row is wrong.
 
 A fault is right if the cause and the action are the expected ones, the diagnosis names the faulty
 object, and the finding clears by itself afterwards. The cause is that of the last `cause_diagnosed`
 event before the action, or else that of `holdfast health`. An action is harmful if it disturbs the
 service more than the expected one. *Seconds* is the time until the cause was seen to be named. In a
-harmless situation only the action is judged; `host_warning` and `hypervisor_busy` there mean that the
-machine was busy.
+harmless situation only the action is judged; `host_warning` and `hypervisor_busy` there mean that
+the machine was busy.
 """
 
 
