@@ -151,6 +151,7 @@ def test_the_whole_escalation(tmp_path, guests):
         await office.given_up(since)
         here = ["restart_resource", "reboot_guest", "reset_guest", "move_guest"]
         assert office.steps(since) == [*(("alpha", one) for one in here), ("beta", "stop_trying")]
+        await office.seen("move_completed", since=since, node="beta", failing=["app"])
         assert guest.boots == 4
         assert guest.console.count("Power down") == 2, "for the reboot and the move, not the reset"
         (picture,) = office.local.run_dir.glob("alpha/recovery/screenshots/erp/*")
