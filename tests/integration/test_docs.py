@@ -101,7 +101,9 @@ async def test_an_unwritable_record_is_replaced(make_nats: MakeServers) -> None:
     stream = bus.jetstream(timeout=3)
     try:
         await _eventually(lambda: stream.add_stream(StreamConfig(**_stream())), "the stream")
-        await stream.publish("ha.events.kept", b"{}", headers={"Nats-Msg-Id": "1"})
+        # The stream's subscription can reach this server after the reply to its creation.
+        once = {"Nats-Msg-Id": "1"}
+        await _eventually(lambda: stream.publish("ha.events.kept", b"{}", headers=once), "a route")
         with contextlib.suppress(nats.errors.Error):
             forged = {"Nats-Expected-Last-Msg-Id": "another"}
             await stream.publish("ha.events.forged", b"{}", headers=forged)
