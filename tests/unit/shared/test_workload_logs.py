@@ -67,6 +67,7 @@ async def test_a_flood_leaves_room_whoever_is_killed(logs: Path) -> None:
         await until(kept.exists, within=20.0, what="it was cut")
         (keeper,) = keepers(logs)
         os.kill(keeper, signal.SIGKILL)
+        await until(lambda: gone(keeper), what="the keeper has let go of its lock")
         await until(lambda: log.stat().st_size > 3 * log_keeper.LIMIT, what="nobody keeps it")
         assert not gone(leader), "it takes no notice"
         log_keeping.ensure(logs)
