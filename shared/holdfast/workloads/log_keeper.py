@@ -69,6 +69,8 @@ def written(log: Path) -> bool:
     """Whether somebody has it open to write. If that cannot be told, somebody has."""
     with log.open("rb") as file:
         try:
+            # The kernel asks for a lease back by a signal. SIGIO would end the caller.
+            fcntl.fcntl(file, fcntl.F_SETSIG, signal.SIGURG)
             fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_RDLCK)
             fcntl.fcntl(file, fcntl.F_SETLEASE, fcntl.F_UNLCK)
         except OSError:
@@ -89,7 +91,6 @@ def main(logs: Path) -> None:
     """Keep them, alone, until nobody needs it."""
     lock = os.open(logs / LOCK, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o640)
     fcntl.flock(lock, fcntl.LOCK_EX)
-    signal.signal(signal.SIGIO, signal.SIG_IGN)  # how the kernel asks for a lease back
     poll = select.poll()
     try:
         writes = _writes(logs)

@@ -76,6 +76,30 @@ async def test_a_flood_leaves_room_whoever_is_killed(logs: Path) -> None:
         await web.kind.stop(web.action("stop"))
 
 
+_OPENED_DURING_THE_LEASE = """
+import fcntl, os, pathlib, sys
+from holdfast.workloads import log_keeping
+
+def open_before_the_release(event, arguments):
+    if event == "fcntl.fcntl" and arguments[1:] == (fcntl.F_SETLEASE, fcntl.F_UNLCK):
+        try:
+            os.open(sys.argv[1], os.O_WRONLY | os.O_NONBLOCK)
+        except BlockingIOError:
+            print("the lease was broken")
+
+sys.addaudithook(open_before_the_release)
+log_keeping.ensure(pathlib.Path(sys.argv[1]).parent)
+"""
+
+
+def test_recovery_survives_a_log_being_opened_while_it_looks_for_writers(logs: Path) -> None:
+    log = logs / "web.server.log"
+    log.touch()
+    argv = [sys.executable, "-c", _OPENED_DURING_THE_LEASE, str(log)]
+    ended = subprocess.run(argv, capture_output=True, text=True, timeout=60, check=False)
+    assert (ended.returncode, ended.stdout) == (0, "the lease was broken\n"), ended.stderr
+
+
 def test_it_ends_when_nobody_writes(logs: Path) -> None:
     program = (
         "import sys, pathlib; from holdfast.workloads import log_keeper as k; "
