@@ -41,6 +41,7 @@ def guest(folder: Path, scene: str, *modules: str, device: str) -> Iterator[Gues
         f"if [ -e {folder}/booted ]; then exit 0; fi",
         f"touch {folder}/booted; sync",
         *loads,
+        "tail -F /run/alpha/recovery.log /run/nats/log 2>/dev/null &",  # a reset takes them along
         f"exec {sys.executable} -m tests.support.watchdog_guest {scene} {device}",
     ]
     with booted(folder, commands) as made:
