@@ -221,3 +221,12 @@ async def test_a_handler_that_raises_is_a_fault(nats_server: NatsServer, make_bu
     await bus.publish("ha.pulse.alpha", pulse())
     await until(lambda: len(faults) == 1)
     assert isinstance(faults[0], KeyError)
+
+
+async def test_a_bus_whose_server_is_silent_is_closed_all_the_same(
+    nats_server: NatsServer, make_bus: MakeBus
+) -> None:
+    bus = await make_bus([nats_server])
+    nats_server.freeze()
+    await bus.close(0.05)
+    assert bus.client.is_closed, "it would connect again, and go on serving its subscriptions"

@@ -122,7 +122,9 @@ class Connection:
                 await self.client.close()
         except (TimeoutError, nats.errors.Error):
             _log.warning("the bus did not take everything before it was closed")
-        self.client.drop()
+        finally:
+            self.client.drop()
+            await self.client.close()  # one that is only dropped connects again
 
     @property
     def last_error(self) -> Exception | None:
