@@ -9,12 +9,15 @@ import pytest
 from holdfast.bus.bus import Bus, BusTimeout
 from holdfast.bus.credentials import CredentialsMissing, bus_of
 from holdfast.bus.store import OwnershipStore, ensure_streams, move_stream_leaders
+from holdfast.bus.streams import VOLUMES_STREAM
+from holdfast.bus.subjects import EVENT_STREAM, OWNERSHIP_BUCKET
 from holdfast.config.load import load
 from holdfast.console.provision.certificates import issue_missing
 from holdfast.local.stopping import end
 from holdfast.outbox.outbox import Outbox
 from holdfast.ownership import OwnershipRecord
 from holdfast.wire import MonitorPulse
+from tests.support.buses import WITHIN, led, patient, writable
 from tests.support.cluster_file import write_cluster_file
 from tests.support.events import draft
 from tests.support.nats import MakeServers, NatsServer
@@ -53,18 +56,22 @@ async def test_the_decider_can_do_its_work_with_its_own_permissions(
 ) -> None:
     servers, bus = secured
     await ensure_streams(bus, len(bus.servers))
+    await writable(bus, OWNERSHIP_BUCKET)
     store = OwnershipStore(bus)
     seen: list[int] = []
     loaded = asyncio.Event()
     watch = asyncio.create_task(store.watch(lambda r, revision: seen.append(r.epoch), loaded.set))
     await asyncio.wait_for(loaded.wait(), 60)
-    await store.compare_and_set(OwnershipRecord(group="ledger", epoch=1), 0, timeout=5)
+    await store.compare_and_set(OwnershipRecord(group="ledger", epoch=1), 0, timeout=WITHIN)
     await until(lambda: seen == [1])
-    await move_stream_leaders(bus, {"beta"})
+    for stream in (VOLUMES_STREAM, EVENT_STREAM):
+        await led(bus, stream)
+    with patient():
+        await move_stream_leaders(bus, {"beta"})
     outbox = Outbox(tmp_path / "spool", source="/test/alpha/failover_decider", bus=bus)
     publishing = asyncio.create_task(outbox.run())
     outbox.emit(draft(1))
-    assert await outbox.flush(5)
+    assert await outbox.flush(WITHIN)
     await end(watch, publishing)
     assert all(task.done() for task in (watch, publishing))
     outbox.close()
@@ -78,7 +85,7 @@ async def test_what_is_not_permitted_is_refused_by_the_server(
     pulse = MonitorPulse(node="alpha", boot="b", now=1)
     with pytest.raises(BusTimeout):
         await bus.request("ha.pulse.alpha", pulse, MonitorPulse, timeout=0.5)
-    assert "permissions violation" in caplog.text.lower()
+    await until(lambda: "permissions violation" in caplog.text.lower())
     assert bus.connected
 
 
@@ -89,10 +96,11 @@ async def test_a_silent_server_is_left_within_seconds_despite_tls(
     down, up = asyncio.Event(), asyncio.Event()
     bus.on_disconnected.append(down.set)
     bus.on_connected.append(up.set)
-    servers[0].freeze()
+    (used,) = [server for server in servers if server.port == bus.client.connected_url.port]
+    used.freeze()
     await asyncio.wait_for(down.wait(), 60)
     await asyncio.wait_for(up.wait(), 60)
-    servers[0].thaw()
+    used.thaw()
 
 
 def test_missing_credentials_name_the_file(tmp_path: Path) -> None:

@@ -1,6 +1,5 @@
 """Streams live with the voters: also those of a cluster whose other places once had them."""
 
-import asyncio
 import signal
 import subprocess
 from collections.abc import AsyncIterator
@@ -12,11 +11,11 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from holdfast.bus.bus import Bus, BusError, BusUnavailable
+from holdfast.bus.bus import Bus, BusUnavailable
 from holdfast.bus.credentials import bus_of
 from holdfast.bus.members import leave_to_voters
 from holdfast.bus.store import OwnershipStore, ensure_streams
-from holdfast.bus.streams import OWNERSHIP_STREAM, VOLUMES_STREAM, _info
+from holdfast.bus.streams import OWNERSHIP_STREAM, VOLUMES_STREAM
 from holdfast.config.load import load
 from holdfast.config.model import ClusterFile
 from holdfast.console.provision.bus_config import ROUTES_FILE, render, render_routes
@@ -24,11 +23,12 @@ from holdfast.console.provision.credentials import initialise, read_register, re
 from holdfast.console.sandbox.bus_health import healthy
 from holdfast.console.sandbox.preflight import find_nats_server
 from holdfast.ownership import OwnershipRecord
+from tests.support.buses import led, written
 from tests.support.cluster import eventually
+from tests.support.nats import free_ports
 
 VOTERS = ["alpha", "beta", "witness"]
 BUCKETS = (OWNERSHIP_STREAM, VOLUMES_STREAM)
-WITHIN = 60.0
 _numbers = count(1)
 
 
@@ -37,8 +37,11 @@ class Servers:
 
     def __init__(self, folder: Path, voters: list[str], others: list[str]) -> None:
         net = f"127.211.{next(_numbers)}"
+        client, route, monitor = free_ports(3)
+        bus = f"{{ client_port = {client}, route_port = {route}, monitor_port = {monitor} }}"
         places = [
             f'[{"witnesses" if name == "witness" else "nodes"}.{name}]\naddress = "{net}.{at}"'
+            f"\nbus = {bus}"
             for at, name in enumerate([*voters, *others], start=1)
         ]
         file = folder / "cluster.toml"
@@ -117,19 +120,11 @@ async def _started(servers: Servers, opened: AsyncExitStack, cluster: ClusterFil
 
 
 async def _write(store: OwnershipStore, epoch: int, revision: int) -> int:
-    """While JetStream elects a leader it does not answer."""
-    record = OwnershipRecord(group="db", epoch=epoch)
-    async with asyncio.timeout(WITHIN):
-        while True:
-            try:
-                return await store.compare_and_set(record, revision, timeout=2)
-            except BusError:
-                await asyncio.sleep(0.2)
+    return await written(store, OwnershipRecord(group="db", epoch=epoch), revision)
 
 
 async def _keepers(bus: Bus, stream: str) -> set[str]:
-    info = await _info(bus, stream)
-    assert info is not None
+    info = await led(bus, stream)
     return {info["cluster"]["leader"], *(one["name"] for one in info["cluster"]["replicas"])}
 
 
@@ -159,7 +154,7 @@ async def test_streams_of_places_without_a_vote_move_to_the_voters_whole(
     bus = await _started(servers, opened, everybody)
     store = OwnershipStore(bus)
     revision = await _write(store, 1, 0)
-    before = [await _info(bus, name) for name in BUCKETS]
+    before = [await led(bus, name) for name in BUCKETS]
     servers.send("gamma", signal.SIGSTOP)
     await servers.refused(bus)
     servers.send("gamma", signal.SIGCONT)
@@ -177,9 +172,7 @@ async def test_streams_of_places_without_a_vote_move_to_the_voters_whole(
     await eventually(settled, "the streams are at the voters")
     await ensure_streams(bus, len(VOTERS))
     for name, old in zip(BUCKETS, before, strict=True):
-        now = await _info(bus, name)
-        assert old is not None
-        assert now is not None
+        now = await led(bus, name)
         assert now["created"] == old["created"]
         assert now["config"]["num_replicas"] == len(VOTERS)
         assert await _keepers(bus, name) == set(VOTERS)

@@ -10,6 +10,7 @@ import pytest
 from holdfast.bus import jetstream, readers, relay, subjects
 from holdfast.bus.bus import BusError
 from holdfast.bus.streams import ensure_streams
+from tests.support.buses import patient
 from tests.support.users import authorization, bus_as, relaying
 
 USERS = ["reader", "operator", "failover_decider@alpha"]
@@ -45,7 +46,8 @@ async def buses(server, tmp_path):
 
 async def prepare(decider):
     await ensure_streams(decider, 1)
-    await readers.ensure(decider, 1)
+    with patient():
+        await readers.ensure(decider, 1)
     await jetstream.publish(decider, STATE, b"active", headers={}, timeout=10)
     for text in (b"first", b"second"):
         await jetstream.publish(decider, subjects.event("x"), text, headers={}, timeout=10)

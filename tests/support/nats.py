@@ -83,6 +83,11 @@ class NatsServer:
         """Everything the server said so far."""
         return (self.folder / "log").read_text()
 
+    def has_stored(self, stream: str, data: bytes) -> bool:
+        """Whether its replica has applied a write. The leader knows only who has logged it."""
+        blocks = self.folder.glob(f"js/jetstream/*/streams/{stream}/msgs/*.blk")
+        return any(data in block.read_bytes() for block in blocks)
+
     def start(self) -> None:
         """Start it and wait until it takes connections."""
         binary = shutil.which("nats-server", path=str(Path(sys.executable).parent))
