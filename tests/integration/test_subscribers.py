@@ -19,10 +19,12 @@ from holdfast.bus.bus import Bus, BusError
 from holdfast.bus.streams import ensure_streams
 from holdfast.events import Envelope, encode_envelope
 from holdfast.structs import replace
+from tests.support.buses import WITHIN, routed
 from tests.support.cluster_file import write_cluster_file
 from tests.support.nats import MakeServers, NatsServer
 from tests.support.subscriber import EXAMPLES, Subscriber
 from tests.support.users import authorization, bus_as, relaying
+from tests.support.waiting import until
 
 NODE_PACKAGE = "@nats-io/transport-node@3"
 INSTALL_WITHIN = 100.0
@@ -54,11 +56,20 @@ async def _prepare(servers: list[NatsServer], folder: Path) -> None:
         await ensure_streams(decider, len(servers))
         await _until_done(lambda: readers.ensure(decider, len(servers)))
         last = encode_envelope(examples()["holdfast.group_state.v1"])
-        await _until_done(lambda: readers.write_last_value(decider, "group/ledger", last, 0))
+
+        async def tell() -> None:
+            # An attempt that got no answer may have had its effect.
+            if (await readers.read_last_value(decider, "group/ledger"))[0] != last:
+                await readers.write_last_value(decider, "group/ledger", last, 0)
+
+        await _until_done(tell)
+        await routed(decider, subjects.event("none"))
+    # Any replica may answer a reader.
+    await until(lambda: all(one.has_stored(subjects.STATE_STREAM, last) for one in servers))
 
 
 async def _until_done(attempt: Callable[[], Awaitable[object]]) -> None:
-    async with asyncio.timeout(30):
+    async with asyncio.timeout(WITHIN):
         while True:
             with suppress(BusError):
                 await attempt()
@@ -66,11 +77,13 @@ async def _until_done(attempt: Callable[[], Awaitable[object]]) -> None:
             await asyncio.sleep(0.1)
 
 
-async def _publish(bus: Bus, envelope: Envelope) -> None:
+async def _publish(bus: Bus, envelope: Envelope, timeout: float = 1.0) -> None:
     subject = subjects.event(envelope.type.split(".")[1])
     headers = {"Nats-Msg-Id": envelope.id}
     raw = encode_envelope(envelope)
-    await _until_done(lambda: jetstream.publish(bus, subject, raw, headers=headers, timeout=1.0))
+    await _until_done(
+        lambda: jetstream.publish(bus, subject, raw, headers=headers, timeout=timeout)
+    )
 
 
 def _subscriber(
@@ -91,7 +104,7 @@ async def _see_everything(command: list[str], servers: list[NatsServer], folder:
         both = {await subscriber.line(), await subscriber.line()}
         assert both == {"listening", _line(state)}
         for envelope in RECORD:
-            await _publish(bus, envelope)
+            await _publish(bus, envelope, WITHIN)  # a live subscriber hears every attempt
             assert await subscriber.line() == _line(envelope)
         told = []
         for server in servers:
@@ -239,7 +252,7 @@ async def test_who_follows_the_record_has_each_event_once_whatever_dies(
                     server.start()
                 await _publish(bus, envelope)
                 printed.append(await follower.line())
-            await _until_done(lambda: _all_acknowledged(servers, tmp_path))
+            await _until_done(lambda: _all_acknowledged(servers, tmp_path, half))
         servers[1].kill()  # while nobody follows, a host dies, and stays away
         for envelope in RECORD[half:]:
             await _publish(bus, envelope)
@@ -250,11 +263,12 @@ async def test_who_follows_the_record_has_each_event_once_whatever_dies(
     assert sorted(printed) == sorted(f"{e.time} {e.severitytext} {e.text}" for e in RECORD)
 
 
-async def _all_acknowledged(servers: list[NatsServer], folder: Path) -> None:
+async def _all_acknowledged(servers: list[NatsServer], folder: Path, events: int) -> None:
     async with connected(servers, "reader", folder) as reader:
         call = f"CONSUMER.INFO.{subjects.EVENT_STREAM}.{subjects.READER_CONSUMER}"
         info = await jetstream.api(reader, call, {}, timeout=1.0)
-    if info["num_ack_pending"]:
+    # The leader counts an acknowledgement at once; the floor rises when it is replicated.
+    if info["num_ack_pending"] or info["ack_floor"]["stream_seq"] < events:
         raise BusError("not yet", place="reader", cure="wait")
 
 
@@ -294,4 +308,4 @@ async def test_a_reader_may_listen_and_read_and_nothing_else(
         assert info.state.messages == 0
         with pytest.raises(nats.errors.Error):
             await reader.jetstream(timeout=0.5).stream_info(subjects.EVENT_STREAM)
-    assert servers[0].log.count("Publish Violation") >= len(forbidden)
+    await until(lambda: servers[0].log.count("Publish Violation") >= len(forbidden))
