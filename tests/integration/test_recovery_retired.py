@@ -130,4 +130,5 @@ async def test_one_that_dies_where_the_file_has_it_run_no_more_is_left_to_the_de
     await web.failed("server")
     report = await web.group("failed")
     assert "cluster file no longer runs it here" in report.reason
+    await web.event(RecoveryExhausted)
     assert len(web.all(RecoveryExhausted)) == 1
