@@ -139,7 +139,7 @@ async def test_a_killed_workload_is_restarted_here_then_escalated(alpha: Host) -
         data = decode_data(done)
         assert isinstance(data, RecoverySucceeded)
         assert (data.attempt, data.epoch) == (attempt, 1)
-        await until(lambda old=pid: alpha.watches[-1].resources[0].pid != old)  # type: ignore[misc]
+        await alpha.watched(but=pid)
         await alpha.group("active")
     event = await alpha.failed()
     report = await alpha.group("failed")

@@ -32,6 +32,7 @@ from holdfast.wire import (
     SignalSummary,
     Vote,
     Watch,
+    WatchedResource,
 )
 from tests.support.follower import Follower
 from tests.support.nats import NatsServer, free_ports
@@ -232,10 +233,14 @@ class Host:
 
     async def pid(self, resource: str = "server") -> int:
         """The pid under which the monitor is told to watch a resource."""
+        return (await self.watched(resource)).pid
 
-        def watched() -> list[int]:
+    async def watched(self, resource: str = "server", but: int | None = None) -> WatchedResource:
+        """Wait until the monitor is told to watch a resource, under another pid than `but`."""
+
+        def watched() -> list[WatchedResource]:
             last = self.watches[-1].resources if self.watches else []
-            return [w.pid for w in last if w.resource == resource]
+            return [w for w in last if w.resource == resource and w.pid != but]
 
         await until(lambda: bool(watched()), within=PATIENCE, what=f"a watch of {resource}")
         return watched()[0]
@@ -280,7 +285,7 @@ class Host:
     ) -> str:
         """Say, as the monitor does with every pulse, that the watched instance failed, until
         something follows from it. Returns the event's id."""
-        watched = next(w for w in self.watches[-1].resources if w.resource == resource)
+        watched = await self.watched(resource)
         event = ids.uuid7()
         now = clock.monotonic()
         summary = SignalSummary(
