@@ -9,6 +9,7 @@ from pathlib import Path
 import pytest
 
 from holdfast import clock
+from holdfast.local import proctable
 from holdfast.timing import PROFILES
 from tests.support.buses import MakeBus
 from tests.support.nats import NatsServer
@@ -24,7 +25,7 @@ kind = "process"
 command = ["{program}"]
 environment = {{ TEST_FOLDER = "{folder}" }}
 start_timeout = {timeout}
-stop_timeout = 0.5
+stop_timeout = 30.0
 """
 COMMAND = """
 [groups.web]
@@ -62,6 +63,7 @@ async def test_killed_while_a_program_hangs_it_finds_that_one_when_it_is_back(
             await until(lambda: gone(waiting[0]), within=PATIENCE, what="a half-done start undone")
             program.answer()
             await alpha.group("active")
+            await until(lambda: bool(program.runs), within=PATIENCE, what="its first line")
             assert program.runs == [await alpha.pid()], "executed once"
 
 
@@ -125,5 +127,5 @@ def children(alpha: Host) -> list[int]:
 
 
 def environ(pid: int) -> bytes:
-    """What a process was started with."""
-    return Path(f"/proc/{pid}/environ").read_bytes()
+    """What a process was started with; nothing if it has ended, as a readiness check soon does."""
+    return b"\0".join(proctable.environment(pid))
