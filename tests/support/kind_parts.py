@@ -15,6 +15,7 @@ from holdfast.local import block_device, mounts
 from tests.support.loop_device import loop_device
 from tests.support.mounting import cleared, need_mounts
 from tests.support.network_namespace import neighbours
+from tests.support.recovery_host import kill_workloads, workloads
 from tests.support.waiting import gone
 from tests.volumes.tools import need, run
 
@@ -69,20 +70,22 @@ def forgotten(pid: Path) -> Callable[[], bool]:
 def process(folder: Path) -> Iterator[Part]:
     """A program in the foreground."""
     pid = folder / "pid"
-    section = f"""command = ["/bin/sh", "-c", "echo $$ > {pid}; exec sleep 1000"]"""
-    worker = f"env -i setsid sleep 1000 & echo $! > {folder}/worker; echo $$"
+    marked = f'environment = {{ TEST_FOLDER = "{folder}" }}'
+    script = f"env -i setsid sleep 1000 & echo $! > {folder}/worker; echo $$ > {pid}"
 
     def orphaned() -> Callable[[], bool]:
         _kill(pid)
         return forgotten(folder / "worker")
 
     yield Part(
-        section,
-        lambda: _program(pid),
-        lambda: _kill(pid),
+        f'command = ["/bin/sleep", "1000"]\n{marked}',
+        lambda: " ".join(map(str, workloads(folder))),
+        lambda: kill_workloads(folder),
         absent='command = "nothing"',
         deception=Deception(
-            orphaned, section.replace("echo $$", worker), lambda: bool(_program(pid))
+            orphaned,
+            f'command = ["/bin/sh", "-c", "{script}; exec sleep 1000"]',
+            lambda: bool(_program(pid)),
         ),
     )
 
