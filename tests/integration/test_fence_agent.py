@@ -127,13 +127,19 @@ async def test_after_an_off_that_succeeded_a_status_has_to_agree(
     assert (await fence("alpha", "b", node(switch.device()), "off")).outcome == outcome
 
 
-async def test_a_time_out_is_a_failure_and_leaves_no_process(tmp_path: Path) -> None:
+async def test_a_time_out_is_a_failure_and_leaves_no_process(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     child = tmp_path / "child"
     switch = Switch(tmp_path, off=f"sleep 600 & echo $! > {child}; wait")
-    device = FenceDevice(agent=str(switch.path), timeout=1.0)
-    result = await fence("alpha", "b", node(device), "off")
+    device = FenceDevice(agent=str(switch.path), timeout=100.0)
+    fencing = asyncio.create_task(fence("alpha", "b", node(device), "off"))
+    await until(lambda: child.exists() and bool(child.read_text()))
+    loop = asyncio.get_running_loop()
+    monkeypatch.setattr(loop, "time", lambda now=loop.time: now() + device.timeout)
+    result = await asyncio.wait_for(fencing, 20.0)
     assert result.outcome == "failed"
-    assert "no answer within 1 s" in result.detail
+    assert "no answer within 100 s" in result.detail
     await until(lambda: gone(int(child.read_text())))
 
 
@@ -293,6 +299,15 @@ async def test_a_run_that_was_overtaken_is_killed_before_its_deed(
     assert [(done.boot, done.outcome) for done in runs.done] == [("boot-1", "failed")]
 
 
+def exits(pid: int) -> bool:
+    """Whether a process runs no more: it closes its pipes before it becomes a zombie."""
+    try:
+        flags = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[6]
+    except (FileNotFoundError, ProcessLookupError):
+        return True
+    return bool(int(flags) & 0x4)  # PF_EXITING
+
+
 async def test_there_is_one_run_per_target_at_a_time(tmp_path: Path) -> None:
     children = tmp_path / "children"
     switch = Switch(tmp_path, off=f"sleep 600 & echo $! >> {children}; wait")
@@ -305,7 +320,7 @@ async def test_there_is_one_run_per_target_at_a_time(tmp_path: Path) -> None:
     await until(lambda: len(started()) == 1, within=20.0)
     second = asyncio.create_task(runs.runs.carry_out(runs.order))
     await until(lambda: len(started()) == 2, within=20.0)
-    assert [gone(pid) for pid in started()] == [True, False]
+    assert [exits(pid) for pid in started()] == [True, False]
     await first
     assert runs.done == []
     second.cancel()
