@@ -71,6 +71,11 @@ def end(container: subprocess.Popen[bytes]) -> None:
     container.wait(WITHIN)
 
 
+def catches(container: subprocess.Popen[bytes], number: signal.Signals) -> bool:
+    status = Path(f"/proc/{container.pid}/status").read_text()
+    return bool(int(status.partition("SigCgt:")[2].split()[0], 16) >> (number - 1) & 1)
+
+
 @pytest.fixture
 def containers(tmp_path: Path) -> Iterator[Containers]:
     made = Containers(tmp_path)
@@ -116,12 +121,13 @@ async def test_recovery_is_told_of_the_end_of_all_containers_only(
     monkeypatch.setenv(shutdown.VARIABLE, str(told))
     host = containers.start("host")
     await until(lambda: not told.exists(), within=WITHIN)
-    presence = containers.start("presence")
     told.write_text("")
+    presence = containers.start("presence")
     await until(lambda: not told.exists(), within=WITHIN, what="it is there")
     assert not await shutdown.under_way(asked_to_end=True)
     presence.send_signal(signal.SIGTERM)
     assert presence.wait(WITHIN) == 0
     assert await shutdown.under_way(asked_to_end=True)
+    await until(lambda: catches(host, signal.SIGTERM), within=WITHIN, what="the host's handler")
     host.send_signal(signal.SIGTERM)
     assert host.wait(WITHIN) in ENDED
