@@ -1,5 +1,6 @@
 """A real PostgreSQL that `su` starts: all of it is held, whatever becomes of `su`."""
 
+import contextlib
 import os
 import signal
 import subprocess
@@ -40,7 +41,11 @@ def of_database(data: Path) -> list[int]:
 
 def size(data: Path) -> int:
     """Bytes of its tables."""
-    return sum(file.stat().st_size for file in (data / "base").rglob("*") if file.is_file())
+    total = 0
+    for file in (data / "base").glob("*/*"):
+        with contextlib.suppress(FileNotFoundError):  # a new backend renames its cache file
+            total += file.stat().st_size
+    return total
 
 
 @pytest.fixture
