@@ -19,7 +19,7 @@ from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.address.watch import make
 from holdfast.kinds.base import ActionFailed, ResourceState, RunAction, Trial, Unable
 from holdfast.local import netlink
-from holdfast.local.netlink import Link
+from holdfast.local.netlink import Address, Link
 from holdfast.local.stopping import end
 from holdfast.recovery.service import Reconnections
 from tests.support.buses import MakeBus
@@ -150,7 +150,8 @@ async def test_a_node_that_cannot_have_it_says_what_to_do(other: str) -> None:
 async def test_whatever_the_kernel_tells_of_a_link_is_understood(other: str) -> None:
     with network.changes() as news:
         switch_offload("lan0", on=False)
-        told = await news.next(timeout=5)
+        while isinstance(told := await news.next(timeout=5), Address):
+            pass  # the link-local address has become usable meanwhile
         assert isinstance(told, Link)
         assert told.name == "lan0"
 
@@ -170,7 +171,8 @@ async def test_it_has_failed_when_it_stays_away_or_its_link_is_down(other: str) 
     seen = list[Health]()
     watcher = make(AddressResource(address=SERVICE), ResourceState())
     watching = asyncio.create_task(watcher.run(lambda health, _: seen.append(health)))
-    await until(lambda: seen == [Health.OK])
+    await until(lambda: bool(seen))
+    assert set(seen) == {Health.OK}
     async with AsyncIPRoute(netns=other) as there:
         (lan,) = await there.link_lookup(ifname="lan0")
         await there.link("set", index=lan, state="down")

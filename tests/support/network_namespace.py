@@ -1,6 +1,7 @@
 """Two machines on one network, as namespaces: this process is in the one, and asks the other."""
 
 import os
+import time
 from collections.abc import Iterator
 from contextlib import contextmanager
 from uuid import uuid4
@@ -9,6 +10,8 @@ import pytest
 from pyroute2 import IPRoute, netns
 
 from holdfast.kinds.address.network import where
+from holdfast.local.netlink import TENTATIVE
+from tests.support.waiting import POLL
 
 NO_DAD = 0x02
 """IFA_F_NODAD: an IPv6 address that can be used at once."""
@@ -41,12 +44,26 @@ def neighbours(here: list[str], there: list[str]) -> Iterator[str]:
                         machine.addr(
                             "add", index=lan[0], address=ip, prefixlen=int(length), flags=NO_DAD
                         )
+                _wait_until_usable(node, here)
+                _wait_until_usable(other, there)
             yield names[1]
         finally:
             netns.popns()
     finally:
         for name in names:
             netns.remove(name)
+
+
+def _wait_until_usable(machine: IPRoute, addresses: list[str]) -> None:
+    """The kernel's work queues activate a link, and then its IPv6 addresses."""
+    (lan,) = machine.link_lookup(ifname="lan0")
+    deadline = time.monotonic() + 60.0
+    while machine.get_links(lan)[0].get("operstate") != "UP" or any(
+        one["flags"] & TENTATIVE and f"{one.get('address')}/{one['prefixlen']}" in addresses
+        for one in machine.get_addr(index=lan)
+    ):
+        assert time.monotonic() < deadline, "lan0 does not come up"
+        time.sleep(POLL)
 
 
 def present(address):
