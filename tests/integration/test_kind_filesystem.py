@@ -19,7 +19,7 @@ from holdfast.storage_replication.control import Resize
 from tests.support import replicated
 from tests.support.data_path import DataPath, running
 from tests.support.loop_device import loop_device
-from tests.support.mounting import Mounted, cleared, need_mounts
+from tests.support.mounting import Mounted, cleared, need_mounts, own_link, unmount
 from tests.volumes.tools import run
 
 SIZE = 64 << 20
@@ -132,7 +132,7 @@ def test_who_is_spared_keeps_it_mounted_and_is_named(device: Path, tmp_path: Pat
         assert f"sshd ({way_in.pid}: works in {it.root}), which Holdfast does not kill" in said
         assert it.does("probe")[0] == 0
         way_in.kill()
-    it.ok("stop")
+    files(tmp_path, device).ok("stop")
 
 
 def test_what_was_unmounted_lazily_is_stopped_when_nobody_has_it(
@@ -145,7 +145,7 @@ def test_what_was_unmounted_lazily_is_stopped_when_nobody_has_it(
         busy("sh", "-c", "exec 5>file; echo; exec sleep 60", where=it.root) as inside,
         busy("sh", "-c", "echo; exec sleep 60", where=tmp_path) as around,
     ):
-        run("umount", "--lazy", it.root)
+        unmount(it.root, "--lazy")
         assert it.there() is None
         code, said = it.does("probe")
         assert code == 1
@@ -162,14 +162,14 @@ def test_a_disk_that_is_mounted_elsewhere_is_left_alone(device: Path, tmp_path: 
     run("mount", device, other)
     it = files(tmp_path, device, stop_timeout=2.0)
     assert f"mounted at {other} already" in it.refused()
-    run("umount", other)
+    unmount(other)
     it.ok("start")
     run("mount", device, other)
     with busy("sh", "-c", "echo; exec sleep 60", where=other) as there:
         assert f"mounted at {other}, too" in it.does("stop")[1]
         assert there.poll() is None
-    run("umount", other)
-    it.ok("stop")
+    unmount(other)
+    files(tmp_path, device).ok("stop")
 
 
 def test_what_is_in_the_way_is_told(device: Path, tmp_path: Path) -> None:
@@ -201,11 +201,12 @@ def test_damage_is_a_finding_and_repaired_when_told(device: Path, tmp_path: Path
 
 def test_a_new_volume_gets_a_file_system_and_keeps_it(served: DataPath) -> None:
     it = of_volume(served)
-    assert "making ext4" in it.ok("start")
-    (it.root / "kept").write_text("kept")
-    assert (LINKS / "v1").is_block_device()
-    it.ok("stop")
-    assert not (LINKS / "v1").is_symlink()
+    with own_link("v1"):
+        assert "making ext4" in it.ok("start")
+        (it.root / "kept").write_text("kept")
+        assert (LINKS / "v1").is_block_device()
+        it.ok("stop")
+        assert not (LINKS / "v1").is_symlink()
     assert "making" not in it.ok("start")
     assert (it.root / "kept").read_text() == "kept"
     it.ok("stop")

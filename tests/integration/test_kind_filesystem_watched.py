@@ -15,15 +15,16 @@ import pytest
 from holdfast.events.fields import Health
 from holdfast.events.hands import ResourceStarted, ResourceStopped
 from holdfast.kinds.base import ResourceState
-from holdfast.kinds.filesystem import watch
+from holdfast.kinds.filesystem import notes, watch
 from holdfast.kinds.filesystem.section import FilesystemResource
+from holdfast.kinds.filesystem.task import Task
 from holdfast.kinds.volume.attaching.attachments import Attachment
 from holdfast.local import mounts
 from holdfast.local.stopping import end
 from tests.support.buses import MakeBus
 from tests.support.data_path import DataPath, running
 from tests.support.loop_device import loop_device
-from tests.support.mounting import Mounted, cleared, need_mounts
+from tests.support.mounting import Mounted, cleared, need_mounts, own_link
 from tests.support.nats import NatsServer
 from tests.support.recovery_host import Host, host
 from tests.support.waiting import until
@@ -59,6 +60,8 @@ class Seen:
 
     def __init__(self) -> None:
         self.health, self.why = Health.UNKNOWN, ""
+        self.looking = asyncio.Lock()
+        """A look writes to the file system, which is busy meanwhile."""
 
     def hear(self, health: Health, why: str) -> None:
         self.health, self.why = health, why
@@ -71,12 +74,19 @@ class Seen:
 @asynccontextmanager
 async def watched(config: FilesystemResource) -> AsyncIterator[Seen]:
     """By the monitor's watcher."""
-    seen = Seen()
-    task = asyncio.create_task(watch.make(config, KNOWN).run(seen.hear))
+    seen, watcher = Seen(), watch.make(config, KNOWN)
+    poll = watcher._poll
+
+    async def locked(report):
+        async with seen.looking:
+            return await poll(report)
+
+    watcher._poll = locked
+    task = asyncio.create_task(watcher.run(seen.hear))
     try:
         yield seen
     finally:
-        task.cancel()
+        await end(task)
 
 
 async def test_what_others_do_to_a_mount_is_seen(
@@ -88,19 +98,20 @@ async def test_what_others_do_to_a_mount_is_seen(
     it.ok("start")
     async with watched(config) as seen:
         await seen.is_now(Health.OK, "mounted")
-        run("mount", "-o", "remount,ro", it.root)
+        async with seen.looking:  # any mount on this machine begins a look
+            run("mount", "-o", "remount,ro", it.root)
         await seen.is_now(Health.FAILED, "read-only")
         run("mount", "-o", "remount,rw", it.root)
         await seen.is_now(Health.OK, "mounted")
-        run("umount", it.root)
+        async with seen.looking:
+            run("umount", it.root)
         await seen.is_now(Health.FAILED, "was unmounted")
 
 
-def nbdfuse_of(path: DataPath) -> int:
+def nbdfuse_of(root: str) -> int:
     """Its pid, as noted."""
-    notes = Path("/run/holdfast/filesystems").glob("root-*/.v1.json")
-    known = [msgspec.json.decode(note.read_bytes(), type=Attachment) for note in notes]
-    return next(one.pid for one in known if str(path.socket) in one.uri)
+    note = notes.folder(Task(mountpoint=root)) / ".v1.json"
+    return msgspec.json.decode(note.read_bytes(), type=Attachment).pid
 
 
 async def test_a_disk_that_hangs_hangs_nobody(
@@ -110,12 +121,12 @@ async def test_a_disk_that_hangs_hangs_nobody(
     for name, value in (("POLL_INTERVAL", 0.5), ("WITHIN", 1.0), ("HANGS", 4.0)):
         monkeypatch.setattr(watch, name, value)
     path = DataPath(tmp_path, size=SIZE)
-    with running(path), cleared(tmp_path):
+    with own_link("v1"), running(path), cleared(tmp_path):
         root = str(tmp_path / "root")
         config = FilesystemResource(mountpoint=root, volume="v1", type="ext4")
         it = Mounted(config, path.socket)
         it.ok("start")
-        pid = nbdfuse_of(path)
+        pid = nbdfuse_of(root)
         async with watched(config) as seen:
             await seen.is_now(Health.OK, "mounted")
             os.kill(pid, signal.SIGSTOP)

@@ -1,7 +1,9 @@
 """The program of the kind `filesystem`, as recovery and the monitor run it."""
 
 import contextlib
+import fcntl
 import subprocess
+import tempfile
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -57,6 +59,22 @@ def need_mounts(*tools: str) -> None:
     """Skip by name without root, loop devices, fuse or tools."""
     need_devices("/dev/loop-control", "/dev/fuse")
     need("losetup", "blkid", "mkfs.ext4", *tools)
+
+
+def unmount(point: Path, *options: str) -> None:
+    """By hand, and also from the mount namespaces that other tests have made meanwhile: the kernel
+    detaches those copies when the folder is removed."""
+    run("umount", *options, point)
+    point.rmdir()
+    point.mkdir()
+
+
+@contextlib.contextmanager
+def own_link(volume: str) -> Iterator[None]:
+    """The machine has one /dev/holdfast/<volume>, and tests of several files make it."""
+    with Path(tempfile.gettempdir(), f"holdfast-test-link-{volume}").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
 
 
 @contextlib.contextmanager
