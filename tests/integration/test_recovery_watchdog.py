@@ -2,6 +2,7 @@
 
 import asyncio
 import json
+import socket
 import sys
 from collections.abc import AsyncIterator, Callable
 from contextlib import asynccontextmanager
@@ -12,6 +13,7 @@ import pytest
 from holdfast.bus.bus import BusTimeout
 from holdfast.events import Health, decode_data
 from holdfast.events.health import HealthSignal
+from holdfast.recovery.shell.lease import watchdog_device
 from tests.support.buses import MakeBus
 from tests.support.nats import NatsServer
 from tests.support.recovery_armed import answered, armed_start
@@ -74,7 +76,7 @@ async def test_an_order_that_is_refused_or_known_arms_nothing(
         assert [p.watchdog.armed for p in alpha.pulses if p.watchdog] == [False] * len(alpha.pulses)
         assert said().count("armed for") == 1
 
-        assert (await alpha.done("start", 2, "c")).error == ""
+        assert (await armed_start(alpha, 2, "c")).error == ""
         assert said().count("armed for") == 2
         alpha.voters.silent = {"beta", "witness"}
         await alpha.leased(held=False)
@@ -112,3 +114,32 @@ async def test_one_that_cannot_be_armed_is_on_record_until_it_can(
             assert said()[1].state is Health.OK
             await armed_start(alpha, 1, "a")
             await alpha.done("stop", 1, "a")
+
+
+async def test_a_watchdog_that_answers_late_is_armed_and_disarmed(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(watchdog_device, "ANSWER_WITHIN", 0.001)
+    loop, path = asyncio.get_running_loop(), str(tmp_path / "dog.socket")
+    device = watchdog_device.SocketWatchdog(path)
+
+    async def answer_late(call: asyncio.Future, client: socket.socket, command: bytes) -> None:
+        assert await loop.sock_recv(client, 16) == command
+        assert not (await asyncio.wait([call], timeout=0.02))[0]
+        client.send(b"ok")
+
+    with socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET) as listener:
+        listener.bind(path)
+        listener.listen()
+        listener.setblocking(False)
+        arming = loop.run_in_executor(None, lambda: device.open(5, idle=True))
+        client, _ = await loop.sock_accept(listener)
+        with client:
+            await answer_late(arming, client, b"T5")
+            await arming
+            with pytest.raises(watchdog_device.WatchdogError, match="timed out"):
+                device.pet()
+            disarming = loop.run_in_executor(None, device.close)
+            await answer_late(disarming, client, b"K")
+            await answer_late(disarming, client, b"V")
+            await disarming

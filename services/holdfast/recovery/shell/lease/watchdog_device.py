@@ -30,7 +30,9 @@ _UNKNOWN = (errno.ENOTTY, errno.EOPNOTSUPP, errno.EINVAL, errno.ENOSYS)
 _LOAD = "load its driver (softdog, if the machine has none); is another program using it?"
 _NOWAYOUT = "load its driver with nowayout=0"
 ANSWER_WITHIN = 0.2
-"""Seconds for the simulated device, which is a process on this machine."""
+"""Seconds for the simulated device, a process on this machine, to answer a pet."""
+SWITCH_WITHIN = 3.0
+"""The same for arming and disarming, which are rare and are not repeated a moment later."""
 
 
 class WatchdogError(HoldfastError):
@@ -175,14 +177,16 @@ class SocketWatchdog:
     def __init__(self, path: str) -> None:
         self._path = path
         self._socket: socket.socket | None = None
+        self._unanswered = 0
 
     def open(self, timeout: int, *, idle: bool) -> int:
         """Arm it; it grants what it is asked for. Raises WatchdogError."""
         self._socket = socket.socket(socket.AF_UNIX, socket.SOCK_SEQPACKET)
         self._socket.settimeout(ANSWER_WITHIN)
+        self._unanswered = 0
         try:
             self._socket.connect(self._path)
-            self._send(f"T{timeout}".encode())
+            self._send(f"T{timeout}".encode(), SWITCH_WITHIN)
         except (OSError, WatchdogError):
             self._socket.close()
             self._socket = None
@@ -191,23 +195,27 @@ class SocketWatchdog:
 
     def pet(self) -> None:
         """Begin to count anew. Raises WatchdogError."""
-        self._send(b"K")
+        self._send(b"K", ANSWER_WITHIN)
 
     def close(self) -> None:
         """Disarm it. Raises WatchdogError."""
         try:
-            self._send(b"V")
+            self._send(b"V", SWITCH_WITHIN)
         finally:
             if self._socket is not None:
                 self._socket.close()
             self._socket = None
 
-    def _send(self, command: bytes) -> None:
+    def _send(self, command: bytes, within: float) -> None:
         try:
             if self._socket is None:
                 raise self._failed("is not open")
+            self._socket.settimeout(within)
             self._socket.sendall(command)
-            answer = self._socket.recv(16)
+            self._unanswered += 1
+            while self._unanswered:  # the late answers to earlier pets come first
+                answer = self._socket.recv(16)
+                self._unanswered -= 1
         except OSError as error:
             raise self._failed(_reason(error)) from error
         if answer != b"ok":
