@@ -54,6 +54,16 @@ def test_without_pressure_the_threads_tell() -> None:
     assert verdict(tasks=[Task(0.0, 0.0, "R")], state="R") == ("cpu", "others")
 
 
+@pytest.mark.parametrize(
+    ("ran", "sleeps", "expected"),
+    [(0.004, 7, ("cpu", "others")), (0.004, 8, None), (0.004, None, None), (0.5, 7, None)],
+)
+def test_a_wait_that_has_not_ended_counts_if_the_thread_never_slept(ran, sleeps, expected) -> None:
+    before = Reading(at=0.0, tasks={1: Task(0.0, 0.0, "R", sleeps and 7)})
+    found = judge(before, Reading(at=1.0, tasks={1: Task(ran, 0.1, "R", sleeps)}, cpus=ONE_CPU))
+    assert (found and (found.scarce, found.fault)) == expected
+
+
 def test_what_is_stopped_or_only_wakes_now_and_then_has_no_excuse() -> None:
     parent = {"slice": Limits(False, throttled=0.9, reclaims=5)}
     assert verdict(tasks=[Task(0.0, 0.0, "T")], limits=parent) is None

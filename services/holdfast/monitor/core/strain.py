@@ -17,6 +17,8 @@ HEAVY = 0.6
 THROTTLED = 0.2
 OWN_SHARE = 0.6
 """A resource that gets this share of its processors competes mainly with itself."""
+STARVED = 0.1
+"""A thread that never sleeps, and runs less than this share of the time, waits for the rest."""
 NEAR_IN_A_ROW = 3
 """Samples after which checks count that pass, but need over half of their deadline."""
 LINGER = 30.0
@@ -34,6 +36,8 @@ class Task:
     ran: float
     waited: float
     state: str
+    sleeps: int | None = None
+    """How often it has given up the processor by itself; None if that is not known."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -125,9 +129,17 @@ def _scheduled(before: Reading, after: Reading) -> tuple[float, float]:
             then = Task(0.0, 0.0, "")
         ran += now.ran - then.ran
         # The kernel adds a wait to the counter only when the wait ends.
-        still = (then.state, now.state, now.ran) == ("R", "R", then.ran)
-        longest = max(longest, span if still else min(span, now.waited - then.waited))
+        waited = span - (now.ran - then.ran) if _starved(then, now, span) else 0.0
+        longest = max(longest, waited, min(span, now.waited - then.waited))
     return ran, longest
+
+
+def _starved(then: Task, now: Task, span: float) -> bool:
+    """Whether a thread wanted to run all the time between two readings, and hardly did."""
+    if (then.state, now.state) != ("R", "R"):
+        return False
+    awake = now.sleeps is not None and now.sleeps == then.sleeps
+    return now.ran == then.ran or (awake and now.ran - then.ran < STARVED * span)
 
 
 class Findings:

@@ -112,7 +112,8 @@ def read(location: Location, *, threads: bool = True) -> Reading:
             state = _stat(f"{pid}/task/{tid}")[1][0]
             cpus |= os.sched_getaffinity(tid)
             if ran or waited:  # a kernel that keeps no statistics shows zeros
-                tasks[tid] = Task(ran / 1e9, waited / 1e9, state)
+                sleeps = _sleeps(f"{pid}/task/{tid}") if state == "R" else None
+                tasks[tid] = Task(ran / 1e9, waited / 1e9, state, sleeps)
     return Reading(
         at=at, stalls=stalls, tasks=tasks, limits=limits, cpus=frozenset(cpus), pids=frozenset(pids)
     )
@@ -204,6 +205,11 @@ def _with_parents(path: Path) -> list[Path]:
 def _stat(task: str) -> tuple[str, list[str]]:
     name, _, rest = _text(f"/proc/{task}/stat").partition(" (")[2].rpartition(") ")
     return name, rest.split()
+
+
+def _sleeps(task: str) -> int | None:
+    found = _text(f"/proc/{task}/status").partition("\nvoluntary_ctxt_switches:")[2].split()
+    return int(found[0]) if found else None
 
 
 def _threads(pid: int) -> list[int]:
