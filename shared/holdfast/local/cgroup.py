@@ -19,6 +19,8 @@ HOME = "holdfast-workloads.service"
 _PREFIX = "holdfast-"
 _HEX = 16
 _TRIES = 5
+_JUST_REMOVED = (errno.ENOENT, errno.ENODEV, errno.EEXIST)
+"""Somebody else has removed the empty group: before it was opened, after that, or within mkdir."""
 _NOWHERE = Path("/dev/null/cgroup")
 
 
@@ -33,9 +35,13 @@ class Cgroup:
         if self.path == _NOWHERE:
             raise OSError(errno.ENOTSUP, "version 2 is not mounted")
         for _ in range(_TRIES):
-            with contextlib.suppress(FileNotFoundError):  # just removed as empty by somebody else
+            try:
                 self.path.mkdir(parents=True, exist_ok=True)
                 _write(self.path / "cgroup.procs", str(pid))
+            except OSError as error:
+                if error.errno not in _JUST_REMOVED:
+                    raise
+            else:
                 return
         raise FileNotFoundError(errno.ENOENT, os.strerror(errno.ENOENT), str(self.path))
 

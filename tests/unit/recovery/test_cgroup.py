@@ -15,6 +15,7 @@ from holdfast.local.cgroup import Cgroup
 from holdfast.recovery.core.state import ResourceState
 from holdfast.workloads import processes
 from holdfast.workloads.processes import Workload
+from tests.support.monitored import workload
 from tests.support.program import Resource, open_folder
 from tests.support.supervised import supervised
 from tests.support.waiting import gone, until
@@ -162,6 +163,23 @@ async def test_what_a_start_command_leaves_is_held(group: Cgroup, by: str, tmp_p
         stopped = await web.stop()
     assert (stopped.found, stopped.killed) == (True, by == "switch")
     assert gone(stray)
+
+
+def test_a_group_that_is_removed_while_it_is_entered_is_made_again(
+    group: Cgroup, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    """As by the stop of another resource, or by the sweep of a recovery that starts."""
+    write = os.write
+
+    def too_late(fd: int, text: bytes) -> int:
+        monkeypatch.setattr(os, "write", write)
+        group.remove()
+        return write(fd, text)
+
+    with workload() as process:
+        monkeypatch.setattr(os, "write", too_late)
+        group.enter(process.pid)
+        assert group.pids() == {process.pid}
 
 
 def test_two_owners_share_no_group(tmp_path: Path) -> None:
