@@ -106,7 +106,10 @@ async def test_the_program_is_asked_first_and_all_have_their_time(
     held: bool, tmp_path: Path
 ) -> None:
     """A worker that is asked before its master would end the master's work."""
-    worker = "trap 'echo asked >{folder}/asked; exit' TERM; while :; do sleep 0.1; done"
+    worker = (
+        "trap 'echo asked >{folder}/asked; exit' TERM; "
+        "echo \\$\\$ >{folder}/listens; while :; do sleep 0.1; done"
+    )
     master = (
         f'setsid sh -c "{worker}" & trap \'test -e {{folder}}/asked || echo >{{folder}}/first; '
         "sleep 1; exit' TERM; echo $$ >{folder}/up; while :; do sleep 0.1; done"
@@ -114,7 +117,7 @@ async def test_the_program_is_asked_first_and_all_have_their_time(
     web = Resource(tmp_path, master)
     await web.start()
     await web.said("up")
-    await asyncio.sleep(0.3)  # until the worker listens
+    await web.said("listens")
     stopped = await web.kind.stop(web.action("stop"))
     assert (stopped.found, stopped.killed) == (True, False)
     assert (tmp_path / "first").exists()
