@@ -20,6 +20,8 @@ from tests.support.program import Resource, open_folder
 from tests.support.supervised import supervised
 from tests.support.waiting import gone, until
 
+pytestmark = pytest.mark.usefixtures("reaped")
+
 # It has cleared its environment and left session and group, as PostgreSQL's processes look.
 STRAY = "env -i setsid sh -c 'echo $$ >{folder}/stray; exec sleep 7654' &"
 # The same, and its parent has ended: no kinship tells of it.

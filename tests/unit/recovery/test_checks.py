@@ -26,6 +26,8 @@ from holdfast.wire import SignalSummary, WatchedResource
 from holdfast.workloads.deadman import DeadMan
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.usefixtures("reaped")
+
 PATIENCE = 20.0
 
 

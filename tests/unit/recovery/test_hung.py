@@ -19,6 +19,8 @@ from holdfast.workloads.deadman import DeadMan
 from tests.support.recovery_hung import hung_log, hung_program
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.usefixtures("reaped")
+
 LATER = 1.0
 """Seconds in which a program would have run that storage held back till then."""
 PATIENT = 60.0

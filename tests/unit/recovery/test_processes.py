@@ -6,6 +6,7 @@ import os
 import select
 import signal
 import subprocess
+import time
 from collections.abc import Callable, Iterator
 from pathlib import Path
 
@@ -15,6 +16,7 @@ from holdfast import clock, ids
 from holdfast.config.model import ProcessResource
 from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.process.kind import ProcessKind
+from holdfast.local import proctable
 from holdfast.local.child_log import MAX_BYTES, last_line
 from holdfast.local.environment import clean_environment
 from holdfast.recovery.core.messages import RunAction, Spawned
@@ -23,7 +25,9 @@ from holdfast.workloads import gate, launcher, processes
 from holdfast.workloads.deadman import DeadMan
 from holdfast.workloads.launcher import Launcher
 from holdfast.workloads.processes import Process, Workload
-from tests.support.waiting import until
+from tests.support.waiting import POLL, until
+
+pytestmark = pytest.mark.usefixtures("reaped")
 
 Spawn = Callable[..., Process]
 
@@ -45,6 +49,11 @@ def spawn() -> Iterator[Spawn]:
         if ready:
             assert popen.stdout is not None
             assert popen.stdout.readline() == b"ready\n"
+        # Popen may return while the kernel has yet to set up the new program's environment.
+        deadline = clock.monotonic() + 60.0
+        while not any(proctable.environment(popen.pid)):
+            assert clock.monotonic() < deadline, "it shows no environment"
+            time.sleep(POLL)
         return processes.identify(popen.pid)
 
     yield start
