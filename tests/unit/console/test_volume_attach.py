@@ -1,7 +1,9 @@
 """What `holdfast volume attach` notes, whom it finds using it, and where it refuses."""
 
+import contextlib
 import os
 import subprocess
+from collections.abc import Iterator
 from pathlib import Path
 
 import pytest
@@ -38,15 +40,36 @@ def test_a_user_without_a_place_is_told_to_name_one(monkeypatch: pytest.MonkeyPa
         AttachmentStore()
 
 
+@contextlib.contextmanager
+def holding(path: Path) -> Iterator[int]:
+    """The pid of a `cat` that has it open. Popen may return before the process has that name."""
+    pipe = subprocess.PIPE
+    with (
+        path.open() as held,
+        subprocess.Popen(["cat"], bufsize=0, stdin=pipe, stdout=pipe, stderr=held) as process,
+    ):
+        process.stdin.write(b"\n")
+        assert process.stdout.readline()
+        yield process.pid
+
+
 def test_who_has_it_open_is_named(tmp_path: Path) -> None:
     held = tmp_path / "held"
     held.touch()
     assert users(held) == []
-    with held.open() as stdin, subprocess.Popen(["sleep", "60"], stdin=stdin) as process:
-        try:
-            assert users(held) == [f"open in sleep ({process.pid})"]
-        finally:
-            process.kill()
+    with holding(held) as pid:
+        assert users(held) == [f"open in cat ({pid})"]
+
+
+def test_a_user_that_closes_another_file_meanwhile_is_named(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    held, listdir = tmp_path / "held", os.listdir
+    held.touch()
+    with holding(held) as pid:
+        closed = {f"/proc/{pid}/fd": ["99"]}
+        monkeypatch.setattr(os, "listdir", lambda path: closed.get(path, []) + listdir(path))
+        assert users(held) == [f"open in cat ({pid})"]
 
 
 def test_what_was_not_finished_is_undone(tmp_path: Path) -> None:

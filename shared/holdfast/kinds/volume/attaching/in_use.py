@@ -83,7 +83,10 @@ def _processes(path: Path, but: str | None) -> list[str]:
 
 
 def _same(opened: str, path: Path, device: int) -> bool:
-    if device:
-        about = os.stat(opened)
-        return stat.S_ISBLK(about.st_mode) and about.st_rdev == device
-    return os.readlink(opened) == str(path)
+    try:
+        if device:
+            about = os.stat(opened)
+            return stat.S_ISBLK(about.st_mode) and about.st_rdev == device
+        return os.readlink(opened) == str(path)
+    except FileNotFoundError:  # closed meanwhile
+        return False
