@@ -197,15 +197,20 @@ def family(pids: Path, then: str) -> list[str]:
     return ["/bin/sh", "-c", script, "family", str(pids)]
 
 
-async def test_a_hanging_program_is_killed_with_its_children(tmp_path: Path) -> None:
+async def test_a_hanging_program_is_killed_with_its_children(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     pids = tmp_path / "pids"
-    running = asyncio.create_task(run_command(family(pids, "wait"), deadline=1.5))
+    running = asyncio.create_task(run_command(family(pids, "wait")))
     await until(pids.exists)
     members = [int(pid) for pid in pids.read_text().split()]
     assert not any(gone(pid) for pid in members)
+    loop = asyncio.get_running_loop()
+    time = loop.time
+    monkeypatch.setattr(loop, "time", lambda: time() + PATIENCE)
     result = await running
     assert not result.ok
-    assert "within 1.5 s" in result.reason
+    assert "within 20 s" in result.reason
     await until(lambda: all(gone(pid) for pid in members))
 
 
@@ -230,8 +235,11 @@ async def test_a_cancelled_check_leaves_nothing(tmp_path: Path) -> None:
     assert len(os.listdir("/proc/self/fd")) < descriptors
 
 
-async def test_a_check_cancelled_twice_leaves_nothing(tmp_path: Path) -> None:
+async def test_a_check_cancelled_twice_leaves_nothing(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
     """As when a loop closes: nobody would end it afterwards."""
+    monkeypatch.setattr(checks.command, "LAST_GRACE", PATIENCE)
     pids = tmp_path / "pids"
     running = asyncio.create_task(run_command(family(pids, "wait")))
     await until(pids.exists)
