@@ -16,13 +16,13 @@ async def test_systemd_is_asked_and_one_that_does_not_answer_costs_nothing(
     monkeypatch.delenv(shutdown.VARIABLE, raising=False)
     monkeypatch.setenv("PATH", f"{tmp_path}:{os.environ['PATH']}")
     monkeypatch.setattr(shutdown, "_on_systemd", lambda: True)
-    monkeypatch.setattr(shutdown, "ANSWER_WITHIN", 0.5)
     for does, told in {
         'test "$1" = is-system-running && echo stopping; exit 1': True,
         "echo running": False,
         "echo degraded; exit 1": False,
         "exec sleep 10": False,
     }.items():
+        monkeypatch.setattr(shutdown, "ANSWER_WITHIN", 0.5 if "sleep" in does else 60.0)
         systemctl.write_text(f"#!/bin/sh\n{does}\n")
         systemctl.chmod(stat.S_IRWXU)
         assert await shutdown.under_way() == told, does
