@@ -99,6 +99,7 @@ async def test_a_call_that_hangs_is_not_repeated_and_its_late_answer_counts() ->
     for _ in range(3):
         with pytest.raises(TimeoutError):
             await call(0.02)
+    await until(lambda: bool(calls), what="its thread has begun")
     assert len(calls) == 1
     release.set()
     assert await call(10) == 1
