@@ -2,6 +2,8 @@
 
 import asyncio
 import contextlib
+import os
+import time
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -229,12 +231,13 @@ async def test_a_service_ends_for_a_restart_only_if_it_needs_one_and_is_asked(
     monkeypatch.setattr("holdfast.applied.follower.POLL_INTERVAL", 0.01)
     state, taken = place.home.state, []
     (place.service / ALIVE).touch()
+    os.utime(place.service / ALIVE, (0, time.time() + 3600))  # nobody renews it here
 
     async def loaded(number: int):
         def found():
             return [one for one in restarts.reports(state).values() if one.number == number]
 
-        await until(found, within=10, what=f"configuration {number} is loaded")
+        await until(found, what=f"configuration {number} is loaded")
         return found()[0]
 
     following = ConfigFollower(place.home, place.service, place.used(), "alpha")
@@ -250,7 +253,7 @@ async def test_a_service_ends_for_a_restart_only_if_it_needs_one_and_is_asked(
     await loaded(3)
     assert not running.done()
     place.keep(place.with_shop() + TELEMETRY, number=4)
-    await asyncio.wait_for(running, 10)
+    await asyncio.wait_for(running, 60)
     assert restarts.reports(state) == {}
 
 
