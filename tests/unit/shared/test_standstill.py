@@ -54,11 +54,10 @@ import asyncio, threading
 from holdfast.local.heartbeat import Heartbeat
 
 def stuck():
-    threading.Lock().acquire() and threading.Event().wait()
+    Heartbeat(1.0).start()
+    threading.Event().wait()
 
 async def main():
-    Heartbeat(1.0).start()
-    await asyncio.sleep(0.1)
     stuck()
 
 asyncio.run(main())
@@ -75,9 +74,7 @@ def test_a_service_whose_loop_hangs_ends_itself_and_says_where() -> None:
 
 
 def test_a_log_that_nobody_reads_does_not_keep_it_alive() -> None:
-    full = HANGS.replace(
-        "stuck()\n\nasyncio", "import os; os.write(2, b'x' * 10_000_000)\n\nasyncio"
-    )
+    full = HANGS.replace("threading.Event().wait()", "import os; os.write(2, b'x' * 10_000_000)")
     with subprocess.Popen([sys.executable, "-c", full], stderr=subprocess.PIPE) as process:
         began = time.monotonic()
         try:
