@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import json
 import shutil
-import socket
 import ssl
 import subprocess
 from base64 import b64encode
@@ -15,6 +14,7 @@ from typing import Any
 import pytest
 
 from holdfast.config.model import FenceDevice
+from tests.support.nats import free_ports
 
 USER, PASSWORD = "holdfast", "on-one-line"
 WARM, HOT = 75, 85
@@ -85,9 +85,7 @@ async def ipmi_board(folder: Path) -> AsyncIterator[IpmiBoard]:
     """A simulator that may still be starting. Skips the test without its programs."""
     if shutil.which("ipmi_sim") is None or shutil.which("ipmitool") is None:
         pytest.skip("Debian's packages openipmi and ipmitool are not installed")
-    with socket.socket(type=socket.SOCK_DGRAM) as free:
-        free.bind(("127.0.0.1", 0))
-        port = free.getsockname()[1]
+    (port,) = free_ports(1)
     control = folder / "control"
     control.write_text("#!/bin/sh\necho power:1\n")  # for the fence agent: the host is on
     control.chmod(0o755)
