@@ -17,6 +17,7 @@ from tests.unit.recovery.test_ability import commanded, plan, script, stopped
 @pytest.fixture(autouse=True)
 def patient(monkeypatch):
     monkeypatch.setattr(inspection, "WITHIN", 60.0)
+    monkeypatch.setattr(inspection, "CONNECT_WITHIN", 60.0)
     monkeypatch.setattr(poller, "BACKGROUND_WITHIN", 60.0)
 
 

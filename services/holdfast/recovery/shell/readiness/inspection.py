@@ -19,6 +19,7 @@ from holdfast.recovery.shell.readiness.ability import uncheckable
 
 WITHIN = 4.0
 """Seconds, for each of the two questions."""
+CONNECT_WITHIN = 1.0
 _HERE = ("127.", "localhost", "::1")
 _ANY = "127.80.0.1"
 """Only a program that listens on every address answers here."""
@@ -67,7 +68,7 @@ async def _taken_port(plan: GroupPlan, config: Resource) -> str:
     for host, port in [*config.listens(), *filter(None, map(names.endpoint, config.checks))]:
         local = host.startswith(_HERE)
         if local or host in (*moving, "", "0.0.0.0", "::"):
-            check = TcpCheck(host=host if local else _ANY, port=port, deadline=1.0)
+            check = TcpCheck(host=host if local else _ANY, port=port, deadline=CONNECT_WITHIN)
             if (await checks.run(check)).ok:
                 where = f"{host}:{port}" if local else f"port {port}"
                 return f"something else answers at {where}: `ss -lntp 'sport = :{port}'` shows what"
