@@ -66,6 +66,8 @@ class GroupStatus(msgspec.Struct, frozen=True, kw_only=True):
     """By node, why its last start there failed."""
     command: Command = ""
     """What a person has to type for it; `reason` says what to do before."""
+    storing: bool = False
+    """This record is not stored yet. Until it is, every request about the group is refused."""
 
 
 class PathStatus(msgspec.Struct, frozen=True, kw_only=True):

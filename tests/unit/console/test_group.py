@@ -1,6 +1,6 @@
 """`holdfast stop`: it is done when the group is stopped, and nothing less."""
 
-from holdfast.console.client.groups import Outcome, Progress, ended
+from holdfast.console.client.groups import Outcome, Progress, ended, waiting
 from holdfast.failover_decider.status.reply import status
 from holdfast.wire import Begun, GroupRequest, GroupStatus, StatusReply
 from tests.support.decider_world import World, cluster
@@ -32,6 +32,16 @@ def test_a_stop_is_done_when_the_group_is_stopped() -> None:
     assert outcome.done, outcome
     assert (outcome.phase, outcome.owner) == ("held", None)
     assert world.hosts["alpha"].groups["g0"].state == "stopped"
+
+
+def test_the_next_request_is_taken_as_soon_as_a_command_has_ended() -> None:
+    world = World(cluster())
+    world.run(30.0)
+    for action in ("stop", "start", "switchover", "stop"):
+        reply = world.ask(action)
+        assert isinstance(reply, Begun), reply
+        while waiting(shown(world)):
+            world.run(0.001)
 
 
 def test_a_stop_that_failed_is_a_failure_and_says_what_to_do() -> None:

@@ -79,7 +79,7 @@ class Progress:
 
 def waiting(group: GroupStatus) -> bool:
     """Whether it has yet to come to rest."""
-    return group.phase not in ("active", "held")
+    return group.storing or group.phase not in ("active", "held")
 
 
 class Outcome(msgspec.Struct, frozen=True, kw_only=True):

@@ -111,6 +111,8 @@ def unmet(status: StatusReply, promised: Mapping[str, bool]) -> Iterator[str]:
             yield f"{name} is not loaded"
         elif not (group.phase == group.reported == "active" if runs else group.owner is None):
             yield f"{name} is {group.phase}" + (f": {group.reason}" if group.reason else "")
+        elif group.storing:
+            yield f"the record of {name} is being stored"
 
 
 async def fulfilled(

@@ -211,6 +211,7 @@ def _group(state: State, view: GroupView, now: float) -> GroupStatus:
         command=cures.command(cure),
         failed_starts={n: why for n in nodes if (why := failed_start(state, view.group, n))},
         since=_since(record),
+        storing=view.writing is not None,
         stopped_by_operator=planned.stays_down(state, view),
         unmanaged=report.unmanaged if report else [],
         unready=_unready(state, view.group, now),
