@@ -153,6 +153,7 @@ class Recovery:
             maintenance=self._maintenance,
             sockets=lambda: sockets(rt.cluster, rt.place, rt.state.parent),
             booted=self._booting.over,
+            unwatched=self._reporter.unwatched,
         )
         self._reconnections = Reconnections(rt.timing.suspect_after, builder.announce)
         self._lease.voted = self._reconnections.voted

@@ -159,11 +159,22 @@ class Reporter:
         self.changed = asyncio.Event()
         self._watch_changed = asyncio.Event()
         self._watched: list[WatchedResource] = []
+        self._monitored: set[str] = set()
+        """The groups of the last Watch that was answered or given up, and of one on its way."""
+        self._watch_ended = asyncio.Event()
 
     def group_changed(self) -> None:
         """Told at once: a monitor that hears of a stop too late takes it for a failure."""
         self._compare_watched()
         self.changed.set()
+
+    async def unwatched(self, group: str) -> None:
+        """Wait until the monitor has dropped a stopping group, or has not answered in time."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(2 * WATCH_DEADLINE):
+                while group in self._monitored:
+                    self._watch_ended.clear()
+                    await self._watch_ended.wait()
 
     async def run_pulse(self) -> None:
         """Send pulses until cancelled: every `pulse_every`, and at once on a change."""
@@ -181,6 +192,8 @@ class Reporter:
         while True:
             self._watch_changed.clear()
             watch = self._watch()
+            groups = {one.group for one in watch.resources}
+            self._monitored |= groups
             subject = subjects.command(self._rt.place, "monitor")
             try:
                 reply = await self._rt.bus.request(
@@ -190,6 +203,8 @@ class Reporter:
                     _log.error("the monitor refuses to watch: %s", reply.error)
             except BusError as error:
                 _log.debug("the monitor did not answer: %s", error.problem)
+            self._monitored = groups
+            self._watch_ended.set()
             await _set_within(self._watch_changed, WATCH_EVERY)
 
     async def run_lease(self) -> None:

@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 import logging
-from collections.abc import Callable
+from collections.abc import Awaitable, Callable
 
 import msgspec
 
@@ -106,8 +106,13 @@ class Actor:
         changed: Callable[[], None],
         suspended_until: Callable[[], float],
         booted: asyncio.Event | None = None,
+        unwatched: Callable[[str], Awaitable[None]] | None = None,
     ) -> None:
-        """`changed` is called after each step; `suspended_until`: see `decide`."""
+        """`changed` is called after each step; `suspended_until`: see `decide`.
+
+        `unwatched` is awaited before a sound group is stopped by order: its end is no failure.
+        """
+        self._unwatched = unwatched
         self.plan, self.state = plan, state
         self._executor, self._journal = executor, journal
         self._emitter, self._changed = emitter, changed
@@ -344,6 +349,9 @@ class Actor:
         self._action = asyncio.create_task(self._act(action), name=f"{action.verb} {action.group}")
 
     async def _act(self, action: RunAction) -> None:
+        job = self.state.work
+        if job is not None and job.kind == "stop" and job.ran and self._unwatched is not None:
+            await self._unwatched(action.group)
         try:
             done = await self._executor.run(action)
         except Exception as error:

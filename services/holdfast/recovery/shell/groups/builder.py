@@ -40,11 +40,12 @@ class Builder:
         maintenance: Maintenance,
         sockets: Callable[[], dict[str, str]],
         booted: asyncio.Event | None = None,
+        unwatched: Callable[[str], Awaitable[None]] | None = None,
     ) -> None:
         """`sockets`: where this node serves its volumes, by the cluster file in use."""
         self._bus, self._journal, self._dead_man = bus, journal, dead_man
         self._emitter, self._changed, self._maintenance = emitter, changed, maintenance
-        self._sockets, self._booted = sockets, booted
+        self._sockets, self._booted, self._unwatched = sockets, booted, unwatched
         self._addresses: dict[object, tuple[AddressResource, Kind]] = {}
         self._announcing: WeakSet[Announcing] = WeakSet()
         self._trackers: dict[str, list[FootprintTracker]] = {}
@@ -83,6 +84,7 @@ class Builder:
             self._changed,
             lambda: self._maintenance.until(plan.group),
             self._booted,
+            self._unwatched,
         )
         resumed = self._resumed(plan, state, kinds, lease_lasts=lease_lasts)
         actor.send(replace(resumed, alive=frozenset()) if known else resumed)
