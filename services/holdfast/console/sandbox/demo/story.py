@@ -20,7 +20,6 @@ from holdfast.console.sandbox.demo.stage import Stage
 from holdfast.probes import ProbeName
 
 VOLUME = "ledger"
-STATUS_TIMEOUT = 75.0
 SYNC_TIMEOUT = 60.0
 SETTLE_TIMEOUT = 60.0
 ACT_TIMEOUT = 45.0
@@ -70,12 +69,6 @@ async def bytes_resent(watcher: Watcher, member: str, *, since: int) -> int:
         timeout=SYNC_TIMEOUT,
     )
     return int(fields(done)["bytes"])
-
-
-async def all_in_sync(stage: Stage) -> bool:
-    """Whether `holdfast status` says so, too."""
-    result = await ask(stage.holdfast("status", "--json"), timeout=STATUS_TIMEOUT)
-    return bool(result.output.strip()) and in_sync(result.json())
 
 
 def in_sync(status: dict[str, Any]) -> bool:
@@ -232,11 +225,12 @@ class Story:
         sent = await bytes_resent(self._watcher, "alpha", since=since)
         took = time.monotonic() - began
         await self._writes(WRITES_BEFORE)
+        await self._until(in_sync)  # the status follows the copies' pulses, not the event
         self._screen.note(f"in sync after {took:.1f} s; {sent / 1024:.0f} KiB of 64 MiB sent")
         self._promise(
             "a returning copy gets what it missed, and only that",
             f"{sent / 1024:.0f} KiB sent, in sync after {took:.1f} s",
-            0 < sent < MOST_RESENT and await all_in_sync(self._stage),
+            0 < sent < MOST_RESENT,
         )
 
     async def _starve_the_ledger(self) -> None:
