@@ -11,6 +11,7 @@ import pytest
 import pytest_asyncio
 
 from holdfast.bus import subjects
+from holdfast.bus.bus import BusError
 from holdfast.clock import wall_time
 from holdfast.console.sandbox.demo.processes import run
 from holdfast.events.sentences import seconds
@@ -67,16 +68,23 @@ class Told(RunningCluster):
 
         await eventually(so, f"load balancers are sent to {host}")
 
-    async def last_state(self) -> tuple[str, str]:
-        """What a program that starts now reads of the group, and its host."""
+    async def read_as_active_on(self, host: str) -> None:
+        """A program that starts now reads that as the last value, which follows the event."""
         reader = await self.local.connect("reader")
+        about = f"{subjects.STATE_STREAM}.{subjects.state(f'group/{GROUP}')}"
+
+        async def so() -> bool:
+            try:
+                raw = (await reader.call(f"$JS.API.DIRECT.GET.{about}", b"", timeout=2.0)).data
+            except BusError:  # the stream is choosing a leader
+                return False
+            told = msgspec.json.decode(raw)["data"] if raw else {}
+            return (told.get("state"), told.get("node")) == ("active", host)
+
         try:
-            about = f"{subjects.STATE_STREAM}.{subjects.state(f'group/{GROUP}')}"
-            raw = (await reader.call(f"$JS.API.DIRECT.GET.{about}", b"", timeout=2.0)).data
+            await eventually(so, f"the last value says that it is active on {host}")
         finally:
             await reader.close()
-        told = msgspec.json.decode(raw)["data"]
-        return told["state"], told["node"]
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -94,7 +102,7 @@ async def test_an_orderly_switchover_alarms_nobody(told: Told) -> None:
     assert code == 0, said
     await told.active_on(new, 503)
     await told.seen("group_state", since=began, state="active", node=new)
-    assert await told.last_state() == ("active", new)
+    await told.read_as_active_on(new)
     lines = {f"{GROUP} inactive {old}", f"{GROUP} active {new}"}
     await until(
         lambda: lines <= {*told.roles.read_text().splitlines()[-2:]}, what="the command ran"
@@ -115,7 +123,8 @@ async def test_a_lost_host_is_one_incident_and_its_return_is_none(told: Told) ->
     assert opened.data["key"] == resolved.data["key"]
     assert resolved.data["node"] == other
     await told.active_on(other, 0)
-    assert await told.last_state() == ("active", other)
+    await told.read_as_active_on(other)
+    await told.recorded(resolved)
     code, why = await run(told.holdfast("why", opened.data["key"]), timeout=60)
     assert code == 0
     assert f"Outage of {GROUP}: {seconds(resolved.data['lasted'])}" in why

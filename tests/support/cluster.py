@@ -15,18 +15,20 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import BusError
 from holdfast.bus.streams import move_stream_leaders
 from holdfast.clock import monotonic, wall_time
+from holdfast.console.history.feed import replay
 from holdfast.console.sandbox.bus_health import healthy
 from holdfast.console.sandbox.demo import cluster_file
 from holdfast.console.sandbox.demo.processes import run
 from holdfast.console.sandbox.host import ServiceState
 from holdfast.console.sandbox.local_cluster import LocalCluster
 from holdfast.console.sandbox.supervision import BUS
+from holdfast.events import decode_envelope
 from holdfast.ledger.client import LedgerClient
 from holdfast.ledger.report import Report
 from holdfast.wire import GroupStatus, LeadRequest, Pulse, RecoveryPulse, StatusReply, StatusRequest
 from tests.support.follower import Follower, Seen, Wanted, event
 from tests.support.scheduling import LEASE_HOLDER, set_session_nice
-from tests.support.waiting import until
+from tests.support.waiting import gone, until
 
 GROUP = "ledger"
 HOSTS = ("alpha", "beta")
@@ -120,6 +122,16 @@ class RunningCluster:
         """The first event that fits a predicate."""
         return await self.follower.next(wanted, since=since, timeout=timeout, what=what)
 
+    async def recorded(self, seen: Seen) -> None:
+        """The record has this event. The follower hears it before the stream has stored it."""
+
+        async def stored() -> bool:
+            of_its_type = replay(self.operator, subject=subjects.event(seen.name))
+            ids = [decode_envelope(raw, place="event").id async for raw in of_its_type]
+            return seen.envelope.id in ids
+
+        await eventually(stored, f"{seen.name} is in the record")
+
     async def status(self) -> StatusReply | None:
         """The leading decider's view; None if nobody leads now."""
         with contextlib.suppress(BusError):
@@ -160,7 +172,7 @@ class RunningCluster:
 
         def active(status: StatusReply) -> bool:
             (group,) = status.groups
-            return group.phase == group.reported == "active" and group.owner == (on or group.owner)
+            return _runs(group) and group.owner == (on or group.owner)
 
         status = await self.status_where(active, f"active on {on or 'any host'}", timeout=timeout)
         return status.groups[0]
@@ -242,11 +254,16 @@ class RunningCluster:
         return began
 
     async def workload(self) -> int:
-        """The ledger's process, as the latest start of it at the present epoch says."""
+        """The ledger's process at the present epoch. The event of a restart may come late."""
         started = event("resource_started", resource="web", epoch=(await self.group()).epoch)
-        await self.seen_where(started, what="the ledger's start", since="", timeout=SETTLE)
-        last = [seen for seen in self.follower.seen if started(seen)][-1]
-        return int(last.data["instance"].split(":")[0])
+
+        def pid(seen: Seen) -> int:
+            return int(seen.data["instance"].split(":")[0])
+
+        def lives(seen: Seen) -> bool:
+            return started(seen) and not gone(pid(seen))
+
+        return pid(await self.seen_where(lives, what="the ledger", since="", timeout=SETTLE))
 
     async def lead_from(self, place: str) -> None:
         """Make the decider of a place the leader."""
@@ -320,7 +337,11 @@ class RunningCluster:
 
 def _well(status: StatusReply) -> bool:
     nodes = all(node.state == "alive" and node.lease_valid for node in status.nodes)
-    return nodes and all(group.phase == group.reported == "active" for group in status.groups)
+    return nodes and all(map(_runs, status.groups))
+
+
+def _runs(group: GroupStatus) -> bool:
+    return group.phase == group.reported == "active" and not group.storing
 
 
 async def eventually(
