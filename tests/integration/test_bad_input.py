@@ -12,13 +12,16 @@ import nats.errors
 import pytest
 from nats.aio.client import Client
 from nats.aio.msg import Msg
+from rich.console import Console
 
 from holdfast.bus.bus import Bus
 from holdfast.bus.subjects import EVENTS, OWNERSHIP_BUCKET
 from holdfast.clock import wall_time
+from holdfast.console.client.decider_programs import read_snapshots
 from holdfast.errors import HoldfastError
-from tests.support.bad_messages import Facts, families, spoiled, stale
-from tests.support.cluster import HOSTS, RunningCluster
+from holdfast.failover_decider.inputs.codec import unpack
+from tests.support.bad_messages import DECIDERS, Facts, families, spoiled, stale
+from tests.support.cluster import HOSTS, SETTLE, RunningCluster, eventually
 from tests.support.cluster_fixture import running
 from tests.support.follower import event
 from tests.support.waiting import gone, until
@@ -42,7 +45,7 @@ async def unchanged(cluster: RunningCluster) -> AsyncIterator[Facts]:
         last = await cluster.seen("order_sent", node=group.owner, epoch=group.epoch)
         trail = (last.envelope.correlationid, last.envelope.id)
         yield Facts(group.owner, boots[group.owner], group.epoch, *trail)
-        assert await asyncio.to_thread(ledger.wait_acknowledged, 10, 10)
+        assert await asyncio.to_thread(ledger.wait_acknowledged, 10, SETTLE)
     assert await cluster.wait_active() == group
     assert not gone(pid)
     assert await cluster.workload() == pid
@@ -145,6 +148,16 @@ async def test_old_lease_requests_are_refused(cluster: RunningCluster) -> None:
                 assert vote["reason"]
 
 
+async def all_follow_the_records(cluster: RunningCluster) -> None:
+    """A decider that begins to follow them later gets only the record that was put right."""
+
+    async def loaded() -> bool:
+        replies = await read_snapshots(cluster.operator, cluster.local.cluster, Console())
+        return sum(unpack(one).state.records_loaded for one in replies) == len(DECIDERS)
+
+    await eventually(loaded, "every decider has loaded the records")
+
+
 @pytest.mark.parametrize(
     "spoil",
     [
@@ -161,6 +174,7 @@ async def test_a_spoiled_record_is_put_right_and_moves_nothing(
     cluster: RunningCluster, spoil: Callable[[dict[str, object]], bytes]
 ) -> None:
     key = "$KV.ha_ownership.ledger"
+    await all_follow_the_records(cluster)
     began = wall_time()
     async with unchanged(cluster) as now:
         record = {"group": "ledger", "epoch": now.epoch, "owner": now.owner, "boot": now.boot}
