@@ -62,15 +62,26 @@ def answer() -> dict[str, int]:
     raise AssertionError("the ledger does not answer")
 
 
+def written(report: dict[str, int]) -> range:
+    """How many entries there may be: the last write may have been stored after its time-out."""
+    least = report["acknowledged"]
+    return range(least, least + bool(report["failed_requests"]) + 1)
+
+
+def container_of(host: str) -> str:
+    label = f"label=com.docker.compose.service={host}"
+    return docker("ps", "-q", "--filter", LABEL, "--filter", label).strip()
+
+
 @pytest.mark.usefixtures("up")
 def test_a_host_that_is_stopped_hands_its_groups_over() -> None:
     assert answer()["entries"] == 0
-    label = "label=com.docker.compose.service=alpha"
-    host = docker("ps", "-q", "--filter", LABEL, "--filter", label).strip()
-    assert "ledger" in docker("top", host, "-eo", "pid,args")
+    # The first start goes to beta if alpha is heard late, or reports the machine's load first.
+    hosts = map(container_of, ("alpha", "beta"))
+    (host,) = [one for one in hosts if "holdfast.ledger" in docker("top", one, "-eo", "pid,args")]
     report = json.loads(console(*WRITE, *URLS))
     docker("stop", "--time", "60", host, timeout=90)
-    assert answer()["entries"] == report["acknowledged"]
+    assert answer()["entries"] in written(report)
     events = console("holdfast", "events", "--json", "--since", "all")
     assert "the machine is shutting down cleanly" in events
     assert "lease_revoked" not in events, "nobody had to wait for its lease"
@@ -89,4 +100,4 @@ def test_it_answers_and_comes_back_with_its_data_in_whatever_order() -> None:
     worst = sorted(running, key=lambda name: (name.count("-") < 2, "nats" in name))
     for name in worst:
         docker("start", name)
-    assert answer()["entries"] == report["acknowledged"]
+    assert answer()["entries"] in written(report)

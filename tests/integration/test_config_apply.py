@@ -5,10 +5,12 @@ import contextlib
 import json
 import signal
 import socket
+from collections.abc import AsyncIterator
 from datetime import UTC, datetime
 from pathlib import Path
 
 import pytest
+import pytest_asyncio
 from rich.console import Console
 
 from holdfast.applied.signed import sign
@@ -26,9 +28,11 @@ from holdfast.console.sandbox.demo.processes import run
 from holdfast.wire import Refused, StatusReply
 from holdfast.wire.configurations import AppliedReply, ApplyRequest
 from tests.support.cluster import RunningCluster
+from tests.support.cluster_fixture import running
 from tests.support.config_author import Operator, pid_of_ledger, runs
 from tests.support.follower import event
 from tests.support.nats import free_ports
+from tests.support.policy_cluster import QUIET
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.chaos]
@@ -58,6 +62,13 @@ nodes = ["beta", "alpha"]
 kind = "volume"
 volume = "depot"
 """
+
+
+@pytest_asyncio.fixture(scope="module", loop_scope="module")
+async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[RunningCluster]:
+    quiet = QUIET.replace("= 1000\n", "= 100\n")  # `apply` takes no more than 100 percent
+    async with running(RunningCluster(tmp_path_factory.mktemp("apply"), extra=quiet)) as started:
+        yield started
 
 
 @pytest.fixture

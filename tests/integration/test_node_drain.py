@@ -39,14 +39,18 @@ async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[Run
 
 
 def owners(status: StatusReply) -> dict[str, str | None]:
-    return {one.group: one.owner for one in status.groups if one.phase == "active"}
+    return {g.group: g.owner for g in status.groups if g.phase == "active" and not g.storing}
 
 
 async def test_a_host_is_emptied_in_order_and_takes_groups_again(
     cluster: RunningCluster, capsys: pytest.CaptureFixture[str]
 ) -> None:
     which = Which(state=cluster.local.state)
-    await cluster.status_where(lambda now: set(owners(now).values()) == {"alpha"}, "all on alpha")
+    # The first start goes elsewhere if alpha is heard late, or reports the machine's load first.
+    status = await cluster.status_where(lambda now: "ledger" in owners(now), "the ledger runs")
+    if owners(status)["ledger"] != "alpha":
+        assert await switchover("ledger", to="alpha", which=which) == 0
+    await cluster.status_where(lambda now: [*owners(now).values()] == ["alpha"] * 3, "all on alpha")
     began = wall_time()
     async with cluster.observed():
         assert await drain("alpha", reason="new memory", which=which) == 1

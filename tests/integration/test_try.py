@@ -28,7 +28,7 @@ class Cluster(RunningCluster):
     async def healthy(self) -> None:
         def well(status: StatusReply) -> bool:
             leases = all(node.lease_valid for node in status.nodes)
-            return leases and any(group.reported == "active" for group in status.groups)
+            return leases and any(one.phase == one.reported == "active" for one in status.groups)
 
         await self.status_where(well, "every host holds its lease, the ledger runs")
 
@@ -37,6 +37,8 @@ async def test_each_node_says_whether_it_could_run_a_group_that_is_not_enabled(t
     with socket.create_server(("127.0.0.1", 0)) as taken:
         made = Cluster(tmp_path, extra=GROUP.format(port=taken.getsockname()[1]))
         async with running(made) as cluster:
+            status = await cluster.status_where(lambda _: True, "a leader")
+            (first,) = [group.owner for group in status.groups if group.group == "ledger"]
             code, said = await run(cluster.holdfast("try", "later", "--json"), timeout=60)
             assert code == 1, said
             alpha, beta = json.loads(said)
@@ -58,12 +60,11 @@ async def test_each_node_says_whether_it_could_run_a_group_that_is_not_enabled(t
                 probes = {one["probe"] for layer in node["layers"] for one in layer["probes"]}
                 assert {"memory", "links", "cluster-file"} <= probes, said
             owners = {group["group"]: group["node"] for group in report["groups"]}
-            assert owners == {"ledger": "alpha", "later": None}
+            assert owners == {"ledger": first, "later": None}
 
             code, said = await run(cluster.holdfast("start", "later"), timeout=60)
             assert (code, "enabled = false" in " ".join(said.split())) == (1, True), said
-            status = await cluster.status()
-            assert status is not None
+            status = await cluster.status_where(lambda _: True, "a leader")
             later = next(group for group in status.groups if group.group == "later")
             assert (later.owner, later.stopped_by_operator) == (None, True)
             assert "not installed" in later.unready["beta"]
