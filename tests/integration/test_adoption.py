@@ -3,15 +3,17 @@
 import asyncio
 import os
 import signal
+from functools import partial
+from operator import contains
 
 import pytest
 
 from holdfast.clock import monotonic, wall_time
 from holdfast.local.heartbeat import POLL_INTERVAL
 from holdfast.timing import PROFILES
-from tests.support.cluster import HOSTS, RunningCluster
+from tests.support.cluster import HOSTS, SETTLE, RunningCluster
 from tests.support.kills import assert_one_owner_at_a_time
-from tests.support.waiting import gone
+from tests.support.waiting import gone, until
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -45,7 +47,7 @@ async def test_a_killed_service_leaves_the_workload_alone(
         if service == "recovery":
             await adopted(cluster, owner, pid, began)
         await unmoved(cluster, owner, group.epoch, pid)
-        assert await asyncio.to_thread(ledger.wait_acknowledged, WRITES, 10)
+        assert await asyncio.to_thread(ledger.wait_acknowledged, WRITES, SETTLE)
 
 
 async def test_all_services_stop_in_order_and_come_back(cluster: RunningCluster) -> None:
@@ -59,7 +61,7 @@ async def test_all_services_stop_in_order_and_come_back(cluster: RunningCluster)
                 await cluster.seen(name, since=began, service=service, place=owner)
         await adopted(cluster, owner, pid, began)
         await unmoved(cluster, owner, group.epoch, pid)
-        assert await asyncio.to_thread(ledger.wait_acknowledged, WRITES, 10)
+        assert await asyncio.to_thread(ledger.wait_acknowledged, WRITES, SETTLE)
 
 
 async def adopted(cluster: RunningCluster, owner: str, pid: int, since: str) -> None:
@@ -80,11 +82,12 @@ async def test_services_that_stand_still_are_started_again(cluster: RunningClust
         old = {name: cluster.send(place, name, signal.SIGSTOP) for name, place in places.items()}
         for name, place in places.items():
             await cluster.restarted(place, name, old[name])
-            assert f"{place}: {name} hangs: killing it" in cluster.reports
+            said = f"{place}: {name} hangs: killing it"
+            await until(partial(contains, cluster.reports, said), what=said)
             if name != "nats-server":
                 await cluster.seen("service_started", since=began, service=name, place=place)
         await unmoved(cluster, owner, group.epoch, pid)
-        assert await asyncio.to_thread(ledger.wait_acknowledged, WRITES, 10)
+        assert await asyncio.to_thread(ledger.wait_acknowledged, WRITES, SETTLE)
 
 
 @pytest.mark.chaos
@@ -100,7 +103,7 @@ async def test_frozen_hands_are_back_before_their_lease_ends(cluster: RunningClu
             await unmoved(cluster, owner, group.epoch, pid)
         else:  # a busy machine: what they stopped was started again, and that was all
             await cluster.healthy()
-        assert await asyncio.to_thread(ledger.wait_acknowledged, WRITES, 10)
+        assert await asyncio.to_thread(ledger.wait_acknowledged, WRITES, SETTLE)
     assert back > TOLERANT.frozen_after - POLL_INTERVAL, "counted from its last heartbeat"
     assert_one_owner_at_a_time(cluster)
 
@@ -123,7 +126,7 @@ async def test_frozen_hands_are_fenced_once_their_lease_is_over(cluster: Running
         revoked = await cluster.seen("lease_revoked", since=began, node=owner)
         started = await cluster.seen("resource_started", since=began, node=other, resource="web")
         assert revoked.envelope.time < started.envelope.time, "first the proof, then the start"
-        assert await asyncio.to_thread(ledger.wait_acknowledged, WRITES, 10)
+        assert await asyncio.to_thread(ledger.wait_acknowledged, WRITES, SETTLE)
         await cluster.local.place(owner).start()
         await cluster.healthy()
     await cluster.audit()

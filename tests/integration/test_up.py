@@ -23,6 +23,7 @@ from holdfast.console.provision.permissions import grant, inbox, users
 from holdfast.console.sandbox import preflight
 from holdfast.console.sandbox.local_cluster import LocalCluster
 from holdfast.errors import HoldfastError
+from tests.support.waiting import gone
 
 pytestmark = pytest.mark.asyncio(loop_scope="module")
 
@@ -296,7 +297,8 @@ async def test_down_ends_the_up_that_waits_and_all_that_left_the_session(tmp_pat
     _, told = await down.communicate()
     assert down.returncode == 0, told
     written = away.stat().st_size
-    async with asyncio.timeout(1.0):
+    assert gone(up.pid), "`down` waits for it"
+    async with asyncio.timeout(DEADLINE):
         said, _ = await up.communicate()
     assert up.returncode == 0
     assert b"stopped by `holdfast down`" in said

@@ -20,6 +20,7 @@ async def test_isolated_owner_stops_before_its_lease_ends_and_the_group_moves(
 ) -> None:
     async with scenario(lease_only, "owner isolated, lease-only", expect=1) as scene:
         lease_only.lab.isolate(scene.owner)
+        scene.fault()  # until nft has run, the owner renews its lease
         await scene.moved()
         await lease_only.seen(
             "lease_revoked", since=scene.began, node=scene.owner, proof="lease_expired"
