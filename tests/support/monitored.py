@@ -18,6 +18,7 @@ from holdfast.bus.streams import ensure_streams
 from holdfast.events import Envelope, decode_data, decode_envelope
 from holdfast.events.health import HealthSignal
 from holdfast.local import proctable
+from holdfast.monitor.shell.probes import DISABLED
 from holdfast.wire import (
     Acknowledged,
     MonitorPulse,
@@ -32,6 +33,9 @@ from tests.support.waiting import POLL, until
 BOOT = "boot-1"
 PATIENCE = 60.0
 """Seconds after which a test gives up. Far above what anything takes: not an assertion on time."""
+
+_OF_THE_MACHINE = "pressure-cpu pressure-memory pressure-io memory load disk links"
+"""Probes whose signals would tell of the tests that run beside this one."""
 
 _CLUSTER = """
 [cluster]
@@ -174,6 +178,7 @@ def _start(server: NatsServer, folder: Path, checks: str, more: str) -> subproce
         "HOLDFAST_STATE": str(folder / "state"),
         "HOLDFAST_SECRETS": str(folder),
         "HOLDFAST_BOOT_ID": BOOT,
+        DISABLED: f"{os.environ.get(DISABLED, '')} {_OF_THE_MACHINE}",
     }
     with (folder / "monitor.log").open("ab") as log:
         return subprocess.Popen(
