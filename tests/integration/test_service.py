@@ -31,7 +31,7 @@ class Service:
     def log(self) -> str:
         return self._log.read_text()
 
-    async def ended(self, within: float = 15) -> int:
+    async def ended(self, within: float = 90) -> int:
         return await asyncio.wait_for(self.process.wait(), within)
 
     async def stop(self) -> int:

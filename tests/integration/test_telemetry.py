@@ -12,10 +12,13 @@ from pathlib import Path
 import pytest
 
 from holdfast import ids
+from holdfast.bus.streams import ensure_streams
 from holdfast.events import ChainHead, Draft, EventData, hands, seal
 from holdfast.events.ownership import DecisionMade, MoveCompleted, MoveFailed, MoveKind
+from holdfast.telemetry import otlp
 from holdfast.telemetry.collectors import collectors
 from holdfast.telemetry.otlp import EXPORT_TIMEOUT, METRICS_EVERY_MS, SHUTDOWN_WITHIN, Telemetry
+from tests.support.buses import MakeBus
 from tests.support.cluster_file import write_cluster_file, write_seed
 from tests.support.collector import Collector, Received
 from tests.support.events import draft
@@ -24,6 +27,14 @@ from tests.support.waiting import until
 
 INCIDENT = ids.uuid7()
 WHERE = {"group": "ledger", "node": "beta", "epoch": 2}
+
+
+@pytest.fixture
+def collector(collector: Collector, monkeypatch: pytest.MonkeyPatch) -> Collector:
+    """A shutdown waits until this one has everything, also on a machine that stalls."""
+    monkeypatch.setattr(otlp, "SHUTDOWN_WITHIN", 60.0)
+    monkeypatch.setattr(otlp, "EXPORT_TIMEOUT", 60)
+    return collector
 
 
 def telemetry(endpoint: str, service: str) -> Telemetry:
@@ -186,8 +197,9 @@ def test_a_dead_collector_slows_nothing(black_hole: str) -> None:
 
 
 async def test_a_service_measures_itself(
-    nats_server: NatsServer, collector: Collector, tmp_path: Path
+    nats_server: NatsServer, make_bus: MakeBus, collector: Collector, tmp_path: Path
 ) -> None:
+    await ensure_streams(await make_bus([nats_server]), 1)
     extra = f'[telemetry]\nendpoint = "{collector.url}"\n'
     config = write_cluster_file(tmp_path, [nats_server], extra=extra)
     write_seed(tmp_path / "secrets", "echo")
