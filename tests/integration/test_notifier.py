@@ -4,7 +4,7 @@ import asyncio
 import json
 from base64 import b64encode
 from collections.abc import AsyncIterator, Callable
-from contextlib import AsyncExitStack, asynccontextmanager
+from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from datetime import UTC, datetime, timedelta
 from email.utils import format_datetime
 from functools import partial
@@ -12,6 +12,7 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
+import nats.errors
 import pytest
 from docs.generate.example.record import examples, record
 from nats.js.api import AckPolicy, ConsumerConfig, DeliverPolicy
@@ -132,6 +133,17 @@ async def acknowledged(bus: Bus, *, but: int = 0) -> None:
             await asyncio.sleep(0.02)
 
 
+async def requests_waiting(bus: Bus, count: int) -> None:
+    """Wait until the consumer is there, and the server holds so many requests for its events."""
+    async with asyncio.timeout(60):
+        while True:
+            with suppress(nats.errors.Error):
+                info = await bus.jetstream().consumer_info(subjects.EVENT_STREAM, "notifier")
+                if (info.num_waiting or 0) == count:
+                    return
+            await asyncio.sleep(0.02)
+
+
 @pytest.mark.parametrize("server", ["", ACKS_TO_COME], ids=["acks", "acks to come"], indirect=True)
 async def test_waits_for_the_stream_then_tells_every_channel_of_what_is_notable_once(
     bus_as: Callable[[str], Any], tmp_path: Path
@@ -176,8 +188,10 @@ async def test_status_fails_while_no_notifier_takes_events(
     assert await wrong() == [], "no channel is a hint"
     log = delivery(tmp_path, "log", LogChannel(path=str(tmp_path / "notes")), Reports())
     async with running(bus, [log]):
+        await requests_waiting(operator, 1)
         assert await wrong("log") == []
         await bus.close()
+        await requests_waiting(operator, 0)
         assert await wrong("log") == [NO_NOTIFIER]
 
 
@@ -375,9 +389,16 @@ async def test_what_a_receiver_misses_waits_in_the_order_of_each_group(tmp_path:
 
 
 async def test_after_a_day_it_is_given_up_and_the_state_of_the_channel_is_told(
-    tmp_path: Path,
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     said: list[Outcome] = []
+    loop, left = asyncio.get_running_loop(), 30.0
+
+    def wait(attempt: int) -> float:
+        if attempt == 3:  # the day ends
+            monkeypatch.setattr(loop, "time", lambda real=loop.time: real() + left)
+        return 0.0
+
     closed = WebhookChannel(url=f"http://127.0.0.1:{free_ports(1)[0]}/")
     memory = Delivered(tmp_path / "hook.delivered")
     one = Delivery(
@@ -385,8 +406,8 @@ async def test_after_a_day_it_is_given_up_and_the_state_of_the_channel_is_told(
         open_channel(closed),
         memory,
         lambda data, about: said.append(data),
-        wait=lambda attempt: 0.05,
-        age=lambda about: RETRY_FOR - 0.3,
+        wait=wait,
+        age=lambda about: RETRY_FOR - left,
     )
     await _delivered(one, NOTABLE[0])
     failed, state = said
@@ -496,7 +517,10 @@ async def test_a_webhook_that_never_answers_is_given_up_at_its_deadline() -> Non
             await Webhook(WebhookChannel(url=hook.url, deadline=0.05)).send(NOTABLE[0])
 
 
-async def test_a_channel_far_behind_gives_up_its_oldest_and_says_so(tmp_path: Path) -> None:
+async def test_a_channel_far_behind_gives_up_its_oldest_and_says_so(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr("os.fsync", lambda _: None)  # a thousand take minutes on a busy disk
     reports = Reports()
     many = [
         msgspec.structs.replace(NOTABLE[0], id=f"{number:036d}")
