@@ -9,7 +9,7 @@ import pytest
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
 from holdfast.failover_decider.core.messages import LeaderSeen
-from holdfast.failover_decider.shell import voter_store
+from holdfast.failover_decider.shell import duplicate_voter, voter_store
 from holdfast.failover_decider.shell.duplicate_voter import DuplicateDetector
 from holdfast.failover_decider.shell.voter import Voter
 from holdfast.failover_decider.shell.voter_store import Pledge, VoterStoreError
@@ -23,6 +23,8 @@ from tests.support.waiting import until
 
 TIMING = PROFILES["fast"]
 VOTERS = ["a", "b", "c"]
+PATIENCE = 60.0
+"""Seconds for which a look for a copy counts. A copy's fsync stalls the original, on one loop."""
 
 
 def claim(
@@ -45,7 +47,7 @@ def claim(
 
 
 async def ask(bus: Bus, voter: str, request: Claim | Renew) -> Vote:
-    reply = await bus.request(subjects.lease(voter), request, LeaseReply, timeout=5)
+    reply = await bus.request(subjects.lease(voter), request, LeaseReply, timeout=60)
     assert isinstance(reply, Vote)
     return reply
 
@@ -280,7 +282,7 @@ class Copies:
         folder.mkdir(exist_ok=True)
         bus = self._buses[boot] = await self._make_bus([self._server], f"voter_{boot}")
         said = self.said.setdefault(boot, [])
-        duplicates = self.seats[boot] = DuplicateDetector(bus, "a", boot, TIMING.ttl, said.append)
+        duplicates = self.seats[boot] = DuplicateDetector(bus, "a", boot, PATIENCE, said.append)
         voter = Voter(
             bus,
             "a",
@@ -302,8 +304,9 @@ class Copies:
 
 
 async def test_a_copy_of_a_voter_does_not_vote_beside_it(
-    make_bus: MakeBus, nats_server: NatsServer, tmp_path: Path
+    make_bus: MakeBus, nats_server: NatsServer, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
+    monkeypatch.setattr(duplicate_voter, "POLLS", duplicate_voter.POLLS * PATIENCE / TIMING.ttl)
     (tmp_path / "first").mkdir()
     held = LeaseTerm(lease="node/n1", term=3, holder="n1", boot="b1")
     voter_store.store(tmp_path / "first" / "voter.json", {"node/n1": held})
