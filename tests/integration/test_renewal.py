@@ -24,8 +24,6 @@ from tests.support.users import authorization
 from tests.support.waiting import until
 
 USER = "monitor@alpha"
-SHORT = 6.0
-"""Seconds for which the first certificates are valid."""
 
 
 def names_in(path: Path) -> set[str]:
@@ -34,6 +32,7 @@ def names_in(path: Path) -> set[str]:
     return {str(one.value) for one in names}
 
 
+@patch("holdfast.bus.certificates.LOG_EVERY", 0.0)  # the first connection may take two attempts
 async def test_a_service_outlives_its_certificates_once_they_are_renewed(
     make_nats: MakeServers, tmp_path: Path, caplog: pytest.LogCaptureFixture
 ) -> None:
@@ -41,8 +40,7 @@ async def test_a_service_outlives_its_certificates_once_they_are_renewed(
     places = load(write_cluster_file(tmp_path, [])).places()
     alpha.mkdir(parents=True)
     (secrets / "operator").mkdir()
-    with patch.object(certificates, "LEAF_DAYS", SHORT / 86400):
-        certificates.issue_missing(places, ["operator"], secrets, {"alpha": ["alpha.example.org"]})
+    certificates.issue_missing(places, ["operator"], secrets, {"alpha": ["alpha.example.org"]})
     tls = (
         f'tls {{ cert_file: "{alpha}/server.pem", key_file: "{alpha}/server.key",'
         f' ca_file: "{alpha}/ca.pem", verify: true }}'
@@ -52,7 +50,8 @@ async def test_a_service_outlives_its_certificates_once_they_are_renewed(
     cluster = load(write_cluster_file(tmp_path, [server]))
     bus = bus_of(cluster, "alpha", "monitor", alpha)
     await bus.connect()
-    await asyncio.sleep(SHORT)
+    with patch.object(certificates, "LEAF_DAYS", -0.01):  # as if their time had passed
+        certificates.renew(places, ["operator"], secrets, {})
     (first, *_) = ending(alpha, datetime.now(UTC), within=0)
     assert "has expired" in first.describe(datetime.now(UTC))
     server.kill()
