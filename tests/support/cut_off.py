@@ -15,14 +15,17 @@ from pathlib import Path
 
 import nats.errors
 from nats.aio.client import Client
-from nats.aio.msg import Msg
+from nats.js import JetStreamContext
+from nats.js.api import StorageType
 
 from holdfast.bus.bus import Bus
+from holdfast.clock import monotonic
 from tests.support.nats import NatsServer
 
 CUT_SECONDS = 5.0
 HEALED_SECONDS = 4.0
 """The kernel repeats unacknowledged bytes 6.2 s after they were first sent, so this is enough."""
+PATIENCE = 30.0
 SUBJECT = "ha.commands.alpha.recovery"
 _SIOCGIFFLAGS, _SIOCSIFFLAGS, _IFF_UP = 0x8913, 0x8914, 1
 
@@ -61,6 +64,13 @@ async def sender(kind: str, server: NatsServer) -> Client:
     return bus.client
 
 
+async def delivered(streams: JetStreamContext) -> list[str]:
+    """The requests that have reached the server."""
+    count = (await streams.stream_info("seen")).state.messages
+    found = [await streams.get_msg("seen", number + 1) for number in range(count)]
+    return [(message.data or b"").decode() for message in found]
+
+
 async def main(kind: str, folder: Path) -> None:
     """One server, one receiver, one sender; the cut takes all three apart."""
     loopback(up=True)
@@ -69,19 +79,20 @@ async def main(kind: str, folder: Path) -> None:
     try:
         receiver = Bus([server.url], name="receiver", inbox="_INBOX_receiver")
         await receiver.connect()
-        seen: list[str] = []
-
-        async def hear(message: Msg) -> None:
-            seen.append(message.data.decode())
-
-        await receiver.client.subscribe("ha.commands.>", cb=hear)
-        await receiver.flush()
+        # A stream, because a subscriber misses what arrives before it has connected again.
+        streams = receiver.jetstream(timeout=PATIENCE)
+        await streams.add_stream(
+            name="seen", subjects=[SUBJECT], storage=StorageType.MEMORY, no_ack=True
+        )
         client = await sender(kind, server)
         loopback(up=False)
         asked = await ask_while_cut(client)
         loopback(up=True)
         await receiver.ready.wait()
         await asyncio.sleep(HEALED_SECONDS)  # that nothing comes takes time to see
+        deadline = monotonic() + (PATIENCE if kind == "stock" else 0.0)  # the cut may have lasted
+        while not (seen := await delivered(streams)) and monotonic() < deadline:  # noqa: ASYNC110
+            await asyncio.sleep(0.1)
         sys.stdout.write(json.dumps({"asked": asked, "late": seen}))
     finally:
         server.kill()
