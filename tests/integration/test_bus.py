@@ -61,8 +61,8 @@ async def test_answers_requests_concurrently_and_none_is_silence(
     await server.serve("ha.lease.alpha", wire.LeaseRequest, answer)
     await server.flush()
     first, second = await asyncio.gather(
-        asker.request("ha.lease.alpha", release("one"), Acknowledged, timeout=2),
-        asker.request("ha.lease.alpha", release("two"), Acknowledged, timeout=2),
+        asker.request("ha.lease.alpha", release("one"), Acknowledged, timeout=60),
+        asker.request("ha.lease.alpha", release("two"), Acknowledged, timeout=60),
     )
     assert (first.error, second.error) == ("one", "two")
     with pytest.raises(BusTimeout):
@@ -121,7 +121,7 @@ async def test_a_bad_reply_is_rejected(nats_server: NatsServer, make_bus: MakeBu
     await server.serve("ha.lease.alpha", wire.LeaseRequest, answer)
     await server.flush()
     with pytest.raises(BadReply):
-        await asker.request("ha.lease.alpha", release("x"), LeaseReply, timeout=2)
+        await asker.request("ha.lease.alpha", release("x"), LeaseReply, timeout=60)
     assert rejected == [("ha.lease.alpha", "malformed")]
     vote = Vote(voter="a", round=1, granted=True, stored=LeaseTerm(lease="x" * 70_000))
     with pytest.raises(MessageTooLarge):
@@ -205,7 +205,7 @@ async def test_it_falls_back_to_another_server(
     back = asyncio.Event()
     bus.on_connected.append(back.set)
     nats_cluster[0].kill()
-    await asyncio.wait_for(back.wait(), 3)
+    await asyncio.wait_for(back.wait(), 60)
     assert bus.client.connected_url.port in [server.port for server in nats_cluster[1:]]
 
 

@@ -102,7 +102,6 @@ async def test_an_address_that_an_agent_leaves_is_removed(agent, lan, by, tmp_pa
 
 
 async def test_a_lazy_unmount_is_no_stop_while_a_file_is_open(agent, disk, tmp_path, monkeypatch):
-    monkeypatch.setattr(wrappers, "RELEASED_WITHIN", 0.0)
     data = tmp_path / "data"
     config = agent(
         "Filesystem", f"mount {disk} {data}", f"umount -l {data}; true", directory=str(data)
@@ -111,9 +110,12 @@ async def test_a_lazy_unmount_is_no_stop_while_a_file_is_open(agent, disk, tmp_p
         await files.start()
         files.restart_recovery()
         with (data / "file").open("w") as file:
+            monkeypatch.setattr(wrappers, "RELEASED_WITHIN", 0.0)
             with pytest.raises(ActionFailed, match=f"file system on {disk} is still in use"):
                 await files.stop()
             file.write("it still takes writes")
+        # A mount namespace that another test has made meanwhile may hold a copy of the mount.
+        monkeypatch.setattr(wrappers, "RELEASED_WITHIN", 60.0)
         await files.stop()
 
 

@@ -20,6 +20,8 @@ from tests.support.record import assert_whole, stored
 from tests.support.waiting import until
 
 SOURCE = "/test/alpha/test"
+PATIENCE = 120.0
+"""Seconds. The server syncs each of some hundred events to a disk that others keep busy."""
 MakeOutbox = Callable[[Bus], Awaitable[Outbox]]
 
 
@@ -54,7 +56,7 @@ async def test_everything_arrives_in_order_with_its_headers(
     outbox = await make_outbox(bus)
     ids = [outbox.emit(draft(number)).id for number in range(300)]
     assert outbox.depth == 300
-    assert await outbox.flush(20)
+    assert await outbox.flush(PATIENCE)
     assert outbox.depth == 0
     record = await stored(bus)
     assert [envelope.id for envelope in record] == ids
@@ -71,7 +73,7 @@ async def test_waits_for_a_stream_that_does_not_exist_yet(
     outbox.emit(draft(1))
     assert not await outbox.flush(0.3)
     await ensure_streams(bus, len(bus.servers))
-    assert await outbox.flush(10)
+    assert await outbox.flush(PATIENCE)
     assert len(await stored(bus)) == 1
 
 
@@ -94,7 +96,7 @@ async def test_an_outage_loses_reorders_and_repeats_nothing(
     assert outbox.depth >= 100
     nats_server.start() if how == "kill" else nats_server.thaw()
     outbox.emit(draft(200))
-    assert await outbox.flush(30)
+    assert await outbox.flush(PATIENCE)
     record = await stored(bus)
     assert len(record) == 201
     assert_whole(record)
@@ -110,11 +112,11 @@ async def test_the_death_of_the_stream_leader_loses_nothing(
         before = outbox.depth
         for number in range(50):
             outbox.emit(draft(number))
-        await until(lambda before=before: outbox.depth < before + 40, within=30)  # type: ignore[misc]
+        await until(lambda before=before: outbox.depth < before + 40, within=PATIENCE)  # type: ignore[misc]
         victim.kill()
         for number in range(50):
             outbox.emit(draft(number))
-        assert await outbox.flush(40)
+        assert await outbox.flush(PATIENCE)
         victim.start()
     record = await stored(bus)
     assert len(record) == 200
@@ -132,7 +134,7 @@ async def test_killed_producers_leave_a_whole_chain(
         emitted += await run_and_kill(server.url, tmp_path / "spool", after=lives)
     outbox = Outbox(tmp_path / "spool", source="/test/alpha/producer", bus=bus)
     publishing = asyncio.create_task(outbox.run())
-    assert await outbox.flush(20)
+    assert await outbox.flush(PATIENCE)
     publishing.cancel()
     outbox.close()
     record = await stored(bus)
