@@ -18,6 +18,7 @@ from nats.aio.client import Client
 
 from holdfast.clock import monotonic
 from holdfast.console.commands.up import NICE
+from holdfast.console.commands.up import down as take_down
 from holdfast.console.provision.credentials import seed_file
 from holdfast.console.provision.permissions import grant, inbox, users
 from holdfast.console.sandbox import preflight
@@ -309,6 +310,19 @@ async def test_down_ends_the_up_that_waits_and_all_that_left_the_session(tmp_pat
     _, told = await down.communicate()
     assert down.returncode == 0, told
     await again.communicate()
+
+
+async def test_down_also_stops_the_places_that_are_being_started(tmp_path: Path) -> None:
+    cluster = LocalCluster(cluster_file(tmp_path), tmp_path / "state")
+    starting = asyncio.create_task(cluster.start())
+    try:
+        await until((cluster.state / "cluster.json").exists, "the start has begun")
+        assert await take_down(state=cluster.state) == 0
+        await starting
+        assert [name for name, place in cluster.places.items() if await place.is_on()] == []
+    finally:
+        await asyncio.wait([starting])
+        await cluster.stop()
 
 
 async def holdfast(*arguments: str) -> asyncio.subprocess.Process:

@@ -67,6 +67,7 @@ async def down(*, state: State = None) -> int:
     folder = state_folder(state)
     local = read_local_state(folder)
     cluster = LocalCluster.of(folder)
+    await cluster.started()
     await cluster.stop()
     await cluster.dismiss_launcher(local)
     Console(highlight=False).print("stopped")

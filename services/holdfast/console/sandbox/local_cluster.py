@@ -25,6 +25,9 @@ from holdfast.local import proctable
 
 POLL = 0.1
 LAUNCHER_STOP = 10.0
+STARTING_FILE = "starting"
+"""Locked while the places are being started."""
+STARTED_WITHIN = local_place.AGENT_TIMEOUT + local_place.START_TIMEOUT
 
 
 class LocalCluster:
@@ -80,7 +83,9 @@ class LocalCluster:
             await asyncio.to_thread(refuse_claims, self.cluster, str(self.config))
         cure = "`holdfast down` stops that cluster; or choose another folder with --state"
         self._lock = preflight.lock(self.state / "lock", cure)
+        starting = -1
         try:
+            starting = preflight.lock(self.state / STARTING_FILE, cure)
             await self._refuse_second()
             preflight.check_ports(self.cluster)
             preflight.find_nats_server()
@@ -96,6 +101,18 @@ class LocalCluster:
         except BaseException:
             self._unlock()
             raise
+        finally:
+            if starting >= 0:
+                os.close(starting)
+
+    async def started(self) -> None:
+        """Wait for a `start` in another process: a stop would miss the places that it has yet to
+        boot. One that is suspended is waited for no longer than a start may take."""
+        deadline = monotonic() + STARTED_WITHIN
+        while preflight.locked(self.state / STARTING_FILE):
+            if monotonic() > deadline:
+                return
+            await asyncio.sleep(POLL)
 
     async def ready(self, timeout: float) -> None:
         """Wait until every nats-server is healthy, JetStream included. Raises LaunchError."""
