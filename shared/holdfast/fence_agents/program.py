@@ -5,6 +5,7 @@ agents' own library end with when they could not even begin to look.
 """
 
 import asyncio
+import contextlib
 import os
 import re
 import shutil
@@ -104,7 +105,8 @@ async def run(path: Path, options: Mapping[str, str], timeout: float) -> tuple[i
         ) from error
     finally:
         if process.returncode is None:
-            os.killpg(process.pid, signal.SIGKILL)
+            with contextlib.suppress(ProcessLookupError):  # reaped, and not yet reported
+                os.killpg(process.pid, signal.SIGKILL)
             await process.wait()
     assert process.returncode is not None
     return process.returncode, output.decode(errors="replace").strip()

@@ -195,7 +195,8 @@ class LocalPlace:
         Raises LaunchError."""
         leader = self._session or self._attach()
         if leader is not None:
-            os.kill(leader.pid, signal.SIGTERM)
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(leader.pid, signal.SIGTERM)
             await asyncio.wait([leader.ended], timeout=self._stop_timeout)
         await self.kill()
 
