@@ -155,8 +155,8 @@ class Takeover:
 
 
 def _active(group: GroupStatus) -> bool:
-    return group.phase == group.reported == "active"
+    return group.phase == group.reported == "active" and not group.storing
 
 
 def _stopped(group: GroupStatus) -> bool:
-    return group.owner is None and group.stopped_by_operator
+    return group.owner is None and group.stopped_by_operator and not group.storing
