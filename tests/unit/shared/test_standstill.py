@@ -74,7 +74,8 @@ def test_a_service_whose_loop_hangs_ends_itself_and_says_where() -> None:
 
 
 def test_a_log_that_nobody_reads_does_not_keep_it_alive() -> None:
-    full = HANGS.replace("threading.Event().wait()", "import os; os.write(2, b'x' * 10_000_000)")
+    flood = "import os\n    while True: os.write(2, b'x' * 10_000_000)"
+    full = HANGS.replace("threading.Event().wait()", flood)
     with subprocess.Popen([sys.executable, "-c", full], stderr=subprocess.PIPE) as process:
         began = time.monotonic()
         try:
