@@ -24,6 +24,7 @@ from holdfast.events.hands import (
 )
 from holdfast.events.health import CauseDiagnosed, HealthSignal
 from holdfast.local.cgroup import Cgroup
+from holdfast.recovery.shell.reporter import WATCH_DEADLINE
 from holdfast.timing import PROFILES
 from tests.support.buses import MakeBus
 from tests.support.nats import NatsServer, free_ports
@@ -88,6 +89,16 @@ async def test_start_verify_stop(alpha: Host, tmp_path: Path) -> None:
     assert gone(pid)
     assert workloads(tmp_path) == []
     assert (await alpha.group("stopped")).epoch == 3
+
+
+async def test_an_ordered_stop_gives_a_stalled_monitor_time_to_hear_of_it(alpha: Host) -> None:
+    await alpha.done("start", 1, "a")
+    pid = await alpha.pid()
+    alpha.monitor_stalls = True
+    ordered = clock.monotonic()
+    assert (await alpha.order("stop", 1, "b")).accepted
+    await until(lambda: gone(pid), what="it is stopped all the same")
+    assert clock.monotonic() - ordered >= WATCH_DEADLINE
 
 
 async def test_a_past_epoch_is_refused_and_recorded_once(alpha: Host) -> None:

@@ -117,6 +117,7 @@ class Host:
         self.pulses: list[RecoveryPulse] = []
         self._since = 0.0
         self.watches: list[Watch] = []
+        self.monitor_stalls = False
         self.follower = Follower(bus)
         self._process: subprocess.Popen[bytes] | None = None
         self._storage: subprocess.Popen[bytes] | None = None
@@ -316,7 +317,9 @@ class Host:
         if isinstance(pulse, RecoveryPulse) and pulse.now >= self._since:
             self.pulses.append(pulse)
 
-    async def _watch(self, watch: Watch) -> Acknowledged:
+    async def _watch(self, watch: Watch) -> Acknowledged | None:
+        if self.monitor_stalls:
+            return None
         self.watches.append(watch)
         return Acknowledged(ok=True)
 
