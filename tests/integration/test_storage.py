@@ -17,6 +17,7 @@ from holdfast.storage_replication.core.epochs import Mark
 from holdfast.storage_replication.shell.drivers.directory import LOCK, DirectoryDriver
 from holdfast.wire import Acknowledged, MonitorPulse, Pulse, VolumeOrder
 from tests.support.buses import MakeBus
+from tests.support.cluster import eventually
 from tests.support.nats import NatsServer
 from tests.support.recovery_host import BOOT, PATIENCE, Host
 from tests.support.waiting import until
@@ -26,7 +27,7 @@ VOLUME = """
 driver = "directory"
 path = "{folder}/volume"
 probe_interval = 0.1
-probe_deadline = 0.5
+probe_deadline = {deadline}
 """
 
 
@@ -93,14 +94,13 @@ class Storage:
 
 @pytest.fixture
 async def storage(
-    nats_server: NatsServer, make_bus: MakeBus, tmp_path: Path
+    request: pytest.FixtureRequest, nats_server: NatsServer, make_bus: MakeBus, tmp_path: Path
 ) -> AsyncIterator[Storage]:
-    """Alpha's storage service with an empty volume."""
+    """Alpha's storage service with an empty volume. Parameter: its `probe_deadline`."""
     volume = tmp_path / "volume"
     volume.mkdir()
-    host = Host(
-        await make_bus([nats_server]), nats_server, tmp_path, VOLUME.format(folder=tmp_path)
-    )
+    text = VOLUME.format(folder=tmp_path, deadline=getattr(request, "param", 30))
+    host = Host(await make_bus([nats_server]), nats_server, tmp_path, text)
     await host.listen()
     made = Storage(host, volume)
     await host.bus.subscribe(subjects.pulse("alpha"), Pulse, made.hear)
@@ -149,6 +149,7 @@ async def test_a_folder_that_lost_its_mark_is_another_one(storage: Storage) -> N
     assert (await storage.order("activate", 3)).ok
 
 
+@pytest.mark.parametrize("storage", [0.5], indirect=True)
 async def test_a_volume_that_hangs_is_refused_in_time_and_the_service_goes_on(
     storage: Storage,
 ) -> None:
@@ -164,11 +165,10 @@ async def test_a_volume_that_hangs_is_refused_in_time_and_the_service_goes_on(
         os.close(lock)
 
     # What hung comes to its end when the storage answers again; then the volume is usable.
-    for _ in range(100):
-        if (await storage.order("activate", 2)).ok:
-            break
-    else:
-        raise AssertionError("still refused")
+    async def activated() -> bool:
+        return (await storage.order("activate", 2)).ok
+
+    await eventually(activated, "it is activated")
     assert storage.end() == 0
 
 
