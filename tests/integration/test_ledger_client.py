@@ -1,5 +1,6 @@
 """The outside observer against a ledger that works and servers that do everything wrong."""
 
+import asyncio
 import contextlib
 import json
 import socket
@@ -8,12 +9,15 @@ import subprocess
 import sys
 import threading
 from pathlib import Path
+from types import SimpleNamespace
 
 import pytest
 
-from holdfast.ledger.client import LedgerClient
+from holdfast.ledger.client import READ_BACK_SECONDS, LedgerClient
 from holdfast.ledger.journal import Journal
 from holdfast.ledger.server import LedgerServer
+from tests.support.nats import free_ports
+from tests.support.waiting import until
 
 DEADLINE = 60.0
 OK = b"HTTP/1.1 201 Created\r\nContent-Type: application/json\r\n"
@@ -32,8 +36,8 @@ class HostileServer:
     """Gives connections one bad reply after the other; resets every second, ignores every tenth."""
 
     def __init__(self) -> None:
-        self._listener = socket.create_server(("127.0.0.1", 0))
-        self.port: int = self._listener.getsockname()[1]
+        self.port = free_ports(1)[0]
+        self._listener = socket.create_server(("127.0.0.1", self.port))
         self._connections = 0
         self._counted = threading.Condition()
         self._silent: list[socket.socket] = []
@@ -101,6 +105,7 @@ def test_the_observer_survives_every_bad_reply(tmp_path: Path) -> None:
         assert client.acknowledged == 0
     finally:
         hostile.close()
+    client._timeout = DEADLINE  # a last write that timed out would be an entry too many
     good = RunningServer(tmp_path, hostile.port)
     try:
         assert client.wait_acknowledged(3, DEADLINE)
@@ -115,8 +120,7 @@ def test_the_observer_survives_every_bad_reply(tmp_path: Path) -> None:
 
 def test_no_ledger_at_all_is_reported_not_raised(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr("holdfast.ledger.client.READ_BACK_SECONDS", 0.2)
-    with socket.create_server(("127.0.0.1", 0)) as unused:
-        port = unused.getsockname()[1]
+    (port,) = free_ports(1)
     client = LedgerClient([f"http://127.0.0.1:{port}"])
     client.start()
     assert not client.wait_acknowledged(1, 0.2)
@@ -126,6 +130,18 @@ def test_no_ledger_at_all_is_reported_not_raised(monkeypatch: pytest.MonkeyPatch
     assert "refused" in str(report.last_error)
 
 
+def test_an_attempt_that_runs_out_of_time_does_not_hide_why_the_others_failed(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    times = iter([0.0, 1.0, 2.0, 3.0])
+    client = LedgerClient([f"http://127.0.0.1:{free_ports(1)[0]}"])
+    # The deadline passes during the second attempt.
+    clock = SimpleNamespace(monotonic=lambda: next(times, READ_BACK_SECONDS))
+    monkeypatch.setattr("holdfast.ledger.client.time", clock)
+    assert client._verdict() is None
+    assert "refused" in str(client._last_error)
+
+
 @pytest.mark.parametrize("url", ["127.0.0.1:80", "https://x", "http://", "http://x/path"])
 def test_a_wrong_url_is_refused(url: str) -> None:
     with pytest.raises(ValueError, match="is not http://HOST:PORT"):
@@ -133,7 +149,10 @@ def test_a_wrong_url_is_refused(url: str) -> None:
 
 
 @pytest.mark.parametrize("how_long", [["--seconds", "0.5"], ["--until-stdin-closes"]])
-def test_the_command_ends_with_its_report_as_json(tmp_path: Path, how_long: list[str]) -> None:
+def test_the_command_ends_with_its_report_as_json(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch, how_long: list[str]
+) -> None:
+    monkeypatch.setattr("os.fsync", lambda _fd: None)  # one may take longer than the whole run
     good = RunningServer(tmp_path)
     command = [sys.executable, "-m", "holdfast.ledger.client", "--url", good.url, *how_long]
     with subprocess.Popen(command, stdin=subprocess.PIPE, stdout=subprocess.PIPE) as process:
@@ -143,6 +162,8 @@ def test_the_command_ends_with_its_report_as_json(tmp_path: Path, how_long: list
                 seen.start()
                 assert seen.wait_acknowledged(10, DEADLINE)
                 assert seen.finish().ok
+                # One entry of `seen` may be unanswered; the command's second follows an answer.
+                asyncio.run(until(lambda: len(good.journal) >= seen.acknowledged + 3))
             output, _ = process.communicate(timeout=DEADLINE)
         finally:
             process.kill()

@@ -171,7 +171,9 @@ class LedgerClient:
             try:
                 return judge(self._acknowledged, _read_back(url, deadline))
             except ExchangeError as error:
-                self._last_error = str(error)
+                # An attempt that the deadline cut short says less than the one before it.
+                if url_index == 0 or time.monotonic() < deadline:
+                    self._last_error = str(error)
             url_index += 1
             pause.wait(min(left, RETRY_PAUSE_SECONDS))
         return None
