@@ -1,5 +1,6 @@
 """The ledger as a real process: crashes, conflicts, full disks, bad requests, an orderly stop."""
 
+import asyncio
 import contextlib
 import http.client
 import json
@@ -15,7 +16,8 @@ import pytest
 from holdfast.ledger import record
 from holdfast.ledger.client import LedgerClient
 from holdfast.ledger.file_log import FILE_NAME
-from tests.support.ledgers import DEADLINE, Ledger, ledger, refused_start
+from tests.support.ledgers import COMMAND, DEADLINE, Ledger, ledger, refused_start, without_limit
+from tests.support.waiting import until
 
 
 def test_entries_are_acknowledged_once_and_listed(tmp_path: Path) -> None:
@@ -52,7 +54,8 @@ def test_nothing_acknowledged_is_lost_when_killed_in_the_middle_of_writes(tmp_pa
     assert report.ok, report
     assert report.acknowledged >= 35
     assert report.failed_requests > 0
-    assert 0 < outage == report.longest_outage
+    assert 0 < outage == report.phases[1].longest_outage
+    assert report.longest_outage == max(phase.longest_outage for phase in report.phases)
     assert [phase.label for phase in report.phases] == ["start", "killed", "quiet"]
     assert sum(phase.acknowledged for phase in report.phases) == report.acknowledged
 
@@ -64,6 +67,8 @@ def test_the_observer_notices_what_a_broken_ledger_loses(tmp_path: Path) -> None
         client.start()
         assert client.wait_acknowledged(6, DEADLINE)
         first.kill()
+        failed = client._failed
+        asyncio.run(until(lambda: client._failed > failed, what="no answer is on its way"))
         acknowledged = client.acknowledged
     lines = journal.read_bytes().splitlines(keepends=True)
     journal.write_bytes(b"".join(lines[: acknowledged - 3]))
@@ -155,7 +160,7 @@ def test_a_full_disk_is_said_and_heals(tmp_path: Path) -> None:
 def test_a_full_file_system_acknowledges_nothing_it_does_not_keep(tmp_path: Path) -> None:
     script = f'mount -t tmpfs -o size=32k tmpfs {tmp_path} && exec "$@"'
     in_own_mounts = ["unshare", "--mount", "sh", "-c", script, "sh"]
-    with ledger(tmp_path, prefix=in_own_mounts) as running:
+    with ledger(tmp_path, program=[*in_own_mounts, *COMMAND]) as running:
         statuses = [running.post(f"entry-{n}", "x" * 3000)[0] for n in range(15)]
         kept = statuses.count(201)
         assert 0 < kept < 15
@@ -175,7 +180,11 @@ def test_a_removed_journal_is_not_written_any_more(tmp_path: Path) -> None:
 def test_sigterm_ends_the_request_in_flight_and_exits_clean(tmp_path: Path) -> None:
     body = json.dumps({"id": "last", "note": ""}).encode()
     head = f"POST /entries HTTP/1.1\r\nContent-Length: {len(body)}\r\nExpect: 100-continue\r\n\r\n"
-    with ledger(tmp_path) as running, running.connect() as connection, running.connect() as other:
+    with (
+        ledger(tmp_path, program=without_limit("DRAIN_SECONDS")) as running,
+        running.connect() as connection,
+        running.connect() as other,
+    ):
         assert health_over(other) == (200, None)
         connection.sendall(head.encode())
         assert b"100 Continue" in connection.recv(1000)
@@ -204,11 +213,12 @@ def health_over(connection: socket.socket) -> tuple[int, str | None]:
 
 
 def test_a_request_that_never_ends_does_not_hold_up_the_stop(tmp_path: Path) -> None:
-    with ledger(tmp_path) as running, running.connect() as connection:
+    program = without_limit("REQUEST_SECONDS")
+    with ledger(tmp_path, program=program) as running, running.connect() as connection:
         connection.sendall(b"POST /entries HTTP/1.1\r\nContent-Length: 9\r\n\r\n{")
         running.get("/healthz")
         running.process.terminate()
-        assert running.process.wait(3.0) == 0
+        assert running.process.wait(DEADLINE) == 0
 
 
 @pytest.mark.parametrize(

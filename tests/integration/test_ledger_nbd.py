@@ -5,6 +5,7 @@ import os
 import signal
 from collections.abc import Iterator
 from pathlib import Path
+from unittest.mock import patch
 
 import pytest
 
@@ -37,8 +38,8 @@ def at(volume: DataPath) -> str:
     return f"unix:{volume.socket}?export=v1"
 
 
-def opened(volume: DataPath, epoch: int | None = None, *, seconds: float = PATIENCE) -> Journal:
-    log = DeviceLog(parse_address(at(volume)), seconds=seconds)
+def opened(volume: DataPath, epoch: int | None = None) -> Journal:
+    log = DeviceLog(parse_address(at(volume)), seconds=PATIENCE)
     return Journal(log, log.found, epoch)
 
 
@@ -129,10 +130,13 @@ def test_a_ledger_that_was_overtaken_unawares_writes_nothing(tmp_path: Path) -> 
 
 
 def test_a_data_path_that_says_nothing_is_trouble_until_it_answers(volume: DataPath) -> None:
-    journal = opened(volume, 1, seconds=0.5)
+    journal = opened(volume, 1)
     journal.append("a", "")
     os.kill(volume.pid, signal.SIGSTOP)
-    with pytest.raises(UnavailableError, match="no answer"):
+    with (
+        patch.object(journal._log._device, "_seconds", 0.5),
+        pytest.raises(UnavailableError, match="no answer"),
+    ):
         journal.append("b", "")
     assert "no answer" in (journal.trouble() or "")
     assert journal.append("a", "")[1] is False
@@ -160,10 +164,13 @@ async def test_a_write_without_an_answer_is_finished_before_any_other(
     server = Server(Export(name="v1", size=SIZE), volume)
     await server.listen_unix(tmp_path / "nbd.sock")
     where = parse_address(f"unix:{tmp_path}/nbd.sock")
-    log = await asyncio.to_thread(DeviceLog, where, seconds=1.0)
+    log = await asyncio.to_thread(DeviceLog, where, seconds=PATIENCE)
     journal = await asyncio.to_thread(Journal, log, log.found, 1)
     volume.holding = True
-    with pytest.raises(UnfinishedError, match="no answer"):
+    with (
+        patch.object(log._device, "_seconds", 1.0),
+        pytest.raises(UnfinishedError, match="no answer"),
+    ):
         await asyncio.to_thread(journal.append, "b", "")
     assert len(journal) == 0
     volume.holding = False
@@ -268,8 +275,9 @@ def test_one_journal_has_one_holder_in_a_process_too(volume: DataPath) -> None:
 
 
 def test_a_server_that_is_gone_is_an_error_after_the_deadline(volume: DataPath) -> None:
-    device = Device(parse_address(at(volume)), seconds=0.3)
+    device = Device(parse_address(at(volume)), seconds=PATIENCE)
     volume.kill()
+    device._seconds = 0.3
     with pytest.raises(DeviceError, match="no answer for"):
         device.read(0, 512)
 

@@ -9,9 +9,16 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from holdfast.ledger.client import exchange
+from tests.support.nats import free_ports
 
 DEADLINE = 60.0
 COMMAND = [sys.executable, "-m", "holdfast.ledger"]
+
+
+def without_limit(seconds: str) -> list[str]:
+    """As COMMAND, for a ledger whose time limit of this name outlasts every test."""
+    code = f"from holdfast.ledger import __main__, server; server.{seconds} = 600.0"
+    return [sys.executable, "-c", f"{code}; raise SystemExit(__main__.main())"]
 
 
 def _place(where: Path | str) -> list[str]:
@@ -49,9 +56,11 @@ class Ledger:
 
 @contextlib.contextmanager
 def ledger(
-    where: Path | str, *options: str, listen: str = "127.0.0.1:0", prefix: list[str] | None = None
+    where: Path | str, *options: str, listen: str = "", program: list[str] = COMMAND
 ) -> Iterator[Ledger]:
-    command = [*(prefix or []), *COMMAND, "--listen", listen, *_place(where), *options]
+    """By default at a port that stays free for a successor."""
+    listen = listen or f"127.0.0.1:{free_ports(1)[0]}"
+    command = [*program, "--listen", listen, *_place(where), *options]
     with subprocess.Popen(
         command, stdout=subprocess.PIPE, stderr=subprocess.PIPE, text=True
     ) as process:
