@@ -59,11 +59,10 @@ def test_nonsense_closes_its_own_connection_only(served: DataPath) -> None:
             CLIENT_FLAGS.pack(3) + option(99) + go() + bytes(28),
             CLIENT_FLAGS.pack(3) + option(Option.GO, bytes(70_000)),
         ):
-            with connect(served.socket) as bad:
+            with connect(served.socket) as bad, contextlib.suppress(ConnectionError):
                 bad.sendall(words)
-                with contextlib.suppress(ConnectionError):
-                    while bad.recv(65536):
-                        pass
+                while bad.recv(65536):
+                    pass
             assert good.write(0, b"still here") == 0
         assert good.read(0, 10) == b"still here"
 
