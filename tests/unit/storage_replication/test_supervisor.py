@@ -1,6 +1,7 @@
 """What a storage service makes of a data path that it cannot start, or end."""
 
 import asyncio
+import fcntl
 import socket
 from collections.abc import AsyncIterator, Iterator
 from contextlib import ExitStack, asynccontextmanager, contextmanager
@@ -126,7 +127,12 @@ async def test_a_release_spares_the_data_path_that_is_just_starting(tmp_path, mo
     monkeypatch.setattr(supervisor, "START_TIMEOUT", 600.0)
     monkeypatch.setattr(supervisor, "POLL", 600.0)
     where = place(tmp_path)
+    gate, command = tmp_path / "gate", LocalCopy.command
+    monkeypatch.setattr(LocalCopy, "command", lambda *of: ["flock", "-F", gate, *command(*of)])
     async with supervised(where, where.make_instance()) as (paths, _, _):
+        with gate.open("w") as shut:  # until the first attempt to connect has failed
+            fcntl.flock(shut, fcntl.LOCK_EX)
+            await until(lambda: paths._process is not None, what="it is started")
         log = where.folder / LOG
         await until(lambda: log.exists() and "member at port" in log.read_text(), what="it listens")
         await paths.end_unheard()
