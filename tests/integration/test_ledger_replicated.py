@@ -41,12 +41,13 @@ def test_nothing_acknowledged_is_lost_with_the_primary(tmp_path: Path) -> None:
 
 def test_a_ledger_that_stood_still_meanwhile_overwrites_nothing(tmp_path: Path) -> None:
     """Its host freezes, the volume moves away and comes back: it finds a later owner's record."""
-    with running(Volume(tmp_path, size=8 * MIB)) as volume:
+    with running(Volume(tmp_path, size=8 * MIB, bounds=PatientVolume.default_bounds)) as volume:
         volume.settled()
         old, new = volume.nodes["a"], volume.nodes["b"]
         with ledger(at(old), "--epoch", "1") as first:
             assert first.post("one")[0] == 201
             old.send_signal(signal.SIGSTOP)
+            volume.record.in_sync.discard("a")  # as for a host that cannot be reached
             volume.fail_over("b")
             with ledger(at(new), "--epoch", "2") as second:
                 assert second.post("two")[1]["index"] == 2

@@ -20,6 +20,7 @@ from holdfast.storage_replication.control import (
     State,
 )
 from tests.support.lab import inside
+from tests.support.nats import free_ports
 
 if TYPE_CHECKING:
     from tests.support.replicated import Volume
@@ -53,6 +54,7 @@ class Node:
         self.term = -1
         """Of the record, when this process was promoted."""
         self._socket: socket.socket | None = None
+        self._reader: threading.Thread | None = None
         self._sending = threading.Lock()
 
     @property
@@ -71,7 +73,7 @@ class Node:
         given = (
             *("--volume", "v1", "--file", self.file, "--folder", self.folder, "--unix", self.nbd),
             *("--member", self.name, "--uuid", "7f3c", "--size", volume.size),
-            *("--listen", f"{self.host}:{self.port}"),
+            *("--listen", f"{self.host}:{self.port or free_ports(1)[0]}"),
         )
         command = [*COMMAND, *map(str, given), *volume.arguments(self.name), *arguments]
         where = inside(volume.lab.namespace(self.name)) if volume.lab else contextlib.nullcontext()
@@ -92,7 +94,8 @@ class Node:
         sock.settimeout(None)
         self._socket, self.state, self.lost = sock, None, False
         self.told = []
-        threading.Thread(target=self._read, args=(sock,), daemon=True).start()
+        self._reader = threading.Thread(target=self._read, args=(sock,), daemon=True)
+        self._reader.start()
 
     def detach(self) -> None:
         """The service goes away."""
@@ -120,6 +123,8 @@ class Node:
         assert process.stdout is not None
         process.stdout.close()
         self.detach()
+        if self._reader is not None:
+            self._reader.join(DEADLINE)  # its last question may still change the record
         return code
 
     def say(self, message: Message) -> None:

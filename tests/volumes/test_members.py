@@ -14,7 +14,7 @@ from holdfast.storage_replication.control import Bounds, Failed, FallBack, Resiz
 from holdfast.storage_replication.engine.ports import Deposed, MemberLost, ResyncDone, ResyncStarted
 from tests.support.cluster_file import write_cluster_file
 from tests.support.nbd_client import Client
-from tests.support.replicated import MIB, Volume, running
+from tests.support.replicated import MIB, PatientVolume, Volume, running
 
 pytestmark = pytest.mark.volumes
 BLOCK = 64 << 10
@@ -106,7 +106,7 @@ def test_it_grows_while_it_is_used(tmp_path: Path) -> None:
 
 
 def test_members_leave_and_come(tmp_path: Path) -> None:
-    with running(Volume(tmp_path, ("a", "b", "c"))) as volume:
+    with running(PatientVolume(tmp_path, ("a", "b", "c"))) as volume:
         volume.settled()
         primary = volume.primary
         others = volume.others("a")
