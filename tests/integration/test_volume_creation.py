@@ -40,13 +40,13 @@ class New:
         self.others: list[New] = []
         self.tasks: list[asyncio.Task[None]] = []
 
-    def start(self) -> None:
+    def start(self, heard_for: float = HEARD_FOR) -> None:
         host = self.host
         host.start()
         reports = Reports(host.node, host.events.append, lambda: None)
         self.creation = AutoCreation(
             host.place, host.register, EpochStore(host.folder), reports,
-            pulse_valid_for=HEARD_FOR, changed=lambda: None,
+            pulse_valid_for=heard_for, changed=lambda: None,
         )  # fmt: skip
         self.tasks = [asyncio.create_task(one) for one in (self.creation.run(), self._speak())]
 
@@ -120,7 +120,7 @@ async def test_blank_copies_are_a_volume_and_all_of_them_count(
         beta.start()
         await made(alpha, beta)
         await alpha.host.lead(1)
-        alpha.host.write(3 * MIB, b"kept" * 1000)
+        await asyncio.to_thread(alpha.host.write, 3 * MIB, b"kept" * 1000)
         await alpha.host.counts("alpha", "beta")
         assert beta.host.disk.read_bytes() == alpha.host.disk.read_bytes()
         seen, created = alpha.host.events[:2]
@@ -160,7 +160,7 @@ async def test_what_was_written_before_the_first_start_is_not_taken_for_nothing(
         said = pulse(beta.host.place, None, None, "", "", beta.creation.blank)
         await beta.stop()
         beta.host.disk.write_bytes(b"precious" + bytes(SIZE - 8))
-        alpha.start()
+        alpha.start(heard_for=WITHIN)
         alpha.creation.on_pulse("beta", said)
         await until(alpha.host.agent.supervisor.ready.is_set, within=WITHIN, what="it is made")
         beta.start()

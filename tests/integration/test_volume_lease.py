@@ -79,6 +79,12 @@ async def node(
         yield made
 
 
+@pytest.fixture
+def patient(monkeypatch: pytest.MonkeyPatch) -> None:
+    """No later renewal has a confirmation tried again, so the first one gets all the time."""
+    monkeypatch.setattr(f"{VolumeLease.__module__}.CONFIRM_WITHIN", WITHIN)
+
+
 async def test_a_lease_without_a_gap_is_passed_on_unasked(node: Node) -> None:
     before = await node.sees(3)
     node.volume_lease.renew(lease(100.0, 150.0))
@@ -89,6 +95,7 @@ async def test_a_lease_without_a_gap_is_passed_on_unasked(node: Node) -> None:
     assert node.register.record("v") is before
 
 
+@pytest.mark.usefixtures("patient")
 async def test_after_a_gap_the_record_is_asked_first(node: Node) -> None:
     await node.sees(3)
     node.volume_lease.renew(lease(200.0, 206.0))
@@ -101,6 +108,7 @@ async def test_after_a_gap_the_record_is_asked_first(node: Node) -> None:
     assert node.memory.of("v").since == 200.0, "also for the next process"
 
 
+@pytest.mark.usefixtures("patient")
 async def test_what_another_node_has_taken_over_stays_shut(
     node: Node, nats_cluster: list[NatsServer], make_bus: MakeBus, tmp_path: Path
 ) -> None:

@@ -36,10 +36,10 @@ def replace_disk(host: Host) -> None:
 
 async def half_removed(alpha: Host, beta: Host) -> None:
     """From the record only: alpha's service died before it told its data path."""
-    await alpha.register.change(
+    await alpha.stop()
+    await beta.register.change(
         VOLUME, lambda now: membership.remove_member(now, "alpha", 1, "beta"), within=WITHIN
     )
-    await alpha.stop()
     await until(lambda: beta.agent.supervisor.client is None, within=WITHIN, what="beta is let go")
     await until(
         lambda: "not a member" in beta.agent.supervisor.problem, within=WITHIN, what="its end"
@@ -55,7 +55,7 @@ async def test_a_blank_disk_is_not_taken_for_the_one_that_was_removed(
     two: tuple[Host, Host],
 ) -> None:
     alpha, beta = two
-    alpha.write(3 * MIB, b"before" * 100)
+    await asyncio.to_thread(alpha.write, 3 * MIB, b"before" * 100)
     await alpha.idle()
     await half_removed(alpha, beta)
     replace_disk(beta)
@@ -71,7 +71,7 @@ async def test_what_is_known_of_a_removed_copy_is_not_believed_of_the_next_one(
 ) -> None:
     """The record has moved on twice before its primary hears of it, and then comes back anew."""
     alpha, beta = two
-    alpha.write(3 * MIB, b"before" * 100)
+    await asyncio.to_thread(alpha.write, 3 * MIB, b"before" * 100)
     await alpha.idle()
     old = beta.record.members["beta"].instance
     await half_removed(alpha, beta)
@@ -146,7 +146,7 @@ async def test_a_record_that_was_lost_and_made_anew_takes_no_old_copy_for_its_ow
     alpha, beta = two
     await beta.end()
     await alpha.counts("alpha")
-    alpha.write(3 * MIB, b"acknowledged" * 100)
+    await asyncio.to_thread(alpha.write, 3 * MIB, b"acknowledged" * 100)
     before = alpha.disk.read_bytes()
     await alpha.end()
     bus = alpha.bus

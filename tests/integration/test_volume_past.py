@@ -1,6 +1,8 @@
 """A record that went back in time, as one that was restored: it says that copies are in sync that
 were taken out of it since."""
 
+import asyncio
+
 from tests.support.volume_agents import VOLUME, WITHIN, Host
 from tests.support.waiting import until
 
@@ -15,7 +17,7 @@ async def test_a_copy_that_a_record_of_the_past_counts_on_is_compared_whole(
     await beta.end()
     await alpha.counts("alpha")
     await alpha.lead(2)
-    alpha.write(3 * MIB, b"acknowledged without beta")
+    await asyncio.to_thread(alpha.write, 3 * MIB, b"acknowledged without beta")
     await alpha.idle()
     assert alpha.disk.read_bytes() != beta.disk.read_bytes()
     await alpha.register.change(VOLUME, lambda _: past, within=WITHIN)

@@ -27,6 +27,7 @@ from holdfast.timing import PROFILES
 from holdfast.volumes import VolumeRecord, VolumeStore
 from holdfast.wire import VolumeOrder
 from holdfast.wire.volumes import ChangeMember, CreateVolume, NodeLease, VolumeAnswer
+from tests.support.cluster import eventually
 from tests.support.nats import free_ports
 from tests.support.nbd_client import Client
 from tests.support.waiting import until
@@ -54,7 +55,7 @@ class Host:
             secrets=folder / "none",
             hosts={name: ("127.0.0.1", one.port) for name, one in config.members.items()},
             member_timeout=PROFILES["standard"].stall,
-            frozen_after=10.0,
+            frozen_after=WITHIN,
         )
         self.events: list[Draft] = []
         self.pid = 0
@@ -82,7 +83,8 @@ class Host:
         await end(*tasks)
 
     def write(self, offset: int, data: bytes) -> None:
-        """As a client of this primary; durable on return."""
+        """As a client of this primary; durable on return. Call it in a thread: the data path may
+        wait for an answer of its service, which needs the loop."""
         with Client(self.place.socket, export=VOLUME.encode()) as client:
             assert client.write(offset, data) == client.flush() == 0
 
@@ -98,16 +100,24 @@ class Host:
         file = store.open(ACTIVITY, pages_for(count) * PAGE)
         wrote = clock.monotonic()
 
-        def none() -> bool:
+        async def none() -> bool:
             nonlocal wrote
             if clock.monotonic() - wrote > IDLE:
-                self.write(found.size - 4096, b"idle")
+                await asyncio.to_thread(self.write, found.size - 4096, b"idle")
                 wrote = clock.monotonic()
             bits = Bitmap(file, count, f"{found.uuid}/{ACTIVITY}")
             bits.load()
             return set(bits) <= {count - 1}
 
-        await until(none, within=WITHIN, what="nothing is active")
+        await eventually(none, "nothing is active", timeout=WITHIN)
+
+    def settled(self) -> bool:
+        """Whether this member knows, too, that it is in sync: its service, and its own files."""
+        record = self.register.record(VOLUME)
+        if self.agent.supervisor.state is None or record is None or not record.counts(self.node):
+            return False
+        found = superblock.load(FolderStore(self.place.folder, SmallFile), self.node)
+        return found is not None and not found.resyncing
 
     async def end(self) -> None:
         """Service and data path."""
@@ -187,6 +197,8 @@ async def hosts(bus: Bus, folder: Path, *names: str) -> AsyncIterator[dict[str, 
         assert answer.ok, answer.text
         await first.lead(1)
         await first.counts(*names)
+        for host in made.values():
+            await until(host.settled, within=WITHIN, what=f"{host.node} knows that it is in sync")
         yield made
     finally:
         for host in made.values():
