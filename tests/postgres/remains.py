@@ -65,6 +65,6 @@ def _mounts(folder: Path) -> list[str]:
 
 
 def _loops(folder: Path) -> list[str]:
-    """Each with its file."""
+    """Each with its file. One that is just being detached is listed without."""
     listed = run("losetup", "--list", "--noheadings", "--output", "NAME,BACK-FILE").splitlines()
-    return [line for line in listed if Path(line.split(maxsplit=1)[1]).is_relative_to(folder)]
+    return [line for line in listed if Path(line.partition(" ")[2].strip()).is_relative_to(folder)]
