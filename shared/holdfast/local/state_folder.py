@@ -15,6 +15,16 @@ class StateFolderUnusable(HoldfastError):
     """It cannot be created or written, or another process uses it."""
 
 
+def locked(path: Path) -> bool:
+    """Whether somebody holds a lock file. One that cannot be opened is not held."""
+    try:
+        with path.open("rb") as file:
+            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
+    except OSError as error:
+        return isinstance(error, BlockingIOError)
+    return False
+
+
 class StateFolder:
     """`<state>/<service>`, locked while entered. Raises StateFolderUnusable."""
 

@@ -1,15 +1,14 @@
 """Starts the log keeper, which outlives this service, while somebody writes to a log."""
 
 import contextlib
-import fcntl
 import logging
-import os
 import subprocess
 import sys
 import threading
 from pathlib import Path
 
 from holdfast.local import cgroup
+from holdfast.local.state_folder import locked
 from holdfast.workloads import log_keeper
 
 _log = logging.getLogger("holdfast.recovery")
@@ -22,27 +21,13 @@ def ensure(logs: Path) -> None:
     """Start one for this folder if it is needed and none is there. Blocks for the disk."""
     with _one_at_a_time:
         ours = _started.get(logs)
-        if (ours is not None and ours.poll() is None) or _kept(logs):
+        if (ours is not None and ours.poll() is None) or locked(logs / log_keeper.LOCK):
             return
         try:
             if any(map(log_keeper.written, log_keeper.logs_in(logs))):
                 _started[logs] = _start(logs)
         except OSError as error:
             _log.error("%s: the size of the logs there is not limited: %s", logs, error)
-
-
-def _kept(logs: Path) -> bool:
-    try:
-        lock = os.open(logs / log_keeper.LOCK, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o640)
-    except OSError:
-        return False
-    try:
-        fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-    except BlockingIOError:
-        return True
-    finally:
-        os.close(lock)
-    return False
 
 
 def _start(logs: Path) -> "subprocess.Popen[bytes]":

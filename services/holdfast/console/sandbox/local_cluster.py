@@ -22,6 +22,7 @@ from holdfast.console.sandbox.host import groups_stop_within
 from holdfast.console.sandbox.local_place import LocalPlace
 from holdfast.console.sandbox.preflight import LaunchError
 from holdfast.local import proctable
+from holdfast.local.state_folder import locked
 
 POLL = 0.1
 LAUNCHER_STOP = 10.0
@@ -109,7 +110,7 @@ class LocalCluster:
         """Wait for a `start` in another process: a stop would miss the places that it has yet to
         boot. One that is suspended is waited for no longer than a start may take."""
         deadline = monotonic() + STARTED_WITHIN
-        while preflight.locked(self.state / STARTING_FILE):
+        while locked(self.state / STARTING_FILE):
             if monotonic() > deadline:
                 return
             await asyncio.sleep(POLL)

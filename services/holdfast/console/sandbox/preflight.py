@@ -106,13 +106,3 @@ def lock(path: Path, cure: str) -> int:
     os.ftruncate(descriptor, 0)
     os.pwrite(descriptor, str(os.getpid()).encode(), 0)
     return descriptor
-
-
-def locked(path: Path) -> bool:
-    """Whether somebody holds a lock file. One that cannot be opened is not held."""
-    try:
-        with path.open("rb") as file:
-            fcntl.flock(file, fcntl.LOCK_SH | fcntl.LOCK_NB)
-    except OSError as error:
-        return isinstance(error, BlockingIOError)
-    return False
