@@ -236,7 +236,7 @@ async def _restore(cluster: RunningCluster, question: str) -> None:
                 picked_up.add(group.group)
                 await _ask(cluster, "stop", group.group)
         now = (await _status(cluster)).groups
-        return all(group.phase == group.reported == "active" for group in now)
+        return all(group.runs for group in now)
 
     await eventually(well, f"every group runs again after: {question}", timeout=WITHIN)
     await cluster.healthy()

@@ -28,7 +28,7 @@ class Cluster(RunningCluster):
     async def healthy(self) -> None:
         def well(status: StatusReply) -> bool:
             leases = all(node.lease_valid for node in status.nodes)
-            return leases and any(one.phase == one.reported == "active" for one in status.groups)
+            return leases and any(one.runs for one in status.groups)
 
         await self.status_where(well, "every host holds its lease, the ledger runs")
 

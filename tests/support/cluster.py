@@ -172,7 +172,7 @@ class RunningCluster:
 
         def active(status: StatusReply) -> bool:
             (group,) = status.groups
-            return _runs(group) and group.owner == (on or group.owner)
+            return group.runs and group.owner == (on or group.owner)
 
         status = await self.status_where(active, f"active on {on or 'any host'}", timeout=timeout)
         return status.groups[0]
@@ -337,11 +337,7 @@ class RunningCluster:
 
 def _well(status: StatusReply) -> bool:
     nodes = all(node.state == "alive" and node.lease_valid for node in status.nodes)
-    return nodes and all(map(_runs, status.groups))
-
-
-def _runs(group: GroupStatus) -> bool:
-    return group.phase == group.reported == "active" and not group.storing
+    return nodes and all(group.runs for group in status.groups)
 
 
 async def eventually(

@@ -69,6 +69,11 @@ class GroupStatus(msgspec.Struct, frozen=True, kw_only=True):
     storing: bool = False
     """This record is not stored yet. Until it is, every request about the group is refused."""
 
+    @property
+    def runs(self) -> bool:
+        """Whether the stored record and the owner's report both say that the group is active."""
+        return self.phase == self.reported == "active" and not self.storing
+
 
 class PathStatus(msgspec.Struct, frozen=True, kw_only=True):
     """One network as one node sees it: the places it does not reach over it, but over another."""

@@ -155,7 +155,7 @@ class Takeover:
 
 
 def _active(group: GroupStatus) -> bool:
-    return group.phase == group.reported == "active" and not group.storing
+    return group.runs
 
 
 def _stopped(group: GroupStatus) -> bool:
