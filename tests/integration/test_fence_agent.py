@@ -15,7 +15,7 @@ from holdfast.failover_decider.shell.fence_agent import fence
 from holdfast.failover_decider.shell.fence_runs import FenceRuns
 from holdfast.structs import replace
 from tests.support.decider_world import TIMING, cluster
-from tests.support.waiting import gone, until
+from tests.support.waiting import advance_loop, gone, until
 
 METADATA = """\
 <?xml version="1.0"?>
@@ -135,8 +135,7 @@ async def test_a_time_out_is_a_failure_and_leaves_no_process(
     device = FenceDevice(agent=str(switch.path), timeout=100.0)
     fencing = asyncio.create_task(fence("alpha", "b", node(device), "off"))
     await until(lambda: child.exists() and bool(child.read_text()))
-    loop = asyncio.get_running_loop()
-    monkeypatch.setattr(loop, "time", lambda now=loop.time: now() + device.timeout)
+    advance_loop(monkeypatch, device.timeout)
     result = await asyncio.wait_for(fencing, 20.0)
     assert result.outcome == "failed"
     assert "no answer within 100 s" in result.detail

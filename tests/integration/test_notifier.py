@@ -37,7 +37,7 @@ from holdfast.notifier.shell.delivery import MAX_WAITING, RETRY_FOR, Delivery, O
 from holdfast.notifier.shell.intake import ACK_WAIT, MAX_ACK_PENDING, Intake
 from tests.support.nats import MakeServers, NatsServer, free_ports
 from tests.support.users import authorization
-from tests.support.waiting import until
+from tests.support.waiting import advance_loop, until
 from tests.support.webhooks import receiver
 
 RECORD = record()
@@ -392,11 +392,11 @@ async def test_after_a_day_it_is_given_up_and_the_state_of_the_channel_is_told(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
     said: list[Outcome] = []
-    loop, left = asyncio.get_running_loop(), 30.0
+    left = 30.0
 
     def wait(attempt: int) -> float:
         if attempt == 3:  # the day ends
-            monkeypatch.setattr(loop, "time", lambda real=loop.time: real() + left)
+            advance_loop(monkeypatch, left)
         return 0.0
 
     closed = WebhookChannel(url=f"http://127.0.0.1:{free_ports(1)[0]}/")

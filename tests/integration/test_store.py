@@ -32,19 +32,8 @@ async def bus(nats_cluster: list[NatsServer], make_bus: MakeBus) -> Bus:
     return bus
 
 
-async def leader(bus: Bus, stream: str) -> str:
-    try:
-        info = await jetstream.api(bus, f"STREAM.INFO.{stream}", {}, timeout=0.5)
-    except BusTimeout:  # nobody answers while a leader is elected
-        return ""
-    return str(info["cluster"].get("leader", ""))
-
-
 async def elected(bus: Bus, stream: str) -> str:
-    async with asyncio.timeout(60):
-        while not (name := await leader(bus, stream)):
-            pass
-    return name
+    return (await led(bus, stream))["cluster"]["leader"]
 
 
 async def test_streams_are_made_once_and_corrected(bus: Bus) -> None:

@@ -3,6 +3,10 @@
 import asyncio
 from collections.abc import Callable
 from pathlib import Path
+from typing import TYPE_CHECKING
+
+if TYPE_CHECKING:  # programs in guests use this module, too
+    import pytest
 
 POLL = 0.01
 
@@ -14,6 +18,13 @@ def gone(pid: int) -> bool:
     except (FileNotFoundError, ProcessLookupError):
         return True
     return state in "ZX"
+
+
+def advance_loop(monkeypatch: "pytest.MonkeyPatch", seconds: float) -> None:
+    """Let a deadline of the running event loop pass without waiting for it."""
+    loop = asyncio.get_running_loop()
+    time = loop.time
+    monkeypatch.setattr(loop, "time", lambda: time() + seconds)
 
 
 async def until(condition: Callable[[], bool], *, within: float = 60.0, what: str = "") -> None:

@@ -12,7 +12,7 @@ import pytest
 
 from holdfast import checks, http_client
 from holdfast.config.model import CommandCheck, HttpCheck, TcpCheck
-from tests.support.waiting import gone, until
+from tests.support.waiting import advance_loop, gone, until
 
 PATIENCE = 20.0
 """Seconds after which a test gives up; nothing here takes one."""
@@ -205,9 +205,7 @@ async def test_a_hanging_program_is_killed_with_its_children(
     await until(pids.exists)
     members = [int(pid) for pid in pids.read_text().split()]
     assert not any(gone(pid) for pid in members)
-    loop = asyncio.get_running_loop()
-    time = loop.time
-    monkeypatch.setattr(loop, "time", lambda: time() + PATIENCE)
+    advance_loop(monkeypatch, PATIENCE)
     result = await running
     assert not result.ok
     assert "within 20 s" in result.reason
