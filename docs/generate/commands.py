@@ -9,8 +9,8 @@ from typing import Literal, get_args, get_origin
 from cyclopts import App, Argument
 
 from docs.generate.field_table import row
+from holdfast.client.connection import Which
 from holdfast.console.cli import build
-from holdfast.console.client.connection import Which
 
 PAGE = Path("docs/commands.md")
 _HEAD = """# Commands

@@ -2,6 +2,7 @@
 
 import json
 import re
+import sys
 from pathlib import Path
 from typing import cast
 
@@ -9,7 +10,7 @@ import msgspec
 
 from docs.generate.field_table import Cells, Schema, cells, choices, row
 from docs.generate.meanings import MEANINGS
-from holdfast.config import model, volumes
+from holdfast.config import model
 from holdfast.kinds import registry
 from holdfast.parsing import durations
 
@@ -96,7 +97,8 @@ def _summary(name: str) -> str:
 
 
 def _struct(name: str) -> type[msgspec.Struct]:
-    for module in (model, volumes, *registry.modules()):
+    loaded = [one for path, one in sys.modules.items() if path.startswith("holdfast.config.")]
+    for module in (model, *loaded, *registry.modules()):
         if (kind := getattr(module, name, None)) is not None:
             return cast("type[msgspec.Struct]", kind)
     raise LookupError(name)

@@ -1,5 +1,6 @@
 """What each key of the cluster file means, for the reference page. A test keeps it complete."""
 
+from holdfast.config import notifications, web
 from holdfast.kinds import registry
 
 _CHECK = {
@@ -22,6 +23,7 @@ MEANINGS: dict[str, dict[str, str]] = {
         "notifications": "",
         "telemetry": "",
         "audit": "",
+        "web": "",
     },
     "Cluster": {
         "name": "used in the source of every event, and as nats-server's cluster name",
@@ -213,18 +215,8 @@ MEANINGS: dict[str, dict[str, str]] = {
         "neighbour_move_after": "how long a noisy neighbour must make checks fail before the "
         "group moves to a calmer host; without it, 5 min",
     },
-    "Notifications": {
-        "channels": "by name; each event goes to all of them",
-        "events": "names of [events](events.md)",
-    },
-    "LogChannel": {"path": "a file, or `-`"},
-    "WebhookChannel": {
-        "url": "never written to a log or an event, because it may hold a secret; a user and "
-        "password in it are sent as `Authorization`",
-        "deadline": "time limit for one attempt",
-        "attempts": "attempts before it is dropped (`notification_failed`); without it the "
-        "notification is retried for a day",
-    },
+    **notifications.MEANINGS,
+    **web.MEANINGS,
     "Audit": {
         "inputs_megabytes": "room on each place for the decider's recorded inputs, the oldest go "
         "first; [how long that lasts](replay.md#how-much-is-kept); 0: nothing is recorded",
@@ -234,5 +226,7 @@ MEANINGS: dict[str, dict[str, str]] = {
         "endpoint": "e.g. `http://collector:4318`; "
         "without it the variable `OTEL_EXPORTER_OTLP_ENDPOINT` is used. Those for one signal, "
         "such as `OTEL_EXPORTER_OTLP_TRACES_ENDPOINT`, override both",
+        "trace_url": "where a person opens a trace, e.g. `http://jaeger:16686/trace/{trace_id}`; "
+        "without `{trace_id}` the id is appended",
     },
 }

@@ -6,7 +6,7 @@ import pytest
 
 from holdfast import ids
 from holdfast.bus import subjects
-from holdfast.console.client.leader import ask_with_retries
+from holdfast.client.leader import ask_with_retries
 from holdfast.wire import Begun, Refused, ScheduleRequest
 
 BUSY = Refused(reason="another change is being stored", transient=True)

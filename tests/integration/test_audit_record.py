@@ -11,10 +11,10 @@ from rich.console import Console
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
 from holdfast.bus.streams import ensure_streams
-from holdfast.console.history import audit, why
-from holdfast.console.history.event_log import EventLogUnreadable, extent, read_events
-from holdfast.console.history.feed import BATCH
 from holdfast.events import Envelope, encode_envelope
+from holdfast.history import audit, why
+from holdfast.history.event_log import EventLogUnreadable, extent, read_events
+from holdfast.history.feed import BATCH
 from tests.support.nats import MakeServers, NatsServer
 from tests.support.users import authorization
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from holdfast.console.client.connection import Which
+from holdfast.client.connection import Which
 from holdfast.console.commands.backup import backup, restore
 from holdfast.console.commands.group import switchover
 from holdfast.console.sandbox.demo.processes import run

@@ -16,8 +16,8 @@ from rich.console import Console
 
 from holdfast.bus.bus import Bus
 from holdfast.bus.subjects import EVENTS, OWNERSHIP_BUCKET
+from holdfast.client.decider_programs import read_snapshots
 from holdfast.clock import wall_time
-from holdfast.console.client.decider_programs import read_snapshots
 from holdfast.errors import HoldfastError
 from holdfast.failover_decider.inputs.codec import unpack
 from tests.support.bad_messages import DECIDERS, Facts, families, spoiled, stale

@@ -8,7 +8,7 @@ from holdfast.bus import jetstream
 from holdfast.bus.streams import ensure_streams
 from holdfast.bus.subjects import EVENT_STREAM
 from holdfast.bus.watch import Watch
-from holdfast.console.history.feed import replay
+from holdfast.history.feed import replay
 from holdfast.local.stopping import end
 
 TURNS = range(10)

@@ -15,8 +15,8 @@ from rich.console import Console
 
 from holdfast.applied.signed import sign
 from holdfast.applied.stored import FILE, Home
+from holdfast.client import configurations
 from holdfast.clock import wall_time
-from holdfast.console.client import configurations
 from holdfast.console.commands.config_apply import apply, edit, rollback
 from holdfast.console.commands.config_history import show
 from holdfast.console.commands.config_plan import plan_

@@ -8,8 +8,8 @@ from contextlib import ExitStack, contextmanager
 
 import pytest
 
+from holdfast.client.connection import Which
 from holdfast.clock import monotonic, wall_time
-from holdfast.console.client.connection import Which
 from holdfast.console.commands import maintenance
 from holdfast.ledger.client import ExchangeError, exchange
 from holdfast.timing import PROFILES

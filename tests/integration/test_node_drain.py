@@ -5,8 +5,8 @@ from collections.abc import AsyncIterator
 import pytest
 import pytest_asyncio
 
+from holdfast.client.connection import Which
 from holdfast.clock import wall_time
-from holdfast.console.client.connection import Which
 from holdfast.console.commands.drain import drain, ready
 from holdfast.console.commands.group import stop, switchover
 from holdfast.wire import StatusReply

@@ -20,13 +20,13 @@ from nats.js.api import AckPolicy, ConsumerConfig, DeliverPolicy
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
 from holdfast.bus.streams import ensure_streams
-from holdfast.config.model import LogChannel, WebhookChannel
-from holdfast.console.history.channels import NO_NOTIFIER, check
+from holdfast.config.notifications import LogChannel, WebhookChannel
 from holdfast.console.provision.permissions import inbox
 from holdfast.events import Envelope, Health, Layer, decode_data, encode_envelope, event_types
 from holdfast.events.health import HealthSignal
 from holdfast.events.sentences import describe
 from holdfast.events.system import ChannelState, NotificationFailed, NotificationSent
+from holdfast.history.channels import NO_NOTIFIER, check
 from holdfast.local.stopping import end
 from holdfast.notifier.core import notifications
 from holdfast.notifier.core.ordering import TakeoverGate

@@ -6,8 +6,8 @@ import signal
 import msgspec
 import pytest
 
+from holdfast.client.connection import Which
 from holdfast.clock import wall_time
-from holdfast.console.client.connection import Which
 from holdfast.console.commands import maintenance
 from holdfast.console.commands.group import switchover
 from holdfast.console.commands.lead import lead

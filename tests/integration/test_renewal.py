@@ -11,8 +11,8 @@ from cryptography import x509
 
 from holdfast.bus.certificates import RenewedContext, Validity, ending
 from holdfast.bus.credentials import bus_of
+from holdfast.client.connection import Unreachable, connect
 from holdfast.config.load import load
-from holdfast.console.client.connection import Unreachable, connect
 from holdfast.console.provision import certificates
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import Health

@@ -14,9 +14,9 @@ from collections.abc import Callable, Iterator, Mapping, Sequence
 from pathlib import Path
 from typing import IO
 
+from holdfast.client.connection import Unreachable, connect
+from holdfast.client.leader import read_status
 from holdfast.config.load import load
-from holdfast.console.client.connection import Unreachable, connect
-from holdfast.console.client.leader import read_status
 from holdfast.wire import StatusReply
 from tests.lab.machines import Machine
 from tests.support import lab

@@ -8,7 +8,7 @@ from collections.abc import Iterator
 from pathlib import Path
 from typing import NamedTuple
 
-from holdfast.console.client.volume_view import degraded
+from holdfast.client.volume_view import degraded
 from holdfast.wire import StatusReply
 from tests.lab import ear
 from tests.lab.cluster import Cluster

@@ -13,8 +13,8 @@ from typing import Literal
 import msgspec
 
 from holdfast.bus.bus import Bus
+from holdfast.client.connection import CLUSTER_FILE, LocalState, connect
 from holdfast.config.model import Bus as BusPorts
-from holdfast.console.client.connection import CLUSTER_FILE, LocalState, connect
 from holdfast.console.provision import credentials
 from holdfast.console.provision.files import write
 from holdfast.console.sandbox.local_cluster import LocalCluster

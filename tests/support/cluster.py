@@ -15,7 +15,6 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import BusError
 from holdfast.bus.streams import move_stream_leaders
 from holdfast.clock import monotonic, wall_time
-from holdfast.console.history.feed import replay
 from holdfast.console.sandbox.bus_health import healthy
 from holdfast.console.sandbox.demo import cluster_file
 from holdfast.console.sandbox.demo.processes import run
@@ -23,6 +22,7 @@ from holdfast.console.sandbox.host import ServiceState
 from holdfast.console.sandbox.local_cluster import LocalCluster
 from holdfast.console.sandbox.supervision import BUS
 from holdfast.events import decode_envelope
+from holdfast.history.feed import replay
 from holdfast.ledger.client import LedgerClient
 from holdfast.ledger.report import Report
 from holdfast.wire import GroupStatus, LeadRequest, Pulse, RecoveryPulse, StatusReply, StatusRequest

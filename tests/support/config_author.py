@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from holdfast.console.client.connection import Which
+from holdfast.client.connection import Which
 from holdfast.console.commands.config_apply import apply
 from holdfast.wire import GroupStatus, StatusReply
 from tests.support.cluster import RunningCluster

@@ -9,9 +9,9 @@ from typing import Any
 import msgspec
 
 from holdfast.bus.bus import Bus
-from holdfast.console.client.connection import Unreachable
-from holdfast.console.history.feed import Live, replay
+from holdfast.client.connection import Unreachable
 from holdfast.events import Envelope, MalformedEvent, decode_envelope
+from holdfast.history.feed import Live, replay
 from holdfast.local.stopping import end
 
 OVERLAP = timedelta(seconds=60)

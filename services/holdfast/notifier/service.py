@@ -4,7 +4,7 @@ import asyncio
 import logging
 from functools import partial
 
-from holdfast.config.model import Notifications
+from holdfast.config.notifications import Notifications
 from holdfast.events import Envelope
 from holdfast.events.fields import service_entity
 from holdfast.events.system import ChannelState

@@ -9,6 +9,7 @@ Tokens are names of the cluster file or of events, so `config` refuses names tha
 EVENTS = "ha.events.*"
 EVENT_STREAM = "HA_EVENTS"
 READER_CONSUMER = "reader"
+NOTIFIER_CONSUMER = "notifier"
 """Durable, for the programs that connect as `reader`: it remembers what they have acknowledged."""
 STATES = "ha.state.*.*"
 STATE_STREAM = "HA_STATE"

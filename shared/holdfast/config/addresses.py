@@ -9,7 +9,8 @@ from collections.abc import Iterator
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from urllib.parse import urlsplit
 
-from holdfast.config.model import ClusterFile, Node, WebhookChannel, Witness
+from holdfast.config.model import ClusterFile, Node, Witness
+from holdfast.config.notifications import WebhookChannel
 from holdfast.config.problem import Problem, did_you_mean
 from holdfast.sections import PRIMARY
 

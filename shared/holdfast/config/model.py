@@ -6,7 +6,9 @@ from typing import TYPE_CHECKING, Annotated, Literal, Union
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
 
+from holdfast.config.notifications import Channel, LogChannel, Notifications, WebhookChannel
 from holdfast.config.volumes import Volume
+from holdfast.config.web import Web
 from holdfast.events.fields import Name
 from holdfast.kinds import registry
 from holdfast.kinds.command.section import CommandResource
@@ -15,7 +17,6 @@ from holdfast.kinds.section import (
     Check,
     CommandCheck,
     HttpCheck,
-    KindSection,
     LocalRecovery,
     MysqlCheck,
     PostgresqlCheck,
@@ -238,34 +239,19 @@ class Thresholds(Section, frozen=True, kw_only=True):
         return self.neighbour_move_after or 300.0
 
 
-class LogChannel(KindSection, frozen=True, kw_only=True, tag="log"):
-    """Appends one JSON line per notification to a file; `-` is standard output."""
-
-    path: str = "-"
-
-
-class WebhookChannel(KindSection, frozen=True, kw_only=True, tag="webhook"):
-    """POSTs the CloudEvent to a URL."""
-
-    url: Annotated[str, Meta(pattern=r"^https?://", max_length=400)]
-    deadline: Positive = 5.0
-    attempts: Annotated[int, Meta(ge=1, le=20)] | None = None
-
-
-Channel = LogChannel | WebhookChannel
-
-
-class Notifications(Section, frozen=True, kw_only=True):
-    """`[notifications]`: which events go where. Without `events`, the notable ones are sent."""
-
-    channels: Annotated[dict[Name, Channel], Meta(max_length=16)] = {}
-    events: Annotated[list[Name], Meta(max_length=64)] = []
-
-
 class Telemetry(Section, frozen=True, kw_only=True):
     """`[telemetry]`: OTLP over HTTP; off unless an endpoint is given."""
 
     endpoint: Annotated[str, Meta(pattern=r"^https?://", max_length=400)] | None = None
+    trace_url: Annotated[str, Meta(pattern=r"^https?://\S+$", max_length=400)] | UnsetType = UNSET
+
+    def link(self, trace_id: str) -> str | None:
+        """The address of a trace in the operator's backend; None without `trace_url`."""
+        if self.trace_url is UNSET:
+            return None
+        if "{trace_id}" in self.trace_url:
+            return self.trace_url.replace("{trace_id}", trace_id)
+        return f"{self.trace_url.rstrip('/')}/{trace_id}"
 
 
 class Audit(Section, frozen=True, kw_only=True):
@@ -287,6 +273,7 @@ class ClusterFile(Section, frozen=True, kw_only=True):
     notifications: Notifications = Notifications()
     telemetry: Telemetry = Telemetry()
     audit: Audit = Audit()
+    web: Web | UnsetType = UNSET
 
     def places(self) -> dict[str, Node | Witness]:
         """Every place with a nats-server, hosts first, in the file's order."""

@@ -7,7 +7,7 @@ import pytest
 from hypothesis import given
 from hypothesis import strategies as st
 
-from holdfast.console.client.arguments import duration, parse_since
+from holdfast.client.arguments import duration, parse_since
 from holdfast.errors import HoldfastError
 from holdfast.parsing.times import future_time, moment, shown
 

@@ -8,10 +8,10 @@ import pytest
 from docs.generate.example.record import record
 from rich.console import Console
 
-from holdfast.console.history import audit, timeline, why
 from holdfast.events import Envelope, encode_envelope
 from holdfast.events.audit import NotFound, find_incident, incident
 from holdfast.events.sentences import describe
+from holdfast.history import audit, timeline, why
 
 RECORD = record()
 

@@ -3,10 +3,10 @@
 import msgspec
 from docs.generate.example.record import examples
 
-from holdfast.console.client.arguments import local_time
-from holdfast.console.history.channels import findings, report
+from holdfast.client.arguments import local_time
 from holdfast.events import Envelope
 from holdfast.events.system import ChannelState, NotificationFailed
+from holdfast.history.channels import findings, report
 
 
 def said(time: str, data: ChannelState | NotificationFailed) -> Envelope:

@@ -12,9 +12,9 @@ import msgspec
 import pytest
 from rich.console import Console
 
+from holdfast.client.findings import degradations, findings
+from holdfast.client.volume_view import degraded, volumes
 from holdfast.console import cli
-from holdfast.console.client.findings import degradations, findings
-from holdfast.console.client.volume_view import degraded, volumes
 from holdfast.console.provision.files import write
 from holdfast.console.sandbox.preflight import find_nats_server
 from holdfast.events.fields import Health, Layer

@@ -2,7 +2,7 @@
 
 from pathlib import Path
 
-from holdfast.console.client.connection import CLUSTER_FILE, _cure
+from holdfast.client.connection import CLUSTER_FILE, _cure
 
 
 def test_only_a_cluster_of_holdfast_up_is_cured_by_it(tmp_path: Path) -> None:

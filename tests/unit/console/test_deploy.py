@@ -9,10 +9,10 @@ import sys
 
 import pytest
 
+from holdfast.client.connection import Which
+from holdfast.client.findings import degradations
 from holdfast.config.live import fixed
 from holdfast.console import cli
-from holdfast.console.client.connection import Which
-from holdfast.console.client.findings import degradations
 from holdfast.console.config import copies
 from holdfast.console.deploy import bundle, cluster_file, installer, remote
 from holdfast.console.deploy.bundle import read_package

@@ -2,7 +2,7 @@
 
 import pytest
 
-from holdfast.console.client.findings import BACK_WITHIN, findings, life
+from holdfast.client.findings import BACK_WITHIN, findings, life
 from holdfast.wire import NodeStatus, StatusReply
 
 

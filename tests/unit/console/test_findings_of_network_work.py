@@ -2,7 +2,7 @@
 
 import pytest
 
-from holdfast.console.client.findings import findings, why_not_in_force
+from holdfast.client.findings import findings, why_not_in_force
 from holdfast.wire import MarkStatus, NodeStatus, StatusReply
 
 

@@ -1,6 +1,6 @@
 """`holdfast stop`: it is done when the group is stopped, and nothing less."""
 
-from holdfast.console.client.groups import Outcome, Progress, ended, waiting
+from holdfast.client.groups import Outcome, Progress, ended, waiting
 from holdfast.failover_decider.status.reply import status
 from holdfast.wire import Begun, GroupRequest, GroupStatus, StatusReply
 from tests.support.decider_world import World, cluster

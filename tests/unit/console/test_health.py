@@ -6,10 +6,10 @@ import msgspec
 import pytest
 
 from holdfast.bus.errors import BusTimeout
+from holdfast.client import layers
+from holdfast.client.findings import degradations
+from holdfast.client.layers import Scope
 from holdfast.config.model import ClusterFile, Thresholds
-from holdfast.console.client import layers
-from holdfast.console.client.findings import degradations
-from holdfast.console.client.layers import Scope
 from holdfast.console.commands import health
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import Health, Layer

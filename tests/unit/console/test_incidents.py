@@ -5,11 +5,11 @@ from docs.generate.example.record import record
 from rich.console import Console
 
 from holdfast.console.commands.incidents import _show, summaries
-from holdfast.console.history import why
 from holdfast.diagnosis import diagnose
 from holdfast.events import ChainHead, Draft, Envelope, seal
 from holdfast.events.audit import group_of, read
 from holdfast.events.incidents import IncidentResolved
+from holdfast.history import why
 from holdfast.ids import uuid7
 from holdfast.telemetry.spans import Spans
 from tests.support.signals import signal

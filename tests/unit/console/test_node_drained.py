@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from holdfast.console.client.findings import findings
+from holdfast.client.findings import findings
 from holdfast.console.commands.drain import Drained, next_group, outcome_of
 from holdfast.events.ownership import FenceStarted
 from holdfast.failover_decider.status.reply import status

@@ -2,7 +2,7 @@
 
 import msgspec
 
-from holdfast.console.client.findings import degradations
+from holdfast.client.findings import degradations
 from holdfast.failover_decider.core.messages import VoteReceived
 from holdfast.failover_decider.status.reply import status
 from holdfast.lease import LEADER_LEASE

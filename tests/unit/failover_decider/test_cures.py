@@ -5,7 +5,7 @@ from typing import Any
 
 import pytest
 
-from holdfast.console.client.findings import Finding, findings
+from holdfast.client.findings import Finding, findings
 from holdfast.events import EventData
 from holdfast.events.incidents import IncidentOpened
 from holdfast.events.ownership import DecisionRefused

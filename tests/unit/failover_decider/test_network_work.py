@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from holdfast.console.client.findings import findings
+from holdfast.client.findings import findings
 from holdfast.events.ownership import FenceStarted
 from holdfast.events.policies import MaintenanceBegan
 from holdfast.failover_decider.core.messages import OverrideAsked

@@ -5,7 +5,7 @@ from datetime import UTC, datetime, timedelta
 
 import pytest
 
-from holdfast.console.client.groups import due_time
+from holdfast.client.groups import due_time
 from holdfast.errors import HoldfastError
 from holdfast.events.ownership import DecisionMade, DecisionRefused, MoveCompleted
 from holdfast.events.policies import SwitchoverUnscheduled

@@ -5,9 +5,9 @@ from typing import Any
 import pytest
 
 from holdfast.applied.local_settings import overridden
+from holdfast.client.findings import findings
 from holdfast.config import capacity, check, live, machines
 from holdfast.config.model import ClusterFile, FenceDevice
-from holdfast.console.client.findings import findings
 from holdfast.console.config.explain import facts
 from holdfast.events.health import HealthSignal
 from holdfast.events.ownership import DecisionRefused, LeaseRevoked

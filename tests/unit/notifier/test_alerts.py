@@ -6,7 +6,7 @@ import msgspec
 import pytest
 from docs.generate.example.record import examples
 
-from holdfast.config.model import WebhookChannel
+from holdfast.config.notifications import WebhookChannel
 from holdfast.events.sentences import describe
 from holdfast.notifier.shell.channels.alertmanager import alerts, is_alertmanager
 from holdfast.notifier.shell.channels.webhook import PLAIN_JSON, Webhook

@@ -12,12 +12,12 @@ from rich.table import Table
 from rich.text import Text
 
 from holdfast.bus.bus import Bus
+from holdfast.client import decider_programs
+from holdfast.client.arguments import Timeout
+from holdfast.client.connection import DEFAULT_CLUSTER, NoCluster, Which, state_folder
 from holdfast.confirmation import REGISTER, operators
-from holdfast.console.client import decider_programs
-from holdfast.console.client.arguments import Timeout
-from holdfast.console.client.connection import DEFAULT_CLUSTER, NoCluster, Which, state_folder
-from holdfast.console.history import audit, event_log
 from holdfast.errors import HoldfastError
+from holdfast.history import audit, event_log
 
 SAME, DIFFERENT, UNREADABLE = 0, 1, 2
 """Exit codes of `holdfast audit replay`."""

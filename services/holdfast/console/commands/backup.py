@@ -12,11 +12,10 @@ from rich.text import Text
 
 from holdfast.bus.bus import Bus
 from holdfast.bus.members import ROUTE_TOKEN
+from holdfast.client import arguments, configurations
+from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
+from holdfast.client.leader import status_where
 from holdfast.config import ClusterFile
-from holdfast.console.client import arguments, configurations
-from holdfast.console.client.connection import DEFAULT_CLUSTER, Unreachable, Which
-from holdfast.console.client.leader import status_where
-from holdfast.console.history.event_log import extent, read_stream
 from holdfast.console.provision.backup import (
     CLUSTER,
     CONFIGURATIONS,
@@ -33,6 +32,7 @@ from holdfast.console.provision.credentials import REGISTER
 from holdfast.console.provision.files import folder, replacing, unwritable, write
 from holdfast.console.provision.permissions import PEOPLE
 from holdfast.errors import HoldfastError
+from holdfast.history.event_log import extent, read_stream
 from holdfast.wire import StatusReply
 
 AUTHORITY = "ca"

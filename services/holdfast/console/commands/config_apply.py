@@ -15,11 +15,11 @@ from rich.console import Console
 from rich.text import Text
 
 from holdfast.bus.bus import Bus
+from holdfast.client import configurations
+from holdfast.client.arguments import Reason, Timeout
+from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which
+from holdfast.client.leader import status_where
 from holdfast.config import ClusterFile
-from holdfast.console.client import configurations
-from holdfast.console.client.arguments import Reason, Timeout
-from holdfast.console.client.connection import DEFAULT_CLUSTER, Target, Which
-from holdfast.console.client.leader import status_where
 from holdfast.console.commands.config_history import fetch_revision
 from holdfast.console.commands.config_plan import Prepared, prepare, show
 from holdfast.console.commands.group import start, stop

@@ -9,8 +9,8 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from holdfast.console.client import arguments, configurations
-from holdfast.console.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client import arguments, configurations
+from holdfast.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.console.config import copies
 from holdfast.console.config.validation import read_new
 

@@ -11,14 +11,14 @@ from rich.text import Text
 
 from holdfast.applied.signed import digest
 from holdfast.bus.bus import Bus
+from holdfast.client import configurations
+from holdfast.client.arguments import Timeout
+from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which
+from holdfast.client.decider_programs import predict
+from holdfast.client.leader import status_where
 from holdfast.config.capacity import refused
 from holdfast.config.live import fixed
 from holdfast.config.problem import Problem
-from holdfast.console.client import configurations
-from holdfast.console.client.arguments import Timeout
-from holdfast.console.client.connection import DEFAULT_CLUSTER, Target, Which
-from holdfast.console.client.decider_programs import predict
-from holdfast.console.client.leader import status_where
 from holdfast.console.config import copies, volumes
 from holdfast.console.config.plan import Difference, Plan, differences, plan
 from holdfast.console.config.validation import New, claim_problems, read_new

@@ -6,10 +6,10 @@ from pathlib import Path
 from rich.console import Console
 
 from holdfast.applied.local_settings import overridden
+from holdfast.client import configurations
 from holdfast.config import ClusterFile
 from holdfast.config.live import LIVE, fixed
 from holdfast.config.problem import ConfigError
-from holdfast.console.client import configurations
 from holdfast.console.config import copies
 from holdfast.console.deploy import installer, machine
 from holdfast.console.deploy.bundle import parsed, read, read_package

@@ -8,11 +8,11 @@ from rich.console import Console
 from rich.text import Text
 
 from holdfast.bus.bus import Bus
-from holdfast.console.client.arguments import Reason, Timeout, duration
-from holdfast.console.client.connection import DEFAULT_CLUSTER, Unreachable, Which
-from holdfast.console.client.findings import kills
-from holdfast.console.client.groups import request_and_wait, waiting
-from holdfast.console.client.leader import status_where, store_override
+from holdfast.client.arguments import Reason, Timeout, duration
+from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
+from holdfast.client.findings import kills
+from holdfast.client.groups import request_and_wait, waiting
+from holdfast.client.leader import status_where, store_override
 from holdfast.console.commands.maintenance import LONGEST, For
 from holdfast.errors import HoldfastError
 from holdfast.events.policies import Scope

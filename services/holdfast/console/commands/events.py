@@ -8,12 +8,12 @@ from cyclopts import Parameter
 from rich.console import Console
 from rich.text import Text
 
-from holdfast.console.client import arguments
-from holdfast.console.client.connection import DEFAULT_CLUSTER, Which
-from holdfast.console.history.feed import Live, replay
+from holdfast.client import arguments
+from holdfast.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.events import Envelope, MalformedEvent, decode_envelope
 from holdfast.events.audit import group_of
 from holdfast.events.sentences import describe
+from holdfast.history.feed import Live, replay
 from holdfast.parsing.times import shown
 
 DEFAULT_SINCE = timedelta(minutes=15)

@@ -10,8 +10,8 @@ from rich.markup import escape
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
+from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
 from holdfast.confirmation import OPERATOR, sign
-from holdfast.console.client.connection import DEFAULT_CLUSTER, Unreachable, Which
 from holdfast.console.provision.credentials import seed_file
 from holdfast.errors import HoldfastError
 from holdfast.wire import Begun, FenceRequest, Refused, StatusReply, StatusRequest

@@ -9,14 +9,14 @@ from rich.console import Console
 from rich.markup import escape
 
 from holdfast.bus.bus import Bus
+from holdfast.client import groups
+from holdfast.client.arguments import Reason, Timeout
+from holdfast.client.configurations import newest
+from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.groups import UNDER_WAY_WITHIN, Outcome, request_and_wait
+from holdfast.client.leader import status_where
+from holdfast.client.volumes import accept_loss_on
 from holdfast.config import ClusterFile
-from holdfast.console.client import groups
-from holdfast.console.client.arguments import Reason, Timeout
-from holdfast.console.client.configurations import newest
-from holdfast.console.client.connection import DEFAULT_CLUSTER, Which
-from holdfast.console.client.groups import UNDER_WAY_WITHIN, Outcome, request_and_wait
-from holdfast.console.client.leader import status_where
-from holdfast.console.client.volumes import accept_loss_on
 from holdfast.errors import HoldfastError
 from holdfast.wire import GroupRequest, ScheduleRequest
 

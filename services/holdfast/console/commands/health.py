@@ -11,11 +11,11 @@ from rich.text import Text
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
-from holdfast.console.client import layers
-from holdfast.console.client.configurations import newest
-from holdfast.console.client.connection import DEFAULT_CLUSTER, Which
-from holdfast.console.client.layers import HealthReport, LayerHealth, NamedCause, ProbeHealth, Scope
-from holdfast.console.client.leader import read_status
+from holdfast.client import layers
+from holdfast.client.configurations import newest
+from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.layers import HealthReport, LayerHealth, NamedCause, ProbeHealth, Scope
+from holdfast.client.leader import read_status
 from holdfast.console.commands.health_explain import explain
 from holdfast.diagnosis import explanatory
 from holdfast.errors import HoldfastError

@@ -8,10 +8,8 @@ from rich.console import Console
 from rich.padding import Padding
 from rich.text import Text
 
-from holdfast.console.client import arguments
-from holdfast.console.client.connection import DEFAULT_CLUSTER, Which
-from holdfast.console.history import event_log, why
-from holdfast.console.history.feed import replay
+from holdfast.client import arguments
+from holdfast.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.diagnosis import WITHOUT_ACTION
 from holdfast.events import Envelope, Health, MalformedEvent, decode_envelope, event_type
 from holdfast.events.audit import group_of, read
@@ -28,6 +26,8 @@ from holdfast.events.ownership import (
 from holdfast.events.registry import EventData
 from holdfast.events.sentences import describe, seconds
 from holdfast.events.system import OperatorRequest
+from holdfast.history import event_log, why
+from holdfast.history.feed import replay
 from holdfast.rules import OPERATOR_RULES, Rule
 
 DEFAULT_SINCE = timedelta(days=30)

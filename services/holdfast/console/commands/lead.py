@@ -5,9 +5,9 @@ from rich.console import Console
 
 from holdfast.bus.bus import Bus, BusError
 from holdfast.bus.streams import move_stream_leaders
+from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
+from holdfast.client.leader import hand_over
 from holdfast.config.model import ClusterFile
-from holdfast.console.client.connection import DEFAULT_CLUSTER, Unreachable, Which
-from holdfast.console.client.leader import hand_over
 
 
 async def lead(

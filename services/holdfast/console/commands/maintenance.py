@@ -9,9 +9,9 @@ from rich.console import Console
 from rich.markup import escape
 from rich.table import Table
 
-from holdfast.console.client.arguments import duration
-from holdfast.console.client.connection import DEFAULT_CLUSTER, Target, Unreachable, Which
-from holdfast.console.client.leader import STORED_WITHIN, status_where, store_override
+from holdfast.client.arguments import duration
+from holdfast.client.connection import DEFAULT_CLUSTER, Target, Unreachable, Which
+from holdfast.client.leader import STORED_WITHIN, status_where, store_override
 from holdfast.errors import HoldfastError
 from holdfast.events.policies import Scope
 from holdfast.wire import ClearRequest, MaintenanceRequest, MarkStatus

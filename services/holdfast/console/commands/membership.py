@@ -7,8 +7,8 @@ list.
 
 from pathlib import Path
 
+from holdfast.client.leader import status_where
 from holdfast.config.model import Cluster
-from holdfast.console.client.leader import status_where
 from holdfast.console.deploy import cluster_file, installer
 from holdfast.console.deploy.bundle import parsed, read_package
 from holdfast.console.deploy.flags import NO_FENCING, Fencing

@@ -9,10 +9,10 @@ from cyclopts import Parameter
 from rich.console import Console
 
 from holdfast.bus.bus import Bus
+from holdfast.client import configurations
+from holdfast.client.arguments import Reason, Timeout
+from holdfast.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.config.model import Group
-from holdfast.console.client import configurations
-from holdfast.console.client.arguments import Reason, Timeout
-from holdfast.console.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.console.commands.config_apply import confirmed
 from holdfast.console.protect import preflight
 from holdfast.console.protect.draft import Draft, Found, as_name

@@ -12,15 +12,15 @@ from rich.table import Table
 
 from holdfast.bus.bus import Bus
 from holdfast.bus.certificates import CURE, ending
+from holdfast.client import arguments, volume_view
+from holdfast.client.configurations import newest
+from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
+from holdfast.client.findings import Finding, findings, life
+from holdfast.client.leader import read_status
 from holdfast.clock import monotonic
 from holdfast.config.model import ClusterFile
-from holdfast.console.client import arguments, volume_view
-from holdfast.console.client.configurations import newest
-from holdfast.console.client.connection import DEFAULT_CLUSTER, Unreachable, Which
-from holdfast.console.client.findings import Finding, findings, life
-from holdfast.console.client.leader import read_status
-from holdfast.console.history import channels
 from holdfast.errors import HoldfastError
+from holdfast.history import channels
 from holdfast.timing import LONGEST_TTL
 from holdfast.wire import NodeStatus, StatusReply
 

@@ -9,7 +9,7 @@ from rich.table import Table
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
-from holdfast.console.client.connection import DEFAULT_CLUSTER, Unreachable, Which
+from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
 from holdfast.wire import Refused, Tried, TryReply, TryRequest
 
 TIMEOUT = 20.0

@@ -11,7 +11,7 @@ from cyclopts import Parameter
 from rich.console import Console
 from rich.markup import escape
 
-from holdfast.console.client.connection import CLUSTER_FILE, read_local_state, state_folder
+from holdfast.client.connection import CLUSTER_FILE, read_local_state, state_folder
 from holdfast.console.sandbox.local_cluster import LocalCluster
 from holdfast.local.stopping import unless_stopping
 

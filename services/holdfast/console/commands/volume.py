@@ -8,13 +8,11 @@ from rich.console import Console
 from rich.markup import escape
 
 from holdfast.bus.bus import Bus
-from holdfast.config.volume_check import copied, replicated
-from holdfast.config.volumes import CopiedVolume, DrbdVolume
-from holdfast.console.client import configurations, volume_view
-from holdfast.console.client.arguments import Timeout
-from holdfast.console.client.connection import DEFAULT_CLUSTER, Unreachable, Which
-from holdfast.console.client.leader import status_where
-from holdfast.console.client.volumes import (
+from holdfast.client import configurations, volume_view
+from holdfast.client.arguments import Timeout
+from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
+from holdfast.client.leader import status_where
+from holdfast.client.volumes import (
     NotThere,
     ask_storage,
     served,
@@ -22,6 +20,8 @@ from holdfast.console.client.volumes import (
     statuses,
     unknown,
 )
+from holdfast.config.volume_check import copied, replicated
+from holdfast.config.volumes import CopiedVolume, DrbdVolume
 from holdfast.console.config import volumes
 from holdfast.structs import replace
 from holdfast.wire import StatusReply

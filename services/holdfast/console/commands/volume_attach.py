@@ -6,8 +6,8 @@ import msgspec
 from rich.console import Console
 from rich.markup import escape
 
-from holdfast.console.client.connection import DEFAULT_CLUSTER, Which
-from holdfast.console.client.volumes import serving
+from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.volumes import serving
 from holdfast.kinds.volume.attaching import attach as attaching
 from holdfast.kinds.volume.attaching.attachments import AttachError, AttachmentStore
 from holdfast.wire.volumes import VolumeStatus

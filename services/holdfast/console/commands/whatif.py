@@ -7,10 +7,10 @@ from rich.console import Console
 from rich.table import Table
 from rich.text import Text
 
-from holdfast.console.client import decider_programs
-from holdfast.console.client.arguments import Timeout
-from holdfast.console.client.connection import DEFAULT_CLUSTER, Which
-from holdfast.console.client.decider_programs import read_snapshots
+from holdfast.client import decider_programs
+from holdfast.client.arguments import Timeout
+from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.decider_programs import read_snapshots
 
 
 async def whatif(

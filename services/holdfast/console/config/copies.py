@@ -9,8 +9,8 @@ import msgspec
 
 from holdfast.applied.signed import digest
 from holdfast.bus.bus import Bus
+from holdfast.client import configurations
 from holdfast.config import ClusterFile
-from holdfast.console.client import configurations
 from holdfast.console.config.plan import differences
 from holdfast.console.provision.files import write
 from holdfast.errors import HoldfastError

@@ -13,7 +13,8 @@ import msgspec
 from holdfast import checks
 from holdfast.config import hypervisor_agents, machines
 from holdfast.config.capacity import place
-from holdfast.config.model import Channel, ClusterFile, Node, WebhookChannel
+from holdfast.config.model import ClusterFile, Node
+from holdfast.config.notifications import Channel, WebhookChannel
 from holdfast.config.ordering import starting_order
 from holdfast.config.volumes import (
     DirectoryVolume,

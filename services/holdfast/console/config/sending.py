@@ -9,12 +9,12 @@ from rich.text import Text
 
 from holdfast.applied.signed import sign
 from holdfast.bus.bus import Bus
+from holdfast.client import configurations
+from holdfast.client.connection import Target
+from holdfast.client.leader import status_where
 from holdfast.clock import monotonic
 from holdfast.config import ClusterFile
 from holdfast.confirmation import OPERATOR
-from holdfast.console.client import configurations
-from holdfast.console.client.connection import Target
-from holdfast.console.client.leader import status_where
 from holdfast.console.config import copies
 from holdfast.console.config.validation import New
 from holdfast.console.provision.credentials import seed_file

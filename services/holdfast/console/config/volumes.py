@@ -12,6 +12,9 @@ from rich.console import Console
 from rich.text import Text
 
 from holdfast.bus.bus import Bus
+from holdfast.client.connection import Unreachable
+from holdfast.client.leader import status_where
+from holdfast.client.volumes import ask_storage
 from holdfast.clock import monotonic
 from holdfast.config.model import ClusterFile
 from holdfast.config.problem import Problem
@@ -23,9 +26,6 @@ from holdfast.config.volumes import (
     Volume,
     size_in_bytes,
 )
-from holdfast.console.client.connection import Unreachable
-from holdfast.console.client.leader import status_where
-from holdfast.console.client.volumes import ask_storage
 from holdfast.kinds.filesystem.section import mounting
 from holdfast.kinds.filesystem.task import GROWABLE
 from holdfast.kinds.volume.section import VolumeResource

@@ -9,9 +9,9 @@ from pathlib import Path
 
 import msgspec
 
+from holdfast.client.connection import Which, state_folder
 from holdfast.config.model import ClusterFile
 from holdfast.confirmation import OPERATOR
-from holdfast.console.client.connection import Which, state_folder
 from holdfast.console.config.validation import read_new, refuse_claims
 from holdfast.console.deploy import bundle
 from holdfast.console.deploy.bundle import parsed

@@ -2,10 +2,10 @@
 
 from collections.abc import Collection, Iterator
 
+from holdfast.client.findings import degradations
 from holdfast.config.model import ClusterFile
 from holdfast.config.problem import Problem
 from holdfast.config.volumes import ReplicatedVolume
-from holdfast.console.client.findings import degradations
 from holdfast.diagnosis import explanatory
 from holdfast.events.fields import Health, Layer, group_entity, volume_entity
 from holdfast.lease.voter import NO_MEMORY

@@ -11,12 +11,12 @@ from functools import partial
 import msgspec
 
 from holdfast.bus.bus import Bus
+from holdfast.client import configurations
+from holdfast.client.leader import POLL
 from holdfast.clock import monotonic
 from holdfast.config import ClusterFile
 from holdfast.config.live import differing, needing_restart, read_at_start, settings
 from holdfast.config.problem import Problem
-from holdfast.console.client import configurations
-from holdfast.console.client.leader import POLL
 from holdfast.console.deploy.preflight import (
     MOVE_FIRST,
     heard,

@@ -15,10 +15,10 @@ from typing import Annotated, TypeVar
 from cyclopts import Parameter
 
 from holdfast.applied.local_settings import overridden
+from holdfast.client import configurations
+from holdfast.client.arguments import Timeout
 from holdfast.config import ClusterFile
 from holdfast.config.live import fixed
-from holdfast.console.client import configurations
-from holdfast.console.client.arguments import Timeout
 from holdfast.console.config import copies
 from holdfast.console.deploy import installer, machine
 from holdfast.console.deploy.bundle import parsed

@@ -9,12 +9,12 @@ from rich.console import Console
 
 from holdfast.bus.bus import Bus
 from holdfast.bus.members import keepers
+from holdfast.client import configurations
+from holdfast.client.connection import Target
+from holdfast.client.groups import request_and_wait
+from holdfast.client.leader import ASK_TIMEOUT, hand_over, status_where, store_override
 from holdfast.clock import monotonic
 from holdfast.config import ClusterFile
-from holdfast.console.client import configurations
-from holdfast.console.client.connection import Target
-from holdfast.console.client.groups import request_and_wait
-from holdfast.console.client.leader import ASK_TIMEOUT, hand_over, status_where, store_override
 from holdfast.console.config.sending import send
 from holdfast.console.config.validation import New
 from holdfast.console.deploy.bundle import parsed

@@ -7,11 +7,11 @@ from ipaddress import ip_interface
 from holdfast import checks
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
+from holdfast.client import configurations
+from holdfast.client.connection import Unreachable
 from holdfast.config import ClusterFile
 from holdfast.config.capacity import refused
 from holdfast.config.problem import did_you_mean
-from holdfast.console.client import configurations
-from holdfast.console.client.connection import Unreachable
 from holdfast.console.config.validation import claim_problems
 from holdfast.console.protect import preflight
 from holdfast.console.protect.draft import (

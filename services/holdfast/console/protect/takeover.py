@@ -16,10 +16,10 @@ from rich.console import Console
 
 from holdfast.applied.signed import digest
 from holdfast.bus.bus import Bus
+from holdfast.client import configurations
+from holdfast.client.connection import Target
+from holdfast.client.leader import ask, status_where
 from holdfast.clock import monotonic
-from holdfast.console.client import configurations
-from holdfast.console.client.connection import Target
-from holdfast.console.client.leader import ask, status_where
 from holdfast.console.config.sending import send
 from holdfast.console.config.validation import New
 from holdfast.console.protect.draft import Draft, appended, as_new

@@ -11,7 +11,6 @@ PEOPLE = ("operator", "reader")
 
 OWNERSHIP_STREAM = f"KV_{subjects.OWNERSHIP_BUCKET}"
 VOLUMES_STREAM = f"KV_{subjects.VOLUMES_BUCKET}"
-NOTIFIER_CONSUMER = "notifier"
 
 
 class Grant(msgspec.Struct, frozen=True, kw_only=True):
@@ -129,7 +128,7 @@ def _failover_decider(place: str) -> Grant:
 
 
 def _notifier(place: str) -> Grant:
-    stream, consumer = subjects.EVENT_STREAM, NOTIFIER_CONSUMER
+    stream, consumer = subjects.EVENT_STREAM, subjects.NOTIFIER_CONSUMER
     return Grant(
         publish=[
             subjects.EVENTS,

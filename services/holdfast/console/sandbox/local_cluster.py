@@ -10,9 +10,9 @@ from types import TracebackType
 import msgspec
 
 from holdfast.bus.bus import Bus
+from holdfast.client.connection import CLUSTER_FILE, LocalState, connect, read_local_state
 from holdfast.clock import monotonic
 from holdfast.config.load import load
-from holdfast.console.client.connection import CLUSTER_FILE, LocalState, connect, read_local_state
 from holdfast.console.config.validation import refuse_claims
 from holdfast.console.provision import credentials
 from holdfast.console.provision.files import write

@@ -13,8 +13,8 @@ from holdfast.bus import jetstream, subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.bus.streams import OWNERSHIP_STREAM
 from holdfast.bus.subjects import EVENT_STREAM
+from holdfast.client.connection import Unreachable, connect
 from holdfast.config.load import load
-from holdfast.console.client.connection import Unreachable, connect
 from holdfast.console.provision import credentials
 from holdfast.console.sandbox.preflight import find_nats_server
 from holdfast.wire import StatusReply, StatusRequest

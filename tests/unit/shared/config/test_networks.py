@@ -8,9 +8,9 @@ import pytest
 from cryptography import x509
 
 from holdfast.bus.paths import Newest
+from holdfast.client.findings import degradations
 from holdfast.config.check import problems
 from holdfast.config.model import ClusterFile
-from holdfast.console.client.findings import degradations
 from holdfast.console.provision import credentials
 from holdfast.console.provision.bus_config import ROUTES_FILE, render, render_routes
 from holdfast.console.provision.permissions import grant

@@ -7,12 +7,12 @@ import pytest
 from hypothesis import given, settings
 from hypothesis import strategies as st
 
+from holdfast.client.findings import Finding, findings
 from holdfast.config.capacity import place, weaknesses
 from holdfast.config.load import load
 from holdfast.config.model import ClusterFile
 from holdfast.config.policy_check import RELATIONS
 from holdfast.config.problem import ConfigError, Problem
-from holdfast.console.client.findings import Finding, findings
 from holdfast.events.policies import Scope
 from holdfast.structs import replace
 from holdfast.wire import LossStatus, MarkStatus, StatusReply

@@ -1,6 +1,6 @@
 """The notification channels, one file each. A new channel is added to `open_channel`."""
 
-from holdfast.config.model import LogChannel, WebhookChannel
+from holdfast.config.notifications import LogChannel, WebhookChannel
 from holdfast.notifier.shell.channels.base import Channel, SendFailed
 from holdfast.notifier.shell.channels.log import Log
 from holdfast.notifier.shell.channels.webhook import Webhook

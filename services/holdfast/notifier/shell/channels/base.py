@@ -1,8 +1,9 @@
 """The interface of a channel, and the error that a channel raises."""
 
-from typing import Protocol
+from typing import Protocol, runtime_checkable
 
 from holdfast.events import Envelope
+from holdfast.notifier.core.notice import Notice
 
 
 class Channel(Protocol):
@@ -11,6 +12,17 @@ class Channel(Protocol):
     attempts: int | None
 
     async def send(self, envelope: Envelope) -> None:
+        """Deliver once, within the channel's own deadline. Raises SendFailed."""
+        ...
+
+
+@runtime_checkable
+class NoticeChannel(Protocol):
+    """A destination that people read: it gets a few messages for each trouble, and no events."""
+
+    attempts: int | None
+
+    async def notify(self, notice: Notice) -> None:
         """Deliver once, within the channel's own deadline. Raises SendFailed."""
         ...
 

@@ -6,7 +6,7 @@ from pathlib import Path
 
 import msgspec
 
-from holdfast.config.model import LogChannel
+from holdfast.config.notifications import LogChannel
 from holdfast.events import Envelope
 from holdfast.notifier.core.notifications import line
 from holdfast.notifier.shell.channels.base import SendFailed

@@ -8,7 +8,7 @@ from email.utils import parsedate_to_datetime
 import msgspec
 
 from holdfast import clock
-from holdfast.config.model import WebhookChannel
+from holdfast.config.notifications import WebhookChannel
 from holdfast.events import CONTENT_TYPE, Envelope
 from holdfast.events.sentences import describe
 from holdfast.http_client import Answer, NoAnswer, address, exchange

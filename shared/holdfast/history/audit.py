@@ -11,8 +11,8 @@ from rich.table import Table
 from rich.text import Text
 
 from holdfast.bus.bus import Bus
-from holdfast.console.history import event_log
 from holdfast.events.audit import CURES, Audit, Kind, Report
+from holdfast.history import event_log
 
 SOUND, UNSOUND, UNREADABLE = 0, 1, 2
 """Exit codes of `holdfast audit verify`."""

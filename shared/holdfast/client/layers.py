@@ -5,9 +5,9 @@ from typing import Literal
 
 import msgspec
 
+from holdfast.client import volume_view
+from holdfast.client.findings import findings, life
 from holdfast.config.model import ClusterFile
-from holdfast.console.client import volume_view
-from holdfast.console.client.findings import findings, life
 from holdfast.diagnosis import concerning, diagnose
 from holdfast.events.fields import Health, Layer, node_entity, resource_entity, volume_entity
 from holdfast.kinds.volume.section import VolumeResource

@@ -7,9 +7,9 @@ from typing import Any
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
+from holdfast.client.connection import Unreachable
+from holdfast.client.findings import why_not_in_force
 from holdfast.clock import monotonic
-from holdfast.console.client.connection import Unreachable
-from holdfast.console.client.findings import why_not_in_force
 from holdfast.errors import HoldfastError
 from holdfast.wire import (
     Begun,

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from holdfast.console.client import arguments, volume_view
+from holdfast.client import arguments, volume_view
 from holdfast.diagnosis import advisory, explanatory
 from holdfast.events.fields import Health, Layer
 from holdfast.events.sentences.words import number

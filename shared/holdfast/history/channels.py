@@ -10,15 +10,14 @@ import nats.errors
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
-from holdfast.console.client import arguments
-from holdfast.console.client.connection import Unreachable
-from holdfast.console.client.findings import Finding
-from holdfast.console.history.feed import replay
-from holdfast.console.provision.permissions import NOTIFIER_CONSUMER
+from holdfast.client import arguments
+from holdfast.client.connection import Unreachable
+from holdfast.client.findings import Finding
 from holdfast.errors import HoldfastError
 from holdfast.events import Envelope, decode_data, decode_envelope
 from holdfast.events.sentences.words import number
 from holdfast.events.system import ChannelState, NotificationFailed
+from holdfast.history.feed import replay
 
 READ_WITHIN = 3.0
 """Seconds. The state of the cluster never waits longer for the record."""
@@ -73,7 +72,7 @@ async def _notifier_lives(bus: Bus) -> bool:
         async with asyncio.timeout(NOTIFIER_WITHIN):
             while True:
                 with contextlib.suppress(nats.errors.Error):  # no consumer, or no leader of it
-                    info = await js.consumer_info(subjects.EVENT_STREAM, NOTIFIER_CONSUMER)
+                    info = await js.consumer_info(subjects.EVENT_STREAM, subjects.NOTIFIER_CONSUMER)
                     delivered.add(info.delivered.consumer_seq if info.delivered else 0)
                     if info.num_waiting or len(delivered) > 1:
                         return True

@@ -8,9 +8,9 @@ from rich.console import Console
 from rich.markup import escape
 
 from holdfast.bus.bus import Bus
+from holdfast.client.findings import describe_switchover, kills
+from holdfast.client.leader import ask, ask_with_retries, status_where
 from holdfast.clock import monotonic
-from holdfast.console.client.findings import describe_switchover, kills
-from holdfast.console.client.leader import ask, ask_with_retries, status_where
 from holdfast.errors import HoldfastError
 from holdfast.parsing.times import future_time
 from holdfast.wire import (

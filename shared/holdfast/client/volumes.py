@@ -8,12 +8,12 @@ from rich.markup import escape
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError, BusUnavailable
+from holdfast.client.connection import Unreachable
+from holdfast.client.leader import read_status, status_where
+from holdfast.client.volume_view import size
 from holdfast.clock import monotonic
 from holdfast.config.model import ClusterFile, VolumeResource
 from holdfast.config.volume_check import copied
-from holdfast.console.client.connection import Unreachable
-from holdfast.console.client.leader import read_status, status_where
-from holdfast.console.client.volume_view import size
 from holdfast.errors import HoldfastError
 from holdfast.wire import StatusReply
 from holdfast.wire.volumes import AcceptLoss, MemberPulse, VolumeAnswer, VolumeRequest, VolumeStatus

@@ -9,7 +9,6 @@ from rich.console import Console, Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from holdfast.console.history import timeline
 from holdfast.diagnosis import WITHOUT_ACTION
 from holdfast.events import Envelope, EventData, encode_envelope, event_name, event_type
 from holdfast.events.audit import (
@@ -36,6 +35,7 @@ from holdfast.events.ownership import (
 from holdfast.events.sentences import describe, seconds, sentence
 from holdfast.events.standings import GroupState, NodeState, VolumeState
 from holdfast.events.system import NotificationFailed, NotificationSent
+from holdfast.history import timeline
 from holdfast.telemetry.spans import RECOVERY, trace_id
 
 MIN_WIDTH = 60

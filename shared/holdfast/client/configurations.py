@@ -8,10 +8,10 @@ import msgspec
 from holdfast.applied.signed import unpack
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
+from holdfast.client.connection import Unreachable
 from holdfast.clock import monotonic
 from holdfast.config import ClusterFile
 from holdfast.config.load import understood
-from holdfast.console.client.connection import Unreachable
 from holdfast.errors import HoldfastError
 from holdfast.wire import Refused
 from holdfast.wire.configurations import (

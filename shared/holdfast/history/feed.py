@@ -14,8 +14,8 @@ from nats.js.api import AckPolicy, ConsumerConfig, DeliverPolicy
 
 from holdfast.bus.bus import Bus
 from holdfast.bus.subjects import EVENT_STREAM, EVENTS
+from holdfast.client.connection import Unreachable
 from holdfast.clock import monotonic
-from holdfast.console.client.connection import Unreachable
 from holdfast.errors import HoldfastError
 from holdfast.local.stopping import cancellable
 

@@ -1,0 +1,1 @@
+"""web: the page that shows a cluster, and the actions on it."""

@@ -1,0 +1,1 @@
+"""What the console and the web page share: the connection, requests, and reading the status."""
