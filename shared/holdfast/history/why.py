@@ -9,6 +9,7 @@ from rich.console import Console, Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
+from holdfast.config.model import Telemetry
 from holdfast.diagnosis import WITHOUT_ACTION
 from holdfast.events import Envelope, EventData, encode_envelope, event_name, event_type
 from holdfast.events.audit import (
@@ -79,6 +80,12 @@ def traces(found: Incident) -> dict[str, str]:
     return made
 
 
+def trace_links(found: Incident, telemetry: Telemetry | None) -> dict[str, str]:
+    """The addresses of the incident's traces, named as by `traces`; none without `trace_url`."""
+    links = {name: telemetry and telemetry.link(trace) for name, trace in traces(found).items()}
+    return {name: link for name, link in links.items() if link}
+
+
 def causes(found: Incident) -> list[CauseDiagnosed]:
     """The first diagnosis of each cause on each node, in order. Older versions name none."""
     first: dict[tuple[str, str], CauseDiagnosed] = {}
@@ -126,8 +133,13 @@ def current_state(event_log: Iterable[Envelope], found: Incident) -> IncidentSta
     return IncidentState(outages, [state for state in latest.values() if state.command])
 
 
-def show(found: Incident, console: Console, now: IncidentState | None = None) -> None:
-    """Print the incident: heading, tree, timeline, and what is left to do."""
+def show(
+    found: Incident,
+    console: Console,
+    now: IncidentState | None = None,
+    telemetry: Telemetry | None = None,
+) -> None:
+    """Print the incident: heading, tree, timeline, traces, and what is left to do."""
     width = max(MIN_WIDTH, min(console.width, MAX_WIDTH))
     console.print(_heading(found), width=width)
     console.print(_tree(found), width=width)
@@ -136,18 +148,24 @@ def show(found: Incident, console: Console, now: IncidentState | None = None) ->
         console.print(timeline.render(lines, width), width=width)
     for group, lasted in now.outages.items() if now else ():
         console.print(Text(f"\nOutage of {group}: {seconds(lasted)}", "bold"), width=width)
+    for name, link in trace_links(found, telemetry).items():
+        # On a line of its own and never broken, so that a terminal can open the link.
+        console.print(Text.assemble((f"\nTrace of the {name}:\n", "bold"), link), soft_wrap=True)
     for state in now.waiting if now else ():
         text = Text.assemble(("\ncritical: ", "bold red"), sentence(state, ""))
         console.print(text.append(f"\n    {state.command}", "bold"), width=width)
 
 
-def to_json(found: Incident, now: IncidentState | None = None) -> dict[str, Any]:
+def to_json(
+    found: Incident, now: IncidentState | None = None, telemetry: Telemetry | None = None
+) -> dict[str, Any]:
     """The same for programs: envelopes as they are, nested by cause, plus the sentences."""
     return {
         "incident": found.id,
         "causes": msgspec.to_builtins(causes(found)),
         "left_out": found.left_out,
         "traces": traces(found),
+        "trace_links": trace_links(found, telemetry),
         "roots": [_node(step) for step in found.roots],
         "elsewhere": {key: _plain(envelope) for key, envelope in found.elsewhere.items()},
         "timelines": timeline.to_json(timeline.timelines(found)),

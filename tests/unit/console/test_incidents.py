@@ -4,12 +4,14 @@ import msgspec
 from docs.generate.example.record import record
 from rich.console import Console
 
-from holdfast.console.commands.incidents import _show, summaries
+from holdfast.config.model import Telemetry
+from holdfast.console.commands.incidents import _show
 from holdfast.diagnosis import diagnose
 from holdfast.events import ChainHead, Draft, Envelope, seal
 from holdfast.events.audit import group_of, read
 from holdfast.events.incidents import IncidentResolved
 from holdfast.history import why
+from holdfast.history.incidents import summaries
 from holdfast.ids import uuid7
 from holdfast.telemetry.spans import Spans
 from tests.support.signals import signal
@@ -94,3 +96,17 @@ def test_a_withheld_restart_is_the_groups_last_incident_and_names_its_cause() ->
     newest, *older = summaries([*RECORD, withheld])
     assert (newest.cause, newest.outcome, newest.outage) == ("noisy_neighbour", "reported", None)
     assert {"host_lost", "application"} <= {one.cause for one in older}
+
+
+def test_why_prints_the_link_of_a_trace_unbroken_or_else_only_its_id() -> None:
+    found = why.explain(RECORD, [e for e in RECORD if "decision_made" in e.type][1].id)
+    trace = why.traces(found)["move of ledger"]
+    backend = Telemetry(trace_url="https://traces.example.org/[a]/very/long/path?id={trace_id}&x=1")
+    link = f"https://traces.example.org/[a]/very/long/path?id={trace}&x=1"
+    for telemetry, links in ((backend, {"move of ledger": link}), (Telemetry(), {})):
+        console = Console(width=60)
+        with console.capture() as shown:
+            why.show(found, console, None, telemetry)
+        assert f"trace {trace}" in shown.get()
+        assert (link in shown.get().splitlines()) == bool(links)
+        assert why.to_json(found, None, telemetry)["trace_links"] == links
