@@ -16,7 +16,7 @@ from holdfast.config.volumes import CopiedVolume, NasVolume, ReplicatedVolume
 
 Key = tuple[str, ...]
 
-LIVE = ("groups", "notifications", "monitor")
+LIVE = ("groups", "notifications", "monitor", "web")
 """The sections that only `config apply` changes, never a place's own file."""
 _OF_CLUSTER, _OF_PLACE = ("name", "voters", "next_voters"), ("address", "addresses", "bus")
 _WAYS = {
@@ -83,7 +83,7 @@ def read_at_start(cluster: ClusterFile, place: str, service: str) -> dict[str, o
     """The settings that a service reads only once: at its start, or when a volume is new."""
     found: dict[str, object] = {
         "cluster.profile": cluster.cluster.profile,
-        "telemetry": cluster.telemetry,
+        "telemetry": cluster.telemetry.endpoint,
     }
     node = cluster.nodes.get(place)
     if service == "failover_decider":

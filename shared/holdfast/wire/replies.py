@@ -143,6 +143,20 @@ class StatusReply(Message, frozen=True, kw_only=True, tag="status_reply"):
     volumes: list[VolumeStatus] = []
 
 
+class StandbysReply(Message, frozen=True, kw_only=True, tag="standbys_reply"):
+    """What speaks against the nodes of each group that do not own it.
+
+    Many groups share a reason, so each reason is sent once. A node that is not named is ready.
+    """
+
+    reasons: list[Reason]
+    unable: dict[Name, dict[int, int]]
+    """By group, and by the node's index in `nodes`: the index of why it may not run the group."""
+    doubtful: dict[Name, dict[int, int]]
+    """Likewise for a node that may run the group, but is taken only if no better one is left."""
+    nodes: list[NodeName]
+
+
 class Tried(msgspec.Struct, frozen=True, kw_only=True):
     """Whether one node could run a group."""
 

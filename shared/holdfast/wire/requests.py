@@ -18,6 +18,8 @@ class StatusRequest(Message, frozen=True, kw_only=True, tag="status"):
     observations_of: NodeName | None = None
     """Asks for that node's `ObservationsReply` instead. An earlier version ignores the field and
     sends its status; it would record and notify a message of an unknown type as rejected."""
+    standbys: bool = False
+    """Asks for the `StandbysReply` instead, in the same way."""
 
 
 class LeadRequest(Message, frozen=True, kw_only=True, tag="lead"):

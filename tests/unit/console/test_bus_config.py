@@ -38,8 +38,8 @@ KEYS = {user: f"U{number:055d}" for number, user in enumerate(users(CLUSTER))}
 def test_every_user_has_its_own_grant() -> None:
     assert set(users(CLUSTER)) == {
         *(f"{s}@{n}" for n in ("alpha", "beta") for s in
-          ("monitor", "recovery", "storage_replication", "failover_decider", "notifier")),
-        "failover_decider@w", "notifier@w", "operator", "reader",
+          ("monitor", "recovery", "storage_replication", "failover_decider", "notifier", "web")),
+        "failover_decider@w", "notifier@w", "web@w", "operator", "reader",
     }  # fmt: skip
     inboxes = [inbox(user) for user in users(CLUSTER)]
     assert len(set(inboxes)) == len(inboxes)

@@ -38,6 +38,7 @@ def test_every_user_gets_a_key_of_its_own(tmp_path: Path) -> None:
     assert {path.name for path in (tmp_path / "w").glob("*.nk")} == {
         "failover_decider.nk",
         "notifier.nk",
+        "web.nk",
     }
     register = credentials.read_register(tmp_path / "beta")
     assert set(register) == set(users(CLUSTER))

@@ -9,6 +9,7 @@ from holdfast.bus.errors import BusTimeout
 from holdfast.client import layers
 from holdfast.client.findings import degradations
 from holdfast.client.layers import Scope
+from holdfast.client.observations import OLDER_LEADER, read_observations
 from holdfast.config.model import ClusterFile, Thresholds
 from holdfast.console.commands import health
 from holdfast.errors import HoldfastError
@@ -219,6 +220,6 @@ async def test_an_older_leader_and_a_lost_one_are_named_as_the_problem():
             return msgspec.json.decode(msgspec.json.encode(status()), type=reply)
 
     leader = Leader()
-    assert (await health._observations(leader, "alpha")).problem == health.OLDER_LEADER
+    assert (await read_observations(leader, "alpha")).problem == OLDER_LEADER
     leader.lost = True
-    assert "no decider answered" in (await health._observations(leader, "alpha")).problem
+    assert "no decider answered" in (await read_observations(leader, "alpha")).problem

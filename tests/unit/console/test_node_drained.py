@@ -4,8 +4,8 @@ from typing import Any
 
 import pytest
 
+from holdfast.client.draining import Drained, next_group, outcome_of
 from holdfast.client.findings import findings
-from holdfast.console.commands.drain import Drained, next_group, outcome_of
 from holdfast.events.ownership import FenceStarted
 from holdfast.failover_decider.status.reply import status
 from holdfast.ownership import Phase

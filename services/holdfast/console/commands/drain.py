@@ -1,41 +1,18 @@
 """`holdfast node drain`, `node ready`: a host is emptied in order, and kept empty for a time."""
 
 import getpass
-from collections.abc import Mapping
 
 import msgspec
 from rich.console import Console
 from rich.text import Text
 
-from holdfast.bus.bus import Bus
 from holdfast.client.arguments import Reason, Timeout, duration
-from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
-from holdfast.client.findings import kills
-from holdfast.client.groups import request_and_wait, waiting
-from holdfast.client.leader import status_where, store_override
+from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.draining import Drained, empty, status_with
+from holdfast.client.leader import store_override
 from holdfast.console.commands.maintenance import LONGEST, For
-from holdfast.errors import HoldfastError
 from holdfast.events.policies import Scope
-from holdfast.wire import GroupRequest, GroupStatus, MaintenanceRequest, StatusReply
-
-LEADER_WITHIN = 15.0
-"""Seconds; longer than an election takes."""
-MOST_STEPS = 200
-"""A group is tried again when another one has left, for it may have been in its way."""
-
-
-class Drained(msgspec.Struct, frozen=True, kw_only=True):
-    """What became of the groups of a node: where each went, and why each other one did not."""
-
-    node: str
-    empty: bool
-    incident: str | None
-    moved: dict[str, str] = {}
-    left: dict[str, str] = {}
-    problem: str = ""
-    """Why nothing was done."""
-    killed: list[str] = []
-    """A sentence for each group whose stop had to kill."""
+from holdfast.wire import MaintenanceRequest
 
 
 async def drain(
@@ -70,25 +47,12 @@ async def drain(
         Print the outcome as JSON: node, empty, incident, moved (by group, where to), left (by
         group, why), killed (stops that had to kill) and problem (why nothing was done).
     """
-    seconds, why = duration(lasts, "--for", LONGEST), reason or "it is drained"
+    seconds = duration(lasts, "--for", LONGEST)
     bus = await which.connect()
     console = Console(highlight=False, soft_wrap=True)
     try:
-        _known(await _status(bus), node)
-        request = MaintenanceRequest(
-            action="on",
-            scope=Scope.NODE,
-            name=node,
-            seconds=seconds,
-            drain=True,
-            reason=why,
-            operator=getpass.getuser(),
-        )
-        kept = await store_override(bus, request)
-        if kept["done"]:
-            drained = await _emptied(bus, node, why, timeout, kept["incident"], quiet=json)
-        else:
-            drained = Drained(node=node, empty=False, incident=None, problem=kept["reason"])
+        who = getpass.getuser()
+        drained = await empty(bus, node, seconds, reason, operator=who, timeout=timeout, quiet=json)
     finally:
         await bus.close()
     if json:
@@ -113,8 +77,7 @@ async def ready(node: str, /, *, json: bool = False, which: Which = DEFAULT_CLUS
     """
     bus = await which.connect()
     try:
-        status = await _status(bus)
-        _known(status, node)
+        status = await status_with(bus, node)
         marks = {one.kind for one in status.marks if (one.scope, one.name) == (Scope.NODE, node)}
         outcome = {"done": True, "incident": None, "reason": ""}
         if "maintenance" in marks:
@@ -135,87 +98,6 @@ async def ready(node: str, /, *, json: bool = False, which: Which = DEFAULT_CLUS
     return 0 if outcome["done"] else 1
 
 
-async def _emptied(
-    bus: Bus, node: str, reason: str, timeout: float, incident: str, *, quiet: bool
-) -> Drained:
-    """Move what runs there, one group after the other."""
-    tried: dict[str, frozenset[str]] = {}
-    why: dict[str, str] = {}
-    """What was said of each that was asked to leave."""
-
-    def at_rest(status: StatusReply) -> bool:
-        return not any(waiting(one) for one in groups_on(status, node))
-
-    for _ in range(MOST_STEPS):
-        status = await status_where(bus, at_rest, timeout)
-        group = next_group(status, node, tried) if status is not None else None
-        if status is None or group is None:
-            break
-        present = frozenset(one.group for one in groups_on(status, node))
-        tried[group.group] = present
-        why = dict.fromkeys(present, "") | why
-        if group.phase != "active":
-            why[group.group] = group.reason or f"it is {group.phase}"
-            continue
-        if not quiet:
-            Console(highlight=False).print(Text(f"{group.group} is to leave {node}"))
-        who = getpass.getuser()
-        wanted = GroupRequest(action="switchover", group=group.group, operator=who, reason=reason)
-        try:
-            outcome = await request_and_wait(bus, wanted, timeout, quiet=quiet, itself=False)
-        except Unreachable:
-            del tried[group.group]  # an election: look at it again, and ask again
-            continue
-        why[group.group] = outcome.reason
-
-    def arrived(status: StatusReply) -> bool:
-        return not any(waiting(one) for one in status.groups if one.group in why)
-
-    # One that follows another group leaves by itself, and may be on its way still.
-    last = await status_where(bus, arrived, timeout)
-    return outcome_of(last or await _status(bus), node, incident, why)
-
-
-def groups_on(status: StatusReply, node: str) -> list[GroupStatus]:
-    """The groups that run on a node, or may."""
-    return [one for one in status.groups if one.owner == node]
-
-
-def next_group(
-    status: StatusReply, node: str, tried: Mapping[str, frozenset[str]]
-) -> GroupStatus | None:
-    """The next group to be moved; None: there is none that could be. Pure.
-
-    `tried`: who was there when a group was asked to leave. If one of them has left since, it may
-    have been in the way, and the group is asked again.
-    """
-    present = groups_on(status, node)
-    names = frozenset(one.group for one in present)
-    fresh = [one for one in present if one.group not in tried]
-    again = [one for one in present if one.group in tried and tried[one.group] - names]
-    return next(iter([*fresh, *again]), None)
-
-
-def outcome_of(status: StatusReply, node: str, incident: str, why: Mapping[str, str]) -> Drained:
-    """What became of everything that was there. `why`: what was said of each that was asked."""
-    left = {
-        one.group: why.get(one.group) or one.reason or f"it is {one.phase} still"
-        for one in groups_on(status, node)
-    }
-    moved = {}
-    for one in status.groups:
-        if one.group not in why or one.group in left:
-            continue
-        if one.phase == "active" and one.owner is not None:
-            moved[one.group] = one.owner
-        else:
-            left[one.group] = f"it has left, and runs nowhere now: {one.reason or one.phase}"
-    killed = [text for one in status.groups if one.group in moved for text in kills(one, node=node)]
-    return Drained(
-        node=node, empty=not left, incident=incident, moved=moved, left=left, killed=killed
-    )
-
-
 def _show(drained: Drained, lasts: str, console: Console) -> None:
     node = drained.node
     if drained.problem:
@@ -230,24 +112,3 @@ def _show(drained: Drained, lasts: str, console: Console) -> None:
     if drained.empty:
         console.print(Text(f"{node} is empty", "bold green"))
     console.print(f"nothing is placed there for {lasts}: `holdfast node ready {node}` ends that")
-
-
-async def _status(bus: Bus) -> StatusReply:
-    """Raises Unreachable."""
-    status = await status_where(bus, lambda _: True, LEADER_WITHIN)
-    if status is None:
-        raise Unreachable(
-            "no decider answered",
-            place="ha.admin.decider",
-            cure="check `holdfast status` for a leader",
-        )
-    return status
-
-
-def _known(status: StatusReply, node: str) -> None:
-    """Raises HoldfastError."""
-    names = [one.node for one in status.nodes]
-    if node not in names:
-        raise HoldfastError(
-            "there is no such host", place=node, cure=f"name one: {', '.join(names)}"
-        )

@@ -9,24 +9,21 @@ from cyclopts import App
 from rich.console import Console
 from rich.text import Text
 
-from holdfast.bus import subjects
-from holdfast.bus.bus import Bus, BusError
 from holdfast.client import layers
 from holdfast.client.configurations import newest
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.client.layers import HealthReport, LayerHealth, NamedCause, ProbeHealth, Scope
 from holdfast.client.leader import read_status
+from holdfast.client.observations import read_observations
 from holdfast.console.commands.health_explain import explain
 from holdfast.diagnosis import explanatory
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import node_entity
 from holdfast.probes import ProbeName
-from holdfast.wire import StatusReply, StatusRequest
-from holdfast.wire.observations import MONITOR_WITHIN, ObservationsReply
+from holdfast.wire import StatusReply
 
 SEEN_WIDTH = 100
 """Characters of a layer's line for the results that are ok. `--json` has them all."""
-OLDER_LEADER = "the leading decider runs an older version, which reports only faults"
 _COLOURS = {"failing": "bold red", "warn": "yellow", "unknown": "yellow", "ok": "green"}
 _OF_HOLDFAST = (
     ProbeName.LINKS,
@@ -68,7 +65,7 @@ async def health(
         cluster = await newest(bus, where.cluster, status.configuration)
         shown = layers.within(status, cluster, scope)
         live = [node.node for node in shown.nodes if node.state == "alive"]
-        answers = await asyncio.gather(*(_observations(bus, node) for node in live))
+        answers = await asyncio.gather(*(read_observations(bus, node) for node in live))
     finally:
         await bus.close()
     report = layers.report(status, cluster, scope, dict(zip(live, answers, strict=True)))
@@ -90,21 +87,6 @@ def _scope(name: str | None, status: StatusReply) -> Scope:
         return known[meant[0]]
     problem = "both a node and a group have this name" if meant else "no such node or group"
     raise HoldfastError(problem, place=name, cure=f"name one of {', '.join(meant or known)}")
-
-
-async def _observations(bus: Bus, node: str) -> ObservationsReply:
-    try:
-        reply: ObservationsReply | StatusReply = await bus.request(
-            subjects.admin("decider"),
-            StatusRequest(observations_of=node),
-            ObservationsReply | StatusReply,
-            timeout=MONITOR_WITHIN + 2.0,
-        )
-    except BusError as error:
-        return ObservationsReply(node=node, problem=f"no decider answered: {error.problem}")
-    if isinstance(reply, StatusReply):
-        return ObservationsReply(node=node, problem=OLDER_LEADER)
-    return reply
 
 
 def _json(report: HealthReport) -> str:

@@ -28,7 +28,8 @@ async def whatif(
     ----------
     question
         E.g. "node alpha lost", "node alpha silent", "network partition alpha", "witness W lost",
-        "machine M fails", "group G fails", "switchover G to beta", "stop G", "start G on alpha".
+        "machine M fails", "group G fails", "switchover G to beta", "stop G", "start G on alpha",
+        "drain alpha", "maintenance on group G", "maintenance off".
     json
         The answer as one line of JSON.
     timeout

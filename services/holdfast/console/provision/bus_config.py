@@ -160,6 +160,8 @@ def quote(text: str) -> str:
 
 def _user(user: str, public_keys: Mapping[str, str]) -> list[str]:
     if user not in public_keys:
+        if user.startswith("web@"):
+            return []  # keys of an earlier version: the bus must start without the page
         raise HoldfastError(
             "has no key", place=f"bus user {user}", cure="run `holdfast init` for this cluster file"
         )

@@ -5,8 +5,8 @@ import msgspec
 from holdfast.bus import relay, subjects
 from holdfast.config.model import ClusterFile
 
-NODE_SERVICES = ("monitor", "recovery", "storage_replication", "failover_decider", "notifier")
-WITNESS_SERVICES = ("failover_decider", "notifier")
+WITNESS_SERVICES = ("failover_decider", "notifier", "web")
+NODE_SERVICES = ("monitor", "recovery", "storage_replication", *WITNESS_SERVICES)
 PEOPLE = ("operator", "reader")
 
 OWNERSHIP_STREAM = f"KV_{subjects.OWNERSHIP_BUCKET}"
@@ -133,6 +133,7 @@ def _notifier(place: str) -> Grant:
         publish=[
             subjects.EVENTS,
             f"$JS.API.STREAM.INFO.{stream}",
+            f"$JS.API.STREAM.MSG.GET.{stream}",
             f"$JS.API.CONSUMER.DURABLE.CREATE.{stream}.{consumer}",
             f"$JS.API.CONSUMER.CREATE.{stream}.{consumer}",
             f"$JS.API.CONSUMER.CREATE.{stream}.{consumer}.>",
@@ -141,7 +142,29 @@ def _notifier(place: str) -> Grant:
             f"$JS.API.CONSUMER.UNPIN.{stream}.{consumer}",
             *_with_domain("ACK", f"{stream}.{consumer}.>"),
         ],
-        subscribe=[subjects.EVENTS],
+        subscribe=[
+            subjects.EVENTS,
+            subjects.admin("notifier"),
+            subjects.admin(f"notifier-{place}"),
+        ],
+        answers=True,
+    )
+
+
+def _web(place: str) -> Grant:
+    """Nothing for storage services, which accept a loss. A fence and a configuration go to the
+    decider, which wants the operator's signature on them."""
+    stream = subjects.EVENT_STREAM
+    return Grant(
+        publish=[
+            subjects.EVENTS,
+            subjects.admin("decider"),
+            subjects.admin("notifier"),
+            f"$JS.API.STREAM.INFO.{stream}",
+            *_consume(stream),
+        ],
+        subscribe=[subjects.admin(f"web-{place}")],
+        answers=True,
     )
 
 
@@ -201,6 +224,7 @@ _GRANTS = {
     "storage_replication": _storage_replication,
     "failover_decider": _failover_decider,
     "notifier": _notifier,
+    "web": _web,
     "operator": _operator,
     "reader": _reader,
 }

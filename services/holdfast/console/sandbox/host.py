@@ -15,6 +15,7 @@ from holdfast.config.model import ClusterFile
 from holdfast.console.provision import credentials
 from holdfast.console.provision.bus_config import ROUTES_FILE, render, render_routes
 from holdfast.console.provision.files import folder, unwritable, write
+from holdfast.console.sandbox import web_pages
 from holdfast.console.sandbox.bus_health import report_heartbeats, restart_after_full_disk
 from holdfast.console.sandbox.children import Child, Children, bound
 from holdfast.console.sandbox.heartbeats import Heartbeats
@@ -77,6 +78,7 @@ class Host:
         self._states: dict[str, ServiceState] = {}
         self._stopping = asyncio.Event()
         self._boot = str(uuid4())
+        self._web = web_pages.environment(state.parent)
 
     def stop(self) -> None:
         """Ask for an orderly end, as a machine that is shut down: its groups are stopped first."""
@@ -132,7 +134,11 @@ class Host:
         routes = render_routes(self._cluster, self._place, token, tls=tls)
         write(bus_folder / ROUTES_FILE, routes)
         wanted = programs(
-            self._cluster, self._place, nats_server=find_nats_server(), bus_config=config
+            self._cluster,
+            self._place,
+            nats_server=find_nats_server(),
+            bus_config=config,
+            web=self._web is not None,
         )
         self._write_boot()
         return wanted
@@ -242,6 +248,7 @@ class Host:
     def _environment(self) -> dict[str, str]:
         return {
             **os.environ,
+            **(self._web or {}),
             ADDRESS: self._beats.address,
             "HOLDFAST_BOOT_ID": self._boot,
             "HOLDFAST_CONFIG": str(self._config),

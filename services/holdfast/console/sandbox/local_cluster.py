@@ -16,7 +16,7 @@ from holdfast.config.load import load
 from holdfast.console.config.validation import refuse_claims
 from holdfast.console.provision import credentials
 from holdfast.console.provision.files import write
-from holdfast.console.sandbox import local_place, preflight
+from holdfast.console.sandbox import local_place, preflight, web_pages
 from holdfast.console.sandbox.bus_health import healthy
 from holdfast.console.sandbox.host import groups_stop_within
 from holdfast.console.sandbox.local_place import LocalPlace
@@ -45,9 +45,12 @@ class LocalCluster:
         *,
         on_report: Callable[[str], None] = lambda _: None,
         waits: bool = False,
+        web: bool = False,
     ) -> None:
-        """`waits`: this process is there for the cluster only, and ends when it is told to."""
-        self._waits = waits
+        """`waits`: this process is there for the cluster only, and ends when it is told to.
+        `web`: the page is served, at `web_urls` by place once the cluster is started."""
+        self._waits, self._web = waits, web
+        self.web_urls: dict[str, str] = {}
         self.config, self.state = config.absolute(), state.absolute()
         self.cluster = load(self.config, verify_files=True)
         self.secrets = self.state / "secrets"
@@ -91,6 +94,7 @@ class LocalCluster:
             preflight.check_ports(self.cluster)
             preflight.find_nats_server()
             credentials.initialise(self.cluster, self.secrets, tls=False)
+            self.web_urls = web_pages.prepare(self.cluster, self.run_dir, wanted=self._web)
             local = LocalState(
                 config=str(self.config),
                 secrets=str(self.secrets),

@@ -7,6 +7,7 @@ from pathlib import Path
 import msgspec
 
 from holdfast.config.model import ClusterFile
+from holdfast.config.web import serving
 from holdfast.timing import backoff
 
 FIRST_DELAY = 0.2
@@ -68,12 +69,14 @@ def describe_exit(code: int) -> str:
 
 
 def programs(
-    cluster: ClusterFile, place: str, *, nats_server: Path, bus_config: Path
+    cluster: ClusterFile, place: str, *, nats_server: Path, bus_config: Path, web: bool = False
 ) -> list[Program]:
     """Every program of a place in order of start; services find the rest in their environment."""
     services = _NODE if place in cluster.nodes else _WITNESS
     if place == notifier_place(cluster):
         services = (*services, "notifier")
+    if web and place in serving(cluster.web, cluster.cluster.voters):
+        services = (*services, "web")
     # Exit code 2 of a Go program is a panic, which a restart may well cure.
     bus = Program(name=BUS, argv=[str(nats_server), "-c", str(bus_config)], is_service=False)
     return [

@@ -38,6 +38,7 @@ from holdfast.failover_decider.inputs.codec import Snapshot, pack
 from holdfast.failover_decider.shell.configurations import Configurations
 from holdfast.failover_decider.shell.voter import Voter
 from holdfast.failover_decider.status.reply import status
+from holdfast.failover_decider.status.standbys import standbys
 from holdfast.fence_agents.check import check_devices
 from holdfast.ownership import Phase
 from holdfast.service import Runtime
@@ -72,6 +73,7 @@ from holdfast.wire.configurations import (
     PlaceRequest,
 )
 from holdfast.wire.observations import MONITOR_WITHIN, ObservationsReply, ObservationsRequest
+from holdfast.wire.replies import StandbysReply
 from holdfast.wire.surveys import Proposal, Survey, Surveyed, SurveyReply, SurveyRequest
 
 SURVEY_WITHIN = 45.0
@@ -82,7 +84,7 @@ Ask = Callable[[str, str, str], Awaitable[PreflightReply | None]]
 MOST_PROBLEMS = 10
 Applying = AppliedReply | ConfigurationReply | PlaceReply
 FromNodes = TryReply | SurveyReply | ObservationsReply
-Reply = StatusReply | Begun | Refused | SnapshotReply | FromNodes | Applying
+Reply = StatusReply | StandbysReply | Begun | Refused | SnapshotReply | FromNodes | Applying
 
 
 def fitting(reply: StatusReply) -> StatusReply:
@@ -245,6 +247,8 @@ class Admin:
         match request:
             case StatusRequest(observations_of=str(node)):
                 return await observations(self._rt.bus, node)
+            case StatusRequest(standbys=True):
+                return standbys(self._state(), clock.monotonic())
             case StatusRequest():
                 reply = status(self._state(), clock.monotonic())
                 return fitting(replace(reply, overridden=list(self._rt.overridden)))

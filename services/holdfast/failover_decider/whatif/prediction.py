@@ -19,7 +19,7 @@ from holdfast.failover_decider.whatif.hosts import ASSUMPTIONS
 from holdfast.failover_decider.whatif.question import Question, parse
 from holdfast.failover_decider.whatif.world import World
 from holdfast.ownership import Phase
-from holdfast.wire import GroupRequest, Refused
+from holdfast.wire import GroupRequest, MaintenanceRequest, Refused
 
 SLICE = 0.5
 QUIET = 20.0
@@ -170,14 +170,56 @@ def _change(world: World, question: Question, cluster: ClusterFile) -> None:
                     operator="whatif",
                 )
             )
+        case "on" | "off" | "drain":
+            ends = question.change == "off"
+            world.ask(
+                MaintenanceRequest(
+                    action="off" if ends else "on",
+                    scope=question.scope,
+                    name=question.subject,
+                    seconds=None if ends else 2 * LONGEST,
+                    drain=question.change == "drain",
+                    reason="whatif",
+                    operator="whatif",
+                )
+            )
+            if question.change == "drain" and not any(
+                isinstance(one, Refused) for one in world.answers
+            ):
+                _empty(world, question.subject)
+
+
+def _empty(world: World, node: str) -> None:
+    """Ask each group there to leave, as `holdfast node drain` does: again if another has left."""
+
+    def present() -> list[str]:
+        return [name for name, (record, _) in world.records.items() if record.owner == node]
+
+    def wait() -> None:
+        world.run(SLICE)
+        while world.now < LONGEST and _moving(world):
+            world.run(SLICE)
+
+    wait()
+    asked: list[str] = []
+    while asked != present():
+        asked = present()
+        for group in asked:
+            if group in present():
+                world.ask(GroupRequest(action="switchover", group=group, operator="whatif"))
+                wait()
+
+
+def _moving(world: World) -> bool:
+    return any(record.phase in MOVING for record, _ in world.records.values())
 
 
 def _to_rest(world: World) -> bool:
     """Let time pass until nothing changes any more; whether that was reached."""
     while world.now < LONGEST:
         world.run(SLICE)
-        moving = any(record.phase in MOVING for record, _ in world.records.values())
-        if not moving and world.now - world.changed_at >= QUIET and not world.precaution_pending():
+        quiet = world.now - world.changed_at >= QUIET
+        if quiet and not _moving(world) and not world.precaution_pending():
             return True
     return False
 
@@ -233,7 +275,7 @@ def _groups(world: World, before: dict[str, str | None], names: list[str]) -> li
 
 
 def _answer(world: World, question: Question) -> str:
-    if question.change not in ("switchover", "stop", "start"):
+    if question.change not in ("switchover", "stop", "start", "drain", "on", "off"):
         return ""
     if not world.answers:
         return "no decider answers"

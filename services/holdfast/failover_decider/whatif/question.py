@@ -7,6 +7,7 @@ import msgspec
 from holdfast.config import machines
 from holdfast.config.model import ClusterFile
 from holdfast.errors import HoldfastError
+from holdfast.events.policies import Scope
 
 GRAMMAR = (
     "node NODE lost",
@@ -18,6 +19,8 @@ GRAMMAR = (
     "switchover GROUP [to NODE]",
     "stop GROUP",
     "start GROUP [on NODE]",
+    "drain NODE",
+    "maintenance on|off [node NODE|group GROUP]",
     "config FILE",
 )
 """`silent`, or a partition: it goes on, but nobody hears it, and its fence device says `on`."""
@@ -30,10 +33,15 @@ class BadQuestion(HoldfastError):
 class Question(msgspec.Struct, frozen=True, kw_only=True):
     """One change, made to the cluster all at once."""
 
-    change: Literal["lost", "silent", "machine", "fails", "switchover", "stop", "start", "config"]
+    change: (
+        Literal["lost", "silent", "machine", "fails", "switchover", "stop", "start", "config"]
+        | Literal["drain", "on", "off"]
+    )
+    """`on`, `off`: maintenance of `scope`."""
     subject: str
-    """A place, a machine, a group, or a cluster file."""
+    """A place, a machine, a group, a cluster, or a cluster file."""
     target: str | None = None
+    scope: Scope = Scope.NODE
 
 
 def parse(text: str, cluster: ClusterFile) -> Question:
@@ -58,6 +66,14 @@ def parse(text: str, cluster: ClusterFile) -> Question:
         case ["start", name, "on", node]:
             target = _node(text, node, cluster)
             return Question(change="start", subject=_group(text, name, cluster), target=target)
+        case ["drain", name]:
+            return Question(change="drain", subject=_node(text, name, cluster))
+        case ["maintenance", "on" | "off" as change]:
+            return Question(change=change, subject=cluster.cluster.name, scope=Scope.CLUSTER)
+        case ["maintenance", "on" | "off" as change, "node", name]:
+            return Question(change=change, subject=_node(text, name, cluster))
+        case ["maintenance", "on" | "off" as change, "group", name]:
+            return Question(change=change, subject=_group(text, name, cluster), scope=Scope.GROUP)
         case ["config", *words] if words:
             return Question(change="config", subject=" ".join(words))
     raise BadQuestion(

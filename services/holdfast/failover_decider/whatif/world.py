@@ -24,6 +24,7 @@ from holdfast.failover_decider.core.messages import (
     Input,
     LeaderSeen,
     OrderAnswered,
+    OverrideAsked,
     OverridesSeen,
     OverridesWritten,
     PrepareStreams,
@@ -45,7 +46,7 @@ from holdfast.lease import LEADER_LEASE, answer
 from holdfast.overrides import Overrides
 from holdfast.ownership import OwnershipRecord
 from holdfast.structs import replace
-from holdfast.wire import Begun, GroupRequest, Refused, Release, Vote
+from holdfast.wire import Begun, GroupRequest, MaintenanceRequest, Refused, Release, Vote
 
 TICK = 0.1
 DELAY = 0.002
@@ -119,11 +120,16 @@ class World:
         """Recovery on a host reports a group as failed."""
         self.hosts[host].fail(group, self.mint())
 
-    def ask(self, request: GroupRequest) -> None:
+    def ask(self, request: GroupRequest | MaintenanceRequest) -> None:
         """An operator asks something of the leader."""
         leader = self.leader()
         if leader is not None:
-            self._feed(leader, GroupAsked(1, request))
+            self._feed(
+                leader,
+                GroupAsked(1, request)
+                if isinstance(request, GroupRequest)
+                else OverrideAsked(1, request),
+            )
 
     def configure(self, cluster: ClusterFile) -> None:
         """Every place takes a new configuration over at once."""

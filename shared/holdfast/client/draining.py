@@ -1,0 +1,159 @@
+"""Empties a host: keeps groups off it, and switches its groups over one after the other."""
+
+from collections.abc import Mapping
+
+import msgspec
+from rich.console import Console
+from rich.text import Text
+
+from holdfast.bus.bus import Bus
+from holdfast.client.connection import Unreachable
+from holdfast.client.findings import kills
+from holdfast.client.groups import request_and_wait, waiting
+from holdfast.client.leader import status_where, store_override
+from holdfast.errors import HoldfastError
+from holdfast.events.policies import Scope
+from holdfast.wire import GroupRequest, GroupStatus, MaintenanceRequest, StatusReply
+
+LEADER_WITHIN = 15.0
+"""Seconds; longer than an election takes."""
+MOST_STEPS = 200
+"""A group is tried again when another one has left, for it may have been in its way."""
+
+
+class Drained(msgspec.Struct, frozen=True, kw_only=True):
+    """What became of the groups of a node: where each went, and why each other one did not."""
+
+    node: str
+    empty: bool
+    incident: str | None
+    moved: dict[str, str] = {}
+    left: dict[str, str] = {}
+    problem: str = ""
+    """Why nothing was done."""
+    killed: list[str] = []
+    """A sentence for each group whose stop had to kill."""
+
+
+async def empty(
+    bus: Bus, node: str, seconds: float, reason: str, *, operator: str, timeout: float, quiet: bool
+) -> Drained:
+    """Drain a node for so many seconds; `timeout` is for each group. Raises HoldfastError."""
+    await status_with(bus, node)
+    why = reason or "it is drained"
+    request = MaintenanceRequest(
+        action="on",
+        scope=Scope.NODE,
+        name=node,
+        seconds=seconds,
+        drain=True,
+        reason=why,
+        operator=operator,
+    )
+    kept = await store_override(bus, request)
+    if not kept["done"]:
+        return Drained(node=node, empty=False, incident=None, problem=kept["reason"])
+    return await _emptied(bus, node, why, operator, timeout, kept["incident"], quiet=quiet)
+
+
+async def _emptied(
+    bus: Bus, node: str, reason: str, who: str, timeout: float, incident: str, *, quiet: bool
+) -> Drained:
+    """Move what runs there, one group after the other."""
+    tried: dict[str, frozenset[str]] = {}
+    why: dict[str, str] = {}
+    """What was said of each that was asked to leave."""
+
+    def at_rest(status: StatusReply) -> bool:
+        return not any(waiting(one) for one in groups_on(status, node))
+
+    for _ in range(MOST_STEPS):
+        status = await status_where(bus, at_rest, timeout)
+        group = next_group(status, node, tried) if status is not None else None
+        if status is None or group is None:
+            break
+        present = frozenset(one.group for one in groups_on(status, node))
+        tried[group.group] = present
+        why = dict.fromkeys(present, "") | why
+        if group.phase != "active":
+            why[group.group] = group.reason or f"it is {group.phase}"
+            continue
+        if not quiet:
+            Console(highlight=False).print(Text(f"{group.group} is to leave {node}"))
+        wanted = GroupRequest(action="switchover", group=group.group, operator=who, reason=reason)
+        try:
+            outcome = await request_and_wait(bus, wanted, timeout, quiet=quiet, itself=False)
+        except Unreachable:
+            del tried[group.group]  # an election: look at it again, and ask again
+            continue
+        why[group.group] = outcome.reason
+
+    def arrived(status: StatusReply) -> bool:
+        return not any(waiting(one) for one in status.groups if one.group in why)
+
+    # One that follows another group leaves by itself, and may be on its way still.
+    last = await status_where(bus, arrived, timeout)
+    return outcome_of(last or await _status(bus), node, incident, why)
+
+
+def groups_on(status: StatusReply, node: str) -> list[GroupStatus]:
+    """The groups that run on a node, or may."""
+    return [one for one in status.groups if one.owner == node]
+
+
+def next_group(
+    status: StatusReply, node: str, tried: Mapping[str, frozenset[str]]
+) -> GroupStatus | None:
+    """The next group to be moved; None: there is none that could be. Pure.
+
+    `tried`: who was there when a group was asked to leave. If one of them has left since, it may
+    have been in the way, and the group is asked again.
+    """
+    present = groups_on(status, node)
+    names = frozenset(one.group for one in present)
+    fresh = [one for one in present if one.group not in tried]
+    again = [one for one in present if one.group in tried and tried[one.group] - names]
+    return next(iter([*fresh, *again]), None)
+
+
+def outcome_of(status: StatusReply, node: str, incident: str, why: Mapping[str, str]) -> Drained:
+    """What became of everything that was there. `why`: what was said of each that was asked."""
+    left = {
+        one.group: why.get(one.group) or one.reason or f"it is {one.phase} still"
+        for one in groups_on(status, node)
+    }
+    moved = {}
+    for one in status.groups:
+        if one.group not in why or one.group in left:
+            continue
+        if one.phase == "active" and one.owner is not None:
+            moved[one.group] = one.owner
+        else:
+            left[one.group] = f"it has left, and runs nowhere now: {one.reason or one.phase}"
+    killed = [text for one in status.groups if one.group in moved for text in kills(one, node=node)]
+    return Drained(
+        node=node, empty=not left, incident=incident, moved=moved, left=left, killed=killed
+    )
+
+
+async def _status(bus: Bus) -> StatusReply:
+    """Raises Unreachable."""
+    status = await status_where(bus, lambda _: True, LEADER_WITHIN)
+    if status is None:
+        raise Unreachable(
+            "no decider answered",
+            place="ha.admin.decider",
+            cure="check `holdfast status` for a leader",
+        )
+    return status
+
+
+async def status_with(bus: Bus, node: str) -> StatusReply:
+    """The status of a cluster that has this host. Raises HoldfastError."""
+    status = await _status(bus)
+    names = [one.node for one in status.nodes]
+    if node not in names:
+        raise HoldfastError(
+            "there is no such host", place=node, cure=f"name one: {', '.join(names)}"
+        )
+    return status
