@@ -1,13 +1,16 @@
 """Print every event once, also those of hours without this program. Needs: nats-py and nkeys
 
-The servers remember what was acknowledged: what is not, comes again. NATS_URL names all of them,
-with commas.
+The servers remember what was acknowledged: what is not, comes again.
+Usage: follow.py FOLDER, the cluster's folder `reader`.
 """
 # ruff: noqa: T201
 
 import asyncio
 import json
 import os
+import ssl
+import sys
+from pathlib import Path
 
 import nats
 import nats.errors
@@ -18,8 +21,23 @@ FIRST_WITHIN = 30
 MANY = 10_000
 
 
+def access() -> tuple[list[str], Path, ssl.SSLContext | None]:
+    """The servers, the key, and TLS if the cluster has it: all from the reader's folder."""
+    named = Path(sys.argv[1], "reader.nk") if sys.argv[1:] else os.environ.get("HOLDFAST_NKEY")
+    key = Path(named or "reader/reader.nk")
+    if not key.is_file():
+        raise SystemExit(f"there is no key {key}: give the cluster's folder `reader` as argument")
+    folder, tls = key.parent, None
+    if (folder / "ca.pem").exists():
+        tls = ssl.create_default_context(cafile=folder / "ca.pem")
+        tls.load_cert_chain(folder / "client.pem", folder / "client.key")
+    servers = os.environ.get("NATS_URL") or (folder / "servers").read_text("utf-8-sig")
+    return servers.strip().split(","), key, tls
+
+
 async def main() -> None:
-    bus, servers = nats.NATS(), os.environ["NATS_URL"].split(",")
+    bus = nats.NATS()
+    servers, key, tls = access()
     refusals: list[Exception] = []
 
     async def fail(error: Exception) -> None:
@@ -32,7 +50,8 @@ async def main() -> None:
 
     connecting = bus.connect(
         servers,
-        nkeys_seed=os.environ["HOLDFAST_NKEY"],
+        nkeys_seed=str(key),
+        tls=tls,
         inbox_prefix="_INBOX_reader_reader",
         max_reconnect_attempts=-1,
         reconnect_time_wait=1,

@@ -1,12 +1,24 @@
 // Print where everything stands, then every event. Needs: npm install @nats-io/transport-node
-// NATS_URL names all servers, with commas: the one that answers now may be on the next host to die.
-import { readFileSync } from "node:fs";
+// Usage: node subscribe.mjs FOLDER, the cluster's folder `reader`.
+import { existsSync, readFileSync } from "node:fs";
+import { dirname, join } from "node:path";
 import { connect, nkeyAuthenticator } from "@nats-io/transport-node";
 
-const seed = new TextEncoder().encode(readFileSync(process.env.HOLDFAST_NKEY, "utf8").trim());
+const named = process.argv[2] ? join(process.argv[2], "reader.nk") : process.env.HOLDFAST_NKEY;
+const key = named || "reader/reader.nk";
+if (!existsSync(key)) {
+  console.error(`there is no key ${key}: give the cluster's folder \`reader\` as argument`);
+  process.exit(1);
+}
+const beside = (name) => join(dirname(key), name);
+const read = (file) => readFileSync(file, "utf8").trim();
+const tls = existsSync(beside("ca.pem"))
+  ? { caFile: beside("ca.pem"), certFile: beside("client.pem"), keyFile: beside("client.key") }
+  : undefined;
 const bus = await connect({
-  servers: process.env.NATS_URL.split(","),
-  authenticator: nkeyAuthenticator(seed),
+  servers: (process.env.NATS_URL || read(beside("servers"))).split(","),
+  authenticator: nkeyAuthenticator(new TextEncoder().encode(read(key))),
+  tls,
   maxReconnectAttempts: -1,
   reconnectTimeWait: 1000,
   pingInterval: 2000,

@@ -1,12 +1,15 @@
 """Print where everything stands, then every event as it happens. Needs: pip install nats-py nkeys
 
-NATS_URL names all servers, with commas: the one that answers now may be on the next host to die.
+Usage: subscribe.py FOLDER, the cluster's folder `reader`.
 """
 # ruff: noqa: T201
 
 import asyncio
 import json
 import os
+import ssl
+import sys
+from pathlib import Path
 
 import nats
 from nats.aio.msg import Msg
@@ -14,9 +17,23 @@ from nats.aio.msg import Msg
 FIRST_WITHIN = 30
 
 
+def access() -> tuple[list[str], Path, ssl.SSLContext | None]:
+    """The servers, the key, and TLS if the cluster has it: all from the reader's folder."""
+    named = Path(sys.argv[1], "reader.nk") if sys.argv[1:] else os.environ.get("HOLDFAST_NKEY")
+    key = Path(named or "reader/reader.nk")
+    if not key.is_file():
+        raise SystemExit(f"there is no key {key}: give the cluster's folder `reader` as argument")
+    folder, tls = key.parent, None
+    if (folder / "ca.pem").exists():
+        tls = ssl.create_default_context(cafile=folder / "ca.pem")
+        tls.load_cert_chain(folder / "client.pem", folder / "client.key")
+    servers = os.environ.get("NATS_URL") or (folder / "servers").read_text("utf-8-sig")
+    return servers.strip().split(","), key, tls
+
+
 async def main() -> None:
     bus, ended = nats.NATS(), asyncio.Event()
-    servers = os.environ["NATS_URL"].split(",")
+    servers, key, tls = access()
     states = "_INBOX_reader_reader.states"
     refusals: list[Exception] = []
 
@@ -47,7 +64,8 @@ async def main() -> None:
 
     connecting = bus.connect(
         servers,
-        nkeys_seed=os.environ["HOLDFAST_NKEY"],
+        nkeys_seed=str(key),
+        tls=tls,
         max_reconnect_attempts=-1,
         reconnect_time_wait=1,
         ping_interval=2,

@@ -15,9 +15,9 @@ from rich.spinner import Spinner
 from rich.table import Table
 from rich.text import Text
 
-from holdfast.console.sandbox.demo.processes import DemoFailed
+from holdfast.console.sandbox.demo.processes import DemoFailed, ask
 from holdfast.console.sandbox.demo.stage import LocalStage, Stage
-from holdfast.console.sandbox.demo.story import Outcome, Story
+from holdfast.console.sandbox.demo.story import COMMAND_TIMEOUT, Outcome, Story
 from holdfast.errors import HoldfastError
 
 FOLDER = Path(".demo")
@@ -96,6 +96,8 @@ def show_outcome(console: Console, outcome: Outcome) -> None:
         mark = "[bold green]✓[/]" if promise.kept else "[bold red]✗[/]"
         table.add_row(mark, escape(promise.text), escape(promise.seen))
     console.print(table)
+    for finding in outcome.findings:
+        console.print(Text.assemble(("! ", "yellow"), finding))
 
 
 async def demo(
@@ -130,11 +132,14 @@ async def demo(
     )
     failure = ""
     try:
-        with screen:
-            await story.play()
-    except DemoFailed as error:
-        failure = str(error)
-        console.print(f"[bold red]failed:[/] {escape(failure)}")
+        try:
+            with screen:
+                await story.play()
+        except DemoFailed as error:
+            failure = str(error)
+            console.print(f"[bold red]failed:[/] {escape(failure)}")
+        if failure or not story.outcome.kept:
+            story.outcome.findings += await _what_is_wrong(stage)
     finally:
         if keep:
             stage.leave()
@@ -149,6 +154,15 @@ async def demo(
         if keep:
             _show_next_steps(console, stage)
     return 0 if kept else 1
+
+
+async def _what_is_wrong(stage: Stage) -> list[str]:
+    """What `holdfast status` finds, asked before the cluster is removed."""
+    try:
+        result = await ask(stage.holdfast("status", "--json"), timeout=COMMAND_TIMEOUT)
+        return list(result.json()["wrong"]) if result.output.strip() else [result.remarks.strip()]
+    except DemoFailed as error:
+        return [str(error)]
 
 
 def _plain(story: Story) -> dict[str, object]:

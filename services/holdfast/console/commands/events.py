@@ -1,19 +1,25 @@
 """`holdfast events`: past and live events."""
 
+import asyncio
+import contextlib
 import sys
 from datetime import UTC, datetime, timedelta
+from pathlib import Path
 from typing import Annotated
 
 from cyclopts import Parameter
 from rich.console import Console
 from rich.text import Text
 
+from holdfast.bus.bus import Bus
 from holdfast.client import arguments
-from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
+from holdfast.client.reader import live_events
+from holdfast.errors import HoldfastError
 from holdfast.events import Envelope, MalformedEvent, decode_envelope
 from holdfast.events.audit import group_of
 from holdfast.events.sentences import describe
-from holdfast.history.feed import Live, replay
+from holdfast.history.feed import TRY_AGAIN, Live, replay
 from holdfast.parsing.times import shown
 
 DEFAULT_SINCE = timedelta(minutes=15)
@@ -25,6 +31,7 @@ async def events(
     json: bool = False,
     since: str | None = None,
     group: str = "",
+    reader: Path | None = None,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
     """Show events: those of the last 15 minutes, or of `--since`; with `--follow`, new ones.
@@ -40,22 +47,30 @@ async def events(
         like 2026-01-31T12:00:00Z, or `all`. Without a zone it is local time.
     group
         Only events about this group.
+    reader
+        With `--follow`: the cluster's folder `reader`, instead of the operator's keys.
     """
+    printer = _Printer(json=json, group=group)
+    if reader is not None:
+        if since or not follow:
+            cure = "give --follow without --since, or use the operator's keys"
+            raise HoldfastError("a reader gets new events only", place="--reader", cure=cure)
+        async with contextlib.aclosing(live_events(reader)) as heard:
+            async for raw in heard:
+                printer.show(raw)
     now = datetime.now(UTC)
     start = arguments.parse_since(since, now) if since else now - DEFAULT_SINCE
     if start is not None and start > now and not follow:
         sys.stderr.write(
             f"--since {since}: that time is in the future, so there is nothing to show\n"
         )
-    printer = _Printer(json=json, group=group)
     bus = await which.connect()
     try:
         live = Live(bus)
         if follow:
             await live.open()
         if since or not follow:
-            async for raw in replay(bus, start):
-                printer.show(raw)
+            await _show_past(bus, start, printer, wait=follow)
         if follow:
             async for raw in live.events():
                 printer.show(raw)
@@ -64,6 +79,23 @@ async def events(
     if group and not printer.found:
         sys.stderr.write(f"--group {group}: it has no events in this period\n")
     return 0
+
+
+async def _show_past(bus: Bus, start: datetime | None, printer: "_Printer", *, wait: bool) -> None:
+    """`wait`: until the record can be read. A new cluster has none before its first leader."""
+    told = False
+    while True:
+        try:
+            async for raw in replay(bus, start):
+                printer.show(raw)
+            return
+        except Unreachable as error:
+            if not wait:
+                raise
+            if not told:
+                sys.stderr.write(f"{error.problem}; waiting for it\n")
+            told = True
+        await asyncio.sleep(TRY_AGAIN)
 
 
 class _Printer:

@@ -17,6 +17,7 @@ from holdfast.client.configurations import newest
 from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
 from holdfast.client.findings import Finding, findings, life
 from holdfast.client.leader import read_status
+from holdfast.client.starting import STARTING, is_starting
 from holdfast.clock import monotonic
 from holdfast.config.model import ClusterFile
 from holdfast.errors import HoldfastError
@@ -52,16 +53,34 @@ async def status(
     try:
         if watch:
             await _watch(bus, where.cluster, console)
-        reply = await read_status(bus)
+        reply = await _read(bus, where.cluster)
         reports, notices = await _channels(bus, where.cluster, reply.configuration)
+        found = [*findings(reply), *notices, *_own_keys(where.secrets / "operator")]
+        lost = any(node.state == "dead" for node in reply.nodes)
+        if any(one.wrong for one in found) and not lost and await is_starting(bus, where.cluster):
+            found.insert(0, Finding(f"{STARTING}: ask again in a few seconds", wrong=False))
     finally:
         await bus.close()
-    found = [*findings(reply), *notices, *_own_keys(where.secrets / "operator")]
     if json:
         console.out(_json(reply, found, reports))
     else:
         console.print(_render(reply, found))
     return 1 if any(one.wrong for one in found) else 0
+
+
+async def _read(bus: Bus, cluster: ClusterFile) -> StatusReply:
+    """The leader's status. Raises Unreachable, which says so if the cluster is only starting."""
+    try:
+        return await read_status(bus)
+    except Unreachable as error:
+        if not await is_starting(bus, cluster):
+            raise
+        raise Unreachable(
+            f"{STARTING}: no decider leads yet",
+            place=cluster.cluster.name,
+            cure="ask again in a few seconds, or use `holdfast status --watch`; if it lasts, are "
+            "most voters running and connected?",
+        ) from error
 
 
 async def _watch(bus: Bus, own: ClusterFile, console: Console) -> None:
@@ -71,7 +90,7 @@ async def _watch(bus: Bus, own: ClusterFile, console: Console) -> None:
     with Live(console=console, auto_refresh=False, screen=console.is_terminal) as live:
         while True:
             try:
-                reply = await read_status(bus)
+                reply = await _read(bus, own)
                 if monotonic() >= channels_due:
                     _, notices = await _channels(bus, own, reply.configuration)
                     channels_due = monotonic() + WATCH_CHANNELS_EVERY

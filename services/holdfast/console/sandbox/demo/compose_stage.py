@@ -3,6 +3,8 @@
 import asyncio
 import contextlib
 import os
+import shutil
+import socket
 import subprocess
 import time
 from collections.abc import Sequence
@@ -20,7 +22,11 @@ MAX_OUTPUT_LINES = 15
 Inspected = dict[str, Any]
 FILE = Path("compose.yaml")
 DEFAULT_PROJECT = "holdfast-demo"
-SETUP, CONSOLE = "setup", "console"
+CONSOLE = "console"
+RUN_ONCE = ("setup", "reader-folder")
+PORTS = {"ALPHA": 14222, "BETA": 14223, "WITNESS": 14224}
+"""The defaults of compose.yaml's variables `HOLDFAST_PORT_*`."""
+PORT_STEP, PORT_TRIES = 10, 50
 URLS = ("http://alpha:8080", "http://beta:8080")
 UP_TIMEOUT = 900.0
 """Images may have to be pulled and built first."""
@@ -150,13 +156,16 @@ class ComposeStage:
                 place=f"the containers and volumes of {project}",
                 cure=f"remove them with `{self._engine.command_line('down', '--volumes')}`",
             )
+        # A cluster of `docker compose up` may run beside this one, and keeps its ports and keys.
+        self._reader = Path(f"reader-{project}").absolute()
+        os.environ.update(free_ports(), HOLDFAST_READER_FOLDER=str(self._reader))
         inside = self._engine.command_line("exec", CONSOLE, "holdfast")
         self.ideas = [
             f"{inside} status --watch",
             f"{inside} events --follow",
             f"{inside} why",
             self._engine.command_line("kill", *_of_host("beta")),
-            self._engine.command_line("up", "--detach"),
+            self._engine.command_line("start", *_of_host("beta")),
             self._engine.command_line("down", "--volumes"),
         ]
 
@@ -179,6 +188,7 @@ class ComposeStage:
         """Remove containers, volumes and the network."""
         down = ["down", "--volumes", "--timeout", str(STOP_GRACE)]
         await self._engine.compose(*down, timeout=DOWN_TIMEOUT)
+        shutil.rmtree(self._reader, ignore_errors=True)
 
     def leave(self) -> None:
         """Let it run on, without the commands of this demonstration that still run in it."""
@@ -238,6 +248,27 @@ class ComposeStage:
         )
 
 
+def free_ports() -> dict[str, str]:
+    """A port for each variable of compose.yaml that is not set: its default, or a free one above.
+
+    Not one that the kernel picks: an outgoing connection could take that while a host is off.
+    """
+    chosen = {}
+    for name, default in PORTS.items():
+        tried = range(default, default + PORT_STEP * PORT_TRIES, PORT_STEP)
+        variable = f"HOLDFAST_PORT_{name}"
+        chosen[variable] = os.environ.get(variable) or str(next(filter(_is_free, tried), default))
+    return chosen
+
+
+def _is_free(port: int) -> bool:
+    try:
+        socket.create_server(("127.0.0.1", port)).close()
+    except OSError:
+        return False
+    return True
+
+
 def _of_host(host: str) -> tuple[str, ...]:
     """The services of a host."""
     return (f"nats-{host}", host, f"{host}-monitor", f"{host}-storage", f"{host}-decider")
@@ -246,7 +277,7 @@ def _of_host(host: str) -> tuple[str, ...]:
 def _not_ready(service: str, container: Inspected) -> str:
     """Why a container is not as it should be; empty: it is. Pure."""
     state = container["State"]
-    if service == SETUP:
+    if service in RUN_ONCE:
         done = state["Status"] == "exited" and state["ExitCode"] == 0
         return "" if done else f"{state['Status']} ({state['ExitCode']})"
     health = state.get("Health", {}).get("Status", "healthy")

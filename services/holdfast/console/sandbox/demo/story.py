@@ -47,6 +47,8 @@ class Outcome:
     promises: list[Promise] = field(default_factory=list)
     incidents: list[tuple[str, str]] = field(default_factory=list)
     explanations: list[str] = field(default_factory=list)
+    findings: list[str] = field(default_factory=list)
+    """What `audit verify` found, and after a failure what `status` did."""
 
     @property
     def kept(self) -> bool:
@@ -295,6 +297,7 @@ class Story:
             await asyncio.sleep(POLL)
         report = result.json() if result.output.strip() else {}
         findings = report.get("findings", [])
+        self.outcome.findings += [f"record of {one['source']}: {one['detail']}" for one in findings]
         seen = f"{report.get('events', '?')} events, {len(findings)} findings"
         self._promise("`holdfast audit verify` proves the record", seen, result.code == 0)
 
