@@ -63,10 +63,20 @@ class Remote:
     def _python(self) -> str:
         return "python3" if self.user == "root" else "sudo -n python3"
 
-    async def _ssh(self, request: bytes) -> tuple[bytes, bytes]:
+    @property
+    def argv(self) -> tuple[str, ...]:
+        """The command that runs a Python program there, given as the first line of its input."""
         arguments = (_CHOOSER, _LOADER, json.dumps({"failed": _TOO_OLD}))
         command = f"{self._python} -I -c {shlex.join(arguments)}"
-        argv = ("ssh", *_OPTIONS, "-l", self.user, "--", self.address, command)
+        return ("ssh", *_OPTIONS, "-l", self.user, "--", self.address, command)
+
+    @property
+    def cure(self) -> str:
+        """For a machine that does not answer."""
+        return f"`ssh {self.user}@{self.address} {self._python} -V` must work without a prompt"
+
+    async def _ssh(self, request: bytes) -> tuple[bytes, bytes]:
+        argv = self.argv
         pipe = asyncio.subprocess.PIPE
         try:
             ssh = await asyncio.create_subprocess_exec(*argv, stdin=pipe, stdout=pipe, stderr=pipe)
@@ -82,5 +92,4 @@ class Remote:
             await ssh.wait()
 
     def _no_answer(self, why: str) -> NoAnswer:
-        cure = f"`ssh {self.user}@{self.address} {self._python} -V` must work without a prompt"
-        return NoAnswer(f"no answer over ssh: {why}", place=self.place, cure=cure)
+        return NoAnswer(f"no answer over ssh: {why}", place=self.place, cure=self.cure)
