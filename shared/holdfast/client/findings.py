@@ -13,6 +13,7 @@ from holdfast.client import arguments, volume_view
 from holdfast.diagnosis import advisory, explanatory
 from holdfast.events.fields import Health, Layer
 from holdfast.events.sentences.words import number
+from holdfast.kinds.adoptable import stays_behind
 from holdfast.probes import ProbeName
 from holdfast.structs import replace
 from holdfast.wire import (
@@ -244,6 +245,8 @@ def _group(group: GroupStatus) -> Iterator[Finding]:
         yield Finding(text, wrong=False)
     for name in group.unmanaged:
         yield Finding(f"{name} of group {group.group} is not protected: `managed = false`")
+    for resource, data in group.local_data.items():
+        yield Finding(stays_behind(group.group, resource, data))
     if group.command:
         text = f"group {group.group} is {group.phase}, and waits for an operator{why}"
         if group.phase == "active":

@@ -1,20 +1,30 @@
 """Kinds whose resources can run before Holdfast manages them, and after: `managed = false`."""
 
-from typing import Protocol, runtime_checkable
+from typing import Protocol, Self, runtime_checkable
+
+from msgspec import UNSET, UnsetType
 
 from holdfast.kinds.base import Severable
 from holdfast.kinds.section import ResourceSection
+from holdfast.structs import replace
 
 MEANINGS = {
     "managed": "`false`: it is watched, but never started or stopped, and its group has one node; "
-    "see [protect](protect.md)"
+    "see [protect](protect.md)",
+    "local_data": "`true`: each node may have data of its own in the volumes and folders of its "
+    "containers; [otherwise that is reported](storage.md#data-that-stays-on-a-node)",
 }
 
 
 class AdoptableSection(ResourceSection, frozen=True, kw_only=True):
-    """The section of such a kind. Changing `managed` restarts nothing."""
+    """The section of such a kind. Changing one of these keys restarts nothing."""
 
     managed: bool = True
+    local_data: bool | UnsetType = UNSET
+
+    def as_started(self) -> Self:
+        """The section without the keys that count at once."""
+        return replace(self, managed=True, local_data=UNSET)
 
 
 @runtime_checkable
@@ -43,3 +53,16 @@ class Adoptable(Severable, Protocol):
 def unmanaged(config: ResourceSection) -> bool:
     """Whether Holdfast must neither start nor stop it."""
     return isinstance(config, AdoptableSection) and not config.managed
+
+
+def needs_its_data(config: ResourceSection) -> bool:
+    """Whether the file expects the resource to find the same data on every node."""
+    return not (isinstance(config, AdoptableSection) and config.local_data)
+
+
+def stays_behind(group: str, resource: str, data: str) -> str:
+    """The sentence about data that does not follow its group."""
+    return (
+        f"{resource} of group {group} keeps data in {data}, which a move would leave behind: put "
+        "it on a volume of the group, or set `local_data = true` if each node may have its own"
+    )

@@ -6,7 +6,8 @@ A kind is a package. Its modules:
 - `kind`: `make(config, host) -> Kind`, for recovery, and `missing(config)`: why this node could not
   run it, as far as is certain, "" if nothing speaks against it. The host is a `site.Site`. A kind
   whose section has `commands` needs no `make`. Optional: `obstacle(config, trial)`, what is
-  likely to be in the way of a start, "" if nothing is;
+  likely to be in the way of a start, "" if nothing is; and `data(config)`, a list of the `Data`
+  that it is known to write on this node;
 - `watch`: `make(config, known) -> Watcher`, for the monitor; without it only checks are run.
 """
 
@@ -192,6 +193,14 @@ class Trial:
     """The group runs on no node."""
     alone: bool
     """Nothing that starts before it could bring a device or files."""
+
+
+@dataclass(frozen=True, slots=True)
+class Data:
+    """A path of the node that a resource writes to, and its name for people."""
+
+    path: str
+    name: str
 
 
 UNHEALTHY = "the health check of"

@@ -18,6 +18,7 @@ from holdfast.events.fields import Health
 from holdfast.kinds import section
 from holdfast.kinds.base import (
     ActionFailed,
+    Data,
     Host,
     Kind,
     Report,
@@ -136,6 +137,16 @@ async def obstacle(config: ResourceSection, trial: Trial) -> str:
         return ""  # `missing` says so
     problem: str = await ask(config, trial) if ask else ""
     return problem
+
+
+async def data(config: ResourceSection) -> list[Data]:
+    """What it is known to write on this node. Raises ActionFailed if that cannot be told now."""
+    try:
+        ask = _offered(config, "data")
+    except ImportError:
+        return []  # `missing` says so
+    found: list[Data] = await ask(config) if ask else []
+    return found
 
 
 def watcher(config: ResourceSection, known: ResourceState) -> Watcher:

@@ -96,6 +96,8 @@ class GroupReport(msgspec.Struct, frozen=True, kw_only=True):
     """Why the node cannot run the group, which is stopped there: a program is missing, say."""
     obstacle: Reason = ""
     """Why a start there is likely to fail: a port is taken, say. Other nodes come first."""
+    local_data: Annotated[dict[Name, Reason], Meta(max_length=32)] = {}
+    """By resource, the data of its containers that would stay on the node."""
     resumable: bool = False
     """Stopped, and by nothing but the end of the lease or an orderly shutdown of the machine."""
     unmanaged: Annotated[list[Name], Meta(max_length=64)] = []

@@ -60,6 +60,8 @@ class GroupStatus(msgspec.Struct, frozen=True, kw_only=True):
     """Resources that its owner neither starts nor stops."""
     unready: dict[Name, str] = {}
     """By node, why a start there would or might fail."""
+    local_data: dict[Name, str] = {}
+    """By resource, the data of its containers that a move would leave behind."""
     kills: dict[Name, Kill] = {}
     """By node, where its last stop had to kill."""
     failed_starts: dict[Name, str] = {}

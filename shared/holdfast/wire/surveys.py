@@ -27,6 +27,8 @@ class Proposal(msgspec.Struct, frozen=True, kw_only=True):
     ports: Annotated[list[Port], Meta(max_length=MOST)] = []
     """TCP."""
     paths: Annotated[list[Annotated[str, Meta(max_length=4096)]], Meta(max_length=MOST)] = []
+    moving: Annotated[list[str], Meta(max_length=MOST)] | None = None
+    """The folders that would follow the service; None: `local_data` is not asked for."""
 
 
 class SurveyRequest(Message, frozen=True, kw_only=True, tag="survey_request"):
@@ -55,6 +57,8 @@ class Surveyed(Message, frozen=True, kw_only=True, tag="surveyed"):
     storage: dict[str, str] = {}
     """What each path lies on, if it exists."""
     package: Reason = ""
+    local_data: Reason = ""
+    """The data of its containers that would stay on the node."""
 
 
 class SurveyReply(Message, frozen=True, kw_only=True, tag="survey_reply"):

@@ -19,7 +19,7 @@ from holdfast.client.leader import status_where
 from holdfast.config.capacity import refused
 from holdfast.config.live import fixed
 from holdfast.config.problem import Problem
-from holdfast.console.config import copies, volumes
+from holdfast.console.config import copies, local_data, volumes
 from holdfast.console.config.plan import Difference, Plan, differences, plan
 from holdfast.console.config.validation import New, claim_problems, read_new
 from holdfast.console.deploy import networks, restarts
@@ -41,6 +41,7 @@ class Prepared(msgspec.Struct, frozen=True, kw_only=True):
     """The change is one of the networks, and is made over ssh."""
     restarts: bool = False
     """Services must be restarted."""
+    warnings: list[str] = []
 
     @property
     def in_use(self) -> bool:
@@ -83,6 +84,7 @@ async def prepare(
         plan=wanted,
         stale=stale,
         restarts=bool(steps.sentences),
+        warnings=[] if problems else await local_data.warnings(bus, old, new.cluster),
     )
 
 
@@ -126,6 +128,7 @@ def as_json(prepared: Prepared) -> str:
         "effects": prepared.plan.effects,
         "later": prepared.plan.later,
         "stale": prepared.stale,
+        "warnings": prepared.warnings,
     }
     return msgspec.json.encode(report).decode()
 
@@ -143,7 +146,7 @@ def show(prepared: Prepared, console: Console, restart: Sequence[str] = ()) -> N
         console.print("nothing differs" if same else "only comments and formatting differ")
     for effect in [*wanted.effects, *(f"stops {name}, and starts it again" for name in restart)]:
         console.print(Text(f"- {effect}", "bold"))
-    for note in prepared.new.notes:
+    for note in [*prepared.new.notes, *prepared.warnings]:
         console.print(Text(f"! {note}", "yellow"))
     if stale := prepared.stale:
         warning = (

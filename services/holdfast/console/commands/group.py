@@ -18,6 +18,7 @@ from holdfast.client.leader import status_where
 from holdfast.client.volumes import accept_loss_on
 from holdfast.config import ClusterFile
 from holdfast.errors import HoldfastError
+from holdfast.kinds.adoptable import stays_behind
 from holdfast.wire import GroupRequest, ScheduleRequest
 
 
@@ -60,7 +61,9 @@ async def switchover(
     """
     if at is None and not cancel:
         request = _request("switchover", group, to, reason)
-        return await _carry_out(await which.connect(), request, timeout, json=json)
+        bus = await which.connect()
+        await _warn_of_local_data(bus, group)
+        return await _carry_out(bus, request, timeout, json=json)
     if cancel and (at is not None or to is not None):
         cure = "give it alone; a new --at replaces the earlier one by itself"
         raise HoldfastError("it takes no time and no node", place="--cancel", cure=cure)
@@ -69,6 +72,14 @@ async def switchover(
         group=group, at=due, target=to, operator=getpass.getuser(), reason=reason
     )
     return await _schedule(await which.connect(), later, timeout, json=json)
+
+
+async def _warn_of_local_data(bus: Bus, group: str) -> None:
+    status = await status_where(bus, lambda _: True, UNDER_WAY_WITHIN)
+    for found in (one for one in (status.groups if status else []) if one.group == group):
+        for resource, data in found.local_data.items():
+            text = escape(stays_behind(group, resource, data))
+            Console(stderr=True, highlight=False, soft_wrap=True).print(f"[yellow]! {text}[/]")
 
 
 async def _schedule(bus: Bus, request: ScheduleRequest, timeout: float, *, json: bool) -> int:

@@ -8,7 +8,6 @@ import msgspec
 from holdfast.config import ClusterFile
 from holdfast.config.model import Group, ProcessResource, VolumeResource
 from holdfast.kinds.adoptable import AdoptableSection, unmanaged
-from holdfast.structs import replace
 
 LONGEST = 80
 ABSENT = "nothing"
@@ -199,9 +198,9 @@ def _started_otherwise(old: Group, new: Group) -> bool:
 
 
 def _as_started(group: Group) -> list[tuple[str, object]]:
-    """Its resources in order, without `managed`, which counts at once."""
+    """Its resources in order, without the keys that count at once."""
     return [
-        (name, replace(one, managed=True) if isinstance(one, AdoptableSection) else one)
+        (name, one.as_started() if isinstance(one, AdoptableSection) else one)
         for name, one in group.resources.items()
     ]
 

@@ -40,6 +40,7 @@ from holdfast.failover_decider.shell.voter import Voter
 from holdfast.failover_decider.status.reply import status
 from holdfast.failover_decider.status.standbys import standbys
 from holdfast.fence_agents.check import check_devices
+from holdfast.kinds.adoptable import stays_behind
 from holdfast.ownership import Phase
 from holdfast.service import Runtime
 from holdfast.structs import replace
@@ -162,6 +163,8 @@ def _tried(state: State, group: str, node: str, preflight_reply: PreflightReply)
     runs = record.owner == node and record.phase == Phase.ACTIVE
     unable = preflight_reply.unable if runs else why_not(state, group, node, clock.monotonic())
     obstacles = [*filter(None, [failed_start(state, group, node)]), *preflight_reply.obstacles]
+    if report := preflight_reply.report:
+        obstacles += [stays_behind(group, *one) for one in report.local_data.items()]
     return Tried(
         node=node, unable=unable, runs=runs, obstacles=obstacles, versions=preflight_reply.versions
     )

@@ -215,6 +215,7 @@ def _group(state: State, view: GroupView, now: float) -> GroupStatus:
         stopped_by_operator=planned.stays_down(state, view),
         unmanaged=report.unmanaged if report else [],
         unready=_unready(state, view.group, now),
+        local_data=_local_data(state, view.group, now),
         kills={
             name: there.kill
             for name, node in state.nodes.items()
@@ -227,6 +228,11 @@ def _unready(state: State, group: str, now: float) -> dict[str, str]:
     reports = {n: view.report(group) for n, view in state.nodes.items() if alive(state, view, now)}
     reasons = {name: one.unable or one.obstacle for name, one in reports.items() if one is not None}
     return {name: why[:300] for name, why in reasons.items() if why}
+
+
+def _local_data(state: State, group: str, now: float) -> dict[str, str]:
+    reports = [view.report(group) for view in state.nodes.values() if alive(state, view, now)]
+    return {name: data for one in reports if one for name, data in one.local_data.items()}
 
 
 def _since(record: OwnershipRecord) -> str:

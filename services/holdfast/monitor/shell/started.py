@@ -98,7 +98,7 @@ def _start(watched: WatchedResource) -> WatchedResource:
 def _without_timing(resource: Resource) -> Resource:
     """What it is when it runs: without times, and without what is done when it fails."""
     if isinstance(resource, AdoptableSection):
-        resource = msgspec.structs.replace(resource, managed=True)
+        resource = resource.as_started()
     if isinstance(resource, CommandResource | OcfResource):
         resource = msgspec.structs.replace(resource, interval=1.0, deadline=1.0)
     return msgspec.structs.replace(

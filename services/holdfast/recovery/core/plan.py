@@ -4,7 +4,7 @@ from collections.abc import Mapping
 from dataclasses import dataclass, field
 from typing import Literal
 
-from holdfast.config import ordering
+from holdfast.config import moving, ordering
 from holdfast.config.model import ClusterFile, ProcessCheck, Resource, VolumeResource
 from holdfast.config.volume_check import devices
 from holdfast.config.volumes import DrbdVolume, NasVolume
@@ -34,6 +34,8 @@ class GroupPlan:
     """The node has a loopback address: the others run on the same machine."""
     report_only: frozenset[str] = frozenset()
     """The causes for which nothing is restarted."""
+    moving: tuple[str, ...] | None = None
+    """The folders that follow the group; None if it has no other node."""
 
     @property
     def startable(self) -> tuple[str, ...]:
@@ -80,6 +82,7 @@ def plans(cluster: ClusterFile, node: str, boot: str) -> dict[str, GroupPlan]:
             disks=disks,
             shares_machine=cluster.nodes[node].address.startswith(("127.", "localhost", "::1")),
             report_only=frozenset(cluster.monitor.causes_to_report()),
+            moving=tuple(moving.folders(cluster, name, node)) if len(group.nodes) > 1 else None,
         )
         for name, group in cluster.groups.items()
         if node in group.nodes
@@ -103,6 +106,7 @@ def with_retired(plan: GroupPlan, left: Mapping[str, Resource]) -> GroupPlan:
         disks=plan.disks,
         shares_machine=plan.shares_machine,
         report_only=plan.report_only,
+        moving=plan.moving,
     )
 
 

@@ -62,7 +62,7 @@ class ReadinessSignals:
             name: published for name, published in self._published.items() if name in groups
         }
         for name, readiness in groups.items():
-            self._see(name, readiness.health, readiness.unable or readiness.obstacle)
+            self._see(name, readiness.health, readiness.reason)
 
     def _see(self, group: str, health: Health, why: str) -> None:
         previous, before = self._published.get(group, (Health.OK, None))

@@ -43,16 +43,28 @@ def parse(argv: Sequence[str], directory: str) -> Iterator[Client]:
             yield client
 
 
-async def containers(clients: Iterable[Client], since: float) -> list[tuple[Engine, Container]]:
-    """Their containers that are up; `since` is the wall time at which the service began to start.
+def runs(argv: Sequence[str]) -> Iterator[tuple[bool, list[str]]]:
+    """Of each `run` in a command line: whether it is podman's, and its arguments. Pure."""
+    for command in _commands(argv):
+        for client in parse(command, "/"):
+            if "run" in command and not client.label:
+                yield client.podman, command[command.index("run") + 1 :]
 
+
+async def containers(
+    clients: Iterable[Client], since: float, *, stopped: bool = False
+) -> list[tuple[Engine, Container]]:
+    """Their containers that are up, or also the `stopped` ones.
+
+    `since` is the wall time at which the service began to start.
     Raises ActionFailed if an engine does not answer.
     """
     found = []
     for client in set(clients):
         with contextlib.suppress(Unable, NoEngine):  # podman runs containers without its socket
             engine = find(PODMAN if client.podman else None)
-            found += [(engine, one) for one in await _of(client, engine, since) if one.up]
+            made = await _of(client, engine, since)
+            found += [(engine, one) for one in made if one.up or stopped]
     return found
 
 

@@ -14,7 +14,7 @@ import msgspec
 from holdfast.http_client import NoAnswer
 from holdfast.kinds.base import Unable
 from holdfast.kinds.container.connection import Refused, Unsure, call, opened
-from holdfast.kinds.container.models import PROJECT, Container, Image, last_line
+from holdfast.kinds.container.models import PROJECT, Container, Image, Volume, last_line
 
 SOCKETS = ("/run/docker.sock", "/var/run/docker.sock", "/run/podman/podman.sock")
 ANSWER_WITHIN = 10.0
@@ -70,6 +70,16 @@ class Engine:
         """What is here of that name."""
         try:
             found: Image = _read(await self._call("GET", f"/images/{quote(name)}/json"), Image)
+            return found
+        except Refused as error:
+            if error.status == NOT_FOUND:
+                return None
+            raise
+
+    async def volume(self, name: str) -> Volume | None:
+        """The volume of that name; None if the engine has none yet."""
+        try:
+            found: Volume = _read(await self._call("GET", f"/volumes/{quote(name)}"), Volume)
             return found
         except Refused as error:
             if error.status == NOT_FOUND:

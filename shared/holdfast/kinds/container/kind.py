@@ -7,6 +7,7 @@ import threading
 from holdfast import clock
 from holdfast.kinds.base import (
     ActionFailed,
+    Data,
     Host,
     ResourceState,
     RunAction,
@@ -16,11 +17,13 @@ from holdfast.kinds.base import (
     epoch_instance,
 )
 from holdfast.kinds.container.connection import NoEngine, Refused, Unsure
+from holdfast.kinds.container.data import mounts_of, written
 from holdfast.kinds.container.engine import Engine, find
 from holdfast.kinds.container.footprint import of_containers
 from holdfast.kinds.container.guard import Guard, calm, fixed_policy
 from holdfast.kinds.container.members import Members, explain_start_failure, layers
 from holdfast.kinds.container.models import KILLED
+from holdfast.kinds.container.options import mount
 from holdfast.kinds.container.readiness import bring_up, ended
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.workloads.footprint import Footprint
@@ -43,6 +46,16 @@ async def missing(config: ContainerResource) -> str:
         return str(error)
     except ActionFailed:
         return ""  # the engine cannot be asked now
+
+
+async def data(config: ContainerResource) -> list[Data]:
+    """What its containers write on this node."""
+    engine = find(config.engine)
+    if config.image:
+        mounts = [mount(one) for one in config.volumes]
+    else:
+        mounts = mounts_of(await Members(config).services(engine))
+    return await written(engine, mounts, podman="podman" in engine.socket)
 
 
 class ContainerKind:

@@ -76,7 +76,18 @@ class Mounted(_Model):
     """A volume, or a path of the node, that it sees."""
 
     source: str = ""
+    destination: str = ""
+    name: str = ""
+    """Of a volume; empty for a path."""
     writable: bool = msgspec.field(default=True, name="RW")
+
+
+class Volume(_Model):
+    """A volume of the engine."""
+
+    driver: str = "local"
+    mountpoint: str = ""
+    options: dict[str, str] | None = None
 
 
 class HostConfig(_Model):

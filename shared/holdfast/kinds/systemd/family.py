@@ -10,9 +10,10 @@ import math
 import os
 from collections.abc import Iterator
 
-from holdfast.kinds.base import ActionFailed
+from holdfast.kinds.base import ActionFailed, Data, Unable
 from holdfast.kinds.container import clients
-from holdfast.kinds.container.engine import Engine
+from holdfast.kinds.container.data import mounts_in, mounts_of, written
+from holdfast.kinds.container.engine import Engine, find
 from holdfast.kinds.container.models import Container
 from holdfast.kinds.systemd.manager import Manager, Unit
 from holdfast.local import cgroup, proctable
@@ -67,6 +68,25 @@ async def containers(family: list[Unit]) -> list[tuple[Engine, Container]]:
                 commands = await asyncio.to_thread(_clients, unit)
                 found += await clients.containers(commands, math.inf if unit.down else unit.began)
     return found
+
+
+async def data(family: list[Unit]) -> list[Data]:
+    """What their containers write on this node, by their commands and by the engine.
+
+    A `run --rm`, as of a Quadlet, leaves no container on a node where it is stopped.
+    """
+    found = []
+    for unit in family:
+        for podman, arguments in (one for argv in unit.commands for one in clients.runs(argv)):
+            engine = None
+            with contextlib.suppress(Unable):
+                engine = find(clients.PODMAN if podman else None)
+            found += await written(engine, mounts_in(arguments), podman=podman)
+        commands = await asyncio.to_thread(_clients, unit)
+        since = math.inf if unit.down else unit.began
+        for engine, one in await clients.containers(commands, since, stopped=True):
+            found += await written(engine, mounts_of([one]), podman=engine.socket == clients.PODMAN)
+    return list(dict.fromkeys(found))
 
 
 def _clients(unit: Unit) -> list[clients.Client]:

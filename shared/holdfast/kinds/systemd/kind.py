@@ -8,6 +8,7 @@ import os
 from holdfast import clock
 from holdfast.kinds.base import (
     ActionFailed,
+    Data,
     Host,
     ResourceState,
     RunAction,
@@ -48,6 +49,15 @@ async def missing(config: SystemdResource) -> str:
     except ActionFailed:
         pass  # systemd cannot be asked now
     return ""
+
+
+async def data(config: SystemdResource) -> list[Data]:
+    """What the containers behind the unit write on this node."""
+    if not booted():
+        return []
+    async with manager() as systemd:
+        units = await family.read(systemd, config.name)
+    return await family.data(units)
 
 
 class SystemdKind:

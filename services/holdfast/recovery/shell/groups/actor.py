@@ -50,6 +50,8 @@ MAX_WAITING = 64
 GIVE_UP_WITHIN = 5.0
 STORE_AGAIN_AFTER = 1.0
 KILL_REPORTED_FOR = 86_400.0
+MOST_LOCAL_DATA = 2
+"""Resources that a report names: the pulse of 64 groups must fit one message."""
 MAX_LEFT = 64
 """Names in a report."""
 _log = logging.getLogger("holdfast.recovery")
@@ -198,6 +200,7 @@ class Actor:
             left=self._left(),
             unable=self.readiness.unable,
             obstacle=self.readiness.obstacle,
+            local_data=dict(list(self.readiness.local_data.items())[:MOST_LOCAL_DATA]),
             resumable=state.phase == "stopped" and state.resumable,
             unmanaged=list(state.unmanaged),
             unrestored=list(state.unrestored),

@@ -1,13 +1,16 @@
 """Polls whether this node is ready for a stopped group, so that it is known before a failover."""
 
+import asyncio
 import logging
 from collections.abc import Callable
 
 from holdfast import clock
 from holdfast.events import Health
+from holdfast.kinds.adoptable import stays_behind
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import GroupState
 from holdfast.recovery.shell.readiness import ability, inspection
+from holdfast.recovery.shell.readiness.local_data import left_behind
 from holdfast.wire import PreflightReply
 
 POLL_INTERVAL = 60.0
@@ -29,6 +32,8 @@ class Readiness:
         self._obstacle: str | None = None
         """None until it was inspected."""
         self._inspect_at = clock.monotonic() + POLL_INTERVAL
+        self.local_data: dict[str, str] = {}
+        """By resource, the data that would stay on this node."""
 
     @property
     def unable(self) -> str:
@@ -41,9 +46,15 @@ class Readiness:
         return (self._obstacle or "") if self._stopped else ""
 
     @property
+    def reason(self) -> str:
+        """Why `health` is not well."""
+        behind = (stays_behind(self._plan.group, *one) for one in self.local_data.items())
+        return self.unable or self.obstacle or (next(behind, "") if self._stopped else "")
+
+    @property
     def health(self) -> Health:
         """Both in one word."""
-        if self.unable or self.obstacle:
+        if self.reason:
             return Health.FAILED if self.unable else Health.DEGRADED
         inspected = self._stopped and self._obstacle is not None
         return Health.OK if inspected or self._state().phase == "active" else Health.UNKNOWN
@@ -63,7 +74,7 @@ class Readiness:
         obstacles = await self._obstacles(idle=idle)
         if found is None:
             found, obstacles = self.unable, [*obstacles, inspection.too_slow(BACKGROUND_WITHIN)]
-        versions = await inspection.versions(self._plan)
+        versions, _ = await asyncio.gather(inspection.versions(self._plan), self._find_local_data())
         return PreflightReply(unable=found, obstacles=obstacles[:32], versions=versions)
 
     async def refresh(self) -> None:
@@ -71,12 +82,14 @@ class Readiness:
         if not self._stopped:
             self._unable, self._obstacle = "", None
             self._inspect_at = clock.monotonic() + POLL_INTERVAL
-            return
         try:
-            await self._ability(BACKGROUND_WITHIN)
-            if self._obstacle or clock.monotonic() >= self._inspect_at:
-                self._inspect_at = clock.monotonic() + INSPECT_EVERY
-                await self._obstacles(idle=False)
+            if self._stopped:
+                await self._ability(BACKGROUND_WITHIN)
+                if self._obstacle or clock.monotonic() >= self._inspect_at:
+                    self._inspect_at = clock.monotonic() + INSPECT_EVERY
+                    await self._obstacles(idle=False)
+            if self._state().phase in ("stopped", "active"):  # a start is not slowed down
+                await self._find_local_data()
         except Exception:  # a kind from another package must not end the polling
             _log.exception("group %s: its readiness is not known", self._plan.group)
 
@@ -98,6 +111,15 @@ class Readiness:
             self._obstacle = "; ".join(found)[:500]
             self._changed()
         return found
+
+    async def _find_local_data(self) -> None:
+        plan = self._plan
+        if plan.moving is not None:
+            resources = {name: plan.resources[name] for name in plan.startable}
+            found = await left_behind(resources, plan.moving)
+            if found is not None and found != self.local_data:
+                self.local_data = found
+                self._changed()
 
     def _rested(self, before: GroupState) -> bool:
         return self._stopped and (before.phase, before.epoch) == ("stopped", self._state().epoch)

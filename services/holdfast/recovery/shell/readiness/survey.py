@@ -13,6 +13,7 @@ from holdfast.kinds.registry import explain_absent
 from holdfast.kinds.section import TcpCheck
 from holdfast.local.mounts import storage_of
 from holdfast.recovery.shell.readiness.inspection import package_of
+from holdfast.recovery.shell.readiness.local_data import left_behind
 from holdfast.wire.surveys import Proposal, Surveyed
 
 WITHIN = 40.0
@@ -62,6 +63,7 @@ class Surveyor:
             ],
             storage=await self._storage(proposal.paths),
             package=await package_of(service),
+            local_data=await _local_data(proposal),
         )
 
     async def _storage(self, paths: list[str]) -> dict[str, str]:
@@ -70,6 +72,12 @@ class Surveyor:
             await asyncio.wait({self._reading})
         self._reading = asyncio.create_task(asyncio.to_thread(storage_of, paths))
         return await asyncio.shield(self._reading)
+
+
+async def _local_data(proposal: Proposal) -> str:
+    if proposal.moving is None:
+        return ""
+    return (await left_behind({"": proposal.service}, proposal.moving) or {}).get("", "")
 
 
 async def _in_use(config: AddressResource) -> str:
