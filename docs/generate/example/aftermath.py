@@ -11,6 +11,7 @@ from holdfast.events.hands import (
     ResourceFailed,
 )
 from holdfast.events.health import NodeSeen
+from holdfast.events.notices import IncidentAcknowledged, NoticeIssued
 from holdfast.events.ownership import (
     Alternative,
     DecisionMade,
@@ -222,6 +223,23 @@ def _held(record: Recorder, steps: Steps, signal: Envelope, stopped: Envelope) -
         ChannelState(channel="pager", works=False, reason="connection refused", waiting=2),
         held,
     )
+    notice = NoticeIssued(
+        notice=held.id,
+        key=held.correlationid,
+        stage="waiting",
+        severity="critical",
+        title="ledger is down: no node is left that can run it",
+        lines=["Cause: the host does not answer."],
+        advice="holdfast try ledger",
+    )
+    record("witness", "notifier", notice, held)
+    acknowledged = IncidentAcknowledged(
+        key=held.correlationid,
+        operator="ana",
+        reason="beta gets a new power supply",
+        until="2026-01-15T16:00:00Z",
+    )
+    record("witness", "notifier", acknowledged, held)
 
 
 def a_move_is_called_off(record: Recorder) -> None:

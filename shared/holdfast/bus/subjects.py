@@ -61,3 +61,8 @@ def admin(service: str) -> str:
 def storage_admin(node: str) -> str:
     """Where operators' requests to one node's storage service go."""
     return f"ha.admin.storage-{node}"
+
+
+def notifier_admin(place: str) -> str:
+    """Where operators' requests to one place's notifier go."""
+    return f"ha.admin.notifier-{place}"

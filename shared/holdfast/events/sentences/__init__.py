@@ -6,6 +6,7 @@ from holdfast.events.registry import EventData, decode_data
 from holdfast.events.sentences import (
     hands,
     health,
+    notices,
     ownership,
     policies,
     standings,
@@ -18,6 +19,7 @@ __all__ = [
     "describe",
     "hands",
     "health",
+    "notices",
     "ownership",
     "policies",
     "seconds",
