@@ -97,7 +97,8 @@ def _summary(name: str) -> str:
 
 
 def _struct(name: str) -> type[msgspec.Struct]:
-    loaded = [one for path, one in sys.modules.items() if path.startswith("holdfast.config.")]
+    packages = ("holdfast.config.", "holdfast.channels.")
+    loaded = [one for path, one in sys.modules.items() if path.startswith(packages)]
     for module in (model, *loaded, *registry.modules()):
         if (kind := getattr(module, name, None)) is not None:
             return cast("type[msgspec.Struct]", kind)

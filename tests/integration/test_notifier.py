@@ -20,6 +20,8 @@ from nats.js.api import AckPolicy, ConsumerConfig, DeliverPolicy
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
 from holdfast.bus.streams import ensure_streams
+from holdfast.channels import posting, webhook
+from holdfast.channels.base import SendFailed
 from holdfast.config.notifications import LogChannel, WebhookChannel
 from holdfast.console.provision.permissions import inbox
 from holdfast.events import Envelope, Health, Layer, decode_data, encode_envelope, event_types
@@ -30,8 +32,6 @@ from holdfast.history.channels import NO_NOTIFIER, check
 from holdfast.local.stopping import end
 from holdfast.notifier.core import notifications
 from holdfast.notifier.core.ordering import TakeoverGate
-from holdfast.notifier.shell.channels import SendFailed, open_channel, webhook
-from holdfast.notifier.shell.channels.webhook import Webhook
 from holdfast.notifier.shell.delivered import Delivered, MemoryLost
 from holdfast.notifier.shell.delivery import MAX_WAITING, RETRY_FOR, Delivery, Outcome, Ticket
 from holdfast.notifier.shell.intake import ACK_WAIT, MAX_ACK_PENDING, Intake
@@ -92,7 +92,7 @@ def delivery(folder: Path, name: str, settings: Any, reports: Reports) -> Delive
             reports.append((data, about))
 
     return Delivery(
-        name, open_channel(settings), memory, report, wait=at_once, age=lambda about: 0.0
+        name, settings.open(Path()), memory, report, wait=at_once, age=lambda about: 0.0
     )
 
 
@@ -358,8 +358,8 @@ async def test_a_receiver_that_asks_for_time_gets_it(tmp_path: Path) -> None:
     assert asked[1] - asked[0] >= 1.0
     assert [about.id for _, about in reports] == [e.id for e in NOTABLE[:2]]
     in_a_minute = format_datetime(datetime.now(UTC) + timedelta(seconds=60))
-    assert 50 < webhook._retry_after({"retry-after": in_a_minute}) <= 60
-    assert webhook._retry_after({"retry-after": "soon"}) == 0.0
+    assert 50 < posting.retry_after({"retry-after": in_a_minute}) <= 60
+    assert posting.retry_after({"retry-after": "soon"}) == 0.0
 
 
 async def test_what_a_receiver_misses_waits_in_the_order_of_each_group(tmp_path: Path) -> None:
@@ -403,7 +403,7 @@ async def test_after_a_day_it_is_given_up_and_the_state_of_the_channel_is_told(
     memory = Delivered(tmp_path / "hook.delivered")
     one = Delivery(
         "hook",
-        open_channel(closed),
+        closed.open(Path()),
         memory,
         lambda data, about: said.append(data),
         wait=wait,
@@ -514,7 +514,7 @@ async def test_a_webhook_that_never_answers_is_given_up_at_its_deadline() -> Non
     async with receiver() as hook:
         hook.answer = lambda number: ""
         with pytest.raises(SendFailed, match=r"no answer within 0\.05 s"):
-            await Webhook(WebhookChannel(url=hook.url, deadline=0.05)).send(NOTABLE[0])
+            await WebhookChannel(url=hook.url, deadline=0.05).open(Path()).send(NOTABLE[0])
 
 
 async def test_a_channel_far_behind_gives_up_its_oldest_and_says_so(

@@ -9,8 +9,8 @@ from collections.abc import Iterator
 from ipaddress import IPv4Address, IPv6Address, ip_address
 from urllib.parse import urlsplit
 
+from holdfast.channels.posting import UrlSection
 from holdfast.config.model import ClusterFile, Node, Witness
-from holdfast.config.notifications import WebhookChannel
 from holdfast.config.problem import Problem, did_you_mean
 from holdfast.sections import PRIMARY
 
@@ -66,7 +66,7 @@ def every(cluster: ClusterFile) -> Iterator[tuple[str, str]]:
 
 def _receivers(cluster: ClusterFile) -> Iterator[tuple[str, str]]:
     for name, channel in cluster.notifications.channels.items():
-        if isinstance(channel, WebhookChannel):
+        if isinstance(channel, UrlSection) and channel.url:
             yield f"notifications.channels.{name}.url", channel.url
     if cluster.telemetry.endpoint is not None:
         yield "telemetry.endpoint", cluster.telemetry.endpoint

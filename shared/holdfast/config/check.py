@@ -278,6 +278,10 @@ def _notifications(cluster: ClusterFile) -> Iterator[Problem]:
                 problem=f"there is no event `{name}`",
                 cure=did_you_mean(name, known),
             )
+    for name, channel in cluster.notifications.channels.items():
+        for fault in channel.faults():
+            key = f"notifications.channels.{name}.{fault.key}"
+            yield Problem(key=key, problem=fault.problem, cure=fault.cure)
 
 
 def _group(cluster: ClusterFile, name: str, group: Group) -> Iterator[Problem]:

@@ -1,29 +1,23 @@
-"""`[notifications]` of the cluster file."""
+"""`[notifications]` of the cluster file. Each channel's keys are in `holdfast.channels`."""
 
-from typing import Annotated
+from typing import TYPE_CHECKING, Annotated, Self, Union
 
+import msgspec
 from msgspec import Meta
 
+from holdfast.channels import registry
+from holdfast.channels.log import LogChannel
+from holdfast.channels.section import ChannelSection
+from holdfast.channels.webhook import WebhookChannel
 from holdfast.events.fields import Name
-from holdfast.kinds.section import KindSection
-from holdfast.sections import Positive, Section
+from holdfast.sections import Section
 
+__all__ = ["MEANINGS", "Channel", "LogChannel", "Notifications", "WebhookChannel"]
 
-class LogChannel(KindSection, frozen=True, kw_only=True, tag="log"):
-    """Appends one JSON line per notification to a file; `-` is standard output."""
-
-    path: str = "-"
-
-
-class WebhookChannel(KindSection, frozen=True, kw_only=True, tag="webhook"):
-    """POSTs the CloudEvent to a URL."""
-
-    url: Annotated[str, Meta(pattern=r"^https?://", max_length=400)]
-    deadline: Positive = 5.0
-    attempts: Annotated[int, Meta(ge=1, le=20)] | None = None
-
-
-Channel = LogChannel | WebhookChannel
+if TYPE_CHECKING:
+    Channel = ChannelSection
+else:
+    Channel = Union[tuple(registry.sections().values())]  # noqa: UP007 (found, not written)
 
 
 class Notifications(Section, frozen=True, kw_only=True):
@@ -32,18 +26,16 @@ class Notifications(Section, frozen=True, kw_only=True):
     channels: Annotated[dict[Name, Channel], Meta(max_length=16)] = {}
     events: Annotated[list[Name], Meta(max_length=64)] = []
 
+    def without_secrets(self) -> Self:
+        """The same with a placeholder for each secret."""
+        channels = {name: one.without_secrets() for name, one in self.channels.items()}
+        return msgspec.structs.replace(self, channels=channels)
+
 
 MEANINGS: dict[str, dict[str, str]] = {
     "Notifications": {
-        "channels": "by name; each event goes to all of them",
+        "channels": "by name; see [Channels](channels.md)",
         "events": "names of [events](events.md)",
     },
-    "LogChannel": {"path": "a file, or `-`"},
-    "WebhookChannel": {
-        "url": "never written to a log or an event, because it may hold a secret; a user and "
-        "password in it are sent as `Authorization`",
-        "deadline": "time limit for one attempt",
-        "attempts": "attempts before it is dropped (`notification_failed`); without it the "
-        "notification is retried for a day",
-    },
+    **registry.meanings(),
 }

@@ -6,10 +6,8 @@ import msgspec
 import pytest
 from docs.generate.example.record import examples
 
-from holdfast.config.notifications import WebhookChannel
+from holdfast.channels.alertmanager import alerts, is_alertmanager
 from holdfast.events.sentences import describe
-from holdfast.notifier.shell.channels.alertmanager import alerts, is_alertmanager
-from holdfast.notifier.shell.channels.webhook import PLAIN_JSON, Webhook
 
 FAILED = examples()["holdfast.move_failed.v1"]
 
@@ -45,4 +43,3 @@ def test_every_event_can_be_one(kind: str) -> None:
 def test_it_is_known_by_its_path() -> None:
     assert is_alertmanager("https://host/monitoring/api/v2/alerts/?x=1")
     assert not is_alertmanager("https://host/hooks/api/v2/alerts/abc")
-    assert Webhook(WebhookChannel(url="http://host:9093/api/v2/alerts"))._type == PLAIN_JSON

@@ -3,13 +3,13 @@
 import msgspec
 import pytest
 
+from holdfast.channels.alertmanager import alerts
 from holdfast.diagnosis import Cause, Diagnosis, Response
 from holdfast.events import ChainHead, Draft, Health, seal
 from holdfast.events.health import HealthSignal
 from holdfast.events.severity import severity
 from holdfast.ids import uuid7
 from holdfast.notifier.core.notifications import notable
-from holdfast.notifier.shell.channels.alertmanager import alerts
 from tests.support.signals import signal
 
 

@@ -6,8 +6,8 @@ import ssl
 
 import pytest
 
+from holdfast.channels import posting
 from holdfast.http_client import Answer
-from holdfast.notifier.shell.channels import webhook
 
 
 @pytest.mark.parametrize(
@@ -23,7 +23,7 @@ from holdfast.notifier.shell.channels import webhook
     ],
 )
 def test_a_failed_connection(error: OSError, words: str) -> None:
-    assert webhook._why(error) == words
+    assert posting.why(error) == words
 
 
 @pytest.mark.parametrize(
@@ -32,5 +32,5 @@ def test_a_failed_connection(error: OSError, words: str) -> None:
      (500, False, False), (503, False, True)],
 )  # fmt: skip
 def test_what_an_answer_means(status: int, final: bool, everything: bool) -> None:
-    failed = webhook._failure(Answer(status, {}, ""))
+    failed = posting.failure(Answer(status, {}, ""))
     assert (failed.final, failed.everything) == (final, everything)

@@ -1,7 +1,7 @@
 """`config check --explain`: what a cluster file means, as data and as text. Pure.
 
 Values that may be secret are left out: those of fence options and environments, user, password and
-query of URLs, and the path of those of webhooks.
+query of URLs, and the secrets of channels.
 """
 
 import shlex
@@ -14,7 +14,6 @@ from holdfast import checks
 from holdfast.config import hypervisor_agents, machines
 from holdfast.config.capacity import place
 from holdfast.config.model import ClusterFile, Node
-from holdfast.config.notifications import Channel, WebhookChannel
 from holdfast.config.ordering import starting_order
 from holdfast.config.volumes import (
     DirectoryVolume,
@@ -103,7 +102,7 @@ def facts(cluster: ClusterFile) -> Facts:
         volumes={name: _volume(volume) for name, volume in cluster.volumes.items()},
         groups=[_group(cluster, name) for name in cluster.groups],
         notifications={
-            name: _channel(channel) for name, channel in cluster.notifications.channels.items()
+            name: channel.described() for name, channel in cluster.notifications.channels.items()
         },
         losses=_losses(cluster),
     )
@@ -219,12 +218,6 @@ def _check(check: Check) -> str:
         f"{what}, every {spelled(check.interval)}; {check.failures} times in a row without success "
         f"within {spelled(check.deadline)} is a failure"
     )
-
-
-def _channel(channel: Channel) -> str:
-    if isinstance(channel, WebhookChannel):
-        return f"to {urlsplit(channel.url).hostname}"
-    return f"into {channel.path}"
 
 
 def _url(url: str) -> str:

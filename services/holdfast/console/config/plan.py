@@ -5,6 +5,7 @@ from typing import Any
 
 import msgspec
 
+from holdfast.channels import registry
 from holdfast.config import ClusterFile
 from holdfast.config.model import Group, ProcessResource, VolumeResource
 from holdfast.kinds.adoptable import AdoptableSection, unmanaged
@@ -36,7 +37,8 @@ def _differing(key: str, old: Any, new: Any) -> Iterator[Difference]:
     if old == new and not _reordered(key, old, new):
         return
     if not (isinstance(old, dict) and isinstance(new, dict)):
-        yield Difference(key=key, old=_as_text(old), new=_as_text(new))
+        shown = _as_secret if registry.is_secret(key) else _as_text
+        yield Difference(key=key, old=shown(old), new=shown(new))
         return
     if _reordered(key, old, new):
         yield Difference(key=key, old=", ".join(old), new=", ".join(new))
@@ -50,6 +52,10 @@ def _reordered(key: str, old: Any, new: Any) -> bool:
         return False
     both = [name for name in old if name in new]
     return both != [name for name in new if name in old]
+
+
+def _as_secret(value: Any) -> str:
+    return ABSENT if value is None else "a secret"
 
 
 def _as_text(value: Any) -> str:

@@ -85,7 +85,7 @@ _canonical = msgspec.msgpack.Encoder(order="deterministic")
 
 
 def without_secrets(state: State) -> State:
-    """The state without the options of fence devices."""
+    """The state without the options of fence devices and the secrets of channels."""
     return msgspec.structs.replace(state, cluster=without_options(state.cluster))
 
 
@@ -97,7 +97,8 @@ def without_options(cluster: ClusterFile) -> ClusterFile:
         )
         for name, node in cluster.nodes.items()
     }
-    return msgspec.structs.replace(cluster, nodes=nodes)
+    notifications = cluster.notifications.without_secrets()
+    return msgspec.structs.replace(cluster, nodes=nodes, notifications=notifications)
 
 
 def encode_state(state: State) -> bytes:

@@ -1,17 +1,14 @@
-"""The notification channels, one file each. A new channel is added to `open_channel`."""
+"""Moved to `holdfast.channels`."""
 
-from holdfast.config.notifications import LogChannel, WebhookChannel
-from holdfast.notifier.shell.channels.base import Channel, SendFailed
-from holdfast.notifier.shell.channels.log import Log
-from holdfast.notifier.shell.channels.webhook import Webhook
+import os
+from pathlib import Path
+
+from holdfast.channels.base import Channel, SendFailed
+from holdfast.channels.section import ChannelSection
 
 __all__ = ["Channel", "SendFailed", "open_channel"]
 
 
-def open_channel(settings: LogChannel | WebhookChannel) -> Channel:
+def open_channel(settings: ChannelSection) -> Channel:
     """The channel of a `[notifications.channels.<name>]` section."""
-    match settings:
-        case LogChannel():
-            return Log(settings)
-        case WebhookChannel():
-            return Webhook(settings)
+    return settings.open(Path(os.environ.get("HOLDFAST_SECRETS", "")))  # type: ignore[return-value]

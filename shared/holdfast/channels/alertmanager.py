@@ -4,9 +4,7 @@ from urllib.parse import urlsplit
 
 import msgspec
 
-from holdfast.diagnosis import explanatory
 from holdfast.events import Envelope, EventData, Health
-from holdfast.events.audit import read
 from holdfast.events.health import CauseDiagnosed, HealthSignal
 from holdfast.events.incidents import IncidentOpened, IncidentResolved, IncidentUpdated
 from holdfast.events.sentences import describe
@@ -26,7 +24,10 @@ _GOOD = frozenset(
 
 def is_alertmanager(url: str) -> bool:
     """Whether the URL of a webhook is that of the API; its path is the same everywhere."""
-    return urlsplit(url).path.rstrip("/").endswith(PATH)
+    try:
+        return urlsplit(url).path.rstrip("/").endswith(PATH)
+    except ValueError:
+        return False
 
 
 def alerts(envelope: Envelope) -> bytes:
@@ -35,6 +36,10 @@ def alerts(envelope: Envelope) -> bytes:
     An incident is one alert from its first event to its last, so its labels must not change. The
     same holds for the finding of an explanatory probe, which ends when that probe is ok again.
     """
+    # Not at the top: both import the cluster file's types, which import the channels.
+    from holdfast.diagnosis import explanatory
+    from holdfast.events.audit import read
+
     name, (_, cluster, *_) = envelope.type.split(".")[1], envelope.source.split("/", 2)
     data = read(envelope)
     if isinstance(data, IncidentOpened | IncidentUpdated | IncidentResolved):

@@ -1,0 +1,49 @@
+"""The interface of a channel, and the error that a channel raises."""
+
+from typing import Protocol, runtime_checkable
+
+from holdfast.channels.notice import Notice
+from holdfast.events import Envelope
+
+
+class Channel(Protocol):
+    """A destination. `attempts` is how often a notification is tried; None: for a day."""
+
+    attempts: int | None
+
+    async def send(self, envelope: Envelope) -> None:
+        """Deliver once, within the channel's own deadline. Raises SendFailed."""
+        ...
+
+
+@runtime_checkable
+class NoticeChannel(Protocol):
+    """A destination that people read: it gets a few messages for each trouble, and no events."""
+
+    attempts: int | None
+
+    async def notify(self, notice: Notice) -> None:
+        """Deliver once, within the channel's own deadline. Raises SendFailed."""
+        ...
+
+
+class SendFailed(Exception):
+    """Not delivered, or not known to be."""
+
+    def __init__(
+        self, reason: str, *, final: bool = False, everything: bool = False, wait: float = 0.0
+    ) -> None:
+        """`final`: trying this notification again is pointless. `everything`: any other one would
+        fail now, too. `wait`: the receiver asked not to be tried again for so many seconds.
+        """
+        super().__init__(reason)
+        self.reason = reason
+        self.final = final
+        self.everything = everything
+        self.wait = wait
+
+
+def missing_extra(extra: str) -> SendFailed:
+    """The failure of a channel whose library is not installed."""
+    cure = f"install it where the notifier runs: pip install 'holdfast[{extra}]'"
+    return SendFailed(f"the extra `{extra}` is missing; {cure}", everything=True)

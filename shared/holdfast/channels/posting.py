@@ -1,0 +1,180 @@
+"""What the channels over HTTP share. Errors never quote a URL: any part of it may be secret."""
+
+import asyncio
+import os
+import re
+import ssl
+from collections.abc import Mapping
+from dataclasses import dataclass
+from email.utils import parsedate_to_datetime
+from pathlib import Path
+from typing import TYPE_CHECKING, Annotated, ClassVar
+from urllib.parse import urlsplit
+
+import msgspec
+from msgspec import UNSET, Meta, UnsetType
+
+from holdfast import clock
+from holdfast.channels.base import SendFailed
+from holdfast.channels.notice import Notice
+from holdfast.channels.plain import plain
+from holdfast.channels.section import Attempts, ChannelSection, Text
+from holdfast.sections import Positive
+from holdfast.timing import wall_seconds
+
+if TYPE_CHECKING:
+    from holdfast.http_client import Answer
+
+Url = Annotated[str, Meta(pattern=r"^https?://", max_length=1000)]
+PLAIN_JSON = "application/json"
+_REFUSED = {400, 410, 411, 413, 414, 415, 422, 431}
+"""About this very notification: the same one will not be taken later either."""
+_ASKS_FOR_TIME = {429, 503}
+
+
+class UrlSection(ChannelSection, frozen=True, kw_only=True):
+    """Base of the channels whose URL is their secret."""
+
+    secret_keys: ClassVar[tuple[str, ...]] = ("url",)
+
+    url: Url | UnsetType = UNSET
+    url_file: Text | UnsetType = UNSET
+    ca_file: Text | UnsetType = UNSET
+
+    def required_secrets(self) -> tuple[str, ...]:
+        """The URL."""
+        return ("url",)
+
+    def secret_problem(self, key: str, value: str) -> str:
+        """A URL in a file has no type that would check it."""
+        return "" if re.match("https?://", value) else "not a URL with http:// or https://"
+
+    def described(self) -> str:
+        """The host alone."""
+        if self.url is UNSET:
+            return f"to the URL in {self.url_file}"
+        return f"to {urlsplit(self.url).hostname}"
+
+
+class ChatSection(UrlSection, frozen=True, kw_only=True):
+    """Base of the chat tools that take one JSON object at an incoming webhook."""
+
+    deadline: Positive = 10.0
+    attempts: Attempts | UnsetType = UNSET
+
+    def message(self, notice: Notice) -> object:
+        """The JSON for a notice whose texts are plain."""
+        raise NotImplementedError
+
+    def described(self) -> str:
+        """The tool and the host."""
+        return f"{str(self.__struct_config__.tag).capitalize()} messages {super().described()}"
+
+    def open(self, secrets: Path) -> "Chat":
+        """The sender."""
+        return Chat(self, secrets, self.attempts or None)
+
+
+@dataclass
+class Chat:
+    """Sends what its section makes of a notice."""
+
+    settings: ChatSection
+    secrets: Path
+    attempts: int | None
+
+    async def notify(self, notice: Notice) -> None:
+        """POST and wait for a 2xx status. Raises SendFailed."""
+        settings = self.settings
+        url = await asyncio.to_thread(settings.secret, "url", self.secrets)
+        to = await receiver(settings, url, self.secrets, settings.deadline)
+        await to.post_json(settings.message(plain(notice)))
+
+
+@dataclass(frozen=True, repr=False)
+class Receiver:
+    """A URL to POST to."""
+
+    url: str
+    context: ssl.SSLContext | None
+    deadline: float
+
+    async def post(self, headers: Mapping[str, str], body: bytes) -> "Answer":
+        """The answer, whatever its status. Raises SendFailed."""
+        from holdfast.http_client import NoAnswer, address, exchange
+
+        try:
+            to = address(self.url)
+        except ValueError as error:
+            reason = "its URL cannot be used: it names no valid host and port"
+            raise SendFailed(reason, everything=True) from error
+        headers = {"User-Agent": "holdfast-notifier", **headers}
+        try:
+            async with asyncio.timeout(self.deadline):
+                return await exchange(to, "POST", headers, body, context=self.context)
+        except NoAnswer as error:
+            raise SendFailed(str(error)) from error
+        except TimeoutError as error:
+            raise SendFailed(f"no answer within {self.deadline:g} s") from error
+        except (ConnectionResetError, ConnectionAbortedError, BrokenPipeError) as error:
+            raise SendFailed("the connection was closed without an answer") from error
+        except OSError as error:
+            raise SendFailed(f"connection failed: {why(error)}", everything=True) from error
+        except ValueError as error:
+            reason = "its URL cannot be used: it has a character that no host name has"
+            raise SendFailed(reason, everything=True) from error
+
+    async def post_json(self, message: object, secret: str = "url") -> None:
+        """Wait for a 2xx status. `secret`: the key that a refusal points to. Raises SendFailed."""
+        answer = await self.post({"Content-Type": PLAIN_JSON}, msgspec.json.encode(message))
+        if 200 <= answer.status <= 299:
+            return
+        failed = failure(answer)
+        # Slack's code, such as `channel_is_archived`. Other answers may quote the secret.
+        code = re.fullmatch(rb"[a-z]{1,20}(_[a-z]{1,20}){1,6}", answer.body.strip())
+        reason = f"status {answer.status}" + (f" ({code[0].decode()})" if code else "")
+        if 300 <= answer.status <= 499 and answer.status not in (408, 425, 429):
+            reason += f": check `{secret}`"
+        # Never final: these services answer a wrong key with 400, and an operator may correct it.
+        raise SendFailed(reason, everything=failed.everything, wait=failed.wait)
+
+
+async def receiver(settings: ChannelSection, url: str, secrets: Path, deadline: float) -> Receiver:
+    """A URL with the certificates that its section trusts. Raises SendFailed."""
+    tls = url.startswith("https:")
+    context = await asyncio.to_thread(settings.tls_context, secrets) if tls else None
+    return Receiver(url, context, deadline)
+
+
+def why(error: OSError) -> str:
+    """The kernel's words; asyncio's own name the address, which is nobody's business."""
+    if isinstance(error, ConnectionError) and error.errno:
+        return os.strerror(error.errno)
+    return error.strerror or type(error).__name__
+
+
+def failure(answer: "Answer") -> SendFailed:
+    """What a status other than 2xx means."""
+    status = answer.status
+    if status in _REFUSED:
+        return SendFailed(f"status {status}", final=True)
+    if status in _ASKS_FOR_TIME:
+        return SendFailed(f"status {status}", everything=True, wait=retry_after(answer.headers))
+    reason = f"status {status}"
+    if 300 <= status <= 399:
+        reason += ": redirects are not followed"
+    elif status in (401, 403, 407):
+        reason += ": the receiver wants another user, password or token in the URL"
+    # What is wrong with the address or the rights is wrong for all; an operator may put it right.
+    return SendFailed(reason, everything=300 <= status <= 499 and status not in (408, 425))
+
+
+def retry_after(headers: Mapping[str, str]) -> float:
+    """Seconds, given as such or as a date (RFC 9110, 10.2.3); 0 for none or nonsense."""
+    value = headers.get("retry-after", "").strip()
+    if value.isascii() and value.isdigit():
+        return float(value[:9])
+    try:
+        return wall_seconds(clock.wall_time(), parsedate_to_datetime(value).isoformat())
+    except (ValueError, TypeError):
+        return 0.0
