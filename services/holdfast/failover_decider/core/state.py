@@ -368,6 +368,8 @@ class State(msgspec.Struct, frozen=True):
     """When it was taken over."""
     diagnosed: dict[str, Diagnosed] | None = None
     """The last diagnoses, by node, group and cause. None: in the journal of an earlier version."""
+    books_fence_wait: bool | msgspec.UnsetType = msgspec.UNSET
+    """Unset in the journal of an earlier version, which booked the wait for a proof as `decide`."""
 
 
 def initial(
@@ -398,4 +400,5 @@ def initial(
         groups={name: GroupView(name, OwnershipRecord(group=name)) for name in cluster.groups},
         configuration=configuration,
         diagnosed={},
+        books_fence_wait=True,
     )

@@ -216,7 +216,7 @@ def _decide(step: Step, view: GroupView, decision: Decision) -> None:
         diagnosis=decision.diagnosis,
         wish=decision.wish or _wish_still(record, decision),
         unrestored=unrestored or msgspec.UNSET,
-        spent={"suspect": round(decision.suspected_for, 4)} if decision.suspected_for else {},
+        spent=_spent_before(decision),
     )
     write(
         step,
@@ -237,6 +237,14 @@ def _decide(step: Step, view: GroupView, decision: Decision) -> None:
             precaution=decision.precaution,
         ),
     )
+
+
+def _spent_before(decision: Decision) -> dict[str, float]:
+    """The account with which a move begins. `decide` only keeps its place in the order."""
+    before = {"suspect": round(decision.suspected_for, 4)} if decision.suspected_for else {}
+    if decision.fencing_for:
+        before |= {"decide": 0.0, "fence": round(decision.fencing_for, 4)}
+    return before
 
 
 def _by_file_still(record: OwnershipRecord, decision: Decision) -> bool:

@@ -31,7 +31,7 @@ from holdfast.failover_decider.core.rules.verdicts import (
     owner_of,
     why_down,
 )
-from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, State
+from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, State, Suspicion
 from holdfast.ownership import Phase
 from holdfast.rules import Rule
 from holdfast.structs import replace
@@ -102,6 +102,7 @@ def owner_lost(state: State, view: GroupView, now: float) -> Verdict:
         )
     proven = suspicion.proof_cause is not None
     kind, choice = onward(state, view, now)
+    waited_until = _proven_at(owner, suspicion, now) if state.books_fence_wait else suspicion.raised
     return Decision(
         rule=Rule.OWNER_PROVEN_DEAD if proven else Rule.OWNER_SILENT_PAST_TTL,
         kind=kind,
@@ -112,8 +113,17 @@ def owner_lost(state: State, view: GroupView, now: float) -> Verdict:
         alternatives=choice.alternatives,
         reason=view.record.reason if proofs.stop_failed(view.record) else "",
         suspected_for=suspicion.raised - suspicion.since,
-        needed_since=suspicion.raised,
+        fencing_for=waited_until - suspicion.raised,
+        needed_since=waited_until,
     )
+
+
+def _proven_at(owner: NodeView, suspicion: Suspicion, now: float) -> float:
+    """When a device said off, since an election may have followed; of other proofs, now."""
+    off = suspicion.reported_off
+    if suspicion.proof is None or off is None or off.clock <= 0:
+        return now
+    return min(now, max(suspicion.raised, owner.heard + off.clock - owner.clock))
 
 
 def recovery_silent(state: State, owner: NodeView) -> str:

@@ -27,6 +27,8 @@ class Decision(msgspec.Struct, frozen=True):
     alternatives: list[Alternative] = msgspec.field(default_factory=list)
     reason: str = ""
     suspected_for: float = 0.0
+    fencing_for: float = 0.0
+    """Seconds of waiting for a fence device or a lease before the decision was possible."""
     needed_since: float = 0.0
     boot: str | None = None
     """The owner's boot that shall be emptied, if it is not that of the record."""
