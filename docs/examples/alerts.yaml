@@ -30,3 +30,22 @@ groups:
           severity: warning
         annotations:
           summary: "Only one copy of volume {{ $labels.holdfast_volume }} has every write"
+      - alert: HoldfastWitnessDown
+        expr: max by (holdfast_cluster, holdfast_node) (holdfast_witness_up) < 1
+        for: 1m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The witness {{ $labels.holdfast_node }} does not vote: the loss of a host may now stop every group"
+      # The rules above need a running decider. This one names a silent cluster for seven days, also
+      # one that was removed on purpose. After that it fires only if no cluster reports at all.
+      - alert: HoldfastClusterSilent
+        expr: >-
+          (max by (holdfast_cluster) (last_over_time(holdfast_leader[7d]))
+          unless max by (holdfast_cluster) (holdfast_leader))
+          or absent_over_time(holdfast_leader[7d])
+        for: 1m
+        labels:
+          severity: critical
+        annotations:
+          summary: "No metrics from {{ or $labels.holdfast_cluster \"any cluster\" }}: all its places are down, or the collector is"

@@ -10,13 +10,28 @@ Every service sends these by OTLP over HTTP, every ten seconds, if `[telemetry]`
 generated from `shared/holdfast/telemetry/metrics.py`.
 """
 _TAIL = """
-The third column is the name that Prometheus shows after OpenTelemetry's exporters. All have the
-resource attributes `service.name`, `host.name` and `holdfast.cluster`.
+The third column is the name that Prometheus shows after OpenTelemetry's exporters.
 
-The [examples](examples) include a [dashboard](examples/grafana.json) for Grafana and four
-[alert rules](examples/alerts.yaml) for Prometheus. Both need the resource attributes as labels
-(`resource_to_telemetry_conversion` of the collector's exporter). Set its `metric_expiration` to
-`1m` as well, because the exporter repeats a lost host's last values for that long.
+- All metrics have the resource attributes `service.name`, `host.name` and `holdfast.cluster`. One
+  that is not about a node has its sender in the attribute `holdfast.node`.
+- Counters and the histogram are sent with 0 for every group, node and cause as soon as a service
+  starts, so `increase()` sees the first failover. Every decider does so: sum over the places.
+
+## Alerts and dashboard
+The [examples](examples) include [alert rules](examples/alerts.yaml) for Prometheus and a
+[dashboard](examples/grafana.json) for Grafana.
+
+| alert | fires when |
+|---|---|
+| `HoldfastGroupDown` | a group is active nowhere, also if it was stopped on purpose |
+| `HoldfastNobodyLeads` | deciders report, but none leads |
+| `HoldfastHostDown`, `HoldfastWitnessDown` | the leader does not hear a host or a witness |
+| `HoldfastVolumeNotRedundant` | only one copy of a volume has every write |
+| `HoldfastClusterSilent` | no decider reports: all places are down, or the collector is |
+
+Both need the resource attributes as labels: enable `resource_to_telemetry_conversion` of the
+collector's Prometheus exporter. Set its `metric_expiration` to `30s` as well, because the exporter
+repeats a lost host's last values for that long, which delays the alerts.
 """
 
 

@@ -152,6 +152,10 @@ class Cause(StrEnum):
         """Whether `report_only` may name the cause. Only maintenance suspends failovers."""
         return self.response is not Response.FAIL_OVER
 
+    def response_under(self, report_only: Collection[str]) -> Response:
+        """The cause's response, unless `report_only` names the cause."""
+        return Response.REPORT if self.optional and self in report_only else self.response
+
     def evidence(self, signals: Sequence[SignalSummary]) -> list[SignalSummary]:
         """The signals that fulfil the conditions; none unless all of them hold."""
         if self.slowness_only and any(not one.slow for one in _RESOURCE_FAILED.matching(signals)):
@@ -231,7 +235,7 @@ def diagnose(
         return None
 
     def response(cause: Cause) -> Response:
-        return Response.REPORT if cause.optional and cause in report_only else cause.response
+        return cause.response_under(report_only)
 
     local = next((cause for cause in found if cause.response not in _OF_THE_HOST), None)
     restart = local is not None and response(local) in (Response.RESTART, Response.RESET)

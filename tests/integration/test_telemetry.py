@@ -1,6 +1,7 @@
 """Spans as a real OTLP collector receives them, and a collector that is dead."""
 
 import asyncio
+import logging
 import os
 import signal
 import socket
@@ -9,6 +10,7 @@ import time
 from collections.abc import Iterator
 from pathlib import Path
 
+import msgspec
 import pytest
 
 from holdfast import ids
@@ -20,7 +22,8 @@ from holdfast.telemetry.collectors import collectors
 from holdfast.telemetry.otlp import EXPORT_TIMEOUT, METRICS_EVERY_MS, SHUTDOWN_WITHIN, Telemetry
 from tests.support.buses import MakeBus
 from tests.support.cluster_file import write_cluster_file, write_seed
-from tests.support.collector import Collector, Received
+from tests.support.collector import Collector, Received, strings
+from tests.support.decider_world import cluster
 from tests.support.events import draft
 from tests.support.nats import NatsServer
 from tests.support.waiting import until
@@ -136,6 +139,45 @@ def test_metrics_arrive(collector: Collector) -> None:
     assert sum(0 < bound < 10 for bound in durations.explicit_bounds) >= 8
     assert metrics["holdfast.spool.depth"].gauge.data_points[0].as_int == 7
     assert metrics["holdfast.moves"].sum.data_points[0].as_int == 1
+
+
+def test_counters_and_durations_start_at_zero_and_no_attribute_hides_another(
+    collector: Collector,
+) -> None:
+    service = telemetry(collector.url, "failover_decider")
+    service.configure(cluster())
+    service.gauges("holdfast.node.up", "{node}", lambda: [(0, {"holdfast.node": "beta"})])
+    service.send_now()
+    collector.wait_for_metrics("holdfast.moves", 1, within=60)
+    record(service, msgspec.structs.replace(moved(), group="g0"))
+    service.shutdown()
+    about = {"holdfast.group": "g0", "holdfast.kind": "failover", "holdfast.node": "alpha"}
+    moves = [point for one in collector.metrics for point in one.sum.data_points]
+    completed = about | {"holdfast.outcome": "completed"}
+    counted = [one.as_int for one in moves if strings(one.attributes) == completed]
+    assert (counted[0], counted[-1]) == (0, 1)
+    durations = [point for one in collector.metrics for point in one.histogram.data_points]
+    first, *_, last = [one for one in durations if strings(one.attributes) == about]
+    assert (first.count, last.count) == (0, 1)
+    assert first.explicit_bounds == last.explicit_bounds
+    assert list(first.bucket_counts) == [0] * len(last.bucket_counts)
+    (up, *_) = [point for one in collector.metrics for point in one.gauge.data_points]
+    assert strings(up.attributes) == {"holdfast.node": "beta"}
+    named = {key for one in (*moves, *durations, up) for key in strings(one.attributes)}
+    assert "host.name" in collector.resource_attributes
+    assert not named & collector.resource_attributes
+
+
+@pytest.mark.parametrize(("value", "logged"), [("fatal", False), ("nonsense", True)])
+def test_the_exporter_logs_as_much_as_its_variable_says(
+    collector: Collector, monkeypatch: pytest.MonkeyPatch, value: str, logged: bool
+) -> None:
+    monkeypatch.setenv("OTEL_LOG_LEVEL", value)
+    try:
+        telemetry(collector.url, "recovery").shutdown()
+        assert logging.getLogger("opentelemetry.exporter").isEnabledFor(logging.ERROR) == logged
+    finally:
+        logging.getLogger("opentelemetry").setLevel(logging.NOTSET)
 
 
 def test_what_the_variables_say_goes_before_what_is_usual(

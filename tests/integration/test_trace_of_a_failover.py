@@ -12,7 +12,8 @@ import pytest_asyncio
 from holdfast.clock import wall_time
 from holdfast.console.sandbox.demo.processes import run
 from holdfast.telemetry.metrics import METRICS, VOLUME
-from holdfast.telemetry.spans import RECOVERY, trace_id
+from holdfast.telemetry.spans import trace_id
+from holdfast.telemetry.steps import RECOVERY
 from tests.support.cluster import GROUP, HOSTS, RunningCluster
 from tests.support.cluster_fixture import running
 from tests.support.collector import Collector, Received
@@ -51,7 +52,8 @@ async def trace_of(
 
     def spans() -> dict[str, Received]:
         found = [one for one in list(collector.spans) if number(one.span.trace_id) == wanted]
-        return {one.span.name: one for one in found}
+        # `run` comes after the root, if another test ends the workload soon after the move.
+        return {one.span.name: one for one in found if one.span.name != "run"}
 
     await until(lambda: spans().keys() >= {*steps}, within=30, what=f"the spans {steps}")
     found = spans()

@@ -45,6 +45,8 @@ class Collector:
     def __init__(self) -> None:
         self.spans: list[Received] = []
         self.metrics: list[Metric] = []
+        self.resource_attributes: set[str] = set()
+        """The names of those that came with metrics."""
         self.headers: dict[str, dict[str, str]] = {}
         """Of the last request to each path, by their names in small letters."""
         self._changed = threading.Condition()
@@ -84,6 +86,7 @@ class Collector:
             else:
                 assert path == "/v1/metrics", path
                 for group in ExportMetricsServiceRequest.FromString(body).resource_metrics:
+                    self.resource_attributes |= strings(group.resource.attributes).keys()
                     for scoped in group.scope_metrics:
                         self.metrics += scoped.metrics
                 answer = ExportMetricsServiceResponse().SerializeToString()

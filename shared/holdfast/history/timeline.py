@@ -1,28 +1,32 @@
-"""Where the time of a move or a local recovery went: phases from event data, drawn as bars."""
+"""Where the time of a move or a local recovery went: the steps of its trace, drawn as bars."""
 
-from collections.abc import Iterable
-from dataclasses import dataclass
+from collections.abc import Iterable, Iterator
+from dataclasses import asdict, dataclass, field, replace
+from typing import NamedTuple
 
 from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from holdfast.events.audit import Incident, Step
-from holdfast.events.hands import GroupVerified, RecoveryStarted, RecoverySucceeded
-from holdfast.events.ownership import MoveCompleted
+from holdfast.events import Envelope
+from holdfast.events.audit import Incident
+from holdfast.events.hands import RecoverySucceeded
+from holdfast.events.ownership import DecisionMade, MoveCompleted
 from holdfast.events.sentences import seconds
+from holdfast.ids import moment
+from holdfast.telemetry.steps import MOVE, RECOVERY, Progress, Step, book
 
 COLOURS = {
-    "suspect": "yellow",
+    "detect": "yellow",
     "decide": "cyan",
     "wait": "bright_black",
     "fence": "red",
-    "revoke": "red",
     "stop": "magenta",
     "start": "blue",
     "verify": "green",
 }
 MIN_BAR = 10
+MAX_LABEL = 28
 UNACCOUNTED = 0.005
 
 
@@ -33,6 +37,9 @@ class Phase:
     name: str
     begin: float
     took: float
+    resource: str = ""
+    node: str = ""
+    error: str = ""
 
 
 @dataclass(frozen=True, slots=True)
@@ -42,12 +49,51 @@ class Timeline:
     title: str
     total: float
     phases: list[Phase]
+    """One sum for each phase, named as in `move_completed`."""
+    steps: list[Phase] = field(default_factory=list)
+    """The spans of the trace in order: a stop or a start for each resource."""
+
+
+class _Reported(NamedTuple):
+    """A step that recovery timed, and where."""
+
+    step: Step
+    part: str | None
+    group: str
+    node: str
+    epoch: int
 
 
 def timelines(incident: Incident) -> list[Timeline]:
     """Every finished move and recovery of an incident, in order."""
-    steps = incident.steps()
-    return [made for step in steps if (made := _timeline(step, steps)) is not None]
+    events = [(one.envelope, one.data) for one in incident.steps() if one.data is not None]
+    decisions = {data.intent: data for _, data in events if isinstance(data, DecisionMade)}
+    progress: dict[tuple[str, str], Progress] = {}
+    reported: list[_Reported] = []
+    ends: list[tuple[MoveCompleted, list[Step]] | Timeline] = []
+    for envelope, data in events:
+        group, node = getattr(data, "group", ""), getattr(data, "node", "")
+        key = (envelope.source, group)
+        steps, progress[key] = book(data, made_at(envelope), progress.get(key, Progress()))
+        if isinstance(data, MoveCompleted):
+            ends.append((data, steps))  # laid out last: another host's clock may be ahead
+        elif isinstance(data, RecoverySucceeded):
+            its = (RECOVERY, group, node, data.epoch)
+            ends.append(_recovery(data, [one.step for one in reported if one[1:] == its]))
+            reported = [one for one in reported if one[1:] != its]
+        else:
+            epoch = getattr(data, "epoch", 0)
+            reported += [_Reported(step, progress[key].part, group, node, epoch) for step in steps]
+    return [
+        end if isinstance(end, Timeline) else _move(*end, decisions.get(end[0].intent), reported)
+        for end in ends
+    ]
+
+
+def made_at(envelope: Envelope) -> float:
+    """The time of an event as traces have it: that of its id, in seconds."""
+    made = moment(envelope.id)
+    return made.timestamp() if made else 0.0
 
 
 def render(lines: Iterable[Timeline], width: int) -> RenderableType:
@@ -62,71 +108,94 @@ def to_json(lines: Iterable[Timeline]) -> list[dict[str, object]]:
             "title": line.title,
             "total": line.total,
             "phases": [{"name": p.name, "begin": p.begin, "took": p.took} for p in line.phases],
+            "steps": [asdict(step) for step in line.steps],
         }
         for line in lines
     ]
 
 
-def _timeline(step: Step, steps: list[Step]) -> Timeline | None:
-    match step.data:
-        case MoveCompleted() as done:
-            title = f"{done.kind} of {done.group} to {done.node}"
-            spent = _with_verify(done, steps)
-        case RecoverySucceeded() as done:
-            title = f"recovery of {done.group}/{done.resource} on {done.node}"
-            delay = sum(
-                s.data.delay
-                for s in steps
-                if isinstance(s.data, RecoveryStarted) and s.data.attempt == done.attempt
-            )
-            spent = {"wait": delay} if delay else {}
-            spent["restart"] = max(0.0, done.took - delay)
-            return _laid_out(title, done.took, spent)
-        case _:
-            return None
-    return _laid_out(title, done.total, spent)
+def _move(
+    done: MoveCompleted, phases: list[Step], decision: DecisionMade | None, every: list[_Reported]
+) -> Timeline:
+    """`phases`: the decider's account, whose stop and start recovery reports in more detail."""
+    first = decision.epoch if decision else done.epoch
 
+    def belongs(one: _Reported) -> bool:
+        # What a move stops has the epoch before that of its next start.
+        epoch = one.epoch + 1 if one.step.name == "stop" else one.epoch
+        return (one.part, one.group) == (MOVE, done.group) and first <= epoch <= done.epoch
 
-def _with_verify(done: MoveCompleted, steps: list[Step]) -> dict[str, float]:
-    """The decider counts start and verify as one phase; the hands tell them apart."""
+    reported = sorted(filter(belongs, every), key=lambda one: one.epoch)
     spent = dict(done.phases)
-    if "verify" in spent or "start" not in spent:
-        return spent
-    for step in steps:
-        data = step.data
-        if isinstance(data, GroupVerified) and (data.group, data.epoch) == (done.group, done.epoch):
-            verify = min(data.took, spent["start"])
-            spent |= {"start": spent["start"] - verify, "verify": verify}
-    return spent
+    verify = sum(one.step.took for one in reported if one.step.name == "verify")
+    if reported and "start" in spent and "verify" not in spent:
+        verify = min(verify, spent["start"])
+        spent |= {"start": spent["start"] - verify, "verify": verify}
+    title = f"{done.kind} of {done.group} to {done.node}"
+    return _timeline(title, done.total, spent, _merged(phases, reported))
 
 
-def _laid_out(title: str, total: float, spent: dict[str, float]) -> Timeline:
-    """Phases one after another, in the order in which the event names them: as they began."""
-    phases: list[Phase] = []
+def _merged(phases: list[Step], reported: list[_Reported]) -> Iterator[tuple[Step, str]]:
+    """The decider's figure stands only for a phase of which recovery reported nothing."""
+    detailed, waiting = {one.step.name for one in reported}, list(reported)
+    for phase in phases:
+        if phase.name not in detailed:
+            yield phase, ""
+        while waiting and waiting[0].step.name == phase.name:
+            one = waiting.pop(0)
+            yield one.step, one.node
+    yield from ((one.step, one.node) for one in waiting)
+
+
+def _recovery(done: RecoverySucceeded, steps: list[Step]) -> Timeline:
+    delay = sum(step.took for step in steps if step.name == "wait")
+    spent = {"wait": delay} if delay else {}
+    spent["restart"] = max(0.0, done.took - delay)
+    title = f"recovery of {done.group}/{done.resource} on {done.node}"
+    return _timeline(title, done.took, spent, ((step, done.node) for step in steps))
+
+
+def _timeline(
+    title: str, total: float, spent: dict[str, float], steps: Iterable[tuple[Step, str]]
+) -> Timeline:
+    phases = [Phase(name, 0.0, took) for name, took in spent.items()]
+    spans = [Phase(one.name, 0.0, one.took, one.resource, node, one.error) for one, node in steps]
+    return Timeline(title, total, _laid_out(phases, total), _laid_out(spans, total))
+
+
+def _laid_out(phases: list[Phase], total: float) -> list[Phase]:
+    """One after another. `other` is the rest: orders on their way, and records being stored."""
+    placed: list[Phase] = []
     begin = 0.0
-    for name, took in spent.items():
-        phases.append(Phase(name, round(begin, 4), round(took, 4)))
-        begin += took
+    for phase in phases:
+        placed.append(replace(phase, begin=round(begin, 4), took=round(phase.took, 4)))
+        begin += phase.took
     if total - begin > UNACCOUNTED:
-        phases.append(Phase("other", round(begin, 4), round(total - begin, 4)))
-    return Timeline(title, total, phases)
+        placed.append(Phase("other", round(begin, 4), round(total - begin, 4)))
+    return placed
 
 
 def _table(line: Timeline, width: int) -> RenderableType:
     table = Table.grid(padding=(0, 2))
-    table.add_column(justify="right", style="bold")
+    table.add_column(style="bold", max_width=MAX_LABEL, overflow="fold")
     table.add_column(no_wrap=True)
     table.add_column(justify="right", no_wrap=True)
     table.add_column(justify="right", style="dim", no_wrap=True)
-    names = max((len(phase.name) for phase in line.phases), default=0)
+    labels = [_label(step) for step in line.steps]
+    names = min(MAX_LABEL, max(map(len, labels), default=0))
     room = max(MIN_BAR, min(width, 110) - names - 26)
-    for phase in line.phases:
-        share = phase.took / line.total if line.total else 0.0
-        table.add_row(
-            phase.name, _bar(phase, line.total, room), seconds(phase.took), f"{share:.0%}"
-        )
+    # A new leader does not know how long its predecessor waited, so the steps can exceed the total.
+    whole = max(line.total, sum(step.took for step in line.steps))
+    for label, step in zip(labels, line.steps, strict=True):
+        share = step.took / whole if whole else 0.0
+        table.add_row(label, _bar(step, whole, room), seconds(step.took), f"{share:.0%}")
     heading = Text.assemble(("Where the time went", "bold"), f": {line.title}, ")
     return Group(Text(), heading.append(seconds(line.total), "bold"), table)
+
+
+def _label(step: Phase) -> Text:
+    text = Text(f"{step.name} {step.resource}".rstrip())
+    return text.append(" failed", "red") if step.error else text
 
 
 def _bar(phase: Phase, total: float, room: int) -> Text:

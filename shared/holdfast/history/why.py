@@ -22,7 +22,12 @@ from holdfast.events.audit import (
     read,
 )
 from holdfast.events.audit.causes import references
-from holdfast.events.hands import RecoveryExhausted, RecoveryStarted, RecoverySucceeded
+from holdfast.events.hands import (
+    GroupVerified,
+    RecoveryExhausted,
+    RecoveryStarted,
+    RecoverySucceeded,
+)
 from holdfast.events.health import CauseDiagnosed, HealthSignal
 from holdfast.events.incidents import IncidentOpened, IncidentResolved, IncidentUpdated
 from holdfast.events.ownership import (
@@ -37,7 +42,8 @@ from holdfast.events.sentences import describe, seconds, sentence
 from holdfast.events.standings import GroupState, NodeState, VolumeState
 from holdfast.events.system import NotificationFailed, NotificationSent
 from holdfast.history import timeline
-from holdfast.telemetry.spans import RECOVERY, trace_id
+from holdfast.telemetry.spans import trace_id
+from holdfast.telemetry.steps import RECOVERY, early_failure
 
 MIN_WIDTH = 60
 MAX_WIDTH = 120
@@ -108,6 +114,14 @@ def explain(event_log: Iterable[Envelope], wanted: str | None) -> Incident:
     return of_group(found, wanted) if wanted is not None and wanted in concerned else found
 
 
+class EarlyFailure(msgspec.Struct, frozen=True):
+    """A group failed soon after a move of this incident. `incident`: the one that this began."""
+
+    group: str
+    error: str
+    incident: str
+
+
 class IncidentState(msgspec.Struct, frozen=True):
     """What the rest of the record says of an incident's groups."""
 
@@ -115,10 +129,12 @@ class IncidentState(msgspec.Struct, frozen=True):
     """Seconds by group, of those that serve again."""
     waiting: list[GroupState] = []
     """The groups that wait for a person now."""
+    early_failures: list[EarlyFailure] = []
 
 
 def current_state(event_log: Iterable[Envelope], found: Incident) -> IncidentState:
     """The outages of the incident, and what a person has to do for its groups now."""
+    event_log = list(event_log)
     groups = {group_of(step.envelope, step.data) for step in found.steps()}
     outages: dict[str, float] = {}
     latest: dict[str, GroupState] = {}
@@ -130,7 +146,21 @@ def current_state(event_log: Iterable[Envelope], found: Incident) -> IncidentSta
                 outages[end.group] = outages.get(end.group, 0.0) + end.lasted
             case _:
                 pass
-    return IncidentState(outages, [state for state in latest.values() if state.command])
+    waiting = [state for state in latest.values() if state.command]
+    return IncidentState(outages, waiting, list(_early_failures(event_log, found)))
+
+
+def _early_failures(event_log: list[Envelope], found: Incident) -> Iterator[EarlyFailure]:
+    kinds = (event_type(RecoveryStarted), event_type(RecoveryExhausted))
+    failures = sorted((one for one in event_log if one.type in kinds), key=lambda e: e.id)
+    for step in found.steps():
+        if not isinstance(step.data, GroupVerified):
+            continue
+        for one in failures:
+            after = timeline.made_at(one) - timeline.made_at(step.envelope)
+            if run := early_failure(step.data, read(one), after):
+                yield EarlyFailure(step.data.group, run.error, one.correlationid)
+                break
 
 
 def show(
@@ -146,6 +176,9 @@ def show(
     lines = timeline.timelines(found)
     if lines:
         console.print(timeline.render(lines, width), width=width)
+    for failure in now.early_failures if now else ():
+        text = Text.assemble((f"\n{failure.group} did not stay up: ", "bold red"), failure.error)
+        console.print(text.append(f"\n    holdfast why {failure.incident}", "bold"), width=width)
     for group, lasted in now.outages.items() if now else ():
         console.print(Text(f"\nOutage of {group}: {seconds(lasted)}", "bold"), width=width)
     for name, link in trace_links(found, telemetry).items():
@@ -170,6 +203,7 @@ def to_json(
         "elsewhere": {key: _plain(envelope) for key, envelope in found.elsewhere.items()},
         "timelines": timeline.to_json(timeline.timelines(found)),
         "outages": now.outages if now else {},
+        "early_failures": msgspec.to_builtins(now.early_failures if now else []),
         "critical": [
             {"text": sentence(state, ""), "command": state.command}
             for state in (now.waiting if now else ())

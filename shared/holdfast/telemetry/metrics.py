@@ -1,14 +1,17 @@
 """Every metric there is, as docs/metrics.md lists them, and which events count in which. Pure."""
 
 from collections.abc import Iterator
+from itertools import product
 from typing import Literal
 
 import msgspec
 
+from holdfast.config import ClusterFile
+from holdfast.diagnosis import Cause
 from holdfast.events import EventData
 from holdfast.events.hands import RecoveryExhausted, RecoverySucceeded
 from holdfast.events.health import CauseDiagnosed
-from holdfast.events.ownership import FenceFinished, MoveCompleted, MoveFailed
+from holdfast.events.ownership import FenceFinished, MoveCompleted, MoveFailed, MoveKind
 
 
 class Metric(msgspec.Struct, frozen=True):
@@ -83,6 +86,14 @@ METRICS = (
         (NODE,),
         "the leading decider",
         "1 if the node's heartbeat arrives, else 0",
+    ),
+    Metric(
+        "holdfast.witness.up",
+        "gauge",
+        "{witness}",
+        (NODE,),
+        "the leading decider",
+        "1 if the witness votes, else 0",
     ),
     Metric(
         "holdfast.leader",
@@ -167,6 +178,26 @@ def counted(data: EventData) -> Iterator[tuple[str, dict[str, str]]]:
             yield "holdfast.fences", {NODE: data.node, OUTCOME: data.outcome}
         case _:
             pass
+
+
+def expected(
+    cluster: ClusterFile, service: str, place: str
+) -> Iterator[tuple[str, dict[str, str]]]:
+    """All that `counted` can yield in a service: a backend sees an increase only after a 0."""
+    diagnosed: list[str] = []
+    if service == "failover_decider":  # each may come to lead
+        diagnosed = list(cluster.nodes)
+        for group, kind, outcome in product(cluster.groups, MoveKind, ("completed", "failed")):
+            yield "holdfast.moves", {GROUP: group, KIND: kind.value, OUTCOME: outcome}
+        for node, outcome in product(cluster.nodes, ("off", "on", "failed", "timeout")):
+            yield "holdfast.fences", {NODE: node, OUTCOME: outcome}
+    elif service == "recovery":
+        diagnosed = [place]
+        for group, outcome in product(cluster.groups, ("succeeded", "exhausted")):
+            yield "holdfast.restarts", {GROUP: group, OUTCOME: outcome}
+    for cause, node in product(Cause, diagnosed):
+        response = cause.response_under(cluster.monitor.causes_to_report())
+        yield "holdfast.diagnoses", {CAUSE: cause.value, RESPONSE: response.value, NODE: node}
 
 
 def prometheus(metric: Metric) -> str:

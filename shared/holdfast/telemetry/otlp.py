@@ -5,13 +5,14 @@ has one, too. So a dead collector costs traces and nothing else. OpenTelemetry's
 every figure here.
 """
 
+import contextlib
+import logging
 import os
 import threading
 import time
-from collections.abc import Callable, Iterable, Mapping
+from collections.abc import Callable, Iterable
 from contextvars import ContextVar
 
-from opentelemetry.exporter.otlp.proto.http.metric_exporter import OTLPMetricExporter
 from opentelemetry.exporter.otlp.proto.http.trace_exporter import OTLPSpanExporter
 from opentelemetry.metrics import CallbackOptions, Observation
 from opentelemetry.sdk.metrics import MeterProvider
@@ -24,6 +25,7 @@ from opentelemetry.sdk.trace.id_generator import IdGenerator, RandomIdGenerator
 from opentelemetry.sdk.trace.sampling import Decision
 from opentelemetry.trace import (
     INVALID_SPAN,
+    Link,
     NonRecordingSpan,
     SpanContext,
     Status,
@@ -32,13 +34,20 @@ from opentelemetry.trace import (
     set_span_in_context,
 )
 
-from holdfast.clock import monotonic
+from holdfast.config import ClusterFile
+from holdfast.config.model import VolumeResource
 from holdfast.events import Draft, Envelope
 from holdfast.events.ownership import MoveCompleted
 from holdfast.ids import moment
 from holdfast.telemetry.collectors import Collectors
-from holdfast.telemetry.metrics import METRICS, counted
-from holdfast.telemetry.spans import Span, Spans
+from holdfast.telemetry.durations import (
+    FAILOVER_BUCKETS,
+    FAILOVERS,
+    FAILOVERS_MEANING,
+    ExporterFromZero,
+)
+from holdfast.telemetry.metrics import GROUP, KIND, METRICS, NODE, counted, expected
+from holdfast.telemetry.spans import Span, Spans, root_span
 
 EXPORT_TIMEOUT = 2
 QUEUE_SPANS = 4096
@@ -47,9 +56,8 @@ METRICS_EVERY_MS = 10_000
 SHUTDOWN_WITHIN = 1.0
 MAX_LATE_NS = 10 * 10**9
 """An event that seems older when it is recorded was made before the clock was set."""
-FAILOVERS = "holdfast.failover.duration"
-FAILOVER_BUCKETS = (0.1, 0.25, 0.5, 1, 1.5, 2, 3, 4, 5, 7.5, 10, 15, 20, 30, 60, 120, 300)
-"""Seconds. The SDK's own are made for milliseconds: every failover would be in the first one."""
+_LOG_LEVELS = logging.getLevelNamesMapping()
+_ABOUT_A_NODE = frozenset(one.name for one in METRICS if NODE in one.attributes)
 
 _next_trace: ContextVar[int | None] = ContextVar("next_trace", default=None)
 _next_span: ContextVar[int | None] = ContextVar("next_span", default=None)
@@ -59,69 +67,50 @@ class Telemetry:
     """Spans and metrics of one service."""
 
     def __init__(
-        self,
-        to: Collectors,
-        *,
-        cluster: str,
-        place: str,
-        service: str,
-        volumes: Mapping[str, str] | None = None,
+        self, to: Collectors, *, cluster: str, place: str, service: str, volumes: object = None
     ) -> None:
-        """`volumes`: the group that uses each volume."""
-        resource = Resource.create(
-            {
-                "service.name": os.environ.get("OTEL_SERVICE_NAME") or f"holdfast-{service}",
-                "service.instance.id": f"{service}@{place}",
-                "host.name": place,
-                "holdfast.node": place,
-                "holdfast.cluster": cluster,
-            }
-        )
-        self._traces = TracerProvider(
-            resource=resource, id_generator=_EventIds(), shutdown_on_exit=False
-        )
-        if to.traces:
-            self._traces.add_span_processor(
-                BatchSpanProcessor(
-                    OTLPSpanExporter(endpoint=to.traces, timeout=_timeout("TRACES")),
-                    max_queue_size=_unless_set(QUEUE_SPANS, "OTEL_BSP_MAX_QUEUE_SIZE"),
-                    schedule_delay_millis=_unless_set(SPANS_EVERY_MS, "OTEL_BSP_SCHEDULE_DELAY"),
-                    export_timeout_millis=_unless_set(
-                        EXPORT_TIMEOUT * 1000, "OTEL_BSP_EXPORT_TIMEOUT"
-                    ),
-                )
-            )
-        readers = []
-        if to.metrics:
-            readers.append(
-                PeriodicExportingMetricReader(
-                    OTLPMetricExporter(endpoint=to.metrics, timeout=_timeout("METRICS")),
-                    export_interval_millis=_unless_set(
-                        METRICS_EVERY_MS, "OTEL_METRIC_EXPORT_INTERVAL"
-                    ),
-                    export_timeout_millis=_unless_set(
-                        EXPORT_TIMEOUT * 1000, "OTEL_METRIC_EXPORT_TIMEOUT"
-                    ),
-                )
-            )
-        buckets = View(
-            instrument_name=FAILOVERS,
-            aggregation=ExplicitBucketHistogramAggregation(FAILOVER_BUCKETS),
-        )
-        self._metrics = MeterProvider(
-            readers, resource=resource, shutdown_on_exit=False, views=[buckets]
-        )
+        self._place, self._service = place, service
+        if level := _LOG_LEVELS.get(os.environ.get("OTEL_LOG_LEVEL", "").strip().upper()):
+            logging.getLogger("opentelemetry").setLevel(level)
+        sender = {
+            "service.name": os.environ.get("OTEL_SERVICE_NAME") or f"holdfast-{service}",
+            "service.instance.id": f"{service}@{place}",
+            "host.name": place,
+            "holdfast.cluster": cluster,
+        }
+        self._traces = _tracer_provider(to.traces, Resource.create(sender | {NODE: place}))
+        # Collectors copy a resource's attributes over those of a data point, so NODE is none here.
+        self._metrics = _meter_provider(to.metrics, Resource.create(sender))
         self._tracer = self._traces.get_tracer("holdfast")
         self._meter = self._metrics.get_meter("holdfast")
         self._failovers = self._meter.create_histogram(
-            FAILOVERS, unit="s", description="from the last sign of life to the first answer"
+            FAILOVERS, unit="s", description=FAILOVERS_MEANING
         )
-        self._spans = Spans(volumes or {})
+        self._spans = Spans({})
         self._counters = {
             one.name: self._meter.create_counter(one.name, one.unit, one.meaning)
             for one in METRICS
             if one.kind == "counter"
         }
+
+    def configure(self, cluster: ClusterFile) -> None:
+        """Take over a configuration: the counters of its groups and nodes start at 0."""
+        self._spans.volumes = {
+            resource.volume: name
+            for name, group in cluster.groups.items()
+            for resource in group.resources.values()
+            if isinstance(resource, VolumeResource)
+        }
+        for name, attributes in expected(cluster, self._service, self._place):
+            self._counters[name].add(0, self._with_node(name, attributes))
+
+    def send_now(self) -> None:
+        """Send the metrics without waiting for the interval. Returns at once."""
+        threading.Thread(target=self._flush, daemon=True).start()
+
+    def _flush(self) -> None:
+        with contextlib.suppress(Exception):  # the SDK's bare Exception: a deadline or a shutdown
+            self._metrics.force_flush()
 
     def gauge(self, name: str, unit: str, read: Callable[[], float]) -> None:
         """Report `read()` as a gauge. It is called from another thread and must only read."""
@@ -134,7 +123,7 @@ class Telemetry:
         """The same of several things, each with the attributes that tell it from the others."""
 
         def observe(options: CallbackOptions) -> Iterable[Observation]:
-            return [Observation(value, attributes) for value, attributes in read()]
+            return [Observation(value, self._with_node(name, about)) for value, about in read()]
 
         assert any(one.name == name and one.unit == unit for one in METRICS), name
         self._meter.create_observable_gauge(name, callbacks=[observe], unit=unit)
@@ -142,13 +131,13 @@ class Telemetry:
     def record(self, _envelope: Envelope, draft: Draft) -> None:
         """Take in one emitted event. Takes microseconds; never blocks."""
         made = _made(draft)
-        for span in self._spans.see(draft, monotonic()):
+        for span in self._spans.see(draft, made / 1e9):
             self._send(span, made)
         for name, attributes in counted(draft.data):
-            self._counters[name].add(1, attributes)
+            self._counters[name].add(1, self._with_node(name, attributes))
         if isinstance(draft.data, MoveCompleted):
-            about = {"holdfast.group": draft.data.group, "holdfast.kind": str(draft.data.kind)}
-            self._failovers.record(draft.data.total, about)
+            about = {GROUP: draft.data.group, KIND: str(draft.data.kind)}
+            self._failovers.record(draft.data.total, self._with_node(FAILOVERS, about))
 
     def shutdown(self) -> None:
         """Send what is queued; give up after SHUTDOWN_WITHIN seconds. Blocks that long at most."""
@@ -161,6 +150,10 @@ class Telemetry:
         deadline = time.monotonic() + SHUTDOWN_WITHIN
         for thread in threads:
             thread.join(max(0.0, deadline - time.monotonic()))
+
+    def _with_node(self, metric: str, attributes: dict[str, str]) -> dict[str, str]:
+        """A metric that is not about a node names its sender."""
+        return attributes if metric in _ABOUT_A_NODE else attributes | {NODE: self._place}
 
     def _send(self, one: Span, made: int) -> None:
         """`made`: when the event that completed it happened, in wall nanoseconds."""
@@ -177,11 +170,11 @@ class Telemetry:
             one.name,
             context=context,
             attributes=one.attributes,
+            links=[Link(SpanContext(one.link, root_span(one.link), True))] if one.link else None,
             start_time=end - int(one.took * 1e9),
         )
         for note in one.notes:
-            at = time.time_ns() - int((monotonic() - note.at) * 1e9)
-            span.add_event(note.name, {"holdfast.text": note.text}, timestamp=at)
+            span.add_event(note.name, {"holdfast.text": note.text}, timestamp=int(note.at * 1e9))
         if one.error:
             span.set_status(Status(StatusCode.ERROR, one.error))
         span.end(end)
@@ -190,6 +183,39 @@ class Telemetry:
         """What the sampler says of the root, wherever that is made: it goes by the trace's id."""
         verdict = self._traces.sampler.should_sample(None, one.trace, one.name)
         return verdict.decision is Decision.RECORD_AND_SAMPLE
+
+
+def _tracer_provider(endpoint: str | None, resource: Resource) -> TracerProvider:
+    provider = TracerProvider(resource=resource, id_generator=_EventIds(), shutdown_on_exit=False)
+    if endpoint:
+        provider.add_span_processor(
+            BatchSpanProcessor(
+                OTLPSpanExporter(endpoint=endpoint, timeout=_timeout("TRACES")),
+                max_queue_size=_unless_set(QUEUE_SPANS, "OTEL_BSP_MAX_QUEUE_SIZE"),
+                schedule_delay_millis=_unless_set(SPANS_EVERY_MS, "OTEL_BSP_SCHEDULE_DELAY"),
+                export_timeout_millis=_unless_set(EXPORT_TIMEOUT * 1000, "OTEL_BSP_EXPORT_TIMEOUT"),
+            )
+        )
+    return provider
+
+
+def _meter_provider(endpoint: str | None, resource: Resource) -> MeterProvider:
+    readers = []
+    if endpoint:
+        readers.append(
+            PeriodicExportingMetricReader(
+                ExporterFromZero(endpoint=endpoint, timeout=_timeout("METRICS")),
+                export_interval_millis=_unless_set(METRICS_EVERY_MS, "OTEL_METRIC_EXPORT_INTERVAL"),
+                export_timeout_millis=_unless_set(
+                    EXPORT_TIMEOUT * 1000, "OTEL_METRIC_EXPORT_TIMEOUT"
+                ),
+            )
+        )
+    buckets = View(
+        instrument_name=FAILOVERS,
+        aggregation=ExplicitBucketHistogramAggregation(FAILOVER_BUCKETS),
+    )
+    return MeterProvider(readers, resource=resource, shutdown_on_exit=False, views=[buckets])
 
 
 def _unless_set(value: int, *variables: str) -> int | None:

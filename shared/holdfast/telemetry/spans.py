@@ -21,25 +21,27 @@ from holdfast.events import Draft, EventData, event_name
 from holdfast.events.chain import group_named
 from holdfast.events.hands import (
     GroupVerified,
-    OrderAccepted,
     RecoveryExhausted,
     RecoveryStarted,
     RecoverySucceeded,
-    ResourceFailed,
-    ResourceStarted,
-    ResourceStopped,
 )
 from holdfast.events.health import CauseDiagnosed
 from holdfast.events.incidents import IncidentOpened, IncidentUpdated
 from holdfast.events.ownership import DecisionMade, GroupHeld, MoveCompleted, MoveFailed
 from holdfast.events.sentences import sentence
 from holdfast.events.storage import VolumeActivated
+from holdfast.telemetry.steps import (
+    MOVE,
+    OF_THE_DECIDER,
+    RECOVERY,
+    Progress,
+    Step,
+    book,
+    early_failure,
+)
 
-RECOVERY = "recovery"
 MAX_COURSES = 256
 MAX_NOTES = 64
-STEPS = {"suspect": "detect", "decide": "decide", "fence": "fence"}
-"""Span name by the phase of a move. Who stops, starts and verifies tells of that."""
 Value = str | bool | int | float
 
 
@@ -87,21 +89,21 @@ class Span(msgspec.Struct, frozen=True, kw_only=True):
     attributes: dict[str, Value]
     error: str = ""
     notes: tuple[Note, ...] = ()
+    link: int | None = None
+    """The trace that shows what followed."""
 
 
 class Course(msgspec.Struct):
     """What this service saw of one group in one incident."""
 
-    part: str | None = None
-    """Which trace its steps belong to; None: nothing was ordered, so they belong to none."""
+    progress: Progress = Progress()
     began: float = 0.0
-    step_since: float = 0.0
-    """When the step that is under way here began, for those that do not say how long they took."""
     decision: DecisionMade | None = None
     cause: dict[str, Value] = {}
     """The attributes that name the latest diagnosis."""
     failure: str = ""
-    rooted: bool = False
+    rooted: set[str] = set()
+    """The parts whose trace has its root."""
     notes: list[Note] = []
 
 
@@ -109,15 +111,17 @@ class Spans:
     """`volumes`: the group that uses each volume."""
 
     def __init__(self, volumes: Mapping[str, str]) -> None:
-        self._volumes = volumes
+        self.volumes = volumes
+        self._verified: dict[str, tuple[GroupVerified, str, float]] = {}
+        """By group: the end of the last move to this node, with its incident and time."""
         self._courses: OrderedDict[tuple[str, str], Course] = OrderedDict()
 
     def see(self, draft: Draft, now: float) -> list[Span]:
-        """The spans that are complete with this event. `now`: monotonic seconds."""
+        """The spans that are complete with this event. `now`: the event's time, in seconds."""
         data = draft.data
         group = getattr(data, "group", None)
         if isinstance(data, VolumeActivated):
-            group = self._volumes.get(data.volume) if draft.incident else None
+            group = self.volumes.get(data.volume) if draft.incident else None
         if group is None or trace_id(draft.correlation) is None:
             return []
         course = self._course(draft.correlation, group)
@@ -129,9 +133,21 @@ class Spans:
             text = sentence(data, draft.entity)
             course.notes.append(Note(now, event_name(data), text))
         spans = list(_complete(data, draft.correlation, group, course, now))
+        spans += _steps(data, draft.correlation, group, course, now)
+        spans += self._after_a_move(data, draft.correlation, now)
         if isinstance(data, CauseDiagnosed) and data.response in WITHOUT_ACTION:
             spans.append(_diagnosis(data, draft, course))
         return spans
+
+    def _after_a_move(self, data: EventData, incident: str, now: float) -> Iterator[Span]:
+        """A failure soon after a move begins a new incident, but marks the move's trace, too."""
+        if isinstance(data, GroupVerified):
+            self._verified[data.group] = (data, incident, now)
+        elif isinstance(data, RecoveryStarted | RecoveryExhausted) and data.group in self._verified:
+            verified, of_the_move, then = self._verified.pop(data.group)
+            if step := early_failure(verified, data, now - then):
+                span = _span(step, data, of_the_move, data.group, MOVE)
+                yield msgspec.structs.replace(span, link=trace_id(incident, data.group, RECOVERY))
 
     def _course(self, incident: str, group: str) -> Course:
         key = (incident, group)
@@ -158,31 +174,15 @@ def _complete(
             course.cause = {"holdfast.cause": data.cause}  # recovery or another leader named it
         case DecisionMade():
             course.decision, course.began, course.failure = data, now, ""
-        case OrderAccepted():
-            course.part, course.step_since = "", now
         case RecoveryStarted():
-            course.part, course.began, course.step_since = RECOVERY, course.began or now, now
+            course.began = course.began or now
         case MoveFailed():
             course.failure = f"{data.step} on {data.node}: {data.reason}"
-        case ResourceStarted() if not data.adopted:
-            yield from _step("start", data, data.took, incident, course)
-            course.step_since = now
-        case ResourceStopped():
-            yield from _step("stop", data, data.took, incident, course)
-            course.step_since = now
-        case ResourceFailed():
-            took = now - course.step_since
-            yield from _step(data.action, data, took, incident, course, data.reason)
-            course.step_since = now
-        case GroupVerified():
-            # Its own figure counts from the order, and so the start, too.
-            took = min(data.took, now - course.step_since)
-            yield from _step("verify", data, took, incident, course)
         case VolumeActivated():
-            promoted = Course(part="")
-            yield from _step("promote", data, data.took, incident, promoted, group=group)
+            yield _span(Step("promote", data.took), data, incident, group, MOVE)
         case MoveCompleted():
-            yield from _move(data, incident, course)
+            error = f"{', '.join(data.failing)} did not come up" if data.failing else course.failure
+            yield _root(str(data.kind), data, incident, course, data.total, error)
         case GroupHeld() if course.decision is not None:
             error = "" if data.ordered else data.reason
             yield _root(
@@ -190,8 +190,8 @@ def _complete(
             )
         case RecoverySucceeded():
             yield _root("recover", data, incident, course, data.took, "", RECOVERY)
-        case RecoveryExhausted() if course.part == RECOVERY:
-            took = now - course.began
+        case RecoveryExhausted():
+            took = now - (course.began or now)
             yield _root("recover", data, incident, course, took, data.reason, RECOVERY)
         case _:
             pass
@@ -212,48 +212,24 @@ def _diagnosis(data: CauseDiagnosed, draft: Draft, course: Course) -> Span:
     )
 
 
-def _move(done: MoveCompleted, incident: str, course: Course) -> Iterator[Span]:
-    """The root, and the steps of which only the decider knows how long they took."""
-    first = not course.rooted
-    error = f"{', '.join(done.failing)} did not come up" if done.failing else course.failure
-    root = _root(str(done.kind), done, incident, course, done.total, error)
-    yield root
-    left = done.total
-    for phase, took in done.phases.items():
-        left = max(0.0, left - took)
-        if first and phase in STEPS:
-            yield Span(
-                name=STEPS[phase],
-                trace=root.trace,
-                parent=root.own,
-                took=took,
-                ended=left,
-                attributes=_attributes(done, incident),
-            )
+def _steps(data: EventData, incident: str, group: str, course: Course, now: float) -> list[Span]:
+    steps, course.progress = book(data, now, course.progress)
+    if isinstance(data, MoveCompleted):
+        steps = [step for step in steps if step.name in OF_THE_DECIDER]
+    return [_span(step, data, incident, group, course.progress.part or MOVE) for step in steps]
 
 
-def _step(
-    name: str,
-    data: EventData,
-    took: float,
-    incident: str,
-    course: Course,
-    error: str = "",
-    group: str = "",
-) -> Iterator[Span]:
-    if course.part is None:
-        return
-    group = group or getattr(data, "group", "")
-    trace = trace_id(incident, group, course.part)
+def _span(step: Step, data: EventData, incident: str, group: str, part: str) -> Span:
+    trace = trace_id(incident, group, part)
     assert trace is not None
-    attributes = {"holdfast.group": group, **_attributes(data, incident)}
-    yield Span(
-        name=name,
+    return Span(
+        name=step.name,
         trace=trace,
         parent=root_span(trace),
-        took=took,
-        attributes=attributes,
-        error=error,
+        took=step.took,
+        ended=step.ended,
+        attributes={"holdfast.group": group, **_attributes(data, incident)},
+        error=step.error,
     )
 
 
@@ -264,7 +240,7 @@ def _root(
     course: Course,
     took: float,
     error: str,
-    part: str = "",
+    part: str = MOVE,
 ) -> Span:
     group = getattr(data, "group", "")
     trace = trace_id(incident, group, part)
@@ -276,22 +252,21 @@ def _root(
         attributes |= {f"holdfast.{key}": value for key, value in fields.items() if value}
         attributes["holdfast.kind"] = str(decision.kind)
     # A group that is tried again after it was held has its root already.
-    own, parent = (None, root_span(trace)) if course.rooted else (root_span(trace), None)
+    own, parent = (None, root_span(trace)) if part in course.rooted else (root_span(trace), None)
     span = Span(
         name=f"{verb} {group}",
         trace=trace,
         own=own,
         parent=parent,
-        took=took,
+        took=max(0.0, took),
         attributes=attributes,
         error=error,
         notes=tuple(course.notes),
     )
     course.notes.clear()
+    course.rooted.add(part)
     if part:
         course.began = 0.0
-    else:
-        course.rooted = True
     return span
 
 

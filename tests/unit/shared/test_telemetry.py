@@ -15,7 +15,8 @@ from holdfast.events.ownership import DecisionMade, GroupHeld, MoveCompleted, Mo
 from holdfast.events.storage import VolumeActivated
 from holdfast.structs import replace
 from holdfast.telemetry.metrics import METRICS, counted, prometheus
-from holdfast.telemetry.spans import RECOVERY, Span, Spans, root_span, trace_id, traceparent
+from holdfast.telemetry.spans import Span, Spans, root_span, trace_id, traceparent
+from holdfast.telemetry.steps import RECOVERY
 
 DOCS = Path(__file__).parents[3] / "docs"
 INCIDENT = ids.uuid7()
@@ -160,7 +161,8 @@ def test_what_failed_is_an_error_on_its_step_and_on_the_root() -> None:
 def test_a_group_that_is_tried_again_has_one_root() -> None:
     held = GroupHeld(group="web", epoch=3, reason="no node is left")
     first, *rest = spans_of(decided(), held, decided(MoveKind.START), completed())
-    assert [one.parent for one in rest] == [first.own]
+    assert [one.name for one in rest] == ["failover web", "detect", "decide", "fence"]
+    assert {one.parent for one in rest} == {first.own}
 
 
 def test_a_local_recovery_is_a_trace_of_its_own() -> None:
@@ -171,6 +173,48 @@ def test_a_local_recovery_is_a_trace_of_its_own() -> None:
     start, root = spans_of(began, STARTED, done)
     assert (root.name, root.trace) == ("recover web", trace_id(INCIDENT, "web", RECOVERY))
     assert (start.trace, start.parent) == (root.trace, root.own)
+
+
+RESTART = hands.RecoveryStarted(
+    resource="http", rule="restart_resource", attempt=2, attempts_allowed=3, delay=0.5, **WHERE
+)
+GIVEN_UP = hands.RecoveryExhausted(resource="http", reason="local recovery is off", **WHERE)
+
+
+def test_the_pause_before_a_restart_is_a_step_and_not_part_of_the_next() -> None:
+    refused = hands.ResourceFailed(resource="http", action="start", reason="disk full", **WHERE)
+    steps = [(one.name, one.took, one.ended) for one in spans_of(RESTART, refused)]
+    assert steps == [("wait", 0.5, -0.5), ("start", 0.5, 0)]
+
+
+def test_a_recovery_that_is_given_up_at_once_has_the_trace_that_why_names() -> None:
+    (root,) = spans_of(GIVEN_UP)
+    assert (root.trace, root.error) == (trace_id(INCIDENT, "web", RECOVERY), GIVEN_UP.reason)
+
+
+@pytest.mark.parametrize(
+    ("failure", "after", "errors"),
+    [
+        (
+            replace(RESTART, ended="exit"),
+            2,
+            ["http failed 2.00 s after its start on two: exit"],
+        ),
+        (GIVEN_UP, 2, ["http failed 2.00 s after its start on two: local recovery is off"]),
+        (RESTART, 60, []),
+        (replace(RESTART, epoch=4), 2, []),
+    ],
+)
+def test_a_failure_soon_after_a_move_is_an_error_in_the_trace_of_the_move(
+    failure: EventData, after: float, errors: list[str]
+) -> None:
+    spans, later = Spans({}), ids.uuid7()
+    for data in (ORDER, STARTED, VERIFIED):
+        spans.see(draft(data), 100)
+    found = [one for _ in range(2) for one in spans.see(draft(failure, later), 100 + after)]
+    of_the_move = [one for one in found if one.trace == trace_id(INCIDENT, "web")]
+    assert [one.error for one in of_the_move] == errors
+    assert all(one.link == trace_id(later, "web", RECOVERY) for one in of_the_move)
 
 
 def test_what_is_no_move_has_no_span() -> None:

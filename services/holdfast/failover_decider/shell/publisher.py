@@ -231,6 +231,13 @@ def register_gauges(telemetry: "Telemetry", state: Callable[[], State]) -> None:
             if isinstance(one, NodeSummary):
                 yield int(one.state == "alive"), {NODE: one.node}
 
+    def witnesses() -> Values:
+        now = state()
+        for voter in now.cluster.cluster.all_voters() if now.leading else ():
+            if voter in now.cluster.witnesses:
+                yield int(voter not in now.silent_voters), {NODE: voter}
+
+    telemetry.gauges("holdfast.witness.up", "{witness}", witnesses)
     telemetry.gauges("holdfast.group.active", "{group}", groups)
     telemetry.gauges("holdfast.node.up", "{node}", nodes)
     telemetry.gauge("holdfast.leader", "{leader}", lambda: int(state().leading))
