@@ -114,16 +114,17 @@ def decode_state(raw: bytes) -> State:
 
 
 def encode_snapshot(snapshot: Snapshot) -> bytes:
-    """A snapshot without its secrets."""
-    safe = msgspec.structs.replace(snapshot, state=without_secrets(snapshot.state))
-    return _encoder.encode(safe)
+    """A snapshot without its secrets, and without a field that earlier consoles would refuse."""
+    state = msgspec.structs.replace(without_secrets(snapshot.state), books_fence_wait=msgspec.UNSET)
+    return _encoder.encode(msgspec.structs.replace(snapshot, state=state))
 
 
 def decode_snapshot(raw: bytes) -> Snapshot:
     """What `encode_snapshot` wrote. Raises UnknownShape."""
     snapshot = _decode(raw, _snapshot_decoder, "snapshot")
     assert isinstance(snapshot, Snapshot)
-    return snapshot
+    state = msgspec.structs.replace(snapshot.state, books_fence_wait=True)
+    return msgspec.structs.replace(snapshot, state=state)
 
 
 def pack(snapshot: Snapshot) -> SnapshotReply | Refused:
