@@ -125,8 +125,12 @@ async def test_copies_are_compared(cluster: VolumeCluster) -> None:
     assert code == 0, said
     found = await cluster.seen("volume_verified", since=began, member=other)
     assert found.data["differences"] == 0
-    code, said = await cluster.command("volume", "verify", "ledger", other, "--repair")
+    code, said = await cluster.command("volume", "verify", "ledger", other, "--repair", "--wait")
+    assert (code, "no difference" in said) == (0, True), said
+    code, said = await cluster.command("volume", "members", "remove", "ledger", other)
     assert code == 0, said
+    code, said = await cluster.command("volume", "members", "add", "ledger", other, "--wait")
+    assert (code, said.count("in sync")) == (0, 2), said
     code, said = await cluster.command("volume", "list")
     assert code == 0, said
     assert all(word in said for word in ("ledger", "in sync", *HOSTS)), said

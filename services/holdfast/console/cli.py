@@ -5,6 +5,7 @@ Exit codes: 0 it is as it should be, 1 it is not, 2 the command could not do its
 
 import logging
 import sys
+from typing import Literal
 
 from cyclopts import App, CycloptsError, Parameter
 
@@ -63,6 +64,10 @@ _COMMANDS = {
     ),
     "restore": ("holdfast.console.commands.backup:restore", "Unpack a backup."),
     "agents": ("holdfast.console.commands.agents:agents", "List and explain installed OCF agents."),
+    "completion": (
+        "holdfast.console.cli:completion",
+        "Print the script that completes commands in a shell.",
+    ),
     "bus-config": (
         "holdfast.console.commands.init:bus_config",
         "Write a nats-server configuration.",
@@ -238,6 +243,19 @@ _GROUPS = {
 }
 
 
+def completion(shell: Literal["bash", "zsh", "fish"], /) -> None:
+    """Print the script that completes commands and options in a shell.
+
+    For bash: `holdfast completion bash > ~/.local/share/bash-completion/completions/holdfast`.
+
+    Parameters
+    ----------
+    shell
+        The shell.
+    """
+    sys.stdout.write(build().generate_completion(shell=shell))
+
+
 def build() -> App:
     """The command line as an application."""
     app = App(
@@ -263,8 +281,13 @@ def main() -> None:
     # What the bus logs of its tries is for services; a command says its error itself, once.
     # The same goes for the libraries below it, which would write to the terminal otherwise.
     logging.getLogger().addHandler(logging.NullHandler())
+    app = build()
+    if sys.argv[1:] in ([], ["-h"], ["--help"]):
+        from holdfast.console.help import ByTask
+
+        app.help_formatter = ByTask()
     try:
-        build()(sys.argv[1:], exit_on_error=False)
+        app(sys.argv[1:], exit_on_error=False)
     except HoldfastError as error:
         _print_error(error)
         sys.exit(2)

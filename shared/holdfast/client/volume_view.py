@@ -3,8 +3,8 @@
 from collections.abc import Iterator
 
 from rich.markup import escape
-from rich.table import Table
 
+from holdfast.client.tables import Table
 from holdfast.wire.volumes import Comparing, MemberPulse, VolumePulse, VolumeStatus, split_brain
 
 _OWNED = {"san": "only this node may write", "nas": "mounted here"}

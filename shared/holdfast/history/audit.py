@@ -7,10 +7,10 @@ from pathlib import Path
 import msgspec
 from rich.console import Console
 from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
-from rich.table import Table
 from rich.text import Text
 
 from holdfast.bus.bus import Bus
+from holdfast.client.tables import Table
 from holdfast.events.audit import CURES, Audit, Kind, Report
 from holdfast.history import event_log
 

@@ -6,8 +6,8 @@ from typing import Annotated
 import msgspec
 from cyclopts import Parameter
 from rich.console import Console
-from rich.table import Table
 
+from holdfast.client.tables import Table
 from holdfast.errors import HoldfastError
 from holdfast.kinds.base import Unable
 from holdfast.kinds.ocf.metadata import Agent, describe, installed

@@ -8,13 +8,13 @@ from typing import Any
 
 import msgspec
 from rich.console import Console
-from rich.table import Table
 from rich.text import Text
 
 from holdfast.bus.bus import Bus
 from holdfast.client import decider_programs
 from holdfast.client.arguments import Timeout
 from holdfast.client.connection import DEFAULT_CLUSTER, NoCluster, Which, state_folder
+from holdfast.client.tables import Table
 from holdfast.confirmation import REGISTER, operators
 from holdfast.errors import HoldfastError
 from holdfast.history import audit, event_log

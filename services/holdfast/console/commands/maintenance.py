@@ -7,11 +7,11 @@ import msgspec
 from cyclopts import Parameter
 from rich.console import Console
 from rich.markup import escape
-from rich.table import Table
 
 from holdfast.client.arguments import duration
 from holdfast.client.connection import DEFAULT_CLUSTER, Target, Unreachable, Which
 from holdfast.client.leader import STORED_WITHIN, status_where, store_override
+from holdfast.client.tables import Table
 from holdfast.errors import HoldfastError
 from holdfast.events.policies import Scope
 from holdfast.wire import ClearRequest, MaintenanceRequest, MarkStatus

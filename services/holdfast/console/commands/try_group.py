@@ -5,11 +5,11 @@ from collections.abc import Iterator
 import msgspec
 from rich.console import Console
 from rich.markup import escape
-from rich.table import Table
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
+from holdfast.client.tables import Table
 from holdfast.wire import Refused, Tried, TryReply, TryRequest
 
 TIMEOUT = 20.0

@@ -1,6 +1,8 @@
 """`holdfast volume`: show, create, verify, grow and repair volumes and their copies."""
 
 import getpass
+import sys
+from functools import partial
 from typing import Literal
 
 import msgspec
@@ -22,7 +24,9 @@ from holdfast.client.volumes import (
 )
 from holdfast.config.volume_check import copied, replicated
 from holdfast.config.volumes import CopiedVolume, DrbdVolume
+from holdfast.console import volume_progress
 from holdfast.console.config import volumes
+from holdfast.events.sentences import describe
 from holdfast.structs import replace
 from holdfast.wire import StatusReply
 from holdfast.wire.volumes import (
@@ -37,7 +41,12 @@ from holdfast.wire.volumes import (
 
 
 async def show(
-    volume: str | None = None, /, *, json: bool = False, which: Which = DEFAULT_CLUSTER
+    volume: str | None = None,
+    /,
+    *,
+    wait: bool = False,
+    json: bool = False,
+    which: Which = DEFAULT_CLUSTER,
 ) -> int:
     """Show every copy of every volume, or of one. Exit code 0: all in sync; 1: not all.
 
@@ -45,12 +54,16 @@ async def show(
     ----------
     volume
         The volume to show: default all.
+    wait
+        First wait until they are in sync, for as long as a resync makes progress, and show it.
     json
         Print it as JSON.
     """
     console = Console(highlight=False)
     bus = await which.connect()
     try:
+        if wait:
+            await volume_progress.until_in_sync(bus, volume)
         found = await statuses(bus, volume)
     finally:
         await bus.close()
@@ -116,6 +129,7 @@ async def members(
     /,
     *,
     overwrite: bool = False,
+    wait: bool = False,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
     """Add a copy on a node that the cluster file names, or remove one. Exit code 1: refused.
@@ -133,12 +147,20 @@ async def members(
         The node of the copy.
     overwrite
         Start an added copy anyway: all that its file or device holds is lost.
+    wait
+        Show the progress until an added copy is in sync, as on a terminal. Exit code 1: it is not.
+        Ctrl-C ends only the waiting.
     """
     bus = await which.connect()
     try:
         drbd = any(one.pulse.driver == "drbd" for one in await statuses(bus, volume))
         asked = node if drbd else await _primary(bus, volume)
-        return await _carry_out(bus, asked, _change(action, volume, node, overwrite))
+        code = await _carry_out(bus, asked, _change(action, volume, node, overwrite))
+        if code or action == "remove" or not (wait or sys.stdout.isatty()):
+            return code
+        in_sync = await volume_progress.until_in_sync(bus, volume, node)
+        Console(highlight=False).print(volume_view.volumes(await statuses(bus, volume)))
+        return 0 if in_sync else 1
     finally:
         await bus.close()
 
@@ -168,7 +190,13 @@ async def resolve(volume: str, /, *, discard: str, which: Which = DEFAULT_CLUSTE
 
 
 async def verify(
-    volume: str, node: str, /, *, repair: bool = False, which: Which = DEFAULT_CLUSTER
+    volume: str,
+    node: str,
+    /,
+    *,
+    repair: bool = False,
+    wait: bool = False,
+    which: Which = DEFAULT_CLUSTER,
 ) -> int:
     """Compare a copy with the primary's in the background. Exit code 0: begun; 1: refused.
 
@@ -180,15 +208,24 @@ async def verify(
         The node of the copy.
     repair
         Overwrite what differs with what the primary has.
+    wait
+        Show the progress and the result, as on a terminal. Exit code 1: the copies still differ, or
+        were not compared to the end. Ctrl-C ends only the waiting.
     """
     bus = await which.connect()
     try:
         request = VerifyVolume(
             volume=volume, member=node, repair=repair, operator=getpass.getuser()
         )
-        return await _carry_out(bus, await _primary(bus, volume), request)
+        begin = partial(_carry_out, bus, await _primary(bus, volume), request)
+        if not (wait or sys.stdout.isatty()):
+            return await begin()
+        equal, events = await volume_progress.compare(bus, volume, node, begin, repair=repair)
     finally:
         await bus.close()
+    for envelope in events:
+        Console(highlight=False, soft_wrap=True).print(describe(envelope), markup=False)
+    return 0 if equal else 1
 
 
 async def resize(
