@@ -115,12 +115,16 @@ def _failover_decider(place: str) -> Grant:
             f"$JS.API.CONSUMER.DURABLE.CREATE.{subjects.EVENT_STREAM}.{subjects.READER_CONSUMER}",
             *relay.REQUESTS,
             *(f"{one}>" for one in relay.INBOXES),
+            # `holdfast doctor` uses this key on a place that lacks the operator's.
+            subjects.admin("inspect"),
+            *_consume(subjects.EVENT_STREAM),
         ],
         subscribe=[
             subjects.PULSES,
             subjects.path_pulse("*", place, "*"),
             subjects.lease(place),
             subjects.admin("decider"),
+            subjects.admin("inspect"),
             f"{relay.ASKED}>",
         ],
         answers=True,
