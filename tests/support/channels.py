@@ -19,7 +19,7 @@ from holdfast.config.model import ClusterFile
 HOSTILE = (
     "x\r\nBcc: other@example.org\r\n\r\n.\r\n=?utf-8?q?=0ABcc:_other@example.org?= @channel a@here "
     "<!here> <@U1> <at>Ann</at> <http://a.test|b> [b](http://a.test) www.a.test ``` `*b*` "
-    "{{DATE(2020-01-01T00:00:00Z)}} \u202e\x00\x1b[2J\u2028\udc80"
+    "{{{DATE(2020-01-01T00:00:00Z)}} \u202e\x00\x1b[2J\u2028\udc80"
 )
 _CLUSTER = """
 [cluster]

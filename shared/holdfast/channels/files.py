@@ -13,7 +13,7 @@ MAX_BYTES = 1024 * 1024
 
 def is_valid(name: str) -> bool:
     """Whether it is an absolute path, or a name that a bundle can carry."""
-    return bool(re.fullmatch(r"/[^\0]+|\w[\w.-]{0,99}", name, re.ASCII))
+    return bool(re.fullmatch(r"/[^\0]+|[A-Za-z0-9][\w.-]{0,99}", name, re.ASCII))
 
 
 def located(name: str, secrets: Path) -> Path:

@@ -1,5 +1,7 @@
 """The Teams channel: an Adaptive Card, to the webhook of a workflow."""
 
+import re
+
 from holdfast.channels.notice import Notice
 from holdfast.channels.plain import heading, label
 from holdfast.channels.posting import ChatSection
@@ -36,5 +38,5 @@ class TeamsChannel(ChatSection, frozen=True, kw_only=True, tag="teams"):
 
 def _text(text: str, **style: str) -> object:
     """Unlike a TextBlock, a TextRun has no Markdown; but `{{DATE(...)}}` would be replaced."""
-    run = {"type": "TextRun", "text": text.replace("{{", "{ {"), **style}
+    run = {"type": "TextRun", "text": re.sub(r"{(?={)", "{ ", text), **style}
     return {"type": "RichTextBlock", "inlines": [run]}

@@ -12,6 +12,7 @@ from rich.text import Text
 
 from holdfast.bus.bus import Bus
 from holdfast.bus.members import ROUTE_TOKEN
+from holdfast.channels import files as channel_files
 from holdfast.client import arguments, configurations
 from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
 from holdfast.client.leader import status_where
@@ -114,10 +115,12 @@ async def _saved(bus: Bus, secrets: Path, file: Path, event_log: Path) -> Manife
 
 
 def _keys(cluster: ClusterFile, secrets: Path) -> dict[str, bytes]:
-    """What `holdfast init` made, and nothing else that lies there. Raises HoldfastError."""
+    """What `holdfast init` made and the channels' files, and nothing else. Raises HoldfastError."""
     found = [secrets / REGISTER, secrets / ROUTE_TOKEN]
     for owner in (*cluster.places(), *PEOPLE, AUTHORITY):
         found += sorted((secrets / owner).glob("[!.]*"))
+    of_channels = sorted((secrets / channel_files.FOLDER).glob("*"))
+    found += [path for path in of_channels if channel_files.is_valid(path.name)]
     files, size = dict[str, bytes](), 0
     for path in found:
         if not path.is_file():
