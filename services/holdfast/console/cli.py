@@ -23,6 +23,10 @@ _COMMANDS = {
         "holdfast.console.commands.health:app",
         "Show each layer from hardware to application, and the cause.",
     ),
+    "web": (
+        "holdfast.console.commands.web:app",
+        "Show where the web page is served, and sign in to it.",
+    ),
     "events": ("holdfast.console.commands.events:events", "Show past events, or follow new ones."),
     "incidents": (
         "holdfast.console.commands.incidents:incidents",
@@ -63,6 +67,14 @@ _COMMANDS = {
         "Back up the configuration, the keys and the record.",
     ),
     "restore": ("holdfast.console.commands.backup:restore", "Unpack a backup."),
+    "doctor": (
+        "holdfast.console.commands.doctor:doctor",
+        "Check the cluster, or blank hosts, for mistakes.",
+    ),
+    "report": (
+        "holdfast.console.commands.report:report",
+        "Write one file for a bug report, without secrets.",
+    ),
     "agents": ("holdfast.console.commands.agents:agents", "List and explain installed OCF agents."),
     "completion": (
         "holdfast.console.cli:completion",

@@ -6,7 +6,7 @@ from rich.panel import Panel
 from rich.table import Table
 
 TASKS = {
-    "See how it is": "status health events incidents why audit",
+    "See how it is": "status health events incidents why audit doctor report web",
     "Move, stop and start": "switchover stop start group try whatif",
     "Change what is protected": "protect config volume agents",
     "Work on a host": "maintenance node fence lead witness voters",
