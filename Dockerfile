@@ -7,7 +7,7 @@ RUN python3 -m venv --without-pip /opt/holdfast
 WORKDIR /build
 # The dependencies have a layer of their own, so that a change of the source does not fetch them again.
 COPY pyproject.toml constraints.txt ./
-RUN python3 -c "import tomllib; p = tomllib.load(open('pyproject.toml', 'rb'))['project']; print(*p['dependencies'], *p['optional-dependencies']['host'], sep='\n')" > requirements.txt \
+RUN python3 -c "import tomllib; p = tomllib.load(open('pyproject.toml', 'rb'))['project']; print(*p['dependencies'], *(one for extra in ('host', 'web', 'snmp', 'apprise') for one in p['optional-dependencies'][extra]), sep='\n')" > requirements.txt \
     && pip --python /opt/holdfast/bin/python install \
         --constraint constraints.txt --requirement requirements.txt
 COPY README.md LICENSE ./
@@ -16,6 +16,21 @@ COPY services services
 RUN pip --python /opt/holdfast/bin/python install --no-deps .
 
 FROM python:3.11-slim
+# The fence agents and SNMP's programs are unpacked, not installed: their packages depend on Perl and
+# on the libraries of all clouds. Debian 12 has the agents in one package, later releases in one each.
+ARG FENCE_AGENTS="apc apc_snmp eaton_snmp idrac ilo3 ilo4 ilo5 imm ipmilan ipmilanplus pve redfish virsh vmware_rest"
+RUN apt-get -qq update \
+    && DEBIAN_FRONTEND=noninteractive apt-get -qq install --yes --no-install-recommends \
+        e2fsprogs fuse3 libnbd-bin nano nbd-client rsync \
+        ipmitool openssh-client python3-pexpect python3-pycurl python3-requests >/dev/null \
+    && mkdir /tmp/unpacked && cd /tmp/unpacked \
+    && apt-get -qq -o APT::Sandbox::User=root download \
+        snmp $(apt-cache pkgnames libsnmp4) $(apt-cache pkgnames fence-agents) \
+    && for package in *.deb; do dpkg-deb --extract "$package" . || exit; done \
+    && cp -a --parents usr/share/fence usr/bin/snmpget usr/bin/snmpset usr/bin/snmpwalk \
+        usr/lib/*/libnetsnmp.so.* $(printf 'usr/sbin/fence_%s ' $FENCE_AGENTS) / \
+    && snmpget --version \
+    && apt-get clean && rm -rf /tmp/unpacked /var/lib/apt/lists/*
 # The public Python image carries no bytecode, and a read-only container could not keep any: without
 # this each start would compile the standard library anew.
 RUN python3 -m compileall -q -x '/(test|tests|idlelib|lib2to3|site-packages|dist-packages)/' \
@@ -31,6 +46,7 @@ RUN install --directory --owner holdfast --group holdfast --mode 0750 \
         /secrets /secrets/alpha /secrets/beta /secrets/witness /secrets/operator \
         /bus /bus/alpha /bus/beta /bus/witness
 COPY --from=builder /opt/holdfast /opt/holdfast
+RUN /opt/holdfast/bin/python -m holdfast.pod.host_programs
 # Safe path: a file in the working folder, which services write to, never passes for a module.
 ENV PATH=/opt/holdfast/bin:$PATH PYTHONUNBUFFERED=1 PYTHONDONTWRITEBYTECODE=1 PYTHONSAFEPATH=1
 USER 10001:10001

@@ -32,6 +32,7 @@ from holdfast.events.system import (
 )
 from holdfast.local.arguments import Settings, arguments, log_to_stderr
 from holdfast.local.heartbeat import ADDRESS, Heartbeat
+from holdfast.local.image import OUTLIVED
 from holdfast.local.state_folder import ALIVE, StateFolder
 from holdfast.local.stopping import end, unless_stopping, until_stopped
 from holdfast.local.threads import Loop
@@ -61,8 +62,9 @@ class Runtime:
         """Why `cluster` is not what the cluster file says now; empty: it is."""
         self.config_file = settings.config
         self.home = home_of(settings)
+        contained = ADDRESS not in os.environ and OUTLIVED not in os.environ
         self.following = ConfigFollower(
-            self.home, folder.path, config, settings.place, contained=ADDRESS not in os.environ
+            self.home, folder.path, config, settings.place, contained=contained
         )
         self.configuration, self.config_text = config.number, config.text
         """Which of the configurations that were applied `cluster` is, and as its author wrote it.

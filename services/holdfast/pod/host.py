@@ -63,7 +63,7 @@ async def run() -> int:
             asyncio.get_running_loop().add_signal_handler(number, _send, recovery, number)
         accepting = asyncio.create_task(_accept(listening))
         try:
-            return _code(await recovery.wait())
+            return protocol.exit_code(await recovery.wait())
         finally:
             accepting.cancel()
             path.unlink(missing_ok=True)
@@ -107,7 +107,7 @@ async def _serve(connection: socket.socket) -> None:
         connection.setblocking(False)
         forwarding = asyncio.create_task(_forward_signals(connection, process))
         try:
-            code = _code(await process.wait())
+            code = protocol.exit_code(await process.wait())
             with contextlib.suppress(OSError):
                 await asyncio.get_running_loop().sock_sendall(connection, bytes([code]))
         finally:
@@ -127,8 +127,3 @@ async def _forward_signals(connection: socket.socket, process: Process) -> None:
 def _send(process: Process, number: signal.Signals) -> None:
     with contextlib.suppress(ProcessLookupError):
         process.send_signal(number)
-
-
-def _code(returned: int) -> int:
-    """As a shell gives it."""
-    return returned if returned >= 0 else 128 - returned

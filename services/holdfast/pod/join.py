@@ -8,10 +8,10 @@ one waits for its host, and ends when the host or the service does; the engine s
 import contextlib
 import os
 import select
-import signal
 import socket
 import sys
 import time
+from pathlib import Path
 
 from holdfast.pod import protocol
 
@@ -21,15 +21,11 @@ POLL = 0.2
 _HOST_GONE = 1
 
 
-def run(service: str) -> int:
-    """The service's exit code."""
-    signals, wakeup = os.pipe()
-    os.set_blocking(wakeup, False)
-    signal.set_wakeup_fd(wakeup)
-    for number in (signal.SIGTERM, signal.SIGINT):
-        signal.signal(number, lambda *_: None)  # it is read from the pipe
+def run(service: str, path: Path) -> int:
+    """The exit code of the service, which the container that listens at `path` runs."""
+    signals = protocol.signal_pipe()
     with socket.socket(socket.AF_UNIX) as connection:
-        if not _connect(connection, signals):
+        if not _connect(connection, path, signals):
             return _HOST_GONE
         protocol.send_request(connection, service, os.environ)
         while True:
@@ -45,12 +41,12 @@ def run(service: str) -> int:
                 return code[0] if code else _HOST_GONE
 
 
-def _connect(connection: socket.socket, signals: int) -> bool:
+def _connect(connection: socket.socket, path: Path, signals: int) -> bool:
     """Once the host is there; False if it does not come, or if we are told to end."""
-    path, deadline = str(protocol.socket_path(os.environ)), time.monotonic() + HOST_WITHIN
+    deadline = time.monotonic() + HOST_WITHIN
     while time.monotonic() < deadline:
         try:
-            connection.connect(path)
+            connection.connect(str(path))
         except (FileNotFoundError, ConnectionRefusedError):
             if select.select([signals], [], [], POLL)[0]:
                 return False

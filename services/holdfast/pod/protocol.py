@@ -7,11 +7,14 @@ is the exit code.
 
 import json
 import os
+import signal
 import socket
-from collections.abc import Mapping
+from collections.abc import Collection, Mapping
 from pathlib import Path
 
 SOCKET = "host.sock"
+WORKLOADS = Path("/run/workloads/socket")
+"""Where `holdfast.pod.workloads` listens. There a service is a module with its arguments."""
 SERVICES = ("monitor", "storage_replication", "failover_decider")
 """Those that may join; recovery is the host's own."""
 MAX_REQUEST = 64 * 1024
@@ -27,6 +30,21 @@ def socket_path(environment: Mapping[str, str]) -> Path:
     return Path(environment["HOLDFAST_STATE"]) / SOCKET
 
 
+def signal_pipe(*more: signal.Signals) -> int:
+    """From now on SIGTERM, SIGINT and these signals are only bytes to read from this descriptor."""
+    signals, wakeup = os.pipe()
+    os.set_blocking(wakeup, False)
+    signal.set_wakeup_fd(wakeup)
+    for number in (signal.SIGTERM, signal.SIGINT, *more):
+        signal.signal(number, lambda *_: None)
+    return signals
+
+
+def exit_code(returned: int) -> int:
+    """A child's return code as a shell gives it."""
+    return returned if returned >= 0 else 128 - returned
+
+
 def send_request(connection: socket.socket, service: str, environment: Mapping[str, str]) -> None:
     """Begin: this service, with our output. Raises OSError."""
     request = json.dumps({"service": service, "environment": dict(environment)}).encode()
@@ -35,7 +53,9 @@ def send_request(connection: socket.socket, service: str, environment: Mapping[s
     connection.sendall(request)
 
 
-def receive_request(connection: socket.socket) -> tuple[str, dict[str, str], list[int]]:
+def receive_request(
+    connection: socket.socket, services: Collection[str] | None = SERVICES
+) -> tuple[str, dict[str, str], list[int]]:
     """The service, its environment and its output's two descriptors, which are the caller's to
     close. Raises BadRequest, OSError, TimeoutError."""
     length, descriptors, _, _ = socket.recv_fds(connection, 4, 2)
@@ -51,9 +71,10 @@ def receive_request(connection: socket.socket) -> tuple[str, dict[str, str], lis
             request += more
         fields = json.loads(request)
         service, environment = fields["service"], fields["environment"]
-        if service not in SERVICES:
-            raise BadRequest(f"{service} is none of {', '.join(SERVICES)}")
-        return service, {str(key): str(value) for key, value in environment.items()}, descriptors
+        if services is not None and service not in services:
+            raise BadRequest(f"{service} is none of {', '.join(services)}")
+        variables = {str(key): str(value) for key, value in environment.items()}
+        return str(service), variables, descriptors
     except BaseException as error:
         for descriptor in descriptors:
             os.close(descriptor)

@@ -6,7 +6,10 @@ from collections.abc import Iterable, Sequence
 from dataclasses import dataclass
 from pathlib import Path
 
+from holdfast.local import image
+
 OWN, HOST = Path("/proc/self/mountinfo"), Path("/proc/1/mountinfo")
+NEW_NAMESPACE = 0x00020000
 NETWORK = ("nfs", "nfs4", "cifs", "smb3", "ceph")
 _OCTAL = re.compile(r"\\([0-7]{3})")
 _NETWORK = frozenset({"nfs", "nfs4", "cifs", "smb3", "ceph", "lustre", "fuse.glusterfs"})
@@ -49,6 +52,14 @@ def host_table() -> Path:
     except OSError:
         return OWN
     return HOST
+
+
+def enter_namespace(descriptor: int) -> None:
+    """Have the mounts of another namespace. Only for a process with one thread. Raises OSError."""
+    import ctypes  # not at the top: few who read mounts need it
+
+    if ctypes.CDLL(None, use_errno=True).setns(descriptor, NEW_NAMESPACE):
+        raise OSError(ctypes.get_errno(), os.strerror(ctypes.get_errno()))
 
 
 def parse(text: str) -> list[Mount]:
@@ -136,12 +147,25 @@ def unescape(field: str) -> str:
     return _OCTAL.sub(lambda found: chr(int(found[1], 8)), field)
 
 
+def _real(path: str) -> str:
+    """The path as the namespace of its mount names it, without links; empty if there is none."""
+    try:
+        descriptor = os.open(path, os.O_PATH | os.O_CLOEXEC)
+    except (OSError, ValueError):
+        return ""
+    try:
+        return os.readlink(f"/proc/self/fd/{descriptor}")
+    finally:
+        os.close(descriptor)
+
+
 def storage_of(paths: Iterable[str]) -> dict[str, str]:
     """Type and source of the file system, for each path that exists. May wait for a disk."""
-    table, found = read(), {}
-    for path in filter(os.path.exists, paths):
-        real = os.path.realpath(path)
-        if (mount := holding(table, real)) is None:
+    root = image.host_root()
+    table, found = read(HOST if root else OWN), {}
+    for path in paths:
+        real = _real(root + path)
+        if not real or (mount := holding(table, real)) is None:
             continue
         source = mount.source
         if mount.type in _NETWORK:  # two folders of one export are not the same data

@@ -69,7 +69,6 @@ def test_a_second_init_changes_nothing(init, tmp_path):
         ("--watchdog --node gamma", "not name=value"),
         ("--watchdog --node ../gamma=10.0.0.4", "gamma"),
         ("--watchdog --operator gamma", "no such place"),
-        ("--watchdog --compose holdfast:1", "no watchdog"),
         ("--lease-only --compose $IMAGE", "no image"),
         ("--fence alpha=fence_ipmilan", "nodes.beta.fence"),
         ("--fence alpha=fence_ipmilan,password=hunter2", "secret_file"),

@@ -168,7 +168,7 @@ def test_every_slice_above_a_unit_protects_as_much_memory_as_the_units_below_it(
         return int(_unit(name)[section]["MemoryLow"].removesuffix("M"))
 
     ours = low("system-holdfast.slice.d/00-holdfast.conf", "Slice")
-    assert ours == (len(SERVICES) - 1) * low("holdfast@.service", "Service")
+    assert ours == len({*SERVICES} - {"bus", "web"}) * low("holdfast@.service", "Service")
     bus = low("holdfast-bus.service", "Service")
     assert low("system.slice.d/00-holdfast.conf", "Slice") == ours + bus
 

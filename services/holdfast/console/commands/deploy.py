@@ -11,12 +11,14 @@ from holdfast.config import ClusterFile
 from holdfast.config.live import LIVE, fixed
 from holdfast.config.problem import ConfigError
 from holdfast.console.config import copies
-from holdfast.console.deploy import installer, machine
-from holdfast.console.deploy.bundle import parsed, read, read_package
+from holdfast.console.deploy import containers, installer, machine
+from holdfast.console.deploy.bundle import parsed, read
+from holdfast.console.deploy.drivers import Steps
 from holdfast.console.deploy.machine import CLUSTER, as_bytes
 from holdfast.console.deploy.restarts import planned, restart_all
 from holdfast.console.deploy.rollout import USUAL, Options, Rollout, begin
 from holdfast.console.deploy.running import report
+from holdfast.console.deploy.steps import manifest_of
 from holdfast.errors import HoldfastError
 
 
@@ -32,20 +34,19 @@ async def deploy(package: Path | None = None, /, *, options: Options = USUAL) ->
     package
         For places without a working Holdfast: its wheel, or a folder with all wheels.
     """
-    software = read_package(package) if package else None
-    async with begin(options, "deploy") as rollout:
+    async with begin(options, "deploy", package) as rollout:
         await rollout.survey()
         voters = parsed(rollout.text).cluster.voters
         if sum(one.runs for one in rollout.places if one.name in voters) * 2 > len(voters):
             rollout.text, changed = await _wanted(rollout, options)
-            await rollout.prepare(software)
+            await rollout.prepare()
             await rollout.permit()
             await rollout.change()
             if changed:
                 await _apply(rollout, options)
         else:
             _require_one_file(rollout)
-            await rollout.prepare(software)
+            await rollout.prepare()
             await rollout.start(rollout.places)
         await rollout.finish()
     return 0
@@ -60,18 +61,17 @@ async def upgrade(package: Path, /, *, options: Options = USUAL) -> int:
     Parameters
     ----------
     package
-        Holdfast's wheel, or a folder with all wheels.
+        Holdfast's wheel, or a folder with all wheels. For places in containers, an image.
     """
-    software = read_package(package)
-    async with begin(options, "upgrade") as rollout:
-        rollout.need_systemd()
+    async with begin(options, "upgrade", package) as rollout:
         rollout.text = await rollout.in_use()
         await rollout.survey()
         _require_one_file(rollout)
         rollout.need_all()
-        await rollout.prepare(software, upgrade=True)
+        await rollout.prepare(upgrade=True)
         await rollout.permit()
         await rollout.change()
+        rollout.driver.upgraded()
         await rollout.finish(store=False)
     return 0
 
@@ -148,17 +148,20 @@ def join(bundle: Path, /) -> int:
         PLACE.tar.gz from the folder of `holdfast init`.
     """
     files = read(bundle)
+    image = manifest_of(files)["image"]
+    steps: Steps = containers if image else installer
+    environment = image or sys.prefix
     try:
         with machine.session():
-            found = installer.inspect_machine(files)
-            services = installer.check(files, sys.prefix)
+            found = steps.inspect_machine(files)
+            services = steps.check(files, environment)
             other_file = found["text"] not in ("", files[machine.CLUSTER])
             if other_file or set(services) & set(found["running"]):
                 raise machine.Failed(
                     "this place is installed already, with another cluster file or version",
                     "`holdfast deploy` and `holdfast upgrade` change a cluster safely",
                 )
-            installer.start(files, sys.prefix, services)
+            steps.start(files, environment, [one for one in services if one != machine.WORKLOADS])
     except machine.Failed as error:
         problem, cure = error.args
         raise HoldfastError(problem, place=str(bundle), cure=cure) from error

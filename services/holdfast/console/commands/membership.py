@@ -9,8 +9,8 @@ from pathlib import Path
 
 from holdfast.client.leader import status_where
 from holdfast.config.model import Cluster
-from holdfast.console.deploy import cluster_file, installer
-from holdfast.console.deploy.bundle import parsed, read_package
+from holdfast.console.deploy import cluster_file
+from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.flags import NO_FENCING, Fencing
 from holdfast.console.deploy.preflight import heard, owned
 from holdfast.console.deploy.remote import NoAnswer
@@ -26,7 +26,12 @@ UNFENCED_FOR = 86_400.0
 
 
 async def add_node(
-    node: str, package: Path, /, *, fencing: Fencing = NO_FENCING, options: Options = USUAL
+    node: str,
+    package: Path | None = None,
+    /,
+    *,
+    fencing: Fencing = NO_FENCING,
+    options: Options = USUAL,
 ) -> int:
     """Add a host without a vote. The other places are restarted one at a time; groups keep running.
 
@@ -35,19 +40,19 @@ async def add_node(
     node
         The new host, as gamma=10.0.0.4.
     package
-        The wheel, or folder of wheels, of the cluster's version.
+        The wheel, or folder of wheels, of the cluster's version. Not needed in containers.
     """
     name, address = cluster_file.pair(node, "NODE")
-    software = read_package(package)
-    async with begin(options, f"node add {name}") as rollout:
-        rollout.need_systemd()
+    async with begin(options, f"node add {name}", package) as rollout:
         rollout.text = cluster_file.with_node(await rollout.in_use(), name, address, fencing)
-        await _add(rollout, name, software)
+        await _add(rollout, name)
     report(f"To let a group run on {name}, add it to the group's `nodes`: holdfast config edit")
     return 0
 
 
-async def add_witness(witness: str, package: Path, /, *, options: Options = USUAL) -> int:
+async def add_witness(
+    witness: str, package: Path | None = None, /, *, options: Options = USUAL
+) -> int:
     """Add a witness. It has no vote until `holdfast voters set` gives it one.
 
     Parameters
@@ -55,26 +60,24 @@ async def add_witness(witness: str, package: Path, /, *, options: Options = USUA
     witness
         The new witness, as arbiter=10.0.0.9.
     package
-        The wheel, or folder of wheels, of the cluster's version.
+        The wheel, or folder of wheels, of the cluster's version. Not needed in containers.
     """
     name, address = cluster_file.pair(witness, "WITNESS", "arbiter=10.0.0.9")
-    software = read_package(package)
-    async with begin(options, f"witness add {name}") as rollout:
-        rollout.need_systemd()
+    async with begin(options, f"witness add {name}", package) as rollout:
         in_use = await rollout.in_use()
         known = parsed(in_use).witnesses.get(name)
         if known is not None and known.address != address:
             cure = "choose another name, or move it with `holdfast witness replace`"
             raise HoldfastError("the cluster has such a witness", place=name, cure=cure)
         rollout.text = cluster_file.with_witness_at(in_use, name, address)
-        await _add(rollout, name, software)
+        await _add(rollout, name)
     return 0
 
 
-async def _add(rollout: Rollout, name: str, software: installer.Package) -> None:
+async def _add(rollout: Rollout, name: str) -> None:
     await rollout.survey()
     _certify(rollout, name)  # an earlier attempt may have had another address
-    await rollout.prepare(software)
+    await rollout.prepare()
     await rollout.permit()
     await rollout.change()
     await rollout.finish()
@@ -91,7 +94,6 @@ async def remove_node(node: str, /, *, gone: bool = False, options: Options = US
         The machine is off for good: do not try to reach it.
     """
     async with begin(options, f"node remove {node}") as rollout:
-        rollout.need_systemd()
         in_use, cluster = await rollout.in_use(), await rollout.cluster()
         if node in parsed(in_use).cluster.all_voters():
             cure = "give its vote to another place first: `holdfast voters set`"
@@ -104,7 +106,7 @@ async def remove_node(node: str, /, *, gone: bool = False, options: Options = US
         rollout.text = cluster_file.without_node(in_use, node)
         cluster.absent.add(node)
         await rollout.survey()
-        await rollout.prepare(None)
+        await rollout.prepare()
         await rollout.permit()
         if node in parsed(in_use).places():
             await _require_reached(rollout, in_use, node, gone=gone)
@@ -121,7 +123,7 @@ async def remove_node(node: str, /, *, gone: bool = False, options: Options = US
 
 
 async def replace_witness(
-    witness: str, package: Path, /, *, gone: bool = False, options: Options = USUAL
+    witness: str, package: Path | None = None, /, *, gone: bool = False, options: Options = USUAL
 ) -> int:
     """Move a witness to a new machine, under the same name. Groups keep running.
 
@@ -130,14 +132,12 @@ async def replace_witness(
     witness
         Its name and the new machine's address, as witness=10.0.0.9.
     package
-        The wheel, or folder of wheels, of the cluster's version.
+        The wheel, or folder of wheels, of the cluster's version. Not needed in containers.
     gone
         The old machine is off for good: do not try to reach it.
     """
     name, address = cluster_file.pair(witness, "WITNESS", "witness=10.0.0.9")
-    software = read_package(package)
-    async with begin(options, f"witness replace {name}") as rollout:
-        rollout.need_systemd()
+    async with begin(options, f"witness replace {name}", package) as rollout:
         in_use, cluster = await rollout.in_use(), await rollout.cluster()
         if name not in parsed(in_use).witnesses:
             cure = "keep the old witness's name, or use `witness add` and `holdfast voters set`"
@@ -145,7 +145,7 @@ async def replace_witness(
         rollout.text = cluster_file.with_witness_at(in_use, name, address)
         await rollout.survey()
         _certify(rollout, name)
-        await rollout.prepare(software)
+        await rollout.prepare()
         await rollout.permit()
         new = next(one for one in rollout.places if one.name == name)
         if not new.runs and address != parsed(in_use).witnesses[name].address:
@@ -180,7 +180,7 @@ async def _require_reached(rollout: Rollout, text: str, name: str, *, gone: bool
         return
     try:
         await rollout.remote(text, name).run(
-            installer.inspect_machine, rollout.home.bundle(text, name)
+            rollout.steps.inspect_machine, rollout.home.bundle(text, name)
         )
     except NoAnswer as error:
         error.cure += "; if that machine is off and will never start again, give --gone"
@@ -191,7 +191,7 @@ async def _retire(rollout: Rollout, text: str, name: str, options: Options, *, g
     remote, cluster = rollout.remote(text, name), parsed(text)
     if not gone:
         report(f"{name}: stopping Holdfast on {remote.address}")
-        await remote.run(installer.leave, rollout.home.bundle(text, name))
+        await remote.run(rollout.steps.leave, rollout.home.bundle(text, name))
     bus = (await rollout.cluster()).bus
     if not await status_where(bus, lambda now: not heard(now, cluster, name), options.timeout):
         cure = "find the machine that runs under this name, and switch it off"
@@ -210,7 +210,6 @@ async def set_voters(*places: str, options: Options = USUAL) -> int:
     """
     names = " ".join(places).replace(",", " ").split()
     async with begin(options, "voters set") as rollout:
-        rollout.need_systemd()
         rollout.text = final = cluster_file.with_voters(await rollout.in_use(), names)
         await rollout.survey()
         rollout.need_all()
@@ -239,7 +238,7 @@ def to_leave(found: list[Cluster], wanted: list[str]) -> list[str]:
 async def _round(rollout: Rollout, text: str) -> None:
     rollout.text = text
     await rollout.survey()
-    await rollout.prepare(None)
+    await rollout.prepare()
     await rollout.permit()
     await rollout.change()
 

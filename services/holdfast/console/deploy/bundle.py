@@ -18,8 +18,10 @@ from holdfast.applied.signed import digest
 from holdfast.config.live import layout
 from holdfast.config.load import understood
 from holdfast.config.model import ClusterFile
-from holdfast.console.deploy.installer import Files, Manifest, Package
+from holdfast.config.web import serving
+from holdfast.console.deploy.installer import Package
 from holdfast.console.deploy.machine import CLUSTER, MANIFEST, as_bytes, as_text
+from holdfast.console.deploy.steps import Files, Manifest
 from holdfast.console.provision.bus_config import monitor_host
 from holdfast.console.provision.files import replacing
 from holdfast.errors import HoldfastError
@@ -32,7 +34,7 @@ _KNOWN = re.compile(
 )
 MOST_PACKAGE_BYTES = 256 * 1024 * 1024
 _BUILD_WHEELS = (
-    "in the project's folder: pip wheel --constraint constraints.txt --wheel-dir NEW '.[host]'"
+    "in the project's folder: pip wheel --constraint constraints.txt --wheel-dir NEW '.[host,web]'"
 )
 
 
@@ -46,7 +48,8 @@ def services(cluster: ClusterFile, place: str) -> list[str]:
     # Two notifiers, so that the loss of either place is still reported.
     notifier = ["notifier"] if place in cluster.cluster.voters[-2:] else []
     host = ["storage_replication", "monitor", "recovery"] if place in cluster.nodes else []
-    return ["bus", "failover_decider", *notifier, *host]
+    web = ["web"] if place in serving(cluster.web, cluster.cluster.voters) else []
+    return ["bus", "failover_decider", *notifier, *host, *web]
 
 
 def make(text: str, place: str, secrets: Files, image: str | None) -> Files:
@@ -77,11 +80,12 @@ def _units() -> Files:
 
 
 def _project(place: str, wanted: list[str], image: str) -> Files:
-    parts = ["place", *(one for one in ("notifier", "recovery") if one in wanted)]
+    parts = ["place", *(one for one in ("notifier", "recovery", "web") if one in wanted)]
     texts = [(_TEMPLATES / f"compose/{one}.yaml").read_text("utf-8") for one in parts]
+    name = f"COMPOSE_PROJECT_NAME=holdfast-{place.lower()}\nPLACE={place}\n"
     return {
         "compose.yaml": "\n".join(texts),
-        ".env": f"COMPOSE_PROJECT_NAME=holdfast-{place.lower()}\nPLACE={place}\nIMAGE={image}\n",
+        ".env": f"{name}IMAGE={image}\nWORKLOADS_IMAGE={image}\n",
     }
 
 

@@ -17,10 +17,11 @@ from holdfast.console.deploy import bundle
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.cluster_file import new_cluster
 from holdfast.console.deploy.flags import NO_LAYOUT, Deployment, Layout
-from holdfast.console.deploy.installer import Files
 from holdfast.console.deploy.machine import CLUSTER, as_bytes, as_text
+from holdfast.console.deploy.steps import Files
 from holdfast.console.provision import credentials
 from holdfast.console.provision.files import write
+from holdfast.console.provision.permissions import users
 from holdfast.errors import HoldfastError
 
 SETTINGS = "deployment.json"
@@ -35,19 +36,14 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     operators: list[str] = []
     """The places that get the operator's key."""
 
-    def check(self, cluster: ClusterFile) -> None:
+    def check(self, image_flag: str = "--compose") -> None:
         """Raises HoldfastError."""
         if not re.fullmatch(r"\w[\w.@-]*", self.ssh_user):
             raise HoldfastError(
                 "is not a user name", place="--ssh-user", cure="give one like admin"
             )
-        if self.image is None:
-            return
-        if not re.fullmatch(r"\w[\w./:@-]*", self.image):
-            raise HoldfastError("is no image", place="--compose", cure="give one like holdfast:0.1")
-        if any(node.watchdog for node in cluster.nodes.values()):
-            cure = "use fence devices, or leave --compose out"
-            raise HoldfastError("the containers have no watchdog", place="--compose", cure=cure)
+        if self.image is not None and not re.fullmatch(r"\w[\w./:@-]*", self.image):
+            raise HoldfastError("is no image", place=image_flag, cure="give one like holdfast:0.1")
 
 
 @dataclass(frozen=True)
@@ -76,6 +72,10 @@ class Home:
             cure = "delete it, and run `holdfast init` again"
             raise HoldfastError(f"cannot be read: {error}", place=str(path), cure=cure) from error
 
+    def keep_settings(self, settings: Settings) -> None:
+        """Replace the folder's settings."""
+        write(self.path / SETTINGS, msgspec.json.encode(settings))
+
     def make_keys(self, cluster: ClusterFile) -> None:
         """For places that have none yet. The authority may be offline otherwise."""
         if not all((self.path / place).is_dir() for place in cluster.places()):
@@ -84,6 +84,8 @@ class Home:
                 cure = "restore the `ca` folder"
                 raise HoldfastError("the authority is missing", place=str(self.path), cure=cure)
             credentials.initialise(cluster, self.path, tls=tls)
+        elif not all(credentials.seed_file(self.path, user).exists() for user in users(cluster)):
+            credentials.initialise(cluster, self.path, tls=False)  # for a newer version's services
 
     def bundle(self, text: str, place: str) -> Files:
         """The bundle of a place, with that cluster file."""
@@ -163,11 +165,11 @@ def create_home(
         ssh_user=deployment.ssh_user or before.ssh_user,
         operators=list(deployment.operator) or before.operators,
     )
-    settings.check(cluster)
+    settings.check()
     # A cluster that runs without TLS cannot get it one place at a time.
     tls = not (out / OPERATOR).exists() or (out / "ca").exists()
     credentials.initialise(cluster, out, tls=tls, renew=renew, names=names)
-    write(out / SETTINGS, msgspec.json.encode(settings))
+    home.keep_settings(settings)
     home.keep(text)
     return list(cluster.places())
 

@@ -1,13 +1,12 @@
-"""The paths of an installed place, and the installer's access to files, systemd and Compose.
+"""The paths of an installed place, and the installer's access to files, programs and systemd.
 
-This file is sent over ssh with `installer.py`, so it uses the standard library only.
+This file is sent over ssh with the steps (`steps.py`), so it uses the standard library only.
 """
 
 import contextlib
 import fcntl
 import os
 import pwd
-import shutil
 import subprocess
 from collections.abc import Iterator
 from pathlib import Path
@@ -21,7 +20,17 @@ UNITS = Path("/usr/local/lib/systemd/system")
 NEEDRESTART = Path("/etc/needrestart/conf.d/holdfast.conf")
 COMMAND = Path("/usr/local/bin/holdfast")
 BUS_USER = "holdfast-bus"
-SERVICES = ("bus", "failover_decider", "notifier", "storage_replication", "monitor", "recovery")
+SERVICES = (
+    "bus",
+    "failover_decider",
+    "notifier",
+    "storage_replication",
+    "monitor",
+    "recovery",
+    "web",
+)
+WORKLOADS = "workloads"
+"""The container that holds what a host's services start. It is replaced only on an empty host."""
 STEP_WITHIN, INSTALL_WITHIN, ASK_WITHIN, POLL = 120.0, 900.0, 5.0, 0.5
 
 
@@ -69,21 +78,17 @@ def unit_states() -> Iterator[tuple[str, str]]:
     return zip(SERVICES, output.split(), strict=True)
 
 
-def compose(*arguments: str) -> str:
-    program = ["docker-compose"] if shutil.which("docker-compose") else ["docker", "compose"]
-    return run(*program, *arguments, within=INSTALL_WITHIN, folder=ETC)
-
-
 def run(
     *argv: str | Path,
     cure: str = "correct that, and run the command again",
     within: float = STEP_WITHIN,
     codes: tuple[int, ...] = (0,),
     folder: Path = Path("/"),
+    text: str = "",
 ) -> str:
     try:
         done = subprocess.run(
-            argv, input="", capture_output=True, errors="replace", timeout=within, cwd=folder
+            argv, input=text, capture_output=True, errors="replace", timeout=within, cwd=folder
         )
     except (OSError, subprocess.TimeoutExpired) as error:
         raise Failed(str(error), cure) from error
@@ -118,9 +123,9 @@ def holdfast_starts(environment: str | Path) -> bool:
     return False
 
 
-def beat_since(service: str, moment: float) -> bool:
+def beat_since(folder: Path, moment: float) -> bool:
     try:
-        return (STATE / service / "alive").stat().st_mtime > moment
+        return (folder / "alive").stat().st_mtime > moment
     except FileNotFoundError:
         return False
 

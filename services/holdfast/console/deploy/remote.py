@@ -9,16 +9,19 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import ParamSpec, TypeVar
 
-from holdfast.console.deploy import installer, machine
+from holdfast.console.deploy import containers, engine, installer, machine, project, steps
 from holdfast.errors import HoldfastError
 
 WITHIN = machine.INSTALL_WITHIN + 3 * machine.STEP_WITHIN
-# An entry in sys.modules is found first, so the installer never imports a Holdfast that is there.
+_MODULES = (machine, steps, installer, engine, project, containers)
+"""Each after those that it imports."""
+# An entry in sys.modules is found first, so a step never imports a Holdfast that is there.
 _SOURCE = f"""\
 import sys, types
-sys.modules[{machine.__name__!r}] = module = types.ModuleType({machine.__name__!r})
-exec({inspect.getsource(machine)!r}, vars(module))
-{inspect.getsource(installer)}"""
+for name, source in {[(one.__name__, inspect.getsource(one)) for one in _MODULES]!r}:
+    sys.modules[name] = module = types.ModuleType(name)
+    exec(source, vars(module))
+sys.modules[{steps.__name__!r}].serve()"""
 _OPTIONS = ("-T", "-oBatchMode=yes", "-oConnectTimeout=30", "-oServerAliveInterval=15")
 _LOADER = "import json, sys; exec(json.loads(sys.stdin.readline()))"
 _TOO_OLD = ["has no Python 3.11 or later", "install one (RHEL 9: `dnf install python3.12`)"]
@@ -47,7 +50,7 @@ class Remote:
 
     async def run(self, step: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
         """Keys travel on standard input only. Raises HoldfastError."""
-        lines = (_SOURCE, [step.__name__, args, kwargs])
+        lines = (_SOURCE, [step.__module__, step.__name__, args, kwargs])
         output, complaint = await self._ssh("\n".join(map(json.dumps, lines)).encode())
         try:
             outcome = json.loads(output.splitlines()[-1])

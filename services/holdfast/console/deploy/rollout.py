@@ -7,7 +7,7 @@ cut short goes on where it was when it is run again.
 import asyncio
 from collections.abc import AsyncIterator, Awaitable, Iterable
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
-from dataclasses import dataclass, field
+from dataclasses import dataclass
 from functools import partial
 from pathlib import Path
 from typing import Annotated, TypeVar
@@ -20,10 +20,10 @@ from holdfast.client.arguments import Timeout
 from holdfast.config import ClusterFile
 from holdfast.config.live import fixed
 from holdfast.console.config import copies
-from holdfast.console.deploy import installer, machine
+from holdfast.console.deploy import machine
 from holdfast.console.deploy.bundle import parsed
+from holdfast.console.deploy.drivers import Place, driver_for
 from holdfast.console.deploy.home import Home, locked
-from holdfast.console.deploy.installer import Files, Found, Package
 from holdfast.console.deploy.preflight import (
     MOVE_FIRST,
     heard,
@@ -57,29 +57,15 @@ class Options:
 USUAL = Options()
 
 
-@dataclass
-class Place:
-    """A machine as it was found, and what it is to get."""
-
-    name: str
-    remote: Remote
-    found: Found
-    files: Files = field(default_factory=dict)
-    environment: str = ""
-    stale: list[str] = field(default_factory=list)
-    """The services to start or restart."""
-
-    @property
-    def runs(self) -> bool:
-        """Whether Holdfast did when it was found."""
-        return bool(self.found["running"])
-
-
 class Rollout:
     """Use `begin`. Every method raises HoldfastError."""
 
-    def __init__(self, home: Home, options: Options, reason: str, stack: AsyncExitStack) -> None:
+    def __init__(
+        self, home: Home, options: Options, reason: str, stack: AsyncExitStack, package: Path | None
+    ) -> None:
         self.home, self._options, self._reason, self._stack = home, options, reason, stack
+        self.driver = driver_for(home, package)
+        self.steps = self.driver.steps
         self.text = home.text()
         """The cluster file that the places are to have."""
         self.places: list[Place] = []
@@ -108,12 +94,6 @@ class Rollout:
         """The machine of a place, by that cluster file."""
         return Remote(name, parsed(text).places()[name].address, self.home.settings().ssh_user)
 
-    def need_systemd(self) -> None:
-        """Containers are started here, but never restarted."""
-        if self.home.settings().image:
-            cure = "follow `Change or upgrade a place` in docs/containers.md"
-            raise HoldfastError("the places run in containers", place=self._reason, cure=cure)
-
     def need_all(self) -> None:
         """Every place must run."""
         for place in self.places:
@@ -125,7 +105,7 @@ class Rollout:
         """The cluster file in use, which may have groups that the folder's lacks."""
         cluster = await self.cluster()
         status = await cluster.status()
-        if not status.configuration and not self.home.settings().image:
+        if not status.configuration:
             with suppress(NoAnswer):  # the folder may still name a replaced witness
                 leader = await self._inspect(status.leader)
                 # Such a version is also too old to tell its configuration.
@@ -145,30 +125,24 @@ class Rollout:
     async def survey(self) -> None:
         """Look at the machine of every place."""
         wanted = parsed(self.text)
-        self.home.settings().check(wanted)
+        self.home.settings().check()
         self.home.make_keys(wanted)
         self.places = await _all(map(self._inspect, wanted.places()))
 
     async def _inspect(self, name: str) -> Place:
         remote, files = self.remote(self.text, name), self.home.bundle(self.text, name)
-        return Place(name, remote, await remote.run(installer.inspect_machine, files))
+        return Place(name, remote, await remote.run(self.steps.inspect_machine, files))
 
-    async def prepare(self, package: Package | None, *, upgrade: bool = False) -> None:
+    async def prepare(self, *, upgrade: bool = False) -> None:
         """Install software where it is needed, and try every bundle. Touches nothing that runs."""
 
         async def one(place: Place) -> None:
             place.files = self.home.bundle(self.text, place.name)
-            place.environment = place.found["environment"]
-            installed = place.environment and place.found["text"]
-            if self.home.settings().image is None and (upgrade or not installed):
-                if package is None:
-                    cure = "name the wheel, or folder of wheels, of the cluster's version"
-                    problem = "has no Holdfast yet"
-                    if place.found["text"]:
-                        problem = "its Holdfast does not start; has its Python changed?"
-                    raise HoldfastError(problem, place=place.name, cure=cure)
-                await _install(place, package, host=place.name in parsed(self.text).nodes)
-            place.stale = await place.remote.run(installer.check, place.files, place.environment)
+            host = place.name in parsed(self.text).nodes
+            place.environment = await self.driver.provide(place, upgrade=upgrade, host=host)
+            place.stale = await place.remote.run(self.steps.check, place.files, place.environment)
+            if machine.WORKLOADS in place.stale and not (upgrade and self._options.move):
+                place.stale.remove(machine.WORKLOADS)
 
         await _all(map(one, self.places))
 
@@ -178,7 +152,7 @@ class Rollout:
         async def one(place: Place) -> None:
             report(f"{place.name}: starting")
             stopped = [one for one in place.stale if one not in place.found["running"]]
-            await place.remote.run(installer.start, place.files, place.environment, stopped)
+            await place.remote.run(self.steps.start, place.files, place.environment, stopped)
 
         await _all(map(one, places))
 
@@ -196,7 +170,12 @@ class Rollout:
 
     async def _must_keep_lease(self, place: Place, status: StatusReply) -> None:
         groups = ", ".join(owned(status, place.name))
-        if not groups or "recovery" not in place.stale:
+        if not groups or {"recovery", "storage_replication"}.isdisjoint(place.stale):
+            return
+        if not await place.remote.run(self.steps.keeps_workloads, place.files, place.environment):
+            problem = f"a restart of the containers of {place.environment} could stop {groups}"
+            raise HoldfastError(problem, place=place.name, cure=MOVE_FIRST)
+        if "recovery" not in place.stale:
             return
         texts = (self.text, place.found["text"])
         has_watchdog = any(parsed(one).nodes[place.name].watchdog for one in texts)
@@ -210,11 +189,9 @@ class Rollout:
         """Whether all their versions can, the old and the new."""
         for place in places:
             for path in {place.environment, place.found["environment"]} - {""}:
-                # A release is the same everywhere; what was installed otherwise may not be.
-                ours = Path(path).parent == machine.RELEASES
-                key = path.removesuffix("-host") if ours else f"{place.name}:{path}"
+                key = self.driver.version(place, path)
                 if key not in self._extends:
-                    self._extends[key] = await place.remote.run(installer.extends_leases, path)
+                    self._extends[key] = await place.remote.run(self.steps.extends_leases, path)
                 if not self._extends[key]:
                     return False
         return True
@@ -230,10 +207,7 @@ class Rollout:
         late = [one for one in missing if one.name not in wanted.cluster.all_voters()]
         cluster.absent |= {one.name for one in late}
         await self.start(one for one in missing if one not in late)
-        if self.home.settings().image is None:
-            await self._restart_all([one for one in self.places if one not in late])
-        else:
-            report("places that run in containers are left as they are: see docs/containers.md")
+        await self._restart_all([one for one in self.places if one not in late])
         await self.start(late)
         cluster.absent -= {one.name for one in late}
         blank = [one.name for one in missing if not one.found["environment"]]
@@ -250,9 +224,8 @@ class Rollout:
 
     async def finish(self, *, store: bool = True) -> None:
         """See that all is healthy, and bring the folder up to date."""
-        if self.home.settings().image is None:
-            await _all(one.remote.run(installer.ready, one.files) for one in self.places)
-            await _all(one.remote.run(installer.prune) for one in self.places)
+        await _all(one.remote.run(self.steps.ready, one.files) for one in self.places)
+        await _all(one.remote.run(self.steps.prune) for one in self.places)
         cluster = await self.cluster()
         await cluster.settled()
         if store and self._applied is not None:
@@ -273,7 +246,7 @@ class Rollout:
         running = [one for one in places if one.runs]
         for place in running:
             if not fixed(parsed(place.found["text"]), wanted):
-                await place.remote.run(installer.refresh, place.files)
+                await place.remote.run(self.steps.refresh, place.files)
         stale = [one for one in running if one.stale]
         if not stale:
             return
@@ -285,7 +258,7 @@ class Rollout:
             others = [one for one in places if one is not place]
             # A place whose turn is still to come may not have all of its new services yet.
             await _all(
-                one.remote.run(installer.ready, one.files, one.found["running"]) for one in others
+                one.remote.run(self.steps.ready, one.files, one.found["running"]) for one in others
             )
             await self._update_place(place)
             if gains[place.name] < 0:
@@ -308,8 +281,8 @@ class Rollout:
         before = await cluster.status()
         report(f"{place.name}: restarting {', '.join(services)}")
         try:
-            await place.remote.run(installer.start, place.files, place.environment, services)
-            await place.remote.run(installer.ready, place.files)
+            await place.remote.run(self.steps.start, place.files, place.environment, services)
+            await place.remote.run(self.steps.ready, place.files)
         except HoldfastError as error:
             await self._go_back(place, services, error)
             raise
@@ -326,16 +299,18 @@ class Rollout:
         if not fixed(parsed(place.found["text"]), parsed(self.text)):
             files = place.files  # its own file may lack groups that were applied since
         try:
-            await place.remote.run(installer.start, files, place.found["environment"], services)
+            await place.remote.run(self.steps.start, files, place.found["environment"], services)
         except HoldfastError as later:
             error.problem += f"\ngoing back failed, too: {later.problem}"
 
 
 @asynccontextmanager
-async def begin(options: Options, reason: str) -> AsyncIterator[Rollout]:
-    """`reason` is for the record. Raises HoldfastError."""
+async def begin(
+    options: Options, reason: str, package: Path | None = None
+) -> AsyncIterator[Rollout]:
+    """`reason` is for the record, `package` for places that need software. Raises HoldfastError."""
     async with AsyncExitStack() as stack:
-        yield Rollout(stack.enter_context(locked(options.state)), options, reason, stack)
+        yield Rollout(stack.enter_context(locked(options.state)), options, reason, stack, package)
 
 
 def _not_fallen_back(
@@ -367,18 +342,6 @@ def _lacking(place: Place, wanted: ClusterFile) -> list[str]:
 
 def _votes(place: Place, text: str) -> bool:
     return place.name in parsed(text).cluster.all_voters()
-
-
-async def _install(place: Place, package: Package, *, host: bool) -> None:
-    role = "-host" if host else ""
-    release = package["release"] + role
-    if str(machine.RELEASES / release) in place.found["broken"]:
-        # Beside the broken one, from which services may still run.
-        release = f"{package['release']}-py{place.found['python']}{role}"
-    place.environment = str(machine.RELEASES / release)
-    if release not in place.found["releases"]:
-        report(f"{place.name}: installing {package['release']}")
-        await place.remote.run(installer.install, package, release, host)
 
 
 async def _all(steps: Iterable[Awaitable[T]]) -> list[T]:

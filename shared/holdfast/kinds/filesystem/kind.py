@@ -16,7 +16,7 @@ from holdfast.kinds.filesystem.task import ALONE, FIRST
 from holdfast.kinds.section import CommandCheck
 from holdfast.kinds.site import Site
 from holdfast.kinds.volume.attaching import device, file
-from holdfast.local import block_device, mounts
+from holdfast.local import block_device, image, mounts
 from holdfast.local.environment import of_resource
 
 _IGNORE_NOAUTO = (
@@ -100,7 +100,9 @@ async def missing(config: FilesystemResource) -> str:
     """Why this node could not have it mounted."""
     if os.geteuid() != 0:
         return "only root may mount: run recovery as root"
-    if why := await asyncio.to_thread(mounted_at_boot, config, _text(FSTAB)):
+    if why := await asyncio.to_thread(
+        mounted_at_boot, config, _text(Path(f"{image.host_root()}{FSTAB}"))
+    ):
         return why
     if config.type and not await asyncio.to_thread(supported, config.type):
         return f"the kernel of this node has no file system `{config.type}`"

@@ -4,10 +4,11 @@ import ctypes
 import errno
 import os
 from collections.abc import Sequence
+from pathlib import Path
 
-from holdfast.kinds.filesystem.task import Problem
+from holdfast.kinds.filesystem.task import SOCKET, Problem
+from holdfast.local import image, mounts
 
-_NEWNS = 0x00020000
 _NO_FOLLOW = 8
 
 
@@ -22,16 +23,25 @@ def enter() -> None:
     try:
         if os.path.samestat(os.fstat(host), os.stat("/proc/self/ns/mnt")):
             return
-        libc = ctypes.CDLL(None, use_errno=True)
-        if libc.setns(host, _NEWNS):
-            why = os.strerror(ctypes.get_errno())
-            raise Problem(
-                f"the host's mounts cannot be changed from here ({why}): take ProtectSystem= and "
-                "the like out of the unit holdfast@recovery"
-            )
+        root = os.open("/", os.O_PATH | os.O_CLOEXEC) if image.HOST_PROGRAMS.is_dir() else None
+        mounts.enter_namespace(host)
+    except OSError as error:
+        raise Problem(
+            f"the host's mounts cannot be changed from here ({error.strerror}): take "
+            "ProtectSystem= and the like out of the unit holdfast@recovery"
+        ) from error
     finally:
         os.close(host)
     os.chdir("/")
+    if root is not None:
+        _reach_image(root)
+
+
+def _reach_image(root: int) -> None:
+    """Let programs that the host lacks come from the image, and find the volume's socket."""
+    os.environ["PATH"] += f":/proc/{os.getpid()}/fd/{root}{image.HOST_PROGRAMS}"
+    if (socket := Path(os.environ.get(SOCKET, ""))).is_relative_to(image.STATE):
+        os.environ[SOCKET] = str(image.STATE_ON_HOST / socket.relative_to(image.STATE))
 
 
 def unmount_in(pid: str, points: Sequence[str]) -> str:
@@ -46,7 +56,7 @@ def unmount_in(pid: str, points: Sequence[str]) -> str:
     try:
         libc = ctypes.CDLL(None, use_errno=True)
         root = os.open(f"/proc/{pid}/root", os.O_RDONLY)
-        failed = libc.setns(os.open(f"/proc/{pid}/ns/mnt", os.O_RDONLY), _NEWNS)
+        failed = libc.setns(os.open(f"/proc/{pid}/ns/mnt", os.O_RDONLY), mounts.NEW_NAMESPACE)
         if not failed:
             os.fchdir(root)
             os.chroot(".")

@@ -23,7 +23,21 @@ x-holdfast: &holdfast
     driver: json-file
     options: {max-size: 4m, max-file: "2"}
 
+x-machine: &machine # the rights of root on the machine: mounts, devices, other processes
+  user: root
+  cap_drop: []
+  cap_add:
+    - NET_ADMIN
+    - SYS_ADMIN
+    - SYS_MODULE
+    - SYS_NICE
+    - SYS_PTRACE
+    - ${GROWTH_CAPABILITY:-SYS_RESOURCE} # for ext4 to grow; `deploy` names another if the host lacks it
+  security_opt: ["no-new-privileges:true", "apparmor=unconfined"]
+  device_cgroup_rules: ["b *:* rwm", "c *:* rwm"]
+
 volumes:
+  workloads:
   config:
   bus:
   state: {name: holdfast-state}
@@ -40,13 +54,32 @@ services:
     entrypoint: ["/bin/sh", "-euc"]
     command:
       - |
+        new=$$(mktemp -d -p /etc/holdfast) # services may be running: each file changes at once
+        find /bundle/cluster.toml /bundle/secrets -maxdepth 1 -type f \
+          -exec install -o 10001 -g 10001 -m 0600 -t $$new {} +
         mkdir -p /etc/holdfast/secrets
-        cp /bundle/cluster.toml /etc/holdfast
-        find /bundle/secrets -maxdepth 1 -type f -exec cp -t /etc/holdfast/secrets {} +
+        mv $$new/cluster.toml /etc/holdfast
+        mv $$new/* /etc/holdfast/secrets
+        rm -r $$new
         holdfast bus-config --config $$HOLDFAST_CONFIG --place $$HOLDFAST_PLACE \
           --secrets $$HOLDFAST_SECRETS --store /var/lib/nats --out /etc/holdfast/bus
-        chown -R 10001:10001 /etc/holdfast /var/lib/nats
-    volumes: [".:/bundle:ro", "config:/etc/holdfast", "bus:/var/lib/nats"]
+        chown -R 10001:10001 /etc/holdfast
+        install -d -o 10001 -g 10001 -m 0700 /var/lib/nats /var/lib/holdfast-volumes
+    volumes:
+      - .:/bundle:ro
+      - config:/etc/holdfast
+      - bus:/var/lib/nats
+      - /var/lib/holdfast-volumes:/var/lib/holdfast-volumes
+
+  # `docker compose run --rm console status`, on a place that has the operator's key.
+  console:
+    <<: [*machine, *holdfast]
+    profiles: [console]
+    restart: "no"
+    depends_on: {}
+    entrypoint: ["python", "-m", "holdfast.pod", "console"]
+    environment: [EDITOR=nano, HOLDFAST_HOME, HOLDFAST_WORKING_FOLDER, NO_COLOR]
+    volumes: ["/:/host:rslave", "state:/var/lib/holdfast"]
 
   bus:
     <<: *holdfast

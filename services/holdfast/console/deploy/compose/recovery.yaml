@@ -1,14 +1,33 @@
-  # Serves the volumes: a restart takes the disks away from the groups of this host.
+  # Holds the processes of `storage` and `recovery`, so that volumes and groups outlive these two.
+  # It has all rights on this machine. `holdfast upgrade` replaces it only with --move.
+  workloads:
+    <<: [*machine, *holdfast]
+    image: ${WORKLOADS_IMAGE}
+    command: ["holdfast.pod", "workloads"]
+    stop_grace_period: 5m
+    depends_on: {}
+    volumes:
+      - state:/var/lib/holdfast:ro
+      - workloads:/run/workloads
+      - /run/holdfast:/run/holdfast
+
   storage:
     <<: *holdfast
-    command: ["holdfast.storage_replication"]
+    command: ["holdfast.pod", "outlive", "holdfast.storage_replication"]
+    depends_on:
+      <<: *after-setup
+      workloads: {condition: service_started}
+    volumes:
+      - config:/etc/holdfast:ro
+      - state:/var/lib/holdfast
+      - workloads:/run/workloads:ro
+      - /var/lib/holdfast-volumes:/var/lib/holdfast-volumes
 
-  # Has the engine's socket, and so all rights on this machine. The monitor runs inside it.
+  # Has the engine's socket and the machine's devices, a watchdog among them. The monitor runs in it.
   recovery:
     <<: *holdfast
     user: root
-    cap_add: [DAC_OVERRIDE, KILL, NET_ADMIN, NET_RAW, SETGID, SETUID]
-    command: ["holdfast.pod", "host"]
+    command: ["holdfast.pod", "outlive", "holdfast.pod", "host"]
     environment: &leaves
       <<: *place
       HOLDFAST_SHUTDOWN: /run/holdfast/stopped
@@ -21,6 +40,9 @@
     volumes:
       - config:/etc/holdfast:ro
       - state:/var/lib/holdfast
+      - workloads:/run/workloads:ro
+      - /var/lib/holdfast-volumes:/var/lib/holdfast-volumes
+      - /dev:/dev
       - /run/holdfast:/run/holdfast
       - /run/docker.sock:/run/docker.sock
 

@@ -1,0 +1,4 @@
+  web:
+    <<: *holdfast
+    cpu_shares: 512
+    command: ["holdfast.web"]

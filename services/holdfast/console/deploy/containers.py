@@ -1,0 +1,241 @@
+"""The steps that install a place as a Compose project; `steps.py` has their rules.
+
+They are those of `installer.py`. An `environment` is an image here.
+"""
+
+import contextlib
+import os
+import shlex
+import shutil
+import signal
+import tempfile
+import tomllib
+from pathlib import Path
+
+from holdfast.console.deploy.engine import (
+    STATE_VOLUME,
+    Container,
+    compose,
+    containers,
+    image_id,
+    in_image,
+    move_children,
+    state_folder,
+    variables,
+)
+from holdfast.console.deploy.machine import (
+    CLUSTER,
+    ETC,
+    INSTALL_WITHIN,
+    MANIFEST,
+    SERVICES,
+    WORKLOADS,
+    Failed,
+    read_file,
+    run,
+)
+from holdfast.console.deploy.project import (
+    CACHE,
+    NOTES,
+    Project,
+    defines,
+    project_of,
+    remove_command,
+    stamps,
+    write,
+)
+from holdfast.console.deploy.steps import (
+    Files,
+    Found,
+    judge_fencing,
+    manifest_of,
+    renews_certificates,
+    require_place,
+    require_watchdog,
+    unpack,
+    wait_until_ready,
+)
+
+_NAMES = {one: one for one in SERVICES} | {
+    "failover_decider": "decider",
+    "storage_replication": "storage",
+}
+"""The Compose service of each of Holdfast's."""
+_WITH_CHILDREN = ("storage_replication", "recovery")
+_TRY = """
+cd /etc/holdfast
+holdfast bus-config --config cluster.toml --place {place} --secrets /etc/holdfast/secrets \\
+    --store /tmp/store --out /tmp/bus >&2
+nats-server -t -c /tmp/bus/nats.conf >&2
+holdfast config check --json cluster.toml || [ $? = 2 ]
+"""
+
+
+def inspect_machine(files: Files) -> Found:
+    """Refuses a machine that is not the place of this bundle."""
+    require_place(files)
+    found = _running()
+    return Found(
+        text=read_file(ETC / CLUSTER),
+        environment=variables().get("IMAGE", ""),
+        running=[one for one in SERVICES if _NAMES[one] in found],
+        releases=[],
+    )
+
+
+def pull(image: str) -> None:
+    """Fetch an image, unless the machine has one of that name."""
+    if not image_id(image):
+        cure = "push the image to a registry, or bring it here with `docker load`"
+        run("docker", "pull", "--quiet", image, cure=cure, within=INSTALL_WITHIN)
+
+
+def prune() -> None:
+    """Delete what only a rollout needs. Old images are the operator's."""
+    shutil.rmtree(CACHE, ignore_errors=True)
+
+
+def extends_leases(environment: str) -> bool:
+    """Whether that version can hold leases through announced work."""
+    return "--network" in in_image(environment, "holdfast maintenance on --help")
+
+
+def keeps_workloads(files: Files, environment: str) -> bool:
+    """Whether what the services of that version start outlives their restart."""
+    return defines(_project(files, environment), WORKLOADS)
+
+
+def check(files: Files, environment: str) -> list[str]:
+    """Try the bundle with that image, changing nothing. Returns the services to (re)start."""
+    pull(environment)
+    require_watchdog(manifest_of(files))
+    if not variables() and (state_folder() / "failover_decider").exists():
+        problem = "this machine keeps votes and records of an earlier installation"
+        raise Failed(problem, f"save and remove the volumes {STATE_VOLUME} and holdfast-*_bus")
+    project, found, wanted = _project(files, environment), _running(), image_id(environment)
+    if "recovery" in project["services"] and not defines(project, WORKLOADS):
+        _refuse_filesystems(files[CLUSTER], environment)
+    _try(files, environment)
+    current = [
+        name
+        for name, stamp in stamps(found).items()
+        if (stamp, found[name].image_id) == (project["stamp"], wanted)
+    ]
+    stale = [
+        one
+        for one in SERVICES
+        if (_NAMES[one] not in current if one in project["services"] else _NAMES[one] in found)
+    ]
+    outdated = WORKLOADS in found and found[WORKLOADS].image_id != wanted
+    return [*stale, WORKLOADS] if outdated and defines(project, WORKLOADS) else stale
+
+
+def _refuse_filesystems(text: str, image: str) -> None:
+    for name, group in tomllib.loads(text.removeprefix("\ufeff")).get("groups", {}).items():
+        if any(one.get("kind") == "filesystem" for one in group.get("resources", {}).values()):
+            raise Failed(f"{image} cannot mount the file system of {name}", "take a newer image")
+
+
+def _try(files: Files, image: str) -> None:
+    manifest = manifest_of(files)
+    with tempfile.TemporaryDirectory(dir="/run") as name:
+        with contextlib.suppress(FileNotFoundError):  # the operator may have added some there
+            shutil.copytree(ETC / "secrets", Path(name, "secrets"))
+        unpack(files, Path(name))
+        script = _TRY.format(place=shlex.quote(manifest["place"]))
+        output = in_image(image, script, options=(f"--volume={name}:{ETC}:ro,Z",))
+    # An override may give the decider agents and secret files that this container lacks.
+    if manifest["voter"] and not any(ETC.glob("*compose.override.y*ml")):
+        cure = f"add it to {image}: see `Fence devices and watchdogs` in docs/containers.md"
+        judge_fencing(output, state_folder(), cure)
+
+
+def refresh(files: Files) -> None:
+    """Give a running place what needs no restart, such as renewed certificates."""
+    renewed = renews_certificates(files)
+    unpack({CLUSTER: files[CLUSTER], **_secrets(files)}, ETC)
+    _set_up()
+    if renewed and (bus := _running().get("bus")) and bus.pid:
+        os.kill(bus.pid, signal.SIGHUP)
+
+
+def start(files: Files, environment: str, services: list[str]) -> None:
+    """Put the bundle in place, and start or replace the containers of these services."""
+    project, found = _project(files, environment), _running()
+    keep_workloads = WORKLOADS in found and WORKLOADS not in services
+    unpack(_secrets(files), ETC)
+    write(project, files[CLUSTER], found, keep_workloads)
+    run("sync", "--file-system", ETC)
+    if not found:
+        compose("up", "--detach", "--force-recreate")
+        return
+    _set_up()
+    if defines(project, WORKLOADS) and not keep_workloads:
+        _replace(WORKLOADS)
+    for one in (one for one in SERVICES if one in services):
+        if one in project["services"]:
+            _restart(one)
+        elif old := found.get(_NAMES[one]):
+            run("docker", "rm", "--force", old.id)
+
+
+def _restart(service: str) -> None:
+    found = _running()
+    old, workloads = found.get(_NAMES[service]), found.get(WORKLOADS)
+    # In bundles of earlier versions, data paths and programs run in their service's container.
+    if service in _WITH_CHILDREN and old and workloads and "outlive" not in old.command:
+        move_children(old, workloads)
+    if service == "recovery" and (presence := found.get("presence")):
+        # Killed: if it were asked to end, it would tell recovery to stop the groups.
+        run("docker", "rm", "--force", presence.id)
+    _replace(_NAMES[service], *(["presence"] if service == "recovery" else []))
+
+
+def _replace(*names: str) -> None:
+    compose("up", "--detach", "--no-deps", "--force-recreate", *names)
+
+
+def _set_up() -> None:
+    _replace("setup")
+    setup = containers()["setup"].id
+    if run("docker", "wait", setup).strip() != "0":
+        raise Failed("the container `setup` has failed", f"see `{_log_command('setup')}` there")
+
+
+def ready(files: Files, only: list[str] | None = None) -> None:
+    """Wait until the bus has caught up with the others, and these services, or all, connect."""
+    manifest, found = manifest_of(files), containers()
+    services = [one for one in manifest["services"] if _NAMES[one] in found]
+    wanted = [one for one in services if not only or one in only]
+    wait_until_ready(manifest, wanted, state_folder(), _log_command)
+
+
+def leave(files: Files) -> None:
+    """Remove the containers for good, and delete the project and its keys. Data and images stay."""
+    require_place(files)
+    if name := variables().get("COMPOSE_PROJECT_NAME"):
+        compose("down", "--remove-orphans")
+        run("docker", "volume", "rm", "--force", f"{name}_config")
+    remove_command()
+    for folder in (ETC / "secrets", NOTES):
+        with contextlib.suppress(FileNotFoundError):
+            shutil.rmtree(folder)
+    for file in (".env", "compose.yaml", CLUSTER, MANIFEST):
+        (ETC / file).unlink(missing_ok=True)
+    run("sync", "--file-system", "/etc")
+
+
+def _running() -> dict[str, Container]:
+    return {name: one for name, one in containers().items() if one.runs and name != "setup"}
+
+
+def _project(files: Files, image: str) -> Project:
+    return project_of(image, files[CLUSTER], manifest_of(files)["place"])
+
+
+def _secrets(files: Files) -> Files:
+    return {name: text for name, text in files.items() if name.startswith("secrets/")}
+
+
+def _log_command(service: str) -> str:
+    return f"docker compose --project-directory {ETC} logs {_NAMES.get(service, service)}"

@@ -1,0 +1,120 @@
+"""What a rollout does differently under systemd and in containers."""
+
+from dataclasses import dataclass, field
+from pathlib import Path
+from typing import Protocol
+
+from holdfast.console.deploy import containers, installer
+from holdfast.console.deploy.bundle import read_package
+from holdfast.console.deploy.home import Home
+from holdfast.console.deploy.machine import RELEASES
+from holdfast.console.deploy.remote import Remote
+from holdfast.console.deploy.running import report
+from holdfast.console.deploy.steps import Files, Found
+from holdfast.errors import HoldfastError
+from holdfast.structs import replace
+
+
+@dataclass
+class Place:
+    """A machine as it was found, and what it is to get."""
+
+    name: str
+    remote: Remote
+    found: Found
+    files: Files = field(default_factory=dict)
+    environment: str = ""
+    stale: list[str] = field(default_factory=list)
+    """The services to start or restart."""
+
+    @property
+    def runs(self) -> bool:
+        """Whether Holdfast did when it was found."""
+        return bool(self.found["running"])
+
+
+class Steps(Protocol):
+    """The module `installer` or `containers`, which describe these steps."""
+
+    def inspect_machine(self, files: Files) -> Found: ...
+    def check(self, files: Files, environment: str) -> list[str]: ...
+    def extends_leases(self, environment: str) -> bool: ...
+    def keeps_workloads(self, files: Files, environment: str) -> bool: ...
+    def refresh(self, files: Files) -> None: ...
+    def start(self, files: Files, environment: str, services: list[str]) -> None: ...
+    def ready(self, files: Files, only: list[str] | None = None) -> None: ...
+    def prune(self) -> None: ...
+    def leave(self, files: Files) -> None: ...
+
+
+class Systemd:
+    """Places with units, and a Python environment for each version. Raises HoldfastError."""
+
+    steps: Steps = installer
+
+    def __init__(self, package: Path | None) -> None:
+        self._package = read_package(package) if package else None
+
+    async def provide(self, place: Place, *, upgrade: bool, host: bool) -> str:
+        """The environment that the place is to run, installed if need be."""
+        found, package = place.found, self._package
+        if found["environment"] and found["text"] and not upgrade:
+            return found["environment"]
+        if package is None:
+            cure = "name the wheel, or folder of wheels, of the cluster's version"
+            problem = "has no Holdfast yet"
+            if found["text"]:
+                problem = "its Holdfast does not start; has its Python changed?"
+            raise HoldfastError(problem, place=place.name, cure=cure)
+        role = "-host" if host else ""
+        release = package["release"] + role
+        if str(RELEASES / release) in found["broken"]:
+            # Beside the broken one, from which services may still run.
+            release = f"{package['release']}-py{found['python']}{role}"
+        if release not in found["releases"]:
+            report(f"{place.name}: installing {package['release']}")
+            await place.remote.run(installer.install, package, release, host)
+        return str(RELEASES / release)
+
+    def version(self, place: Place, environment: str) -> str:
+        """The same text for environments that are known to be the same."""
+        # A release is the same everywhere; what was installed otherwise may not be.
+        ours = Path(environment).parent == RELEASES
+        return environment.removesuffix("-host") if ours else f"{place.name}:{environment}"
+
+    def upgraded(self) -> None:
+        """The folder keeps no version."""
+
+
+class Compose:
+    """Places in containers. A package is the name of an image. Raises HoldfastError."""
+
+    steps: Steps = containers
+
+    def __init__(self, home: Home, image: str) -> None:
+        if image.endswith(".whl") or any(Path(image).glob("*.whl")):
+            cure = "name an image, as for `holdfast init --compose`"
+            raise HoldfastError("the places run in containers", place=image, cure=cure)
+        self._home, self._image = home, image
+        self._settings = replace(home.settings(), image=image)
+        self._settings.check(image_flag=image)
+
+    async def provide(self, place: Place, *, upgrade: bool, host: bool) -> str:
+        """The image that the place is to run, pulled if need be."""
+        image = self._image if upgrade or not place.runs else place.found["environment"]
+        await place.remote.run(containers.pull, image)
+        return image
+
+    def version(self, place: Place, environment: str) -> str:
+        """The same text for images that are known to be the same."""
+        return environment
+
+    def upgraded(self) -> None:
+        """Places that are set up from now on get the new image."""
+        self._home.keep_settings(self._settings)
+
+
+def driver_for(home: Home, package: Path | None) -> Systemd | Compose:
+    """By how the folder's places are installed. Raises HoldfastError."""
+    image = home.settings().image
+    return Systemd(package) if image is None else Compose(home, str(package or image))

@@ -1,0 +1,148 @@
+"""What the steps of both kinds of installation share: `installer.py` and `containers.py`.
+
+Steps run on the place, as root, and every one can be repeated. `holdfast join` imports them; the
+other commands send them over ssh, to machines that have no Holdfast yet or another version. So
+these files import only each other and the standard library, and call the installed version through
+its command line.
+"""
+
+import contextlib
+import http.client
+import json
+import socket
+import sys
+import time
+from collections.abc import Callable, Iterable
+from pathlib import Path
+from typing import NotRequired, TypedDict
+
+from holdfast.console.deploy.machine import (
+    ASK_WITHIN,
+    ETC,
+    MANIFEST,
+    POLL,
+    STEP_WITHIN,
+    Failed,
+    beat_since,
+    read_file,
+    session,
+    write_file,
+)
+
+Files = dict[str, str]
+
+
+class Manifest(TypedDict):
+    """What a bundle is for. `stamp` changes with whatever needs a restart of the services."""
+
+    format: int
+    place: str
+    addresses: list[str]
+    voter: bool
+    watchdog: str | None
+    services: list[str]
+    bus_health: str
+    image: str | None
+    stamp: str
+
+
+class Found(TypedDict):
+    """What a machine has: its cluster file, its Python environment, and the services that run.
+
+    An environment that does not start, as after a change of Python, is only in `broken`.
+    """
+
+    text: str
+    environment: str
+    running: list[str]
+    releases: list[str]
+    broken: NotRequired[list[str]]
+    python: NotRequired[str]
+
+
+def manifest_of(files: Files) -> Manifest:
+    """Of a bundle."""
+    manifest: Manifest = json.loads(files[MANIFEST])
+    return manifest
+
+
+def require_place(files: Files) -> None:
+    """Refuses a machine that is not the place of this bundle."""
+    manifest = manifest_of(files)
+    for address in manifest["addresses"]:
+        try:
+            family, kind, _, _, where = socket.getaddrinfo(address, 0)[0]
+            with socket.socket(family, kind) as probe:
+                probe.bind(where)
+        except OSError as error:
+            problem = f"{address}, the address of {manifest['place']}, is not this machine's"
+            raise Failed(problem, "correct the address, or take this machine's bundle") from error
+    for name in files:
+        if name.endswith(".nk") and read_file(ETC / name).strip() not in ("", files[name].strip()):
+            problem = f"{ETC / name} is another key: this is another place, or another cluster's"
+            raise Failed(problem, "use the folder of `holdfast init` that it was set up from")
+
+
+def require_watchdog(manifest: Manifest) -> None:
+    """Refuses a machine that lacks the watchdog of its place."""
+    if manifest["watchdog"] and not Path(manifest["watchdog"]).exists():
+        raise Failed(f"there is no {manifest['watchdog']}", "load its driver, also at every boot")
+
+
+def judge_fencing(output: str, state: Path, agent_cure: str) -> None:
+    """Refuses what `holdfast config check --json` has found. `state` is the place's folder."""
+    report = json.loads(output)
+    # A place that runs with a conflict of claims can still be upgraded; its monitor reports it.
+    borne = report.get("claims", []) if (state / "failover_decider").exists() else []
+    for one in report["problems"]:
+        if one["key"] not in borne:
+            raise Failed(f"{one['key']}: {one['problem']}", one["cure"])
+    for agent in report.get("unchecked", []):
+        raise Failed(f"{agent} is missing", agent_cure)
+
+
+def renews_certificates(files: Files) -> bool:
+    """Whether the bundle has other certificates than the place."""
+    return any(read_file(ETC / name) != files[name] for name in files if name.endswith(".pem"))
+
+
+def unpack(files: Files, folder: Path, bus_group: int = 0) -> None:
+    """Write a bundle's files, except its manifest and its units."""
+    for name, text in files.items():
+        if name in ("secrets/ca.pem", "secrets/server.pem", "secrets/server.key"):
+            write_file(folder / name, text, 0o640, bus_group)
+        elif name != MANIFEST and not name.startswith("systemd/"):
+            write_file(folder / name, text, 0o600)
+
+
+def wait_until_ready(
+    manifest: Manifest, services: Iterable[str], state: Path, log_command: Callable[[str], str]
+) -> None:
+    """Wait until the bus has caught up with the others, and the other services connect."""
+    began, deadline = time.time(), time.monotonic() + STEP_WITHIN
+    for one in services:
+        while not (_bus_is_well(manifest) if one == "bus" else beat_since(state / one, began)):
+            if time.monotonic() > deadline:
+                problem = f"{one} is not ready after {STEP_WITHIN:.0f} s"
+                raise Failed(problem, f"see `{log_command(one)}`, and the firewall")
+            time.sleep(POLL)
+
+
+def _bus_is_well(manifest: Manifest) -> bool:
+    link = http.client.HTTPConnection(manifest["bus_health"], timeout=ASK_WITHIN)
+    with contextlib.closing(link), contextlib.suppress(OSError, http.client.HTTPException):
+        link.request("GET", "/healthz")
+        return link.getresponse().status == http.HTTPStatus.OK
+    return False
+
+
+def serve() -> None:
+    """One step from standard input; its outcome is the last line of standard output."""
+    module, name, arguments, options = json.load(sys.stdin)
+    step: Callable[..., object] = getattr(sys.modules[module], name)
+    try:
+        with session():
+            outcome = {"result": step(*arguments, **options)}
+    except Failed as error:
+        outcome = {"failed": error.args}
+    sys.stdout.write(f"\n{json.dumps(outcome)}\n")
