@@ -20,7 +20,6 @@ from holdfast.bus.credentials import bus_of, path_of
 from holdfast.bus.decoding import Rejects
 from holdfast.bus.paths import Paths
 from holdfast.config import ClusterFile
-from holdfast.config.model import VolumeResource
 from holdfast.errors import HoldfastError
 from holdfast.events import Draft, EventData
 from holdfast.events.fields import service_entity
@@ -157,6 +156,8 @@ class Runtime:
         """Go on with a newer configuration."""
         self.cluster, self.configuration = newer.cluster, newer.number
         self.config_text, self.overridden = newer.text, newer.overridden
+        if self.telemetry:
+            self.telemetry.configure(self.cluster)
         if self.reconfigured is not None:
             self.reconfigured()
 
@@ -270,18 +271,14 @@ def _telemetry_of(cluster: ClusterFile, place: str, service: str) -> "Telemetry 
     # Loading the SDK takes half a second, which a restarted service without a collector saves.
     from holdfast.telemetry.otlp import Telemetry
 
-    users = {
-        resource.volume: name
-        for name, group in cluster.groups.items()
-        for resource in group.resources.values()
-        if isinstance(resource, VolumeResource)
-    }
-    named = cluster.cluster.name
     try:
-        return Telemetry(to, cluster=named, place=place, service=service, volumes=users)
+        telemetry = Telemetry(to, cluster=cluster.cluster.name, place=place, service=service)
     except (ValueError, OSError) as error:
         _log.error("nothing is sent to the collector: %s. Cure: correct the OTEL_ variables", error)
         return None
+    telemetry.configure(cluster)
+    telemetry.send_now()  # the zeros, before the first event is counted
+    return telemetry
 
 
 def _announce(rt: Runtime) -> None:

@@ -36,7 +36,11 @@ def health_problems(
         unbearable=[],
         notices={place: notice for place, notice in status.notices.items() if notice == NO_MEMORY},
         silent_voters=[one for one in status.silent_voters if one not in absent],
-        groups=[one for one in status.groups if group_entity(one.group) not in ignored],
+        groups=[
+            replace(one, local_data={})
+            for one in status.groups
+            if group_entity(one.group) not in ignored
+        ],
         volumes=[
             one
             for one in status.volumes
