@@ -1,62 +1,21 @@
 """docs/examples/compose on three machines, one of which loses power under the database."""
 
-import contextlib
-import shutil
 import subprocess
 import time
-from collections.abc import Callable, Iterator
+from collections.abc import Callable
 from pathlib import Path
 
 import pytest
 
-from tests.support import machine
-from tests.support.containers import ROOT, docker
-from tests.support.lab import Lab, inside
-from tests.support.lab import missing as no_lab
-from tests.support.machine import Machine
+from tests.support.compose_site import ComposeSite, compose_site, derived
+from tests.support.containers import ROOT
+from tests.support.lab import inside
 
-EXAMPLE = ROOT / "docs/examples/compose"
-IMAGES = ("holdfast:dev", "holdfast-disk:dev", "nats:2.15-alpine", "postgres:16")
-ADDRESS = "10.77.0.10"
-UP_WITHIN, MOVED_WITHIN = 240.0, 120.0
+EXAMPLE = ROOT / "docs/examples/compose/cluster.toml"
+ADDRESS, PASSWORD = "10.77.0.10", "only-for-this-test"
+WITHIN = 240.0
 
-pytestmark = [pytest.mark.compose, pytest.mark.timeout(1200)]
-
-
-@pytest.fixture
-def images(image: str, tmp_path: Path) -> Path:
-    """All that the example needs, in a file."""
-    docker("build", "--quiet", "--tag", "holdfast-disk:dev", str(EXAMPLE / "disk"), timeout=600)
-    saved = tmp_path / "images.tar"
-    docker("save", "--output", str(saved), *IMAGES, timeout=300)
-    return saved
-
-
-@pytest.fixture
-def machines(images: Path, tmp_path: Path) -> Iterator[dict[str, Machine]]:
-    """alpha, beta and the witness, switched on, each with its copy of the example."""
-    if reason := machine.missing() or no_lab():
-        pytest.skip(reason)
-    names = ("alpha", "beta", "witness")
-    with Lab.make(names) as lab, contextlib.ExitStack() as stack:
-        found = {name: Machine(name, tmp_path / name, lab) for name in names}
-        for name, one in found.items():
-            stack.callback(one.kill)
-            one.start()
-            one.load(images)
-            example = one.folder / "example"
-            shutil.copytree(EXAMPLE, example)
-            cluster = (EXAMPLE / "cluster.toml").read_text()
-            for place in names:
-                number = names.index(place) + 1
-                cluster = cluster.replace(f'"10.0.0.{number}"', f'"{lab.address(place)}"')
-            # Whoever restarts recovery has until its lease ends; here many share a processor.
-            cluster = cluster.replace("[nodes.alpha]", 'profile = "tolerant"\n\n[nodes.alpha]')
-            cluster = cluster.replace("10.0.0.10", ADDRESS).replace("16GiB", "256MiB")
-            (example / "cluster.toml").write_text(cluster)
-            kind = "witness" if name == "witness" else "host"
-            (example / ".env").write_text(f"PLACE={name}\nCOMPOSE_PROFILES={kind}\n")
-        yield found
+pytestmark = [pytest.mark.compose, pytest.mark.timeout(1800)]
 
 
 class Client:
@@ -86,55 +45,73 @@ class Client:
         return said.strip() if process.returncode == 0 else None
 
 
-def until(condition: Callable[[], object], within: float, what: Callable[[], str]) -> None:
-    deadline = time.monotonic() + within
+def until(condition: Callable[[], object], what: Callable[[], str]) -> None:
+    deadline = time.monotonic() + WITHIN
     while not condition():
         assert time.monotonic() < deadline, what()
         time.sleep(0.3)
 
 
-def test_the_database_outlives_holdfast_and_its_host(machines: dict[str, Machine]) -> None:
-    alpha, beta, witness = machines.values()
-    alpha.compose("up", "--detach")
-    for other in (beta, witness):
-        keys = alpha.folder / "example/keys" / other.name
-        shutil.copytree(keys, other.folder / "example/keys" / other.name)
-        other.compose("up", "--detach")
-    secret = (alpha.folder / "example/keys/alpha/postgres.env").read_text().strip()
-    client = Client(witness.namespace, secret.partition("=")[2])
-
-    def told() -> str:
-        logs = [one.compose("logs", "--tail=20") for one in (alpha, beta) if one.on]
-        events = ("run", "--rm", "console", "events", "--since", "all")
-        return "\n".join([*logs, alpha.compose(*events) if alpha.on else ""])
-
-    until(lambda: client.ask("select 1") == "1", UP_WITHIN, told)
+def deploy_example(site: ComposeSite, image: str) -> Client:
+    """As the manual says; on return the database has a table with one row."""
+    cluster = EXAMPLE.read_text().replace("10.0.0.", "10.77.0.").replace("16GiB", "256MiB")
+    # Here many share a processor.
+    cluster = cluster.replace("[nodes.alpha]", 'profile = "tolerant"\n\n[nodes.alpha]')
+    (site.desk.folder / "cluster.toml").write_text(cluster)
+    site.desk.run(f"holdfast init --config cluster.toml --compose {image} --operator alpha")
+    site.desk.run(f"echo POSTGRES_PASSWORD={PASSWORD} | tee web/{{alpha,beta}}/postgres.env")
+    site.desk.run("holdfast deploy")
+    client = Client(site.machines["witness"].namespace, PASSWORD)
     assert client.ask("create table t (n int); insert into t values (1)") == ""
+    return client
 
-    def started() -> str:
-        return alpha.docker("inspect", "--format", "{{.State.StartedAt}}", "shop-database")
 
-    # It answers before its start is over, and a start that recovery did not finish is repeated.
-    until(lambda: alpha.agrees("status"), UP_WITHIN, told)
-    before = started()
-    for command in (("restart",), ("up", "--detach", "--force-recreate", "--no-deps")):
-        alpha.compose(*command, "recovery", "monitor")
-        until(lambda: alpha.well("recovery") and alpha.agrees("status"), UP_WITHIN, told)
-    assert client.ask("insert into t values (2)") == "", told()
-    assert started() == before, "it outlives a restart and an upgrade"
+def test_the_database_outlives_holdfasts_containers(image: str, tmp_path: Path) -> None:
+    newer = derived(image, "holdfast-newer:test")
+    with compose_site(tmp_path, [image, newer, "postgres:16"]) as site:
+        alpha, desk = site.machines["alpha"], site.desk
+        client = deploy_example(site, image)
 
-    alpha.compose("stop")
-    assert not alpha.runs("shop-database"), "stopped in order, with all the rest"
-    until(lambda: client.ask("select count(*) from t") == "2", MOVED_WITHIN, told)
-    assert beta.runs("shop-database")
-    alpha.compose("up", "--detach")
-    until(lambda: alpha.agrees("volume", "status"), UP_WITHIN, told)
-    assert client.ask("insert into t values (3)") == ""
+        def untouched() -> tuple[str, str]:
+            started = alpha.docker("inspect", "--format", "{{.State.StartedAt}}", "shop-database")
+            return started, alpha.shell("pgrep -x nbdfuse; pgrep -f 'replication[.]data_path'")
 
-    beta.kill()
-    until(lambda: client.ask("select count(*) from t") == "3", MOVED_WITHIN, told)
-    assert alpha.runs("shop-database")
-    beta.start()
-    until(lambda: beta.runs("recovery"), 60, beta.log)
-    assert not beta.runs("shop-database")
-    assert client.ask("select count(*) from t") == "3"
+        before = untouched()
+        desk.run(f"holdfast upgrade {newer}")
+        assert site.images("alpha") == {
+            newer: {"bus", "decider", "monitor", "presence", "recovery", "storage"},
+            image: {"workloads"},
+        }
+        containers = alpha.docker("ps", "--quiet")
+        alpha.compose("up", "--detach")
+        assert alpha.docker("ps", "--quiet") == containers
+
+        desk.describe('[telemetry]\notlp_endpoint = "http://127.0.0.1:4318"\n')
+        assert "which keeps shop" in desk.run("holdfast config apply web/cluster.toml --yes")
+        assert client.ask("insert into t values (2)") == "", site.logs()
+        assert untouched() == before
+
+        desk.run("holdfast switchover shop")
+        assert client.ask("select count(*) from t") == "2"
+        assert not alpha.shell("findmnt /srv/holdfast/shop || true")
+
+
+def test_the_database_outlives_its_host(image: str, tmp_path: Path) -> None:
+    with compose_site(tmp_path, [image, "postgres:16"]) as site:
+        alpha, beta, _ = site.machines.values()
+        client = deploy_example(site, image)
+        assert "shop" in site.desk.run(f"ssh root@{site.lab.address('alpha')} holdfast status")
+
+        alpha.compose("stop")
+        assert not alpha.runs("shop-database"), "stopped in order, with all the rest"
+        until(lambda: client.ask("select count(*) from t") == "1", site.logs)
+        alpha.compose("up", "--detach")
+        site.desk.status()
+        assert client.ask("insert into t values (2)") == ""
+
+        beta.kill()
+        until(lambda: client.ask("select count(*) from t") == "2", site.logs)
+        assert alpha.runs("shop-database")
+        beta.start()
+        site.desk.status()
+        assert not beta.runs("shop-database")

@@ -4,6 +4,7 @@ Killing its first process is a loss of power: everything on it ends at once.
 """
 
 import os
+import shlex
 import shutil
 import signal
 import subprocess
@@ -22,14 +23,24 @@ ip address flush dev lan secondary # those that it was given before its loss of 
 mount --make-rshared /
 mount -t tmpfs run /run
 mkdir -p "$2/srv" "$2/data" && mount --bind "$2/srv" /srv
+for name in etc opt usr var; do
+    mkdir -p "$2/changes/$name" "$2/work/$name"
+    mount -t overlay overlay -o "lowerdir=/$name,upperdir=$2/changes/$name,workdir=$2/work/$name" /$name
+done
+# The image must bring these.
+rm -f /usr/bin/nbdfuse /usr/bin/nbdinfo /usr/bin/fusermount3 /usr/bin/rsync /usr/sbin/nbd-client
 exec docker-init -- dockerd --host=unix:///run/docker.sock --host="unix://$2/docker.sock" \
     --data-root="$2/data" --config-file="$2/daemon.json" --iptables=false --ip-masq=false
+"""
+# Loop devices are those of the real machine: each is freed as soon as its mount is gone.
+_FREE_LOOPS = """
+findmnt -rno SOURCE,TARGET | sed -nE 's,^(/dev/loop[0-9]+) /(srv|var)/.*,\\1,p' | xargs -r losetup -d
 """
 
 
 def missing() -> str:
     """Why none can be made here; "" if one can. In CI, which has what it takes, a failure."""
-    programs = ("dockerd", "docker-init", "unshare", "docker-compose")
+    programs = ("dockerd", "docker-init", "unshare", "docker-compose", "sshd", "ssh")
     absent = [program for program in programs if shutil.which(program) is None]
     reason = f"needs {', '.join(absent)}" if absent else ""
     if reason and os.environ.get("CI") == "true":
@@ -67,6 +78,7 @@ class Machine:
     def kill(self) -> None:
         """Pull its plug. Does nothing if it is off."""
         if self._process is not None:
+            self._run(*self._entered(_FREE_LOOPS))
             self._lab.unplug(self.name)  # what is left of it is a network that would answer
             self._process.send_signal(signal.SIGKILL)
             self._process.wait(WITHIN)
@@ -90,24 +102,18 @@ class Machine:
         return name in self.docker("ps", "--format", "{{.Names}}")
 
     def compose(self, *arguments: str) -> str:
-        """The same of Compose, in the machine's copy of the example."""
-        return self._said("docker-compose", *arguments)
-
-    def agrees(self, *arguments: str) -> bool:
-        """Whether `holdfast` exits with 0 there, in the console's container."""
-        return self._run("docker-compose", "run", "--rm", "console", *arguments).returncode == 0
-
-    def well(self, service: str) -> bool:
-        """Whether one of Holdfast's is, in its own container."""
-        check = ("python", "-m", "holdfast.healthcheck", service)
-        return self._run("docker-compose", "exec", "-T", service, *check).returncode == 0
+        """The same of Compose, in the project of its place."""
+        return self.shell(f"cd /etc/holdfast; docker-compose {shlex.join(arguments)}")
 
     def shell(self, command: str) -> str:
         """What a shell command says on the machine itself; fails if it does."""
+        return self._said(*self._entered(command))
+
+    def _entered(self, command: str) -> tuple[str, ...]:
         assert self._process is not None
         spaces = f"/proc/{self._process.pid}/ns"
         enter = (f"--mount={spaces}/mnt", f"--net={spaces}/net", f"--pid={spaces}/pid_for_children")
-        return self._said("nsenter", *enter, "sh", "-ec", command)
+        return ("nsenter", *enter, "sh", "-ec", command)
 
     def load(self, images: Path) -> None:
         """Bring images there, as a registry would."""
@@ -119,10 +125,9 @@ class Machine:
         return done.stdout
 
     def _run(self, *command: str) -> "subprocess.CompletedProcess[str]":
-        example = self.folder / "example"
         return subprocess.run(
             command,
-            cwd=example if example.exists() else self.folder,
+            cwd=self.folder,
             env={**os.environ, "DOCKER_HOST": f"unix://{self.folder}/docker.sock"},
             stdout=subprocess.PIPE,
             stderr=subprocess.STDOUT,

@@ -34,7 +34,8 @@ _KNOWN = re.compile(
 )
 MOST_PACKAGE_BYTES = 256 * 1024 * 1024
 _BUILD_WHEELS = (
-    "in the project's folder: pip wheel --constraint constraints.txt --wheel-dir NEW '.[host,web]'"
+    "in the project's folder: pip wheel --constraint constraints.txt --wheel-dir NEW "
+    "'.[host,web,snmp,apprise]'"
 )
 
 

@@ -1,14 +1,16 @@
 """Makes a cluster file from flags, and edits its places without losing comments. Pure."""
 
+import re
 from collections.abc import Sequence
 from typing import Any
 
 import tomlkit
 from tomlkit.exceptions import ParseError
 
+from holdfast.channels.mail import is_address
 from holdfast.config.load import understood
 from holdfast.config.model import Profile
-from holdfast.console.deploy.flags import NO_FENCING, Fencing
+from holdfast.console.deploy.flags import NO_FENCING, NO_MAILING, Fencing, Mailing
 from holdfast.console.deploy.machine import as_bytes
 from holdfast.errors import HoldfastError
 from holdfast.parsing.text import decoded_loosely
@@ -25,6 +27,7 @@ def new_cluster(
     *,
     lease_only: bool,
     profile: Profile | None,
+    mailing: Mailing = NO_MAILING,
 ) -> str:
     """A file without groups. Raises HoldfastError."""
     hosts = [pair(one, "--node") for one in nodes]
@@ -51,6 +54,8 @@ def new_cluster(
     tree = {"cluster": cluster, "nodes": _nodes(dict(hosts), fencing)}
     if witnesses:
         tree["witnesses"] = {place: {"address": address} for place, address in witnesses}
+    if mailing != NO_MAILING:
+        tree["notifications"] = {"channels": {"mail": _mail(mailing)}}
     return _checked(tree)
 
 
@@ -134,6 +139,24 @@ def _device(given: str) -> dict[str, Any]:
         else:
             device.setdefault("options", tomlkit.inline_table())[key] = value
     return device
+
+
+def _mail(mailing: Mailing) -> dict[str, Any]:
+    if not mailing.mail or not all(map(is_address, mailing.mail)):
+        cure = "write --mail ops@example.org, once for each recipient"
+        raise HoldfastError("needs one mail address", place="--mail", cure=cure)
+    server = "localhost" if mailing.mail_server is None else mailing.mail_server
+    found = re.fullmatch(r"(?:([\w.-]+)|\[([\w:.]+)\])(?::([0-9]{1,5}))?", server)
+    if found is None:
+        cure = "write smtp.example.org, or smtp.example.org:587"
+        raise HoldfastError("is not HOST or HOST:PORT", place="--mail-server", cure=cure)
+    channel: dict[str, Any] = {"kind": "mail", "to": list(mailing.mail)}
+    channel["server"] = found[1] or found[2]
+    if found[3]:
+        channel["port"] = int(found[3])
+    if mailing.mail_user is not None:
+        channel |= {"user": mailing.mail_user, "password_file": "mail"}
+    return channel
 
 
 def _document(text: str) -> Any:

@@ -24,6 +24,22 @@ NO_FENCING = Fencing()
 
 @Parameter(name="*")
 @dataclass(frozen=True, kw_only=True)
+class Mailing:
+    """The flags that say who is told of incidents."""
+
+    mail: tuple[str, ...] = ()
+    """An address that gets mail about incidents; may be repeated."""
+    mail_server: str | None = None
+    """The SMTP server, as HOST or HOST:PORT; default: that of each place, on localhost."""
+    mail_user: str | None = None
+    """The name to sign in with; write the password into channels.d/mail in the folder."""
+
+
+NO_MAILING = Mailing()
+
+
+@Parameter(name="*")
+@dataclass(frozen=True, kw_only=True)
 class Layout:
     """The flags that stand for a cluster file."""
 
@@ -38,6 +54,7 @@ class Layout:
     """Allow hosts without fence device and watchdog, at the risk of two owners."""
     profile: Profile | None = None
     """How long a host may be silent."""
+    mailing: Mailing = NO_MAILING
 
 
 @Parameter(name="*")

@@ -4,11 +4,12 @@ import fcntl
 import re
 from collections.abc import Iterator
 from contextlib import contextmanager
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 
 import msgspec
 
+from holdfast.channels.files import FOLDER as CHANNEL_FILES
 from holdfast.client.connection import Which, state_folder
 from holdfast.config.model import ClusterFile
 from holdfast.confirmation import OPERATOR
@@ -16,7 +17,7 @@ from holdfast.console.config.validation import read_new, refuse_claims
 from holdfast.console.deploy import bundle
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.cluster_file import new_cluster
-from holdfast.console.deploy.flags import NO_LAYOUT, Deployment, Layout
+from holdfast.console.deploy.flags import NO_LAYOUT, NO_MAILING, Deployment, Layout
 from holdfast.console.deploy.machine import CLUSTER, as_bytes, as_text
 from holdfast.console.deploy.steps import Files
 from holdfast.console.provision import credentials
@@ -92,6 +93,9 @@ class Home:
         settings, secrets = self.settings(), self._keys(place)
         if place in settings.operators:
             secrets |= {f"{OPERATOR}/{name}": key for name, key in self._keys(OPERATOR).items()}
+        if "notifier" in bundle.services(parsed(text), place):
+            found = self._keys(CHANNEL_FILES) if (self.path / CHANNEL_FILES).exists() else {}
+            secrets |= {f"{CHANNEL_FILES}/{name}": content for name, content in found.items()}
         return bundle.make(text, place, secrets, settings.image)
 
     def keep(self, text: str) -> None:
@@ -175,6 +179,10 @@ def create_home(
 
 
 def _cluster_text(home: Home, config: Path | None, layout: Layout) -> str:
+    has_file = config is not None or (home.path / CLUSTER).exists()
+    if has_file and layout != NO_LAYOUT and replace(layout, mailing=NO_MAILING) == NO_LAYOUT:
+        cure = "add a mail channel to that file: see docs/channels.md"
+        raise HoldfastError("there is a cluster file already", place="--mail", cure=cure)
     if config is not None:
         if layout != NO_LAYOUT:
             cure = "give either the file, or --node and the like"
@@ -189,4 +197,5 @@ def _cluster_text(home: Home, config: Path | None, layout: Layout) -> str:
         layout.fencing,
         lease_only=layout.lease_only,
         profile=layout.profile,
+        mailing=layout.mailing,
     )

@@ -157,8 +157,8 @@ def check(files: Files, environment: str) -> list[str]:
 
 def _services(manifest: Manifest, environment: str) -> list[str]:
     """Those of the bundle that this version has."""
-    find = "import importlib.util as u; print(bool(u.find_spec('holdfast.web')))"
-    has_web = run(f"{environment}/bin/python", "-I", "-c", find).strip() == "True"
+    imports = "import holdfast.web.service; print('found')"
+    has_web = "found" in run(f"{environment}/bin/python", "-I", "-c", imports, codes=(0, 1))
     return [one for one in manifest["services"] if one != "web" or has_web]
 
 

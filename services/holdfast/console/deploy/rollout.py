@@ -5,7 +5,7 @@ cut short goes on where it was when it is run again.
 """
 
 import asyncio
-from collections.abc import AsyncIterator, Awaitable, Iterable
+from collections.abc import AsyncIterator, Awaitable, Callable, Iterable
 from contextlib import AsyncExitStack, asynccontextmanager, suppress
 from dataclasses import dataclass
 from functools import partial
@@ -34,6 +34,7 @@ from holdfast.console.deploy.preflight import (
 )
 from holdfast.console.deploy.remote import NoAnswer, Remote
 from holdfast.console.deploy.running import AGAIN, Running, report
+from holdfast.console.progress import Progress
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import group_entity, volume_entity
 from holdfast.wire import StatusReply
@@ -144,7 +145,7 @@ class Rollout:
             if machine.WORKLOADS in place.stale and not (upgrade and self._options.move):
                 place.stale.remove(machine.WORKLOADS)
 
-        await _all(map(one, self.places))
+        await self._on_each("preparing", one, self.places)
 
     async def start(self, places: Iterable[Place]) -> None:
         """Start what does not run there."""
@@ -154,7 +155,26 @@ class Rollout:
             stopped = [one for one in place.stale if one not in place.found["running"]]
             await place.remote.run(self.steps.start, place.files, place.environment, stopped)
 
-        await _all(map(one, places))
+        await self._on_each("starting", one, list(places))
+
+    async def _on_each(
+        self, doing: str, step: Callable[[Place], Awaitable[None]], places: list[Place]
+    ) -> None:
+        """Side by side, showing which places are not through yet."""
+        left = [one.name for one in places]
+
+        def show() -> None:
+            if left:
+                progress.update(len(places) - len(left), note=f"{doing} {', '.join(left)}")
+
+        async def one(place: Place) -> None:
+            await step(place)
+            left.remove(place.name)
+            show()
+
+        with Progress(self._reason, len(places), steps=True) as progress:
+            show()
+            await _all(map(one, places))
 
     async def permit(self) -> None:
         """Refuse now what would be refused halfway."""
@@ -224,7 +244,9 @@ class Rollout:
 
     async def finish(self, *, store: bool = True) -> None:
         """See that all is healthy, and bring the folder up to date."""
-        await _all(one.remote.run(self.steps.ready, one.files) for one in self.places)
+        await self._on_each(
+            "waiting for", lambda one: one.remote.run(self.steps.ready, one.files), self.places
+        )
         await _all(one.remote.run(self.steps.prune) for one in self.places)
         cluster = await self.cluster()
         await cluster.settled()
@@ -254,15 +276,18 @@ class Rollout:
         stale.sort(key=lambda one: (one.name in wanted.nodes, len(owned(status, one.name))))
         # Who gains a vote comes first, who loses it last: a restart must leave every majority.
         gains = {one.name: _votes(one, self.text) - _votes(one, one.found["text"]) for one in stale}
-        for place in sorted(stale, key=lambda one: -gains[one.name]):
-            others = [one for one in places if one is not place]
-            # A place whose turn is still to come may not have all of its new services yet.
-            await _all(
-                one.remote.run(self.steps.ready, one.files, one.found["running"]) for one in others
-            )
-            await self._update_place(place)
-            if gains[place.name] < 0:
-                await cluster.streams_left(place.name, self.home.path / place.name)
+        with Progress(self._reason, len(stale), steps=True) as progress:
+            for done, place in enumerate(sorted(stale, key=lambda one: -gains[one.name])):
+                progress.update(done, note=f"restarting {place.name}")
+                # A place whose turn is still to come may not have all of its new services yet.
+                await _all(
+                    one.remote.run(self.steps.ready, one.files, one.found["running"])
+                    for one in places
+                    if one is not place
+                )
+                await self._update_place(place)
+                if gains[place.name] < 0:
+                    await cluster.streams_left(place.name, self.home.path / place.name)
 
     async def _update_place(self, place: Place) -> None:
         cluster = await self.cluster()

@@ -61,6 +61,7 @@ services:
         mv $$new/cluster.toml /etc/holdfast
         mv $$new/* /etc/holdfast/secrets
         rm -r $$new
+        find /bundle/secrets -maxdepth 1 -name channels.d -exec cp -r -t /etc/holdfast/secrets {} +
         holdfast bus-config --config $$HOLDFAST_CONFIG --place $$HOLDFAST_PLACE \
           --secrets $$HOLDFAST_SECRETS --store /var/lib/nats --out /etc/holdfast/bus
         chown -R 10001:10001 /etc/holdfast

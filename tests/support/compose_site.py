@@ -1,0 +1,73 @@
+"""Machines with a docker engine and an sshd each, and the workstation that deploys to them."""
+
+import contextlib
+import subprocess
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from dataclasses import dataclass
+from pathlib import Path
+
+import pytest
+
+from tests.support import machine
+from tests.support.containers import docker
+from tests.support.lab import Lab
+from tests.support.lab import missing as no_lab
+from tests.support.machine import Machine
+from tests.support.workstation import Workstation
+
+
+@dataclass
+class ComposeSite:
+    lab: Lab
+    desk: Workstation
+    machines: dict[str, Machine]
+
+    def images(self, name: str) -> dict[str, set[str]]:
+        """By image, the Compose services that run from it on a machine."""
+        form = '{{.Image}} {{.Label "com.docker.compose.service"}}'
+        listed = self.machines[name].docker(
+            "ps", "--filter=label=com.docker.compose.service", f"--format={form}"
+        )
+        found: dict[str, set[str]] = {}
+        for image, service in map(str.split, listed.splitlines()):
+            found.setdefault(image, set()).add(service)
+        return found
+
+    def logs(self) -> str:
+        """The end of every container's log."""
+        script = "for one in $(docker ps -a --format '{{.Names}}'); do echo $one; docker logs --tail=25 $one; done"
+        return "\n".join(one.shell(script) for one in self.machines.values() if one.on)
+
+
+def derived(image: str, tag: str) -> str:
+    """Another image with the same software."""
+    recipe = f"FROM {image}\nLABEL derived={tag}\n".encode()
+    subprocess.run(["docker", "build", "-q", "-t", tag, "-"], input=recipe, check=True, timeout=300)
+    return tag
+
+
+@contextlib.contextmanager
+def compose_site(
+    folder: Path, images: Sequence[str], names: Sequence[str] = ("alpha", "beta", "witness")
+) -> Iterator[ComposeSite]:
+    """Switched on, with these images. Skips where there can be no such machines."""
+    if reason := machine.missing() or no_lab():
+        pytest.skip(reason)
+    saved = folder / "images.tar"
+    docker("save", "--output", str(saved), *images, timeout=300)
+    with Lab.make(names) as lab, contextlib.ExitStack() as stack:
+        machines = {name: Machine(name, folder / name, lab) for name in names}
+        site = ComposeSite(lab, Workstation(folder, lab.observer), machines)
+        for one in machines.values():
+            stack.callback(one.kill)
+            one.start()
+            one.shell(site.desk.sshd)
+        with ThreadPoolExecutor() as pool:
+            list(pool.map(lambda one: one.load(saved), machines.values()))
+        saved.unlink()
+        try:
+            yield site
+        except Exception as error:
+            error.add_note(site.logs())
+            raise
