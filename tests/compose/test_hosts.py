@@ -86,7 +86,7 @@ def test_the_database_outlives_holdfasts_containers(image: str, tmp_path: Path) 
         alpha.compose("up", "--detach")
         assert alpha.docker("ps", "--quiet") == containers
 
-        desk.describe('[telemetry]\notlp_endpoint = "http://127.0.0.1:4318"\n')
+        desk.describe('[telemetry]\nendpoint = "http://127.0.0.1:4318"\n')
         assert "which keeps shop" in desk.run("holdfast config apply web/cluster.toml --yes")
         assert client.ask("insert into t values (2)") == "", site.logs()
         assert untouched() == before

@@ -36,7 +36,7 @@ class ComposeSite:
 
     def logs(self) -> str:
         """The end of every container's log."""
-        script = "for one in $(docker ps -a --format '{{.Names}}'); do echo $one; docker logs --tail=25 $one; done"
+        script = "docker ps -a --format '{{.Names}}' | xargs -rtn1 docker logs --tail=25"
         return "\n".join(one.shell(script) for one in self.machines.values() if one.on)
 
 

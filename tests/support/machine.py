@@ -25,7 +25,8 @@ mount -t tmpfs run /run
 mkdir -p "$2/srv" "$2/data" && mount --bind "$2/srv" /srv
 for name in etc opt usr var; do
     mkdir -p "$2/changes/$name" "$2/work/$name"
-    mount -t overlay overlay -o "lowerdir=/$name,upperdir=$2/changes/$name,workdir=$2/work/$name" /$name
+    layers="lowerdir=/$name,upperdir=$2/changes/$name,workdir=$2/work/$name"
+    mount -t overlay overlay -o "$layers" "/$name"
 done
 # The image must bring these.
 rm -f /usr/bin/nbdfuse /usr/bin/nbdinfo /usr/bin/fusermount3 /usr/bin/rsync /usr/sbin/nbd-client
@@ -34,7 +35,8 @@ exec docker-init -- dockerd --host=unix:///run/docker.sock --host="unix://$2/doc
 """
 # Loop devices are those of the real machine: each is freed as soon as its mount is gone.
 _FREE_LOOPS = """
-findmnt -rno SOURCE,TARGET | sed -nE 's,^(/dev/loop[0-9]+) /(srv|var)/.*,\\1,p' | xargs -r losetup -d
+findmnt -rno SOURCE,TARGET | sed -nE 's,^(/dev/loop[0-9]+) /(srv|var)/.*,\\1,p' |
+    xargs -r losetup -d
 """
 
 

@@ -31,7 +31,7 @@ def run(arguments: list[str]) -> NoReturn:
     os.chroot(HOST)
     folder = Path(os.environ.get(FOLDER, "/etc/holdfast"))
     os.chdir(folder if folder.is_dir() else "/")
-    program = Path(sys.prefix, "bin/holdfast")
+    program = f"{sys.prefix}/bin/holdfast"
     os.execv(program, [program, *arguments])
 
 

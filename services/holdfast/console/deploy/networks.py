@@ -18,7 +18,7 @@ def due(folder: Path, old: ClusterFile, new: ClusterFile) -> bool:
     The folder's file changes last, so it also tells of a change that was cut short.
     """
     home = Home(folder)
-    if not (folder / CLUSTER).exists() or home.settings().image:
+    if not (folder / CLUSTER).exists():
         return False
     keys = differing(layout(old), layout(new))
     if old == new:
@@ -39,7 +39,7 @@ async def change(text: str, options: Options) -> None:
         rollout.need_all()
         if (rollout.home.path / "operator" / "ca.pem").exists():
             certificates.renew(new.places(), (), rollout.home.path, {})
-        await rollout.prepare(None)
+        await rollout.prepare()
         await rollout.permit()
         # A network is whole only when the last place has restarted.
         (await rollout.cluster()).ignored |= {f"path-{name}" for name in networks}
