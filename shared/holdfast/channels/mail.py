@@ -6,7 +6,7 @@ import hashlib
 import re
 import ssl
 from collections.abc import Iterator
-from datetime import datetime
+from datetime import UTC, datetime
 from email.utils import format_datetime
 from ipaddress import ip_address
 from pathlib import Path
@@ -123,7 +123,7 @@ class Mail:
 
     async def notify(self, notice: Notice) -> None:
         """Hand the mail to the server. Raises SendFailed."""
-        from aiosmtplib import SMTPException
+        from aiosmtplib import SMTPException, SMTPRecipientsRefused
 
         settings, text = self._settings, message(self._settings, notice)
         client = await asyncio.to_thread(self._client)
@@ -134,11 +134,16 @@ class Mail:
                 refused, _ = await client.sendmail(settings.sender_address(), recipients, text)
             with contextlib.suppress(SMTPException, OSError):  # the server has the mail
                 await client.quit(timeout=1.0)
+            answers = {to: (one.code, one.message) for to, one in refused.items()}
+        except SMTPRecipientsRefused as error:
+            if notice.id not in self._unfinished:
+                raise _failure(settings, error) from error
+            answers = {one.recipient: (one.code, one.message) for one in error.recipients}
         except (SMTPException, OSError, ValueError) as error:
             raise _failure(settings, error) from error
         finally:
             client.close()
-        self._settle(notice.id, {to: (one.code, one.message) for to, one in refused.items()})
+        self._settle(notice.id, answers)
 
     def _client(self) -> "SMTP":
         from aiosmtplib import SMTP
@@ -171,17 +176,19 @@ class Mail:
 
 def message(settings: MailChannel, notice: Notice) -> bytes:
     """The whole mail; the same bytes for the same notice, whichever notifier sends it."""
+    from email.header import Header
     from email.message import EmailMessage
     from email.policy import SMTP
 
     notice = plain(notice)
     thread = _message_id(notice.cluster, "key", notice.key)
     own = _message_id(notice.cluster, "id", notice.id)
-    mail = EmailMessage(SMTP)
+    mail = EmailMessage(SMTP.clone(refold_source="none"))
     mail["From"] = f"Holdfast <{settings.sender_address()}>"
     mail["To"] = ", ".join(settings.to)
-    mail["Subject"] = heading(notice)
-    mail["Date"] = format_datetime(datetime.fromisoformat(notice.time))
+    # EmailMessage's own folding loses blanks between words that are not ASCII.
+    mail.set_raw("Subject", Header(heading(notice), header_name="Subject").encode(splitchars=" "))
+    mail["Date"] = _date(notice.time)
     mail["Message-ID"] = thread if notice.stage == "opened" else own
     if notice.stage in ("waiting", "ended"):
         mail["In-Reply-To"] = mail["References"] = thread
@@ -191,6 +198,13 @@ def message(settings: MailChannel, notice: Notice) -> bytes:
     paragraphs = [notice.title, "\n".join(details(notice)), "\n".join(facts)]
     mail.set_content("\n\n".join(filter(None, paragraphs)), cte="quoted-printable")
     return mail.as_bytes()
+
+
+def _date(time: str) -> str:
+    try:
+        return format_datetime(datetime.fromisoformat(time))
+    except ValueError:
+        return format_datetime(datetime.now(UTC))
 
 
 def _message_id(*parts: str) -> str:

@@ -120,6 +120,6 @@ def host_faults(key: str, host: str) -> Iterator[Fault]:
     try:
         ip_address(host)
     except ValueError:
-        if not re.fullmatch(r"[\w-]{1,63}(\.[\w-]{1,63})*\.?", host):
+        if not re.fullmatch(r"[\w-]{1,63}(\.[\w-]{1,63})*\.?", host, re.ASCII):
             cure = "write the name or the IP address alone; the port has the key `port`"
             yield Fault(key, "not a host", cure)

@@ -1,11 +1,15 @@
 """The mail channel against a real SMTP server."""
 
+import random
 import socket
+from email import message_from_bytes, policy
 from pathlib import Path
 
 import pytest
 
-from tests.support.channels import ending, failure_of, hostile, notice, opened, self_signed
+from holdfast.channels.mail import MailChannel, message
+from holdfast.channels.plain import heading, plain
+from tests.support.channels import HOSTILE, ending, failure_of, hostile, notice, opened, self_signed
 from tests.support.mail import MailServer, mail_server
 
 # aiosmtpd warns of its own attribute at every sign-in.
@@ -103,7 +107,10 @@ async def test_a_recipient_that_is_put_off_gets_it_later_and_the_other_once() ->
         answers["b@example.org"] = "250 OK"
         await channel.notify(notice())
         assert [one.recipients for one in server.mails] == [["a@example.org"], ["b@example.org"]]
+        answers["b@example.org"] = "450 mailbox full"
+        assert not (await failure_of(channel, ending())).final
         answers["b@example.org"] = "550 unknown"
+        assert (await failure_of(channel, notice(id="news", stage="single"))).final
         failed = await failure_of(channel, ending())
     assert failed.final
     assert "b@example.org: 550 unknown" in failed.reason
@@ -128,3 +135,12 @@ async def test_text_adds_no_header_recipient_or_link(times: int) -> None:
     assert (odd.subject + odd.text).count("://") == 1
     assert odd.raw.isascii()
     assert max(map(len, odd.raw.split(b"\r\n"))) <= 998
+
+
+def test_any_subject_arrives_as_it_was_meant() -> None:
+    draw, settings = random.Random(2), MailChannel(to=["ops@example.org"])
+    pieces = [*HOSTILE.split(" "), *"   ,é…?=", "orders", "x" * 90]
+    for _ in range(100):
+        one = notice(title="".join(draw.choices(pieces, k=draw.randrange(40))))
+        read = message_from_bytes(message(settings, one), policy=policy.default)
+        assert read["Subject"] == heading(plain(one))
