@@ -4,12 +4,14 @@ from tests.lab.cluster import BIN, KEPT, READY_WITHIN, Cluster
 from tests.support.documents import DOCS
 
 # At each boot, since a machine keeps nothing but KEPT. The project's environment stands in for pip.
-_INSTALL = f"""set -e
+_MOUNT = f"""set -e
 mkdir -p /opt/holdfast; mount --bind {BIN.parent} /opt/holdfast
-id holdfast-bus || useradd --system holdfast-bus
 for each in holdfast holdfast-bus; do
     mkdir -p {KEPT}/$each /var/lib/$each; mount --bind {KEPT}/$each /var/lib/$each
 done
+"""
+INSTALL = f"""set -e
+id holdfast-bus || useradd --system holdfast-bus
 install -d -m 0750 -g holdfast-bus /etc/holdfast/bus /etc/holdfast/secrets
 install -d -m 0750 -o holdfast-bus /var/lib/holdfast-bus
 cd /etc/holdfast
@@ -26,7 +28,7 @@ systemctl enable --now --no-block holdfast-bus \\
 class InstalledCluster(Cluster):
     def start(self, *hosts):
         for one in hosts:
-            one.run(f"folder={self._folder}; {_INSTALL}", within=READY_WITHIN)
+            one.run(f"folder={self._folder}; {_MOUNT}{INSTALL}", within=READY_WITHIN)
 
     def logs(self):
         return "\n".join(one.tail("<(journalctl --unit 'holdfast*')") for one in self._hosts)

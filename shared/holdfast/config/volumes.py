@@ -9,6 +9,8 @@ from holdfast.parsing import sizes
 from holdfast.sections import ADDRESS, DURATION, PRIMARY, SIZE, Command, Port, Positive, Section
 
 MAX_MEMBERS = 5
+COPIES = "/var/lib/holdfast-volumes"
+"""The usual folder for copies. Any other must exist: it may be on a disk that is not mounted."""
 NFS_RECOVERY = frozenset(("hard", "soft", "softerr"))
 """The mount options that say what a request does while its server is silent."""
 SECTOR = 4096

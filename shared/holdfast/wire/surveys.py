@@ -29,6 +29,11 @@ class Proposal(msgspec.Struct, frozen=True, kw_only=True):
     paths: Annotated[list[Annotated[str, Meta(max_length=4096)]], Meta(max_length=MOST)] = []
     moving: Annotated[list[str], Meta(max_length=MOST)] | None = None
     """The folders that would follow the service; None: `local_data` is not asked for."""
+    copy: Annotated[str, Meta(max_length=400)] = ""
+    """The file for the node's copy of a new volume."""
+    users: Annotated[list[int], Meta(max_length=MOST)] = []
+    groups: Annotated[list[int], Meta(max_length=MOST)] = []
+    """With `users`, the ids that own its data."""
 
 
 class SurveyRequest(Message, frozen=True, kw_only=True, tag="survey_request"):
@@ -45,6 +50,24 @@ class Survey(Message, frozen=True, kw_only=True, tag="survey"):
     boot: BootId
 
 
+class Details(msgspec.Struct, frozen=True, kw_only=True):
+    """How the service is set up on one node."""
+
+    settings: dict[str, str] = {}
+    """A digest of each configuration file by its path, and of each image and command."""
+    accounts: dict[str, str] = {}
+    """The name of each id, as in `user 101`; empty if it has none."""
+    mounts: list[str] = []
+    """The paths that its containers mount."""
+    filled: list[str] = []
+    """Those of the proposal's paths that are folders with something in them."""
+    free: int = 0
+    """Bytes, on the disk of the proposal's `copy`."""
+    has_copy: bool = False
+    has_folder: bool = False
+    """Whether that file exists, and its folder."""
+
+
 class Surveyed(Message, frozen=True, kw_only=True, tag="surveyed"):
     """What one node found."""
 
@@ -59,6 +82,8 @@ class Surveyed(Message, frozen=True, kw_only=True, tag="surveyed"):
     package: Reason = ""
     local_data: Reason = ""
     """The data of its containers that would stay on the node."""
+    details: Details | None = None
+    """None from an earlier version."""
 
 
 class SurveyReply(Message, frozen=True, kw_only=True, tag="survey_reply"):

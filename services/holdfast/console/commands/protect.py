@@ -2,6 +2,7 @@
 
 import asyncio
 import sys
+from dataclasses import dataclass
 from pathlib import Path
 from typing import Annotated, Literal
 
@@ -13,8 +14,12 @@ from holdfast.client import configurations
 from holdfast.client.arguments import Reason, Timeout
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.config.model import Group
+from holdfast.config.volumes import COPIES, size_in_bytes
 from holdfast.console.commands.config_apply import confirmed
-from holdfast.console.protect import preflight
+from holdfast.console.progress import roughly
+from holdfast.console.protect import data_plan, preflight
+from holdfast.console.protect.data_move import LONGEST_MOVE, DataMove
+from holdfast.console.protect.data_plan import MoveOptions
 from holdfast.console.protect.draft import Draft, Found, as_name
 from holdfast.console.protect.proposal import GroupOptions, Proposed, propose, survey
 from holdfast.console.protect.takeover import Takeover
@@ -22,6 +27,8 @@ from holdfast.errors import HoldfastError
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.adoptable import unmanaged
 from holdfast.kinds.base import ActionFailed, Unable
+from holdfast.kinds.folders.task import KEPT
+from holdfast.parsing.sizes import EXAMPLES, in_bytes, spelled
 
 Sort = Literal["unit", "container", "compose"]
 
@@ -62,6 +69,50 @@ async def find(name: str, sort: Sort | None, engine: str | None) -> Found:
     return found[0]
 
 
+@Parameter(name="*")
+@dataclass(frozen=True, kw_only=True)
+class Moving:
+    """The options for the data of the service."""
+
+    move_data: bool = False
+    """Move its local data onto a new replicated volume. It is stopped once, for the last pass."""
+    data: Annotated[tuple[Path, ...], Parameter(negative=())] = ()
+    """With --move-data: a data folder that is not found by itself. May be given several times."""
+    size: str | None = None
+    """The size of the volume, such as 20GiB: default about twice that of the data."""
+    volume_folder: Path = Path(COPIES)
+    """The folder for each node's copy of the volume."""
+    filesystem: Literal["ext4", "xfs"] = "ext4"
+    """The file system of the volume."""
+    max_downtime: Timeout = 600.0
+    """Give the last pass up after this time, and start the service on its original data."""
+
+    def checked(self) -> MoveOptions | None:
+        """None without --move-data. Raises HoldfastError."""
+        if not self.move_data:
+            if self != STAYING:
+                problem = "an option for moving the data is given without it"
+                raise HoldfastError(problem, place="--move-data", cure="add it")
+            return None
+        if self.size is not None and not in_bytes(self.size):
+            raise HoldfastError("not a size", place=f"--size {self.size}", cure=f"write {EXAMPLES}")
+        if not 0 < self.max_downtime <= LONGEST_MOVE:
+            cure = f"give at most {LONGEST_MOVE / 60:.0f}m"
+            raise HoldfastError("nothing, or too long", place="--max-downtime", cure=cure)
+        for path in self.data:
+            if not path.is_dir():
+                raise HoldfastError("not a folder", place=f"--data {path}", cure="name a folder")
+        return MoveOptions(
+            more=[str(path.absolute()) for path in self.data],
+            size=self.size,
+            folder=str(self.volume_folder.absolute()),
+            filesystem=self.filesystem,
+        )
+
+
+STAYING = Moving()
+
+
 async def protect(
     service: str,
     /,
@@ -72,17 +123,18 @@ async def protect(
     kind: Sort | None = None,
     engine: Path | None = None,
     local_data: bool = False,
+    moving: Moving = STAYING,
     dry_run: bool = False,
     yes: Annotated[bool, Parameter(name=["--yes", "-y"])] = False,
     reason: Reason = "",
     timeout: Timeout = 30.0,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Take over a service that runs on this host, without restarting it.
+    """Take over a service that runs on this host, and move its data onto a volume if you ask.
 
     It finds the service's ports and data, checks the other nodes, and asks you to confirm the new
-    group.
-    Exit code 0: it is protected; 1: refused; 2: an error. The service keeps running in every case.
+    group. Only --move-data restarts the service. If the command is interrupted, run it again.
+    Exit code 0: it is protected; 1: refused; 2: an error.
 
     Parameters
     ----------
@@ -109,7 +161,7 @@ async def protect(
     timeout
         How long to wait for each step: seconds, or a duration such as 2m.
     """
-    options = _options(group, nodes, address, local_data=local_data)
+    options = _options(group, nodes, address, moving.checked(), local_data=local_data)
     if not (yes or dry_run or sys.stdin.isatty()):
         cure = "look at --dry-run, then give --yes"
         raise HoldfastError("it is not a terminal", place="standard input", cure=cure)
@@ -122,6 +174,9 @@ async def protect(
         cluster = now.cluster()
         if (has := preflight.group_with(cluster, found.service)) and _whole(cluster.groups[has]):
             console.print(f"{found.title} is in the group {has} already: nothing is changed")
+            if options.move and not data_plan.begun_data(cluster, has):
+                console.print("to move its data, stop protecting it first: see docs/protect.md")
+                return 1
             return 0
         proposed = await propose(bus, now, found, options)
         _show(console, proposed)
@@ -132,7 +187,11 @@ async def protect(
             return 1
         draft, base = proposed.draft, proposed.base
         takeover = Takeover(bus, where, console, draft=draft, base=base, now=now, reason=reason)
-        await takeover.run(timeout)
+        if draft.data and proposed.volume:
+            task, copy = draft.data.folders.task(), proposed.volume.members[draft.nodes[0]].path
+            await DataMove(takeover, task, timeout=timeout, limit=moving.max_downtime).run(copy)
+        else:
+            await takeover.run(timeout)
         await _conclude(bus, console, draft)
     finally:
         await bus.close()
@@ -140,7 +199,12 @@ async def protect(
 
 
 def _options(
-    group: str | None, nodes: str, address: str | None, *, local_data: bool
+    group: str | None,
+    nodes: str,
+    address: str | None,
+    move: MoveOptions | None,
+    *,
+    local_data: bool,
 ) -> GroupOptions:
     if group is not None and group != as_name(group):
         raise HoldfastError("not a name", place=f"--group {group}", cure=f"try {as_name(group)}")
@@ -148,7 +212,9 @@ def _options(
     if resource is not None and (fault := next(resource.faults(), None)):
         raise HoldfastError(fault.problem, place=f"--address {address}", cure=fault.cure)
     names = list(dict.fromkeys(nodes.replace(",", " ").split()))
-    return GroupOptions(group=group, nodes=names, address=resource, local_data=local_data)
+    return GroupOptions(
+        group=group, nodes=names, address=resource, local_data=local_data, move=move
+    )
 
 
 def _whole(group: Group) -> bool:
@@ -169,22 +235,44 @@ def _show(console: Console, proposed: Proposed) -> None:
     if not found.written:
         console.print("  writes: no data folder found")
     console.print(f"\n{draft.section()}")
+    _show_move(console, proposed)
     for warning in preflight.warnings(draft, proposed.answers):
         console.print(f"! {warning}", style="yellow")
     for problem in proposed.problems:
         console.print(f"refused: {problem}", style="bold red")
     if others and not proposed.problems:
-        console.print(f"{', '.join(others)} could run it; its configuration is not compared")
+        console.print(f"{', '.join(others)} could run it")
+
+
+def _show_move(console: Console, proposed: Proposed) -> None:
+    draft, measured, volume = proposed.draft, proposed.measured, proposed.volume
+    if volume is None:
+        return
+    size, file = spelled(size_in_bytes(volume.size)), volume.members[draft.nodes[0]].path
+    console.print(f"the volume {draft.group}: {size}, in {file} on {', '.join(volume.members)}")
+    if measured is None:
+        console.print("the move of the data has begun, and is resumed")
+        return
+    for path, used in measured.used.items():
+        console.print(f"  gets {path}: {spelled(used)}")
+    console.print(f"  {measured.files} files, of which {spelled(measured.changing)} are changing")
+    downtime = roughly(data_plan.downtime(measured, draft.found.restart_takes))
+    console.print(f"estimated downtime: {downtime}, once, after the data is copied", style="bold")
+    for warning in data_plan.warnings(draft, measured, proposed.answers):
+        console.print(f"! {warning}", style="yellow")
 
 
 async def _conclude(bus: Bus, console: Console, draft: Draft) -> None:
     """Say only what the nodes confirm."""
     home, *others = draft.nodes
     answers = await survey(bus, draft.found, None, draft.nodes)
-    same = " and was not restarted" if preflight.home(draft.found, answers) == home else ""
+    untouched = not draft.data and preflight.home(draft.found, answers) == home
+    same = " and was not restarted" if untouched else ""
     console.print(f"{draft.found.title} is protected{same}", style="green")
     for node in others:
         if answers[node].running:
             console.print(f"! it was started on {node} meanwhile; Holdfast stops it there")
+    for path in draft.data.folders.paths if draft.data else []:
+        console.print(f"the original is kept on {home} until you remove it: {path}{KEPT}")
     if others:
         console.print(f"to see it move: holdfast switchover {draft.group}")

@@ -89,6 +89,9 @@ def _found(title: str, name: str, service: ContainerResource, members: list[Cont
         listeners=sorted({listener for one in running for listener in _listeners(one)}),
         written=written,
         read=read,
+        pids=[one.state.pid for one in running],
+        contained=True,
+        restart_takes=1.0 + len(running),
     )
 
 

@@ -4,7 +4,7 @@ The operator's file keeps its comments and order.
 """
 
 import re
-from dataclasses import dataclass
+from dataclasses import dataclass, field
 from ipaddress import ip_address
 from typing import Any, NamedTuple
 
@@ -17,14 +17,19 @@ from holdfast.console.config.validation import New
 from holdfast.errors import HoldfastError
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.container.section import ContainerResource
+from holdfast.kinds.filesystem.section import FilesystemResource
+from holdfast.kinds.folders.section import FoldersResource
 from holdfast.kinds.section import TcpCheck
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.parsing.text import decoded_loosely
+from holdfast.structs import replace
 
 ANY = ("0.0.0.0", "::")
 NAME = "the new cluster file"
 KEEP = "surrogateescape"
 """A comment may be in a Windows code page: its bytes stay as they are."""
+_WHILE_MOVING = {"start_timeout": 3600, "recovery": {"attempts": 6}}
+"""Keys of the folders during their move: each last pass is a restart, and may be a long one."""
 
 
 class Listener(NamedTuple):
@@ -54,6 +59,32 @@ class Found:
     """Paths that it needs and does not change."""
     data_unknown: bool = False
     """It runs a container whose mounts no engine has told."""
+    pids: list[int] = field(default_factory=list)
+    """A process in each of its control groups."""
+    contained: bool = False
+    """It runs in containers, in which a link leads elsewhere than on the host."""
+    restart_takes: float = 2.0
+    """Estimated seconds."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Data:
+    """The resources that bring the data of a service, as they are during its move."""
+
+    filesystem: FilesystemResource
+    folders: FoldersResource
+
+    def resources(self, *, moving: bool) -> dict[str, Any]:
+        """Their keys, by name."""
+        folders = FoldersResource(store=self.folders.store, paths=self.folders.paths)
+        if moving:
+            origin, move = self.folders.moving_from, self.folders.move_id
+            folders = replace(folders, moving_from=origin, move_id=move)
+        return {
+            "volume": {"kind": "volume", "volume": self.filesystem.volume},
+            "filesystem": _keys(self.filesystem),
+            "folders": _keys(folders) | (_WHILE_MOVING if moving else {}),
+        }
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -65,6 +96,8 @@ class Draft:
     found: Found
     address: AddressResource | None
     check: TcpCheck | None
+    data: Data | None = None
+    local_data: bool = False
 
     def section(self, *, alone: bool = False, managed: bool = True) -> str:
         """As TOML. `alone`: as a step of the takeover, with only the node where it runs."""
@@ -76,7 +109,10 @@ class Draft:
             service["checks"].append(check)
         if not managed:
             service["managed"] = False
+        if self.local_data and not alone:
+            service["local_data"] = True
         resources = {"address": _keys(self.address)} if self.address else {}
+        resources |= self.data.resources(moving=alone) if self.data else {}
         name = as_name(self.found.name)
         resources["service" if name in resources else name] = service
         head: dict[str, Any] = {"nodes": self.nodes}
@@ -128,8 +164,8 @@ def _text(file: bytes) -> str:
 def _keys(section: msgspec.Struct) -> dict[str, Any]:
     """Its kind, and every key that does not have its default; time-outs last."""
     given = {
-        field.name: value
-        for field in sorted(msgspec.structs.fields(section), key=lambda f: "timeout" in f.name)
-        if (value := getattr(section, field.name)) and value != field.default
+        key.name: value
+        for key in sorted(msgspec.structs.fields(section), key=lambda f: "timeout" in f.name)
+        if (value := getattr(section, key.name)) and value != key.default
     }
     return {"kind": section.__struct_config__.tag, **given}

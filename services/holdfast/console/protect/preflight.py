@@ -9,11 +9,12 @@ from holdfast.console.protect.draft import ANY, Draft, Found
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.section import ResourceSection
-from holdfast.local.mounts import is_shared_storage
+from holdfast.local.mounts import is_shared_storage, within
 from holdfast.structs import replace
-from holdfast.wire.surveys import Surveyed
+from holdfast.wire.surveys import Details, Surveyed
 
 Answers = Mapping[str, Surveyed]
+MOST_NAMED = 8
 
 
 def group_with(cluster: ClusterFile, wanted: ResourceSection) -> str | None:
@@ -85,10 +86,11 @@ def of_data(
         elif local_data or path not in draft.found.written or len(draft.nodes) == 1:
             continue
         elif not is_shared_storage(local):
-            yield (
-                f"{path} would not move with it: put it on a volume or on network storage, or "
-                "give --local-data if each node may have its own"
-            )
+            if draft.data is None:
+                yield (
+                    f"{path} would not move with it: give --move-data to put it on a replicated "
+                    "volume, or --local-data if each node may have its own"
+                )
         elif lacking:
             yield f"{path} is not on {local} on {', '.join(lacking)}: mount it there"
 
@@ -109,9 +111,31 @@ def warnings(draft: Draft, answers: Answers) -> Iterator[str]:
         answer, ours = answers[node], answers[local].package
         if answer.package and ours and answer.package != ours:
             yield f"{node} has {answer.package}, {local} has {ours}"
+        moved = draft.data.folders.paths if draft.data else []
         for path in [*found.written, *found.read]:
-            if path not in answer.storage and not answer.unable:
+            comes = any(within(path, folder) for folder in moved)
+            if path not in answer.storage and not answer.unable and not comes:
                 yield f"{path} does not exist on {node}"
+        if answer.details and (here := answers[local].details):
+            yield from _differences(local, here, node, answer.details)
     for one in found.listeners:
         if one.host not in ANY and not ip_address(one.host).is_loopback:
             yield f"it listens on {one}: on a node without that address it may not start"
+
+
+def _differences(local: str, here: Details, node: str, there: Details) -> Iterator[str]:
+    names = sorted({*here.settings, *there.settings})
+    differing = [name for name in names if here.settings.get(name) != there.settings.get(name)]
+    for name in differing[:MOST_NAMED]:
+        if name in here.settings and name in there.settings:
+            yield f"{name} differs between {local} and {node}"
+        else:
+            yield f"{name} is missing on {node if name in here.settings else local}"
+    if len(differing) > MOST_NAMED:
+        yield f"{len(differing) - MOST_NAMED} more files differ between {local} and {node}"
+    for account, name in here.accounts.items():
+        if (other := there.accounts.get(account, "")) != name:
+            yield (
+                f"the data belongs to {account}, which is {name or 'nobody known'} on {local} and "
+                f"{other or 'nobody known'} on {node}: give it the same id on both"
+            )

@@ -1,10 +1,12 @@
 """Proposes a group for a service, and checks it on the nodes. Nothing is changed."""
 
 import asyncio
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from ipaddress import ip_interface
 
-from holdfast import checks
+import msgspec
+
+from holdfast import checks, structs
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.client import configurations
@@ -12,21 +14,26 @@ from holdfast.client.connection import Unreachable
 from holdfast.config import ClusterFile
 from holdfast.config.capacity import refused
 from holdfast.config.problem import did_you_mean
+from holdfast.config.volume_check import replicated
+from holdfast.config.volumes import MAX_MEMBERS, ReplicatedVolume
 from holdfast.console.config.validation import claim_problems
-from holdfast.console.protect import preflight
+from holdfast.console.protect import data_plan, folders, preflight
+from holdfast.console.protect.data_plan import MoveOptions
 from holdfast.console.protect.draft import (
     ANY,
     Draft,
     Found,
     appended,
     as_name,
+    as_new,
     local_checks,
     without,
 )
 from holdfast.errors import HoldfastError
 from holdfast.kinds.address.section import AddressResource
+from holdfast.kinds.folders.task import Measured, Task
 from holdfast.kinds.section import TcpCheck
-from holdfast.structs import replace
+from holdfast.local.mounts import is_shared_storage
 from holdfast.wire.surveys import MOST, Proposal, SurveyReply, SurveyRequest
 
 SURVEY_WITHIN = 50.0
@@ -40,16 +47,21 @@ class GroupOptions:
     nodes: list[str]
     address: AddressResource | None
     local_data: bool
+    move: MoveOptions | None = None
 
 
 @dataclass(frozen=True, kw_only=True)
 class Proposed:
-    """`base` is the cluster file in use, without what an earlier attempt left of the group."""
+    """`base` is the cluster file in use, without what an earlier attempt left of the group, and
+    with the volume for the data."""
 
     draft: Draft
     base: bytes
     answers: preflight.Answers
     problems: list[str]
+    volume: ReplicatedVolume | None = None
+    measured: Measured | None = None
+    """Of a move that has not begun."""
 
 
 async def propose(
@@ -73,35 +85,96 @@ async def propose(
         found=found,
         address=options.address,
         check=await _check(found, options.address),
+        # An earlier version would refuse the key, and does not report local data.
+        local_data=options.local_data and all(one.details for one in answers.values()),
     )
     base = without(now.text, group) if begun else now.text
+    proposed = Proposed(draft=draft, base=base, answers=answers, problems=[])
+    if options.move and begun:
+        data, volume = data_plan.begun_data(cluster, group), replicated(cluster).get(group)
+        proposed = replace(proposed, draft=replace(draft, data=data), volume=volume)
+    elif options.move:
+        proposed = await _with_data(bus, cluster, proposed, options, options.move)
+    problems = await _problems(proposed, cluster, options, resumed=bool(begun))
+    return replace(proposed, problems=[*problems, *proposed.problems])
+
+
+async def _problems(
+    proposed: Proposed, cluster: ClusterFile, options: GroupOptions, *, resumed: bool
+) -> list[str]:
+    draft, base, answers = proposed.draft, proposed.base, proposed.answers
     new = appended(base, draft.section()).cluster
     claimed = await asyncio.to_thread(claim_problems, new)
     problems = [
-        *preflight.of_nodes(draft, answers, resumed=bool(begun)),
+        *preflight.of_nodes(draft, answers, resumed=resumed),
         *preflight.of_address(draft, cluster),
-        *preflight.of_data(draft, cluster, answers, local_data=options.local_data),
+        *preflight.of_data(draft, as_new(base).cluster, answers, local_data=options.local_data),
         *(f"{one.problem}: {one.cure}" for one in [*refused(new), *claimed]),
     ]
     steps = (draft.section(alone=True, managed=managed) for managed in (False, True))
-    if begun and all(appended(base, step).cluster != cluster for step in steps):
+    if resumed and all(appended(base, step).cluster != cluster for step in steps):
         problems.append(
-            f"the group {group} has it already, with other keys: give the same options as "
+            f"the group {draft.group} has it already, with other keys: give the same options as "
             "before, or use `holdfast config edit`"
         )
-    return Proposed(draft=draft, base=base, answers=answers, problems=problems)
+    return problems
+
+
+async def _with_data(
+    bus: Bus, cluster: ClusterFile, proposed: Proposed, options: GroupOptions, move: MoveOptions
+) -> Proposed:
+    """The proposal with a volume for the service's local data. Raises HoldfastError."""
+    draft, found, base = proposed.draft, proposed.draft.found, proposed.base
+    if not 2 <= len(draft.nodes) <= MAX_MEMBERS:
+        cure = f"name 2 to {MAX_MEMBERS} nodes with --nodes"
+        raise HoldfastError("each node gets a copy", place="--move-data", cure=cure)
+    storage = proposed.answers[draft.nodes[0]].storage
+    local = [path for path in found.written if not is_shared_storage(storage.get(path, ""))]
+    verb = "measure" if found.contained else "measure-linked"
+    said = await folders.run(Task(store="", paths=local + move.more), verb, *map(str, found.pids))
+    measured = msgspec.json.decode(said, type=Measured)
+    if not measured.used:
+        problem = "; ".join(["no data folder is found that can be moved", *measured.unmovable])
+        cure = "name its folder with --data, or leave --move-data out"
+        raise HoldfastError(problem, place=found.title, cure=cure)
+    draft = replace(draft, data=data_plan.new_data(draft, measured, move))
+    volume = data_plan.new_volume(cluster, draft, measured, move)
+    if new := draft.group not in cluster.volumes:
+        base = appended(base, data_plan.volume_section(draft.group, volume)).text
+    proposal = _proposal(found, draft.address)
+    proposal = structs.replace(
+        proposal,
+        paths=list(dict.fromkeys([*proposal.paths, *measured.used]))[:MOST],
+        copy=volume.members[draft.nodes[0]].path,
+        users=[] if found.contained else measured.users[:MOST],
+        groups=[] if found.contained else measured.groups[:MOST],
+    )
+    answers = await _ask(bus, proposal, draft.nodes)
+    problems = list(data_plan.problems(draft, measured, volume, answers, new=new))
+    if not options.local_data:
+        problems += [f"{one}; or give --local-data to leave it" for one in measured.unmovable]
+    return Proposed(
+        draft=draft, base=base, answers=answers, problems=problems, volume=volume, measured=measured
+    )
 
 
 async def survey(
     bus: Bus, found: Found, address: AddressResource | None, nodes: list[str]
 ) -> preflight.Answers:
     """What each node says of the service. Raises Unreachable."""
-    proposal = Proposal(
+    return await _ask(bus, _proposal(found, address), nodes)
+
+
+def _proposal(found: Found, address: AddressResource | None) -> Proposal:
+    return Proposal(
         service=found.service,
         address=address,
         ports=sorted({one.port for one in local_checks(found.listeners)})[:MOST],
         paths=[*found.written, *found.read][:MOST],
     )
+
+
+async def _ask(bus: Bus, proposal: Proposal, nodes: list[str]) -> preflight.Answers:
     subject, request = subjects.admin("decider"), SurveyRequest(proposal=proposal, nodes=nodes)
     try:
         return (await bus.request(subject, request, SurveyReply, timeout=SURVEY_WITHIN)).nodes
@@ -126,6 +199,6 @@ async def _check(found: Found, address: AddressResource | None) -> TcpCheck | No
     for check in local_checks(found.listeners)[:MOST]:
         if (await checks.run(check)).ok:
             if address is not None and check.port in public:
-                return replace(check, host=str(ip_interface(address.address).ip))
+                return structs.replace(check, host=str(ip_interface(address.address).ip))
             return check
     return None

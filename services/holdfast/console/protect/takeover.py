@@ -47,68 +47,100 @@ class Takeover:
         now: configurations.Revision,
         reason: str,
     ) -> None:
-        self._bus, self._where, self._console = bus, where, console
-        self._draft, self._base, self._reason = draft, base, reason
+        self.bus, self._where, self.console = bus, where, console
+        self.draft, self._base, self._reason = draft, base, reason
         self._begun = now.cluster().groups.get(draft.group)
         self._ours = {now.digest}
         """The configurations that may be replaced: any other is another operator's work."""
 
     async def run(self, timeout: float) -> None:
         """`timeout` is for each step. Raises HoldfastError."""
-        draft, home = self._draft, self._draft.nodes[0]
+        await self.watch(timeout)
+        try:
+            await self.manage(2, timeout)
+            await self.spread(3)
+        except (HoldfastError, asyncio.CancelledError):
+            self.console.print(
+                f"{self.draft.group} may not be able to move yet; to finish, {AGAIN}"
+            )
+            raise
+
+    async def watch(self, timeout: float) -> None:
+        """Start the group around the service, unless that is managed already."""
         if self._begun is None or any(map(unmanaged, self._begun.resources.values())):
             try:
-                watched = draft.section(alone=True, managed=False)
-                await self._step(1, f"start the group around it on {home}", watched)
-                await self._start(timeout)
+                watched = self.draft.section(alone=True, managed=False)
+                await self._step(1, f"start the group around it on {self.draft.nodes[0]}", watched)
+                await self.start(timeout)
             except (HoldfastError, asyncio.CancelledError):
                 await self._undo()
                 raise
-        try:
-            await self._step(2, f"manage it on {home}", draft.section(alone=True))
-            if not await self._until(lambda one: _active(one) and not one.unmanaged, timeout):
-                raise self._failed(f"{home} has not confirmed that it manages the service")
-            await self._step(3, f"let it run on {', '.join(draft.nodes)}", draft.section())
-        except (HoldfastError, asyncio.CancelledError):
-            self._console.print(f"{draft.group} may not be able to move yet; to finish, {AGAIN}")
-            raise
+
+    async def manage(self, number: int, timeout: float) -> None:
+        """Let its node manage the service, as step `number`."""
+        home = self.draft.nodes[0]
+        await self._step(number, f"manage it on {home}", self.draft.section(alone=True))
+        if not await self.until(lambda one: _active(one) and not one.unmanaged, timeout):
+            raise self.failed(f"{home} has not confirmed that it manages the service")
+
+    async def spread(self, number: int) -> None:
+        """Add the other nodes, as step `number`."""
+        await self._step(
+            number, f"let it run on {', '.join(self.draft.nodes)}", self.draft.section()
+        )
+
+    def announce(self, number: int, what: str) -> str:
+        """Print the heading of a step, and return the step's name."""
+        name = f"step {number} of {5 if self.draft.data else 3}"
+        self.console.print(f"{name}: {what}", style="bold")
+        return name
+
+    async def ask_to_start(self) -> None:
+        """Ask once; a refusal is no error."""
+        if await self.until(lambda one: one.phase in ("held", "stopped"), ASK_AGAIN):
+            await ask(self.bus, self._request("start"))
+
+    def _request(self, action: Literal["start", "stop"]) -> GroupRequest:
+        who = getpass.getuser()
+        return GroupRequest(action=action, group=self.draft.group, operator=who, reason="protect")
 
     async def _step(self, number: int, what: str, section: str) -> None:
-        self._console.print(f"step {number} of 3: {what}", style="bold")
-        await self._apply(appended(self._base, section), f"step {number} of 3")
+        name = self.announce(number, what)
+        await self._apply(appended(self._base, section), name)
 
     async def _apply(self, new: New, step: str) -> None:
         """Tried again if it is not stored: the store changes its leader when a group starts."""
-        why = ": ".join(filter(None, [f"protect {self._draft.group}, {step}", self._reason]))
+        why = ": ".join(filter(None, [f"protect {self.draft.group}, {step}", self._reason]))
         self._ours.add(digest(new.text))
         for attempt in range(STORE_TRIES):
             now = await self._in_use()
             if now.text == new.text:
                 if attempt:
-                    raise self._failed("the configuration is not seen in use on every node")
+                    raise self.failed("the configuration is not seen in use on every node")
                 return
-            if await send(self._bus, self._where, new, now, why[:200], self._console):
+            if await send(self.bus, self._where, new, now, why[:200], self.console):
                 return
             await asyncio.sleep(ASK_AGAIN)
-        raise self._failed("the configuration is refused")
+        raise self.failed("the configuration is refused")
 
     async def _in_use(self) -> configurations.Revision:
-        now = await configurations.fetch(self._bus)
+        now = await configurations.fetch(self.bus)
         if now.digest not in self._ours:
-            raise self._failed(f"{now.name} was applied meanwhile")
+            raise self.failed(f"{now.name} was applied meanwhile")
         return now
 
-    async def _start(self, timeout: float) -> None:
+    async def start(self, timeout: float) -> None:
+        """Start the group unless it runs. Raises HoldfastError."""
         problem = await self._order("start", _active, timeout)
         if problem is None:
             return
-        if not problem and (check := self._draft.check):
+        if not problem and (check := self.draft.check):
             problem = f"does it answer at {check.host} port {check.port}?"
-        raise self._failed(f"it has not started within {timeout:g} s: {problem}")
+        raise self.failed(f"it has not started within {timeout:g} s: {problem}")
 
     async def _undo(self) -> None:
-        group = self._draft.group
-        self._console.print(f"undoing it; {self._draft.found.title} is not touched", style="bold")
+        group = self.draft.group
+        self.console.print(f"undoing it; {self.draft.found.title} is not touched", style="bold")
         try:
             # By another operator's file it may be managed, and a stop would end it.
             if group not in (await self._in_use()).cluster().groups:
@@ -116,7 +148,7 @@ class Takeover:
             await self._order("stop", _stopped, UNDO_WITHIN)
             await self._apply(as_new(self._base), "undone")
         except HoldfastError as error:
-            self._console.print(f"{group} may still be in the cluster file: {error.problem}")
+            self.console.print(f"{group} may still be in the cluster file: {error.problem}")
 
     async def _order(
         self, action: Literal["start", "stop"], done: Callable[[GroupStatus], bool], timeout: float
@@ -125,31 +157,31 @@ class Takeover:
 
         A new group starts by itself, but not one whose name was stopped before.
         """
-        request = GroupRequest(
-            action=action, group=self._draft.group, operator=getpass.getuser(), reason="protect"
-        )
         deadline, refusal, begun = monotonic() + timeout, "", False
-        while not await self._until(done, ASK_AGAIN):
+        while not await self.until(done, ASK_AGAIN):
             if monotonic() >= deadline:
-                last = await self._until(lambda _: True, ASK_AGAIN)
+                last = await self.until(lambda _: True, ASK_AGAIN)
                 return refusal or (last.reason if last else "no decider answers")
             if not begun:
-                reply = await ask(self._bus, request)
+                reply = await ask(self.bus, self._request(action))
                 refusal = reply.reason if isinstance(reply, Refused) else ""
                 begun = not refusal
         return None
 
-    async def _until(
+    async def until(
         self, wanted: Callable[[GroupStatus], bool], timeout: float
     ) -> GroupStatus | None:
-        def matching(status: StatusReply) -> list[GroupStatus]:
-            return [one for one in status.groups if one.group == self._draft.group and wanted(one)]
+        """The group's status once it is as wanted; None after `timeout` seconds."""
 
-        status = await status_where(self._bus, lambda one: bool(matching(one)), timeout)
+        def matching(status: StatusReply) -> list[GroupStatus]:
+            return [one for one in status.groups if one.group == self.draft.group and wanted(one)]
+
+        status = await status_where(self.bus, lambda one: bool(matching(one)), timeout)
         return matching(status)[0] if status else None
 
-    def _failed(self, problem: str) -> HoldfastError:
-        group = self._draft.group
+    def failed(self, problem: str) -> HoldfastError:
+        """The error about the group, with the way to resume."""
+        group = self.draft.group
         cure = f"see `holdfast events --group {group}`, then {AGAIN}"
         return HoldfastError(problem, place=f"group {group}", cure=cure)
 

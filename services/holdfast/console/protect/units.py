@@ -49,6 +49,9 @@ async def find_unit(name: str, engine: str | None = None) -> Found | None:
         written=processes.outermost([*folders, *declared]),
         read=read,
         data_unknown=bool(runners) and not inner,
+        pids=[*pids, *(one.state.pid for one in inner)],
+        contained=bool(runners),
+        restart_takes=1.0 + _start_took(properties),
     )
 
 
@@ -62,6 +65,12 @@ def _check(name: str, properties: dict[str, Any], pids: set[int]) -> None:
         parts = ", ".join(properties["ConsistsOf"])
         cure = f"name the unit that does the work: {parts}" if parts else BY_HAND
         raise HoldfastError("no process of it is found", place=name, cure=cure)
+
+
+def _start_took(properties: dict[str, Any]) -> float:
+    """Seconds, of its last start."""
+    began, ended = (properties[f"{at}TimestampMonotonic"] for at in ("InactiveExit", "ActiveEnter"))
+    return max(0.0, float(ended - began) / 1e6)
 
 
 def _seconds(microseconds: int) -> int:

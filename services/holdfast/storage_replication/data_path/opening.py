@@ -4,6 +4,7 @@ import logging
 import os
 from pathlib import Path
 
+from holdfast.config.volumes import COPIES
 from holdfast.errors import HoldfastError
 from holdfast.local.files import sync_folder
 from holdfast.storage_replication.blocks import identity
@@ -107,6 +108,9 @@ def _make_file(path: Path, size: int) -> None:
             place=str(path),
             cure="plug it in, or correct `path` in the cluster file: nothing is made in /dev",
         )
+    if path.parent == Path(COPIES) and not path.parent.exists():
+        path.parent.mkdir(mode=0o700, exist_ok=True)
+        sync_folder(path.parent.parent)
     fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_EXCL | os.O_CLOEXEC, 0o600)
     try:
         os.ftruncate(fd, size)

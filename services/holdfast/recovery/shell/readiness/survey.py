@@ -3,6 +3,9 @@
 import asyncio
 import importlib
 import logging
+from collections.abc import Callable
+from functools import partial
+from typing import Any, TypeVar
 
 from holdfast import checks
 from holdfast.kinds import registry
@@ -12,12 +15,14 @@ from holdfast.kinds.base import ActionFailed, Host
 from holdfast.kinds.registry import explain_absent
 from holdfast.kinds.section import TcpCheck
 from holdfast.local.mounts import storage_of
+from holdfast.recovery.shell.readiness import details
 from holdfast.recovery.shell.readiness.inspection import package_of
 from holdfast.recovery.shell.readiness.local_data import left_behind
 from holdfast.wire.surveys import Proposal, Surveyed
 
 WITHIN = 40.0
 """Seconds; the decider waits a little longer."""
+_T = TypeVar("_T")
 _log = logging.getLogger("holdfast.recovery")
 
 
@@ -26,7 +31,7 @@ class Surveyor:
 
     def __init__(self, host: Host) -> None:
         self._host = host
-        self._reading: asyncio.Task[dict[str, str]] | None = None
+        self._reading: asyncio.Task[Any] | None = None
 
     async def survey(self, proposal: Proposal) -> Surveyed:
         """Whatever goes wrong is the answer's `unable`."""
@@ -54,6 +59,7 @@ class Surveyor:
             return Surveyed(unable=missing[:1000])
         probes = [TcpCheck(host="127.0.0.1", port=port) for port in proposal.ports]
         answers = await asyncio.gather(*map(checks.run, probes))
+        setup = await details.setup_of(service)
         return Surveyed(
             unable=await kind.unguardable(),
             running=await kind.running(),
@@ -61,17 +67,18 @@ class Surveyor:
             ports_in_use=[
                 one.port for one, result in zip(probes, answers, strict=True) if result.ok
             ],
-            storage=await self._storage(proposal.paths),
+            storage=await self._read(partial(storage_of, proposal.paths)),
             package=await package_of(service),
             local_data=await _local_data(proposal),
+            details=await self._read(partial(details.read, proposal, setup)),
         )
 
-    async def _storage(self, paths: list[str]) -> dict[str, str]:
+    async def _read(self, reading: Callable[[], _T]) -> _T:
         """One thread at most: storage that hangs must not use up those that the journal needs."""
         while self._reading is not None and not self._reading.done():
             await asyncio.wait({self._reading})
-        self._reading = asyncio.create_task(asyncio.to_thread(storage_of, paths))
-        return await asyncio.shield(self._reading)
+        self._reading = task = asyncio.create_task(asyncio.to_thread(reading))
+        return await asyncio.shield(task)
 
 
 async def _local_data(proposal: Proposal) -> str:

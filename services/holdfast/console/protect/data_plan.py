@@ -1,0 +1,147 @@
+"""The plan of `--move-data`: the volume, the downtime, and what speaks against the move. Pure."""
+
+import secrets
+from collections.abc import Iterator
+from dataclasses import dataclass
+from itertools import count
+
+import tomlkit
+
+from holdfast.config import ClusterFile
+from holdfast.config.volume_check import copied, reached_by, replicated
+from holdfast.config.volumes import COPIES, ReplicatedVolume, VolumeMember, size_in_bytes
+from holdfast.console.protect.draft import Data, Draft
+from holdfast.console.protect.preflight import Answers
+from holdfast.errors import HoldfastError
+from holdfast.kinds.filesystem.section import FilesystemResource
+from holdfast.kinds.folders.section import FoldersResource
+from holdfast.kinds.folders.task import Measured
+from holdfast.parsing.sizes import spelled
+
+MOUNTS = "/var/lib/holdfast-mounts"
+FIRST_PORT = 7801
+GIB = 1 << 30
+PER_FILE = 16384
+"""Bytes of an ext4 for each file that it can hold."""
+SPARE = GIB // 4
+"""Bytes that a copy must leave free on its disk, which may also be the service's."""
+SWITCH_TAKES = 2.0
+"""Seconds that Holdfast's own part of the restart takes."""
+BYTES_A_SECOND, FILES_A_SECOND = 150 << 20, 20_000
+"""Of the last pass, until an earlier pass has been timed."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class MoveOptions:
+    """The operator's options for `--move-data`."""
+
+    more: list[str]
+    size: str | None
+    folder: str
+    filesystem: str
+
+
+def needed(measured: Measured) -> int:
+    """The least size of a volume for this data, in bytes."""
+    return max(sum(measured.used.values()) * 11 // 10, measured.files * PER_FILE) + (32 << 20)
+
+
+def downtime(measured: Measured, restart: float) -> float:
+    """Estimated seconds. `restart`: what the service takes to stop and start."""
+    last_pass = measured.changing / BYTES_A_SECOND + measured.files / FILES_A_SECOND
+    return SWITCH_TAKES + restart + last_pass
+
+
+def new_data(draft: Draft, measured: Measured, options: MoveOptions) -> Data:
+    """The resources for a move that has not begun."""
+    store = f"{MOUNTS}/{draft.group}"
+    return Data(
+        filesystem=FilesystemResource(
+            volume=draft.group, mountpoint=store, type=options.filesystem
+        ),
+        folders=FoldersResource(
+            store=store,
+            paths=list(measured.used),
+            moving_from=draft.nodes[0],
+            move_id=secrets.token_hex(6),
+        ),
+    )
+
+
+def begun_data(cluster: ClusterFile, group: str) -> Data | None:
+    """The resources of a move that has begun, or is complete."""
+    resources = cluster.groups[group].resources
+    filesystem, folders = resources.get("filesystem"), resources.get("folders")
+    if isinstance(filesystem, FilesystemResource) and isinstance(folders, FoldersResource):
+        return Data(filesystem=filesystem, folders=folders)
+    return None
+
+
+def new_volume(
+    cluster: ClusterFile, draft: Draft, measured: Measured, options: MoveOptions
+) -> ReplicatedVolume:
+    """With room to grow, or the one that an undone attempt has left. Raises HoldfastError."""
+    name, path = draft.group, f"{options.folder.rstrip('/')}/{draft.group}.raw"
+    if name in cluster.volumes:
+        left = replicated(cluster).get(name)
+        paths = {node: one.path for node, one in left.members.items()} if left else {}
+        if left and paths == dict.fromkeys(draft.nodes, path) and not reached_by(cluster, name):
+            return left
+        cure = "give another name with --group"
+        raise HoldfastError("it exists already", place=f"volume {name}", cure=cure)
+    members = [one for volume in copied(cluster).values() for one in volume.members.values()]
+    taken = {getattr(one, key, None) for one in members for key in ("port", "nbd_port")}
+    member = VolumeMember(path=path, port=next(n for n in count(FIRST_PORT) if n not in taken))
+    least = needed(measured)
+    roomy = least + max(min(least, 64 * GIB), least // 4)
+    size = options.size or f"{-(-roomy // GIB)}GiB"
+    return ReplicatedVolume(size=size, members=dict.fromkeys(draft.nodes, member))
+
+
+def volume_section(name: str, volume: ReplicatedVolume) -> str:
+    """As TOML."""
+    members = {node: {"path": one.path, "port": one.port} for node, one in volume.members.items()}
+    keys = {"driver": "replicated", "size": volume.size, "members": members}
+    return tomlkit.dumps({"volumes": {name: keys}})
+
+
+def problems(
+    draft: Draft, measured: Measured, volume: ReplicatedVolume, answers: Answers, *, new: bool
+) -> Iterator[str]:
+    """Why the data cannot move onto that volume. `new`: the cluster file does not have it yet."""
+    yield from measured.problems
+    size, home = size_in_bytes(volume.size), answers[draft.nodes[0]].details
+    if size < needed(measured):
+        yield f"the volume has {spelled(size)}, and needs {spelled(needed(measured))}: raise --size"
+    for node in draft.nodes:
+        details, path = answers[node].details, volume.members[node].path
+        if answers[node].unable:
+            continue
+        if details is None or home is None:
+            yield f"{node}: its version cannot move data: run `holdfast upgrade` first"
+            continue
+        if new and details.has_copy:
+            yield f"{node}: {path} exists: remove it, or give another name with --group"
+        if not details.has_folder and not path.startswith(f"{COPIES}/"):
+            yield f"{node}: the folder of {path} does not exist: make it"
+        if new and details.free < size + SPARE:
+            yield (
+                f"{node}: {path} needs {spelled(size)}, and {spelled(details.free)} are free: make "
+                "room, or give --volume-folder or --size"
+            )
+        for source in draft.found.written:
+            if source in home.mounts and source not in details.mounts:
+                yield (
+                    f"{node}: its containers do not mount {source}: give each volume a name, and "
+                    "the engines the same data folder"
+                )
+
+
+def warnings(draft: Draft, measured: Measured, answers: Answers) -> Iterator[str]:
+    """What the operator should know of the data."""
+    yield from measured.warnings
+    for node in draft.nodes[1:]:
+        details = answers[node].details
+        for path in measured.used:
+            if details and path in details.filled:
+                yield f"{node} has files in {path}: they stay, hidden while the volume is there"

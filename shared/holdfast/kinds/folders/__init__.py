@@ -1,0 +1,1 @@
+"""`kind = "folders"`: data folders that lie on a volume, and their move onto that volume."""

@@ -1,0 +1,73 @@
+"""Works on the folders: `python -m holdfast.kinds.folders VERB`.
+
+Recovery runs `start`, `stop` and `probe`. `holdfast protect` runs the other verbs, which print
+JSON. After a failure the last line is the reason.
+"""
+
+import os
+import sys
+
+import msgspec
+
+from holdfast.kinds.filesystem import namespace
+from holdfast.kinds.filesystem.probe import Answer
+from holdfast.kinds.filesystem.programs import PATH, last, log, run
+from holdfast.kinds.filesystem.task import Problem
+from holdfast.kinds.folders import copying, inspecting, mounting, moving
+from holdfast.kinds.folders.task import TASK, Task
+
+
+def _print(value: object) -> None:
+    log(msgspec.json.encode(value).decode())
+
+
+def _reserve(file: str) -> None:
+    """Allocate a sparse copy of the volume, so that a full disk cannot fail the last pass."""
+    if os.path.isfile(file):
+        code, output = run("fallocate", "--keep-size", f"--length={os.path.getsize(file)}", file)
+        if code and "No space" in output:
+            raise Problem(f"the disk of {file} is too full: make room there ({last(output)})")
+
+
+def _act(task: Task, verb: str, arguments: list[str]) -> int:
+    match verb:
+        case "start":
+            mounting.start(task, os.environ.get("HOLDFAST_NODE", ""))
+        case "stop":
+            mounting.stop(task)
+        case "measure" | "measure-linked":
+            service = list(map(int, arguments))
+            _print(inspecting.measure(task.paths, service, follow=verb != "measure"))
+        case "side":
+            _print(moving.side(task, task.moving_from))
+        case "reserve":
+            _reserve(arguments[0])
+        case "copy":
+            try:
+                moving.live_pass(task, _print)
+            except copying.Incomplete:
+                moving.live_pass(task, _print)
+        case _:
+            answer, why = mounting.state(task)
+            log(why)
+            return answer
+    return Answer.THERE
+
+
+def main(verb: str, *arguments: str) -> int:
+    """The exit code, as of the commands of a `command` resource."""
+    os.environ |= {"PATH": PATH, "LC_ALL": "C.UTF-8"}
+    task = msgspec.json.decode(os.environ[TASK], type=Task)
+    try:
+        namespace.enter()
+        os.chdir("/")
+        return _act(task, verb, list(arguments))
+    except Problem as error:
+        log(str(error))
+    except OSError as error:
+        log(f"{error.filename or task.store}: {error.strerror or error}")
+    return Answer.UNCLEAR if verb == "probe" else Answer.FAILED
+
+
+if __name__ == "__main__":
+    sys.exit(main(*sys.argv[1:]))
