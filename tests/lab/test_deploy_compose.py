@@ -1,63 +1,113 @@
-"""Bundles with a Compose project, on three machines with an engine each."""
+"""Bundles with a Compose project, on machines with an engine each: places change, versions too."""
 
-import contextlib
+import subprocess
 import sys
 
 import pytest
 
 from tests.lab.machines import need
+from tests.support.compose_site import compose_site
 from tests.support.containers import ROOT, docker
-from tests.support.lab import Lab
-from tests.support.machine import Machine
-from tests.support.workstation import Workstation
+from tests.year.builds import RELEASED
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(1800)]
-IMAGE = "holdfast-bundles:test"
-GROUP = f"""
-[groups.work]
+PLACES = (
+    "--node alpha=10.77.0.1 --node beta=10.77.0.2 --witness witness=10.77.0.3 "
+    "--lease-only --profile tolerant"
+)
+SPARE = "10.77.0.4"
+LEDGER = """
+[volumes.ledger]
+driver = "replicated"
+size = "64MiB"
+members.alpha = { path = "/var/lib/holdfast/ledger.raw", port = 7100 }
+members.beta = { path = "/var/lib/holdfast/ledger.raw", port = 7100 }
+
+[groups.ledger]
 nodes = ["alpha", "beta"]
+resources.store = { kind = "volume", volume = "ledger" }
 
-[groups.work.resources.server]
-kind = "container"
-name = "workload"
-image = "{IMAGE}"
-command = ["http.server"]
+[groups.ledger.resources.web]
+kind = "process"
+command = ["python", "-m", "holdfast.ledger", "--listen", "127.0.0.1:8080", "--epoch", "{epoch}",
+           "--nbd", "unix:/var/lib/holdfast/storage_replication/ledger/nbd.sock?export=ledger"]
+checks = [{ kind = "http", url = "http://127.0.0.1:8080/healthz" }]
 """
+PROCESSES = "pgrep -f 'holdfast[.]ledger'; pgrep -f 'replication[.]data_path'"
 
 
-def test_each_place_is_a_project_of_its_own(tmp_path):
+@pytest.fixture
+def image():
     need("sshd", "ssh", "dockerd", "docker-compose", "nsenter")
-    docker("build", "--quiet", "--tag", IMAGE, str(ROOT), timeout=900)
-    docker("save", "--output", str(tmp_path / "image.tar"), IMAGE, timeout=300)
-    names = ("alpha", "beta", "witness")
-    with Lab.make(names) as lab, contextlib.ExitStack() as stack:
-        desk = Workstation(tmp_path, lab.observer)
-        alpha, beta, witness = places = [Machine(name, tmp_path / name, lab) for name in names]
-        for one in places:
-            stack.callback(one.kill)
-            one.start()
-            one.load(tmp_path / "image.tar")
-            layers = "lowerdir=/etc,upperdir=/run/up,workdir=/run/work"
-            one.shell(f"mkdir /run/up /run/work; mount -t overlay overlay -o {layers} /etc")
-            one.shell(desk.sshd)
-        flags = "--node alpha={} --node beta={} --witness witness={}"
-        flags = flags.format(*map(lab.address, names))
-        desk.run(f"holdfast init {flags} --lease-only --profile tolerant --compose {IMAGE}")
+    docker("build", "--quiet", "--tag", "holdfast-bundles:test", str(ROOT), timeout=900)
+    return "holdfast-bundles:test"
+
+
+def released_image():
+    source = subprocess.run(["git", "archive", RELEASED], cwd=ROOT, capture_output=True, check=True)
+    tag = f"holdfast-bundles:{RELEASED}"
+    build = ["docker", "build", "--quiet", "--tag", tag, "-"]
+    subprocess.run(build, input=source.stdout, check=True, timeout=900)
+    return tag
+
+
+def with_ledger(site):
+    """The processes that serve it on alpha."""
+    site.desk.describe(LEDGER)
+    site.desk.run("holdfast config apply web/cluster.toml --yes")
+    site.desk.active_on("alpha")
+    site.desk.status()
+    return site.machines["alpha"].shell(PROCESSES)
+
+
+def test_a_host_comes_and_goes(image, tmp_path):
+    with compose_site(tmp_path, [image], ("alpha", "beta", "witness", "gamma")) as site:
+        desk, (alpha, _, witness, gamma) = site.desk, site.machines.values()
+        desk.run(f"holdfast init {PLACES} --compose {image}")
         witness.shell(f"{sys.executable} -m holdfast.console join {desk.home}/witness.tar.gz")
         desk.run("holdfast deploy")
         assert not witness.runs("recovery")
-        desk.describe(GROUP)
-        desk.run("holdfast config apply web/cluster.toml --yes")
-        desk.active_on("alpha")
-        containers = alpha.docker("ps", "--quiet")
+        before, containers = with_ledger(site), alpha.docker("ps", "--quiet")
         desk.run("holdfast deploy")
         assert alpha.docker("ps", "--quiet") == containers
 
-        desk.run("sed -i s/tolerant/standard/ web/cluster.toml")
-        apply = "holdfast config apply web/cluster.toml --yes"
-        assert "a restart of its containers would stop work" in desk.run(apply, code=1)
-        desk.run(f"{apply} --move")
-        assert all(one["lease_lasts"] < 7 for one in desk.active_on("beta")["nodes"])
-        beta.kill()
-        desk.active_on("alpha")
-        assert alpha.runs("workload")
+        desk.run(f"holdfast node add gamma={SPARE}")
+        assert [one["state"] for one in desk.status()["nodes"]] == ["alive"] * 3
+        desk.run("holdfast node remove gamma")
+        assert not gamma.docker("ps", "--all", "--quiet")
+        assert not gamma.shell("ls /etc/holdfast; docker volume ls -q -f name=config")
+        assert alpha.shell(PROCESSES) == before
+
+
+def test_the_witness_is_replaced(image, tmp_path):
+    with compose_site(tmp_path, [image], ("alpha", "beta", "witness", "spare")) as site:
+        desk, (alpha, _, witness, spare) = site.desk, site.machines.values()
+        desk.run(f"holdfast init {PLACES} --compose {image}")
+        desk.run("holdfast deploy")
+        before = with_ledger(site)
+        desk.run(f"holdfast witness replace witness={SPARE}")
+        assert spare.runs("decider")
+        assert not witness.docker("ps", "--all", "--quiet")
+        assert alpha.shell(PROCESSES) == before
+
+
+def test_an_upgrade_from_released_bundles_stops_no_group(image, tmp_path):
+    released = released_image()
+    with compose_site(tmp_path, [image, released]) as site:
+        desk, alpha = site.desk, site.machines["alpha"]
+        desk.home.mkdir()
+        run = ("run", "--rm", "--user=root", f"--volume={desk.home}:/out", released)
+        docker(
+            *run, "holdfast.console", "init", *PLACES.split(), "--out=/out", "--compose", released
+        )
+        for name, one in site.machines.items():
+            one.shell(f"mkdir /etc/holdfast; tar -xf {desk.home}/{name}.tar.gz -C /etc/holdfast")
+            one.compose("up", "--detach")
+        desk.status()
+        before = with_ledger(site)
+
+        desk.run(f"holdfast upgrade {image}")
+        assert list(site.images("alpha")) == [image]
+        assert "web" in site.images("witness")[image]
+        assert alpha.shell(PROCESSES) == before
+        assert "give --move" in desk.run(f"holdfast upgrade {released}", code=2)

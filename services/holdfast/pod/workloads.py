@@ -67,6 +67,7 @@ def _fork(listening: socket.socket) -> int:
             return child
         try:
             listening.close()
+            signal.signal(signal.SIGCHLD, signal.SIG_DFL)
             _serve(connection, protocol.signal_pipe())
         except (protocol.BadRequest, OSError) as error:
             _log.warning("a container's service is not started: %s", error)

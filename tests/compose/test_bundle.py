@@ -1,0 +1,64 @@
+"""One host's bundle on a machine of its own, and the fence agents of the image."""
+
+import asyncio
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.support.boards import PASSWORD, USER, ipmi_board
+from tests.support.compose_site import compose_site
+from tests.support.containers import docker
+
+pytestmark = [pytest.mark.compose, pytest.mark.timeout(900)]
+PLACES = "--node alpha=10.77.0.1 --node beta=10.77.0.2 --witness witness=10.77.0.3"
+# A stand-in for a service, since those of a lone host have no majority that would give them work.
+PARENT = """
+import os, subprocess
+print(os.getuid(), subprocess.Popen(["sleep", "900"], process_group=0, stdout=-3, stderr=-3).pid)
+"""
+ON_HOST = """
+import subprocess
+from holdfast.kinds.filesystem import namespace
+namespace.enter()
+subprocess.run("mount -t tmpfs seen /srv && nbdfuse --version && rsync --version", shell=True)
+"""
+
+
+def test_children_outlive_their_container_and_the_console_acts_on_the_host(
+    image: str, tmp_path: Path
+) -> None:
+    with compose_site(tmp_path, [image], ["alpha"]) as site:
+        alpha = site.machines["alpha"]
+        site.desk.run(f"holdfast init {PLACES} --lease-only --compose {image}")
+        alpha.shell(f"{sys.executable} -m holdfast.console join {site.desk.home}/alpha.tar.gz")
+        alpha.shell("cd /etc/holdfast; /usr/local/bin/holdfast config check cluster.toml")
+
+        (tmp_path / "parent.py").write_text(PARENT)
+        run = ("run", "--rm", "--no-deps", "-T")
+        module = ("-v", f"{tmp_path}/parent.py:/tmp/parent.py", "-e", "PYTHONPATH=/tmp")
+        said = alpha.compose(*run, *module, "storage", "holdfast.pod", "outlive", "parent")
+        user, child = next(line for line in said.splitlines() if line[:1].isdigit()).split()
+        assert user == "10001"
+        assert "CapEff:\t0000000000000000" in alpha.shell(f"cat /proc/{child}/status")
+
+        said = alpha.compose(*run, "--entrypoint", "python", "console", "-c", ON_HOST)
+        assert "nbdfuse" in said
+        assert "protocol version" in said
+        assert "seen" in alpha.shell("findmnt /srv")
+
+
+async def test_the_image_asks_a_board_and_starts_each_of_its_agents(
+    image: str, tmp_path: Path
+) -> None:
+    async with ipmi_board(tmp_path) as board:
+        port = board.device.options["ipport"]
+        script = f"""
+        for agent in /usr/sbin/fence_*; do $agent -o metadata >/dev/null; done
+        for _ in $(seq 30); do
+            fence_ipmilan -a 127.0.0.1 -u {port} -P -C 3 -l {USER} -p {PASSWORD} -o status && break
+        done
+        """
+        confined = ("--rm", "--network=host", "--read-only", "--cap-drop=ALL", "--entrypoint=sh")
+        said = await asyncio.to_thread(docker, "run", *confined, image, "-ec", script, timeout=600)
+    assert "Status: ON" in said
