@@ -37,6 +37,7 @@ def collector(collector: Collector, monkeypatch: pytest.MonkeyPatch) -> Collecto
     """A shutdown waits until this one has everything, also on a machine that stalls."""
     monkeypatch.setattr(otlp, "SHUTDOWN_WITHIN", 60.0)
     monkeypatch.setattr(otlp, "EXPORT_TIMEOUT", 60)
+    monkeypatch.setattr(otlp, "SPANS_TIMEOUT", 60)
     return collector
 
 

@@ -50,6 +50,8 @@ from holdfast.telemetry.metrics import GROUP, KIND, METRICS, NODE, counted, expe
 from holdfast.telemetry.spans import Span, Spans, root_span
 
 EXPORT_TIMEOUT = 2
+SPANS_TIMEOUT = 10
+"""Seconds. The next export repeats the metrics, but spans that a busy backend misses are lost."""
 QUEUE_SPANS = 4096
 SPANS_EVERY_MS = 500
 METRICS_EVERY_MS = 10_000
@@ -66,9 +68,7 @@ _next_span: ContextVar[int | None] = ContextVar("next_span", default=None)
 class Telemetry:
     """Spans and metrics of one service."""
 
-    def __init__(
-        self, to: Collectors, *, cluster: str, place: str, service: str, volumes: object = None
-    ) -> None:
+    def __init__(self, to: Collectors, *, cluster: str, place: str, service: str) -> None:
         self._place, self._service = place, service
         if level := _LOG_LEVELS.get(os.environ.get("OTEL_LOG_LEVEL", "").strip().upper()):
             logging.getLogger("opentelemetry").setLevel(level)
@@ -190,10 +190,10 @@ def _tracer_provider(endpoint: str | None, resource: Resource) -> TracerProvider
     if endpoint:
         provider.add_span_processor(
             BatchSpanProcessor(
-                OTLPSpanExporter(endpoint=endpoint, timeout=_timeout("TRACES")),
+                OTLPSpanExporter(endpoint=endpoint, timeout=_timeout("TRACES", SPANS_TIMEOUT)),
                 max_queue_size=_unless_set(QUEUE_SPANS, "OTEL_BSP_MAX_QUEUE_SIZE"),
                 schedule_delay_millis=_unless_set(SPANS_EVERY_MS, "OTEL_BSP_SCHEDULE_DELAY"),
-                export_timeout_millis=_unless_set(EXPORT_TIMEOUT * 1000, "OTEL_BSP_EXPORT_TIMEOUT"),
+                export_timeout_millis=_unless_set(SPANS_TIMEOUT * 1000, "OTEL_BSP_EXPORT_TIMEOUT"),
             )
         )
     return provider
@@ -204,7 +204,7 @@ def _meter_provider(endpoint: str | None, resource: Resource) -> MeterProvider:
     if endpoint:
         readers.append(
             PeriodicExportingMetricReader(
-                ExporterFromZero(endpoint=endpoint, timeout=_timeout("METRICS")),
+                ExporterFromZero(endpoint=endpoint, timeout=_timeout("METRICS", EXPORT_TIMEOUT)),
                 export_interval_millis=_unless_set(METRICS_EVERY_MS, "OTEL_METRIC_EXPORT_INTERVAL"),
                 export_timeout_millis=_unless_set(
                     EXPORT_TIMEOUT * 1000, "OTEL_METRIC_EXPORT_TIMEOUT"
@@ -223,9 +223,9 @@ def _unless_set(value: int, *variables: str) -> int | None:
     return None if any(os.environ.get(name) for name in variables) else value
 
 
-def _timeout(signal: str) -> int | None:
+def _timeout(signal: str, seconds: int) -> int | None:
     general = "OTEL_EXPORTER_OTLP_TIMEOUT"
-    return _unless_set(EXPORT_TIMEOUT, general, f"OTEL_EXPORTER_OTLP_{signal}_TIMEOUT")
+    return _unless_set(seconds, general, f"OTEL_EXPORTER_OTLP_{signal}_TIMEOUT")
 
 
 def _made(draft: Draft) -> int:
