@@ -69,7 +69,7 @@ class Apprise:
     secrets: Path
     attempts: int | None
 
-    async def notify(self, notice: Notice) -> None:
+    async def notify(self, notice: Notice) -> str:
         """Wait until Apprise reports success. Raises SendFailed."""
         notice, deadline = plain(notice), self.settings.deadline
         lines = [*details(notice), *([f"Trace: {notice.link}"] if notice.link else [])]
@@ -91,6 +91,7 @@ class Apprise:
         if code:
             reason = _REASONS.get(code, f"Apprise ended with code {code}")
             raise SendFailed(f"{reason}; `apprise -vv -b test` with the URL says why")
+        return "Apprise reports success"
 
 
 async def _run(order: bytes) -> int:

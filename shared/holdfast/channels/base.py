@@ -11,8 +11,9 @@ class Channel(Protocol):
 
     attempts: int | None
 
-    async def send(self, envelope: Envelope) -> None:
-        """Deliver once, within the channel's own deadline. Raises SendFailed."""
+    async def send(self, envelope: Envelope) -> str:
+        """Deliver once, within the channel's own deadline; returns what the receiver answered,
+        without secrets. Raises SendFailed."""
         ...
 
 
@@ -22,8 +23,18 @@ class NoticeChannel(Protocol):
 
     attempts: int | None
 
-    async def notify(self, notice: Notice) -> None:
-        """Deliver once, within the channel's own deadline. Raises SendFailed."""
+    async def notify(self, notice: Notice) -> str:
+        """Deliver once, within the channel's own deadline; returns what the receiver answered,
+        without secrets. Raises SendFailed."""
+        ...
+
+
+@runtime_checkable
+class ExpiringChannel(Protocol):
+    """A destination that may end an alert by itself, unless it is repeated."""
+
+    async def repeat(self, envelope: Envelope) -> None:
+        """Send the event again if the receiver needs that. Raises SendFailed."""
         ...
 
 

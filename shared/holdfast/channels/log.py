@@ -71,7 +71,7 @@ class Log:
     def __init__(self, settings: LogChannel) -> None:
         self._path = settings.path
 
-    async def send(self, envelope: Envelope) -> None:
+    async def send(self, envelope: Envelope) -> str:
         """Append the line. Raises SendFailed."""
         text = msgspec.json.encode(line(envelope)) + b"\n"
         try:
@@ -81,6 +81,7 @@ class Log:
             raise SendFailed(f"{self._path} took no line within {DEADLINE:g} s") from error
         except OSError as error:
             raise SendFailed(f"{self._path}: {error.strerror}") from error
+        return f"written to {self._path}"
 
     def _append(self, text: bytes) -> None:
         if self._path == "-":

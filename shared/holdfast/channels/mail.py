@@ -121,7 +121,7 @@ class Mail:
         self._unfinished: dict[str, list[str]] = {}
         """By notice: the recipients that the server put off while it accepted others."""
 
-    async def notify(self, notice: Notice) -> None:
+    async def notify(self, notice: Notice) -> str:
         """Hand the mail to the server. Raises SendFailed."""
         from aiosmtplib import SMTPException, SMTPRecipientsRefused
 
@@ -131,19 +131,21 @@ class Mail:
         try:
             async with asyncio.timeout(settings.deadline):
                 await client.connect()
-                refused, _ = await client.sendmail(settings.sender_address(), recipients, text)
+                refused, said = await client.sendmail(settings.sender_address(), recipients, text)
             with contextlib.suppress(SMTPException, OSError):  # the server has the mail
                 await client.quit(timeout=1.0)
             answers = {to: (one.code, one.message) for to, one in refused.items()}
         except SMTPRecipientsRefused as error:
             if notice.id not in self._unfinished:
                 raise _failure(settings, error) from error
+            said = ""
             answers = {one.recipient: (one.code, one.message) for one in error.recipients}
         except (SMTPException, OSError, ValueError) as error:
             raise _failure(settings, error) from error
         finally:
             client.close()
         self._settle(notice.id, answers)
+        return line(said, 200)
 
     def _client(self) -> "SMTP":
         from aiosmtplib import SMTP

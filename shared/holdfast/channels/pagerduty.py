@@ -69,7 +69,7 @@ class Pagerduty:
     secrets: Path
     attempts: int | None
 
-    async def notify(self, notice: Notice) -> None:
+    async def notify(self, notice: Notice) -> str:
         """POST and wait for a 2xx status. Raises SendFailed."""
         settings, notice = self.settings, plain(notice)
         key = await asyncio.to_thread(settings.secret, "routing_key", self.secrets)
@@ -78,7 +78,7 @@ class Pagerduty:
         else:
             url, event = settings.api, _alert(notice)
         to = await receiver(settings, url, self.secrets, settings.deadline)
-        await to.post_json({"routing_key": key, **event}, "routing_key")
+        return await to.post_json({"routing_key": key, **event}, "routing_key")
 
 
 def _news(notice: Notice) -> dict[str, Any]:

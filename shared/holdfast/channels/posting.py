@@ -83,12 +83,12 @@ class Chat:
     secrets: Path
     attempts: int | None
 
-    async def notify(self, notice: Notice) -> None:
+    async def notify(self, notice: Notice) -> str:
         """POST and wait for a 2xx status. Raises SendFailed."""
         settings = self.settings
         url = await asyncio.to_thread(settings.secret, "url", self.secrets)
         to = await receiver(settings, url, self.secrets, settings.deadline)
-        await to.post_json(settings.message(plain(notice)))
+        return await to.post_json(settings.message(plain(notice)))
 
 
 @dataclass(frozen=True, repr=False)
@@ -124,11 +124,11 @@ class Receiver:
             reason = "its URL cannot be used: it has a character that no host name has"
             raise SendFailed(reason, everything=True) from error
 
-    async def post_json(self, message: object, secret: str = "url") -> None:
+    async def post_json(self, message: object, secret: str = "url") -> str:
         """Wait for a 2xx status. `secret`: the key that a refusal points to. Raises SendFailed."""
         answer = await self.post({"Content-Type": PLAIN_JSON}, msgspec.json.encode(message))
         if 200 <= answer.status <= 299:
-            return
+            return f"status {answer.status}"
         failed = failure(answer)
         # Slack's code, such as `channel_is_archived`. Other answers may quote the secret.
         code = re.fullmatch(rb"[a-z]{1,20}(_[a-z]{1,20}){1,6}", answer.body.strip())

@@ -109,7 +109,7 @@ class Snmp:
     secrets: Path
     attempts: int | None
 
-    async def notify(self, notice: Notice) -> None:
+    async def notify(self, notice: Notice) -> str:
         """Send; for an inform, wait for its acknowledgement. Raises SendFailed."""
         settings, loop = self.settings, asyncio.get_running_loop()
         where = f"{settings.server} port {settings.port}"
@@ -128,6 +128,7 @@ class Snmp:
             raise SendFailed(reason, everything=True) from error
         except OSError as error:
             raise SendFailed(f"{where}: {error.strerror or error}", everything=True) from error
+        return "acknowledged" if settings.inform else "sent; a trap gets no answer"
 
     async def _send(self, notice: Notice, family: socket.AddressFamily, host: object) -> None:
         from pysnmp.error import PySnmpError

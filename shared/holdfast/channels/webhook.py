@@ -63,7 +63,7 @@ class Webhook:
         self._took = False
         """Whether the receiver ever took a notification."""
 
-    async def send(self, envelope: Envelope) -> None:
+    async def send(self, envelope: Envelope) -> str:
         """POST and wait for a 2xx status. Raises SendFailed."""
         settings = self._settings
         url = await asyncio.to_thread(settings.secret, "url", self._secrets)
@@ -84,8 +84,13 @@ class Webhook:
                 self._type, answer = PLAIN_JSON, plain
         if 200 <= answer.status <= 299:
             self._took = True
-            return
+            return f"status {answer.status}"
         raise failure(answer)
+
+    async def repeat(self, envelope: Envelope) -> None:
+        """Send an alert again, which Alertmanager would let expire. Raises SendFailed."""
+        if is_alertmanager(await asyncio.to_thread(self._settings.secret, "url", self._secrets)):
+            await self.send(envelope)
 
 
 def signature(secret: str, id_: str, now: int, body: bytes) -> dict[str, str]:
