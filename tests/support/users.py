@@ -24,6 +24,8 @@ def authorization(users: list[str], folder: Path) -> str:
         allowed = grant(user)
         publish = {"allow": allowed.publish} if allowed.publish else {"deny": [">"]}
         permissions = {"publish": publish, "subscribe": {"allow": allowed.subscribe}}
+        if allowed.answers:
+            permissions["allow_responses"] = True
         entries.append(json.dumps({"nkey": public, "permissions": permissions}))
     mappings = json.dumps(relay.mappings())
     return f"mappings {mappings}\nauthorization {{ users: [{', '.join(entries)}] }}"

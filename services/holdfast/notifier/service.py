@@ -4,16 +4,20 @@ import asyncio
 import logging
 from functools import partial
 
+from holdfast.channels.base import ExpiringChannel, NoticeChannel
 from holdfast.config.notifications import Notifications
 from holdfast.events import Envelope
 from holdfast.events.fields import service_entity
 from holdfast.events.system import ChannelState
 from holdfast.local.stopping import end
 from holdfast.notifier.core.notifications import UnknownEvents, chosen, notable
-from holdfast.notifier.shell.channels import open_channel
+from holdfast.notifier.shell import alerts
 from holdfast.notifier.shell.delivered import Delivered
 from holdfast.notifier.shell.delivery import Delivery, Outcome
 from holdfast.notifier.shell.intake import Intake
+from holdfast.notifier.shell.notices import MAX_NOTICES, Notices, NoticeSender
+from holdfast.notifier.shell.record import Record
+from holdfast.notifier.shell.requests import Opened, Requests
 from holdfast.service import Runtime
 
 _log = logging.getLogger("holdfast.notifier")
@@ -35,28 +39,49 @@ async def main(rt: Runtime) -> None:
             changed.set()
 
     rt.reconfigured = reconfigured
+    record = Record(rt.bus, rt.state / "troubles.json", lambda: rt.cluster)
+    requests = Requests(rt, record)
+    await requests.serve()
     while not rt.stopping.is_set():
         changed.clear()
         settings = rt.cluster.notifications
-        await _notify(rt, settings, changed)
+        await _notify(rt, settings, changed, record, requests)
 
 
-async def _notify(rt: Runtime, settings: Notifications, changed: asyncio.Event) -> None:
+async def _notify(
+    rt: Runtime, settings: Notifications, changed: asyncio.Event, record: Record, requests: Requests
+) -> None:
     """Until asked to stop, or until there are other settings: what was not delivered by then is
     given back to the stream, and comes again."""
-    names = chosen(settings.events)
+    wanted = partial(notable, names=chosen(settings.events))
 
     def report(data: Outcome, about: Envelope) -> None:
         own = service_entity(rt.place, rt.service)
         entity = own if isinstance(data, ChannelState) else about.subject
         rt.emit(data, entity=entity, incident=about.correlationid, cause=about.id)
 
-    deliveries = [
-        Delivery(name, open_channel(channel), Delivered(rt.state / f"{name}.delivered"), report)
-        for name, channel in settings.channels.items()
-    ]
-    intake = Intake(rt.bus, deliveries, partial(notable, names=names), rt.rejects.reject)
-    work = [rt.spawn(delivery.run(), "delivery") for delivery in deliveries]
+    def tested(delivery: Delivery, about: Envelope) -> None:
+        if intake.at_work:  # the channel's state is what the notifier at work finds
+            delivery.works(about)
+
+    for_events: list[Delivery] = []
+    for_people: dict[str, Delivery] = {}
+    requests.channels, work = {}, []
+    for name, section in settings.channels.items():
+        channel, delivered = section.open(rt.secrets), Delivered(rt.state / f"{name}.delivered")
+        if isinstance(channel, NoticeChannel):
+            delivery = Delivery(name, NoticeSender(channel), delivered, report, limit=MAX_NOTICES)
+            for_people[name] = delivery
+        else:
+            delivery = Delivery(name, channel, delivered, report)
+            for_events.append(delivery)
+            if isinstance(channel, ExpiringChannel):
+                work.append(rt.spawn(alerts.repeat(record, name, channel, wanted), "alerts"))
+        requests.channels[name] = Opened(channel, partial(tested, delivery))
+        work.append(rt.spawn(delivery.run(), "delivery"))
+    notices = Notices(rt, record, for_people)
+    intake = Intake(rt.bus, for_events, wanted, rt.rejects.reject, [notices] if for_people else [])
+    work.append(rt.spawn(notices.run(lambda: intake.at_work), "notices"))
     acknowledging = rt.spawn(intake.acknowledge(), "acknowledge")
     taking = [rt.spawn(intake.keep(), "keep"), rt.spawn(intake.run(), "intake")]
     await _first(rt.stopping, changed)

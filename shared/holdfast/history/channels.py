@@ -1,4 +1,4 @@
-"""The state of the notification channels, read from the event log."""
+"""The state of the notification channels, read from the event log, and the acknowledgements."""
 
 import asyncio
 import contextlib
@@ -13,11 +13,13 @@ from holdfast.bus.bus import Bus
 from holdfast.client import arguments
 from holdfast.client.connection import Unreachable
 from holdfast.client.findings import Finding
+from holdfast.client.notifier import open_troubles
 from holdfast.errors import HoldfastError
 from holdfast.events import Envelope, decode_data, decode_envelope
 from holdfast.events.sentences.words import number
 from holdfast.events.system import ChannelState, NotificationFailed
 from holdfast.history.feed import replay
+from holdfast.wire.notifier import OpenTrouble
 
 READ_WITHIN = 3.0
 """Seconds. The state of the cluster never waits longer for the record."""
@@ -50,15 +52,33 @@ class ChannelReport(msgspec.Struct, frozen=True, kw_only=True):
 
 async def check(bus: Bus, channels: Iterable[str]) -> tuple[list[ChannelReport], list[Finding]]:
     """The state of the channels, and what speaks against a notification reaching somebody."""
-    names = list(channels)
+    names, notes = list(channels), await _acknowledgements(bus)
     if not names:
-        return [], [Finding(NO_CHANNEL, wrong=False)]
+        return [], [*notes, Finding(NO_CHANNEL, wrong=False)]
     try:
         reports = await read(bus, names)
     except HoldfastError as error:  # notifiers read the same stream
         return [], [Finding(f"notifications may not be sent: {error.problem}")]
     absent = [] if await _notifier_lives(bus) else [Finding(NO_NOTIFIER)]
-    return reports, [*absent, *findings(reports)]
+    return reports, [*notes, *absent, *findings(reports)]
+
+
+async def _acknowledgements(bus: Bus) -> list[Finding]:
+    """A note for each. None if no notifier answers, which then reminds nobody either."""
+    try:
+        troubles = (await open_troubles(bus, READ_WITHIN)).troubles
+    except Unreachable:
+        return []
+    return [Finding(summary(one), wrong=False) for one in troubles if one.acknowledged]
+
+
+def summary(trouble: OpenTrouble) -> str:
+    """What is wrong, and who has acknowledged it, as one line without control characters. Pure."""
+    text = trouble.title
+    if (given := trouble.acknowledged) is not None:
+        until = arguments.local_time(given.until)
+        text = f"acknowledged by {given.operator} until {until} ({given.reason}): {text}"
+    return "".join(one if one.isprintable() else " " for one in text)
 
 
 async def _notifier_lives(bus: Bus) -> bool:

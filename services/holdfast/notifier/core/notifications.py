@@ -1,21 +1,17 @@
-"""Selects the events that are notified, and gives their text and their delay between attempts."""
+"""Selects the events that are notified, and gives their queue and their delay between attempts."""
 
 from collections.abc import Iterable
-
-import msgspec
 
 from holdfast.diagnosis import Response, explanatory
 from holdfast.errors import HoldfastError
 from holdfast.events import Envelope, EventData, Health, Layer, event_name, event_types
-from holdfast.events.audit import read
 from holdfast.events.fields import (
     CHECK_PROBES,
     PATH_PROBE,
 )
 from holdfast.events.health import CauseDiagnosed, HealthSignal
 from holdfast.events.ownership import FenceFinished
-from holdfast.events.sentences import describe
-from holdfast.events.severity import command, severity
+from holdfast.events.severity import severity
 from holdfast.events.standings import GroupState
 from holdfast.probes import ProbeName
 from holdfast.timing import backoff
@@ -51,7 +47,7 @@ NOTABLE = frozenset(
 """What an operator wants to hear of without being asked, besides all that is critical, and
 `_serious`."""
 
-OWN = frozenset({"notification_sent", "notification_failed", "channel_state"})
+OWN = frozenset({"notification_sent", "notification_failed", "channel_state", "notice_issued"})
 """Never notified, whatever is configured: each notification would cause the next."""
 
 LONG_AWAY = 60
@@ -76,21 +72,6 @@ class UnknownEvents(HoldfastError):
     """The configuration lists events that do not exist, or that cannot be notified."""
 
 
-class Line(msgspec.Struct, frozen=True, kw_only=True):
-    """A notification as one line of JSON. `id` is the event's: the same id is the same news."""
-
-    time: str
-    event: str
-    text: str
-    entity: str
-    incident: str
-    source: str
-    id: str
-    severity: str = "info"
-    command: str = ""
-    """What a person has to type; empty: nobody is needed."""
-
-
 def chosen(configured: Iterable[str]) -> frozenset[str] | None:
     """The names to notify; None for the default. Raises UnknownEvents."""
     names = frozenset(configured)
@@ -113,21 +94,6 @@ def notable(data: EventData | None, names: frozenset[str] | None) -> bool:
     if isinstance(data, GroupState):  # its incident, or a refusal, says the same
         return False
     return event_name(data) in NOTABLE or severity(data) == "critical" or _serious(data)
-
-
-def line(envelope: Envelope) -> Line:
-    """The notification in words."""
-    return Line(
-        time=envelope.time,
-        event=envelope.type.split(".")[1],
-        text=describe(envelope),
-        entity=envelope.subject,
-        incident=envelope.correlationid,
-        source=envelope.source,
-        id=envelope.id,
-        severity=envelope.severitytext or "info",
-        command=command(read(envelope)),
-    )
 
 
 def queue_of(envelope: Envelope) -> str:

@@ -6,11 +6,11 @@ from collections.abc import Callable
 from dataclasses import dataclass
 
 from holdfast import clock
+from holdfast.channels.base import Channel, SendFailed
 from holdfast.events import Envelope
 from holdfast.events.system import ChannelState, NotificationFailed, NotificationSent
 from holdfast.notifier.core.notifications import queue_of, retry_pause
 from holdfast.notifier.core.ordering import ChannelQueues, Entry
-from holdfast.notifier.shell.channels import Channel, SendFailed
 from holdfast.notifier.shell.delivered import Delivered
 from holdfast.timing import wall_seconds
 
@@ -58,11 +58,13 @@ class Delivery:
         *,
         wait: Callable[[int], float] = retry_pause,
         age: Callable[[Envelope], float] = age,
+        limit: int = MAX_WAITING,
     ) -> None:
-        """`wait`: seconds after the nth attempt failed. `age`: seconds since an event."""
+        """`wait`: seconds after the nth attempt failed. `age`: seconds since an event.
+        `limit`: how many may wait."""
         self._name, self._channel, self._delivered = name, channel, delivered
         self._report, self._wait, self._age = report, wait, age
-        self._waiting: ChannelQueues[Ticket] = ChannelQueues(MAX_WAITING)
+        self._waiting: ChannelQueues[Ticket] = ChannelQueues(limit)
         self._work = asyncio.Event()
         self._failures = 0
         """In a row, of whatever was tried."""
@@ -79,7 +81,7 @@ class Delivery:
         if oldest is not None:
             about = oldest.item.envelope
             if about.id not in self._delivered:
-                reason = f"{MAX_WAITING} later notifications are waiting for this channel"
+                reason = f"{len(self._waiting)} later notifications are waiting for this channel"
                 self._give_up(about, max(1, oldest.attempts), reason)
                 self._delivered.add(about.id)
             oldest.item.done()
@@ -121,9 +123,13 @@ class Delivery:
             NotificationSent(channel=self._name, about=envelope.id, attempts=entry.attempts),
             envelope,
         )
+        self.works(envelope)
+        return True
+
+    def works(self, envelope: Envelope) -> None:
+        """The channel has taken this event, or a test."""
         if self._reported is not True:
             self._report_state(ChannelState(channel=self._name, works=True), envelope)
-        return True
 
     def _failed(self, entry: Entry[Ticket], error: SendFailed) -> bool:
         now, envelope = asyncio.get_running_loop().time(), entry.item.envelope

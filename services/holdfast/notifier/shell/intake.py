@@ -9,9 +9,9 @@ import asyncio
 import contextlib
 import dataclasses
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from datetime import UTC, datetime, timedelta
-from typing import Any
+from typing import Any, Protocol
 
 import msgspec
 import nats.errors
@@ -23,8 +23,9 @@ from nats.js.client import JetStreamContext
 from holdfast.bus.bus import Bus
 from holdfast.bus.subjects import EVENT_STREAM
 from holdfast.events import Envelope, EventData, MalformedEvent, decode_data, decode_envelope
+from holdfast.events.notices import NoticeIssued
 from holdfast.notifier.core.ordering import TakeoverGate
-from holdfast.notifier.shell.delivery import MAX_WAITING, Delivery, Ticket
+from holdfast.notifier.shell.delivery import MAX_WAITING, Ticket
 
 CONSUMER = "notifier"
 ACK_WAIT = 30.0
@@ -48,17 +49,29 @@ LOOK_BACK = timedelta(minutes=10)
 _log = logging.getLogger("holdfast.notifier")
 
 
+class Recipient(Protocol):
+    """What events are passed to."""
+
+    def offer(self, ticket: Ticket) -> None:
+        """Take an event, and mark the ticket done when finished with it."""
+        ...
+
+
 class Intake:
-    """Feeds the channels. `wanted` says which events; `reject` takes what is no event."""
+    """Feeds the channels. `wanted` says which events; `reject` takes what is no event.
+
+    Messages to people go to `notices` instead.
+    """
 
     def __init__(
         self,
         bus: Bus,
-        deliveries: list[Delivery],
+        deliveries: Sequence[Recipient],
         wanted: Callable[[EventData | None], bool],
         reject: Callable[[str, str, str], None],
+        notices: Sequence[Recipient] = (),
     ) -> None:
-        self._bus, self._deliveries = bus, deliveries
+        self._bus, self._deliveries, self._notices = bus, deliveries, notices
         self._wanted, self._reject = wanted, reject
         self._open: dict[Ticket, Msg] = {}
         self._settled: asyncio.Queue[Msg] = asyncio.Queue()
@@ -70,6 +83,11 @@ class Intake:
         """Of a work that was ended: what had come by then, nobody has seen."""
         self._fetch: asyncio.Task[list[Msg]] | None = None
         """Until its messages are taken. It outlives the work: cancelled, it drops what it has."""
+
+    @property
+    def at_work(self) -> bool:
+        """Whether the server last gave events to this notifier, rather than to another."""
+        return self._at_work
 
     async def run(self) -> None:
         """Take events until cancelled; waits for the stream and comes back after every loss."""
@@ -186,21 +204,23 @@ class Intake:
     def _take(self, message: Msg) -> None:
         try:
             envelope = decode_envelope(message.data, place=message.subject)
-            wanted = self._wanted(decode_data(envelope))
+            data = decode_data(envelope)
         except MalformedEvent as error:
             self._reject(message.subject, "malformed", error.problem)
             self._settled.put_nowait(message)
             return
-        if wanted and self._deliveries:
-            self._dispatch(envelope, message)
+        if isinstance(data, NoticeIssued) and self._notices:
+            self._dispatch(envelope, message, self._notices)
+        elif self._wanted(data) and self._deliveries:
+            self._dispatch(envelope, message, self._deliveries)
         else:
             self._settled.put_nowait(message)
 
-    def _dispatch(self, envelope: Envelope, message: Msg) -> None:
-        ticket = Ticket(envelope, len(self._deliveries), self._on_settled)
+    def _dispatch(self, envelope: Envelope, message: Msg, to: Sequence[Recipient]) -> None:
+        ticket = Ticket(envelope, len(to), self._on_settled)
         self._open[ticket] = message
-        for delivery in self._deliveries:
-            delivery.offer(ticket)
+        for recipient in to:
+            recipient.offer(ticket)
 
     def _on_settled(self, ticket: Ticket) -> None:
         self._settled.put_nowait(self._open.pop(ticket))

@@ -12,12 +12,13 @@ from types import SimpleNamespace
 from typing import Any
 
 from holdfast.channels.base import SendFailed
+from holdfast.channels.log import line
 from holdfast.events import Envelope, EventData, decode_data
 from holdfast.events.hands import RecoveryExhausted
 from holdfast.events.ownership import DecisionMade, DecisionRefused, GroupHeld, MoveFailed
 from holdfast.events.storage import VolumeDiskFailed, VolumeFrozen, VolumeRefused
 from holdfast.events.system import NotificationFailed
-from holdfast.notifier.core.notifications import line, notable
+from holdfast.notifier.core.notifications import notable
 from holdfast.notifier.shell.delivered import Delivered
 from holdfast.notifier.shell.delivery import Delivery, Outcome
 from holdfast.notifier.shell.intake import Intake

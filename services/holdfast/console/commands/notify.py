@@ -1,0 +1,127 @@
+"""`holdfast ack`, `notify list` and `notify test`: requests to the notifiers."""
+
+import getpass
+from typing import Annotated
+
+import msgspec
+from cyclopts import Parameter
+from rich.console import Console
+
+from holdfast.client import notifier
+from holdfast.client.arguments import Reason, duration, local_time
+from holdfast.client.configurations import newest
+from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
+from holdfast.client.leader import read_status
+from holdfast.errors import HoldfastError
+from holdfast.history.channels import summary
+from holdfast.wire.notifier import LONGEST_ACKNOWLEDGEMENT
+
+
+async def ack(
+    incident: str,
+    /,
+    *,
+    lasts: Annotated[str, Parameter(name="--for")],
+    reason: Reason,
+    json: bool = False,
+    which: Which = DEFAULT_CLUSTER,
+) -> int:
+    """Pause the reminders of an incident that waits for a person. They resume by themselves.
+
+    Exit code 0: it is in the record; 1: no open incident fits; 2: no notifier answers.
+
+    Parameters
+    ----------
+    incident
+        The incident's id or its beginning, or the name of a group that is down.
+    lasts
+        How long: 90s, 30m, 2h, 1d or "1 h 30 min", at most 31 days.
+    reason
+        Why; shown by `holdfast status` and on the record.
+    json
+        Print the outcome as JSON.
+    """
+    seconds = duration(lasts, "--for", LONGEST_ACKNOWLEDGEMENT)
+    if not reason:
+        raise HoldfastError("it is empty", place="--reason", cure="say what is being done")
+    console, bus = Console(highlight=False), await which.connect()
+    try:
+        trouble = await notifier.acknowledge(
+            bus, incident, seconds=seconds, operator=getpass.getuser(), reason=reason
+        )
+    except notifier.NotAcknowledged as error:
+        if json:
+            console.out(_json({"done": False, "incident": None, "reason": error.problem}))
+        else:
+            Console(highlight=False, stderr=True).out(str(error))
+        return 1
+    finally:
+        await bus.close()
+    outcome = {"done": True, "incident": trouble.key, "reason": "", "trouble": trouble}
+    console.out(_json(outcome) if json else summary(trouble))
+    return 0
+
+
+async def list_(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
+    """Show the open troubles and their acknowledgements. Exit code 0, or 2: no notifier answers.
+
+    Parameters
+    ----------
+    json
+        Print them as JSON.
+    """
+    console, bus = Console(highlight=False), await which.connect()
+    try:
+        troubles = (await notifier.open_troubles(bus, notifier.ANSWERED_WITHIN)).troubles
+    finally:
+        await bus.close()
+    if json:
+        console.out(_json(troubles))
+        return 0
+    for one in troubles:
+        console.out(f"{one.key}  {one.severity} since {local_time(one.since)}")
+        console.out(f"  {summary(one)}")
+        if one.command:
+            console.out(f"  {one.command}")
+    if not troubles:
+        console.out("nothing is open")
+    return 0
+
+
+async def try_channel(
+    channel: str, /, *, json: bool = False, which: Which = DEFAULT_CLUSTER
+) -> int:
+    """Let each notifier send a test message to a channel, and show what the receiver answered.
+
+    Exit code 0: it took the message from every notifier; 1: it did not; 2: no notifier answers.
+
+    Parameters
+    ----------
+    channel
+        A name under [notifications.channels].
+    json
+        Print the answers as JSON.
+    """
+    console, where = Console(highlight=False), which.find()
+    bus = await where.connect()
+    try:
+        try:
+            cluster = await newest(bus, where.cluster, (await read_status(bus)).configuration)
+        except Unreachable:  # a notifier needs no decider
+            cluster = where.cluster
+        if channel not in (names := cluster.notifications.channels):
+            cure = f"name one of: {', '.join(names)}" if names else "add one under [notifications]"
+            raise HoldfastError("there is no such channel", place=channel, cure=cure)
+        replies = await notifier.try_channel(bus, cluster.places(), channel, getpass.getuser())
+    finally:
+        await bus.close()
+    if json:
+        console.out(_json(replies))
+    for one in () if json else replies:
+        outcome = "accepted the test" if one.accepted else "did not get the test"
+        console.out(": ".join(filter(None, [f"{channel} {outcome} from {one.place}", one.answer])))
+    return 0 if all(one.accepted for one in replies) else 1
+
+
+def _json(value: object) -> str:
+    return msgspec.json.encode(value).decode()

@@ -1,0 +1,129 @@
+"""Reads the record in order, and keeps what follows from it in a file for the next start.
+
+The file only saves time: without it, the same is learned from the record again. Events are fetched
+by their numbers, because a user who may create consumers can have the server send anything
+anywhere.
+"""
+
+import asyncio
+import base64
+import logging
+import time
+from collections.abc import Callable
+from pathlib import Path
+
+import msgspec
+
+from holdfast import clock
+from holdfast.bus import jetstream
+from holdfast.bus.bus import Bus
+from holdfast.bus.errors import StoreRefused
+from holdfast.bus.subjects import EVENT_STREAM
+from holdfast.config.model import ClusterFile
+from holdfast.events import Envelope, MalformedEvent, decode_envelope
+from holdfast.local.files import replace_durably
+from holdfast.notifier.core.learning import learn
+from holdfast.notifier.core.troubles import Knowledge
+from holdfast.notifier.shell.delivered import MemoryLost
+from holdfast.notifier.shell.intake import LOOK_BACK
+
+TIMEOUT = 5.0
+BATCH = 64
+MOST_AT_FIRST = 100_000
+"""Events that a notifier without a file reads back."""
+SAVE_EVERY = 60.0
+_NOTHING_THERE = 10037
+_log = logging.getLogger("holdfast.notifier")
+
+
+class Saved(msgspec.Struct, kw_only=True):
+    """The content of the file."""
+
+    known: Knowledge
+    stream: str = ""
+    """When the stream was created: one that is made anew counts from 1 again."""
+    position: int = 0
+    """The number of the last event that was read."""
+    cut_off: str = ""
+    """The key of the message that the record cannot be read, until its end is told."""
+    direct: list[Envelope] = []
+    """Messages that do not go through the record, until every channel is done with them."""
+
+
+class Record:
+    """The event stream, as far as this notifier has read it."""
+
+    def __init__(self, bus: Bus, path: Path, cluster: Callable[[], ClusterFile]) -> None:
+        self._bus, self._path, self._cluster = bus, path, cluster
+        self.saved = _load(path)
+        self._reading, self._writing = asyncio.Lock(), asyncio.Lock()
+        self._written: int | None = None
+        self._write_at = 0.0
+
+    @property
+    def known(self) -> Knowledge:
+        """What follows from the events that were read."""
+        return self.saved.known
+
+    async def catch_up(self) -> None:
+        """Read every event that was stored before this call. Raises a BusError."""
+        async with self._reading:
+            saved = self.saved
+            info = await jetstream.api(
+                self._bus, f"STREAM.INFO.{EVENT_STREAM}", {}, timeout=TIMEOUT
+            )
+            first, last = info["state"]["first_seq"], info["state"]["last_seq"]
+            if saved.stream != info["created"]:
+                saved.stream, saved.position = info["created"], max(0, last - MOST_AT_FIRST)
+            saved.position = min(max(saved.position, first - 1), last)
+            while saved.position < last:
+                numbers = range(saved.position + 1, min(saved.position + BATCH, last) + 1)
+                for found in await asyncio.gather(*map(self._get, numbers), return_exceptions=True):
+                    if isinstance(found, BaseException):
+                        raise found
+                    if found is not None:
+                        learn(saved.known, self._cluster(), found, time.time())
+                    saved.position += 1
+
+    async def save_if_due(self) -> None:
+        """Write the file now and then. Raises MemoryLost."""
+        if self._written != self.saved.position and clock.monotonic() >= self._write_at:
+            await self.save()
+
+    async def save(self) -> None:
+        """Write the file. Raises MemoryLost."""
+        async with self._writing:
+            self._written, self._write_at = self.saved.position, clock.monotonic() + SAVE_EVERY
+            try:
+                await asyncio.to_thread(
+                    replace_durably, self._path, msgspec.json.encode(self.saved)
+                )
+            except OSError as error:
+                raise MemoryLost(
+                    f"cannot remember the open troubles: {error.strerror}",
+                    place=str(self._path),
+                    cure="make room on this disk, and the state folder writable",
+                ) from error
+
+    async def _get(self, number: int) -> Envelope | None:
+        """None for an event that a full stream has dropped, or for what is no event."""
+        call = f"STREAM.MSG.GET.{EVENT_STREAM}"
+        try:
+            answer = await jetstream.api(self._bus, call, {"seq": number}, timeout=TIMEOUT)
+            return decode_envelope(base64.b64decode(answer["message"].get("data", "")), place=call)
+        except StoreRefused as error:
+            if error.code != _NOTHING_THERE:
+                raise
+        except MalformedEvent:
+            pass  # the intake reports it
+        return None
+
+
+def _load(path: Path) -> Saved:
+    try:
+        return msgspec.json.decode(path.read_bytes(), type=Saved)
+    except FileNotFoundError:
+        pass
+    except (OSError, ValueError, msgspec.DecodeError) as error:
+        _log.warning("%s cannot be used, so the record is read again: %s", path, error)
+    return Saved(known=Knowledge(began=time.time() - LOOK_BACK.total_seconds()))
