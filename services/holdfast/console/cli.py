@@ -36,6 +36,10 @@ _COMMANDS = {
         "holdfast.console.commands.incidents:explain_incident",
         "Explain an incident, cause by cause.",
     ),
+    "ack": (
+        "holdfast.console.commands.notify:ack",
+        "Pause the reminders of an incident for a while.",
+    ),
     "switchover": (
         "holdfast.console.commands.group:switchover",
         "Stop a group cleanly and start it on another node.",
@@ -166,6 +170,16 @@ _GROUPS = {
             "allow": (
                 "holdfast.console.commands.fence:allow",
                 "Allow fencing that `fence_limit` holds back.",
+            ),
+        },
+    ),
+    "notify": (
+        "Messages to people.",
+        {
+            "list": ("holdfast.console.commands.notify:list_", "Show the open troubles."),
+            "test": (
+                "holdfast.console.commands.notify:try_channel",
+                "Send a test message to a channel.",
             ),
         },
     ),

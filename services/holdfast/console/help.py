@@ -6,9 +6,9 @@ from rich.panel import Panel
 from rich.table import Table
 
 TASKS = {
-    "See how it is": "status health events incidents why audit doctor report web",
+    "See how it is": "status health events incidents why ack audit doctor report web",
     "Move, stop and start": "switchover stop start group try whatif",
-    "Change what is protected": "protect config volume agents",
+    "Change what is protected": "protect config volume notify agents",
     "Work on a host": "maintenance node fence lead witness voters",
     "Install and keep": "init deploy join upgrade backup restore bus-config completion",
     "Try it on this machine": "demo up down host",
