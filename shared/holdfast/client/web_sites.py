@@ -22,6 +22,8 @@ class Site(msgspec.Struct, frozen=True, kw_only=True):
     host: str
     port: int
     tls: bool = False
+    address: str = ""
+    """The place's own, which a request may name instead of the host of `url`."""
 
 
 def url_of(host: str, port: int, *, tls: bool = False) -> str:
@@ -49,7 +51,7 @@ def sites(cluster: ClusterFile, environment: Mapping[str, str]) -> dict[str, Sit
         url = origin(web.urls.get(name, "")) or url_of(reached, port, tls=tls)
         everywhere = "::" if ":" in address else "0.0.0.0"
         host = everywhere if web.listen == "all" else reached
-        found[name] = Site(url=url, host=host, port=port, tls=tls)
+        found[name] = Site(url=url, host=host, port=port, tls=tls, address=address.lower())
     return found
 
 

@@ -12,6 +12,7 @@ from rich.console import Console
 from rich.markup import escape
 
 from holdfast.client.connection import CLUSTER_FILE, read_local_state, state_folder
+from holdfast.console.sandbox import web_pages
 from holdfast.console.sandbox.local_cluster import LocalCluster
 from holdfast.local.stopping import unless_stopping
 
@@ -39,6 +40,7 @@ async def up(
         state_folder(state),
         on_report=lambda line: console.print(escape(line)),
         waits=True,
+        web=True,
     )
     stop = _on_signals()
     if os.getpriority(os.PRIO_PROCESS, 0) == 0:  # else the user has chosen one
@@ -119,6 +121,10 @@ def _greet(console: Console, cluster: LocalCluster) -> None:
         host = f"[{place.address}]" if ":" in place.address else place.address
         where = f"nats://{host}:{place.bus.client_port}"
         console.print(f"{kind} [bold]{name}[/]  bus {where}  logs {cluster.places[name].state}/log")
+    if cluster.web_urls:
+        console.print(f"web page: {escape(' and '.join(cluster.web_urls.values()))}")
+    elif not web_pages.installed():
+        console.print(escape(web_pages.NOT_INSTALLED))
     option = "" if state_folder(None) == cluster.state else f" --state {_short(cluster.state)}"
     console.print(
         f"running; Ctrl-C stops it. Elsewhere try: holdfast status{option}, "

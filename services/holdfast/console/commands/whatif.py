@@ -4,13 +4,13 @@ from typing import Any
 
 import msgspec
 from rich.console import Console
-from rich.table import Table
 from rich.text import Text
 
 from holdfast.client import decider_programs
 from holdfast.client.arguments import Timeout
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.client.decider_programs import read_snapshots
+from holdfast.client.tables import Table
 
 
 async def whatif(

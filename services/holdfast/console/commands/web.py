@@ -1,0 +1,125 @@
+"""`holdfast web`: where the page is served, a link that signs in, and the entry of a user."""
+
+import asyncio
+import getpass
+import re
+import sys
+import time
+
+import msgspec
+from cyclopts import App
+from rich.console import Console
+
+from holdfast.bus import subjects
+from holdfast.bus.bus import Bus, BusError
+from holdfast.client import sign_in as tokens
+from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which
+from holdfast.config.web import USER_NAME
+from holdfast.confirmation import OPERATOR
+from holdfast.console.provision.credentials import public_key, seed_file
+from holdfast.errors import HoldfastError
+from holdfast.wire.web import PageReply, PageRequest
+
+ASK_TIMEOUT = 5.0
+SHORTEST_PASSWORD = 12
+NOBODY = (
+    "no web service answers: start it with `systemctl start holdfast@web` on the places that "
+    "serve the page, by default the last two voters; `holdfast upgrade` installs it"
+)
+
+app = App(name="web", help="Show where the web page is served, and sign in to it.")
+
+
+@app.default
+async def web(*, sign_in: bool = False, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
+    """Show where the web page is served. Exit code 0: somewhere; 1: nowhere.
+
+    Parameters
+    ----------
+    sign_in
+        Print links that sign you in, with the right to act. Whoever opens one within ten minutes
+        is signed in under your login name.
+    json
+        Print a list of {place, url, problem}.
+    """
+    where = which.find()
+    bus = await where.connect()
+    try:
+        names = list(where.cluster.places())
+        replies = await asyncio.gather(*(_ask(bus, name) for name in names))
+    finally:
+        await bus.close()
+    suffix = f"/#sign-in={_link(where)}" if sign_in else ""
+    pages = [
+        {"place": name, "url": "" if one.problem else one.url + suffix, "problem": one.problem}
+        for name, one in zip(names, replies, strict=True)
+        if one.url or one.problem
+    ]
+    console = Console(highlight=False, soft_wrap=True)
+    if json:
+        console.out(msgspec.json.encode(pages).decode())
+    else:
+        lines = [f"{one['place']}: {one['url'] or one['problem']}" for one in pages]
+        console.out("\n".join(lines) or NOBODY)
+    return 0 if any(one["url"] for one in pages) else 1
+
+
+@app.command
+def user(name: str, /, *, act: bool = False) -> int:
+    """Print the table of the cluster file that lets a person sign in to the web page.
+
+    It asks for the password, or reads one line from standard input if that is no terminal. Add the
+    table to the cluster file, and run `holdfast config apply`.
+
+    Parameters
+    ----------
+    name
+        The name under which the person signs in, and appears in the record.
+    act
+        The person may also switch over, drain, begin or end maintenance, and acknowledge.
+    """
+    if not re.match(USER_NAME, name):
+        cure = "use at most 64 letters, digits and `_.@-`"
+        raise HoldfastError("not a user's name", place=repr(name), cure=cure)
+    key = name if re.fullmatch(r"[\w-]+", name) else f'"{name}"'
+    stored, may = tokens.hashed(_password()), "act" if act else "look"
+    sys.stdout.write(f'\n[web.users.{key}]\npassword = "{stored}"\nmay = "{may}"\n')
+    return 0
+
+
+def _password() -> str:
+    if sys.stdin.isatty():
+        password = getpass.getpass("Password: ")
+        if password != getpass.getpass("Again: "):
+            raise HoldfastError("the two differ", place="the password", cure="try again")
+    else:
+        line = sys.stdin.buffer.readline(8 * tokens.LONGEST_PASSWORD)
+        password = line.decode("utf-8-sig", errors="replace").rstrip("\r\n")
+    if not password.isprintable() or "\ufffd" in password:
+        cure = "use only what can be typed into a browser, in UTF-8"
+        raise HoldfastError(
+            "has a control character, or is no text", place="the password", cure=cure
+        )
+    if not SHORTEST_PASSWORD <= len(password) <= tokens.LONGEST_PASSWORD:
+        cure = f"use {SHORTEST_PASSWORD} to {tokens.LONGEST_PASSWORD} characters"
+        raise HoldfastError(f"has {len(password)} characters", place="the password", cure=cure)
+    return password
+
+
+async def _ask(bus: Bus, place: str) -> PageReply:
+    subject = subjects.admin(f"web-{place}")
+    try:
+        return await bus.request(subject, PageRequest(), PageReply, timeout=ASK_TIMEOUT)
+    except BusError:
+        return PageReply()
+
+
+def _link(where: Target) -> str:
+    seed = seed_file(where.secrets, OPERATOR)
+    claim = tokens.Claim(
+        name=getpass.getuser()[:64],
+        until=time.time() + tokens.LINK_LASTS,
+        signer=OPERATOR,
+        basis=tokens.basis_of(public_key(seed)),
+    )
+    return tokens.token(claim, where.cluster.cluster.name, seed)

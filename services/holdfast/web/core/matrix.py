@@ -1,0 +1,180 @@
+"""The matrix: groups down, places across."""
+
+from typing import Literal
+
+import msgspec
+
+from holdfast.client.findings import life
+from holdfast.config.model import ClusterFile
+from holdfast.web.core.actions import Action, Offer, offer
+from holdfast.web.core.verdict import Tone, stopped, why_unserved
+from holdfast.wire import GroupStatus, MarkStatus, NodeStatus, StatusReply
+from holdfast.wire.replies import StandbysReply
+
+IN_SIGHT = 12
+"""With more groups than this, those that are not well come first."""
+
+
+class Cell(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """One group on one place. `never`: the place is not among the group's nodes."""
+
+    state: Literal[
+        "active", "starting", "stopping", "down", "ready", "doubtful", "unable", "never", "unknown"
+    ]
+    why: str = ""
+
+
+class Column(msgspec.Struct, frozen=True, kw_only=True):
+    """A place."""
+
+    name: str
+    host: bool
+    state: str
+    tone: Tone
+    leads: bool
+    offers: list[Offer] = []
+
+
+class Row(msgspec.Struct, frozen=True, kw_only=True):
+    """A group. `state` is empty if nothing is to be said beside its cells."""
+
+    name: str
+    state: str
+    tone: Tone
+    why: str
+    since: str
+    movable: bool
+    cells: list[Cell]
+    offers: list[Offer]
+
+
+class Matrix(msgspec.Struct, frozen=True, kw_only=True):
+    """`offers` are about the whole cluster."""
+
+    columns: list[Column]
+    rows: list[Row]
+    offers: list[Offer]
+
+
+def matrix(status: StatusReply, cluster: ClusterFile, standbys: StandbysReply | None) -> Matrix:
+    """`standbys` None: not known, and so is whether any node is ready."""
+    columns = [_host(status, node) for node in status.nodes]
+    columns += [_witness(status, cluster, name) for name in cluster.witnesses]
+    places = [column.name for column in columns]
+    rows = [_row(status, cluster, group, places, standbys) for group in status.groups]
+    if len(rows) > IN_SIGHT:
+        rows.sort(key=lambda row: (row.tone != "critical", row.tone != "warn"))
+    work = _mark(status, "maintenance", "cluster", status.cluster)
+    return Matrix(columns=columns, rows=rows, offers=[_maintenance(work)])
+
+
+def _mark(status: StatusReply, kind: str, scope: str, name: str) -> MarkStatus | None:
+    found = (one for one in status.marks if (one.kind, one.scope, one.name) == (kind, scope, name))
+    return next(found, None)
+
+
+def _maintenance(
+    work: MarkStatus | None, *, node: str | None = None, group: str | None = None
+) -> Offer:
+    if work is None:
+        return offer("Maintenance", Action(kind="maintenance_on", node=node, group=group))
+    label = "End the drain" if work.drained else "End maintenance"
+    return offer(label, Action(kind="maintenance_off", node=node, group=group))
+
+
+def _host(status: StatusReply, node: NodeStatus) -> Column:
+    name = node.node
+    work = _mark(status, "maintenance", "node", name)
+    state: str = "up"
+    tone: Tone = "ok"
+    if node.state != "alive":
+        state, tone = life(node), "note" if work or node.leaving else "critical"
+    elif work is not None:
+        state, tone = "drained" if work.drained else "maintenance", "note"
+    elif _mark(status, "quarantine", "node", name):
+        state, tone = "quarantine", "warn"
+    elif not node.lease_valid:
+        state, tone = "no lease", "warn"
+    elif name in status.silent_voters:
+        state, tone = "voter silent", "warn"
+    offers = [offer("Drain", Action(kind="drain", node=name)), _maintenance(work, node=name)]
+    return Column(
+        name=name,
+        host=True,
+        state=state,
+        tone=tone,
+        leads=name == status.leader,
+        offers=offers[::-1] if work else offers,
+    )
+
+
+def _witness(status: StatusReply, cluster: ClusterFile, name: str) -> Column:
+    state: str = "votes"
+    tone: Tone = "warn" if name in status.notices else "ok"
+    if name not in cluster.cluster.all_voters():
+        state, tone = "no vote", "unknown"
+    elif name in status.silent_voters:
+        state, tone = "silent", "critical"
+    return Column(name=name, host=False, state=state, tone=tone, leads=name == status.leader)
+
+
+def _row(
+    status: StatusReply,
+    cluster: ClusterFile,
+    group: GroupStatus,
+    places: list[str],
+    standbys: StandbysReply | None,
+) -> Row:
+    name, unserved = group.group, why_unserved(group, status)
+    work = _mark(status, "maintenance", "group", name)
+    quarantine = _mark(status, "quarantine", "group", name)
+    state, why = "", ""
+    tone: Tone = "ok"
+    if stopped(group):
+        state, tone, why = "stopped", "note", group.reason
+    elif unserved:
+        state, tone, why = "down", "note" if work else "critical", unserved
+    elif mark := work or quarantine:
+        state, tone, why = mark.kind, "note" if work else "warn", mark.reason
+    # This place's configuration may lag behind the leader's for a moment.
+    nodes = cluster.groups[name].nodes if name in cluster.groups else None
+    cells = [
+        _owner(group, unserved) if place == group.owner else _standby(group, place, nodes, standbys)
+        for place in places
+    ]
+    move = [] if unserved else [offer("Switchover", Action(kind="switchover", group=name))]
+    return Row(
+        name=name,
+        state=state,
+        tone=tone,
+        why=why,
+        since="" if unserved else group.since,
+        movable=not unserved,
+        cells=cells,
+        offers=[*move, _maintenance(work, group=name)],
+    )
+
+
+def _owner(group: GroupStatus, unserved: str) -> Cell:
+    if not unserved:
+        return Cell(state="active")
+    if group.phase in ("starting", "stopping"):
+        return Cell(state="starting" if group.phase == "starting" else "stopping", why=unserved)
+    return Cell(state="down", why=unserved)
+
+
+def _standby(
+    group: GroupStatus, place: str, nodes: list[str] | None, standbys: StandbysReply | None
+) -> Cell:
+    if nodes is not None and place not in nodes:
+        return Cell(state="never")
+    if nodes is None or standbys is None or place not in standbys.nodes:
+        return Cell(state="unknown")
+    index = standbys.nodes.index(place)
+    if (reason := standbys.unable.get(group.group, {}).get(index)) is not None:
+        return Cell(state="unable", why=standbys.reasons[reason])
+    if (reason := standbys.doubtful.get(group.group, {}).get(index)) is not None:
+        return Cell(state="doubtful", why=standbys.reasons[reason])
+    if failed := group.failed_starts.get(place):
+        return Cell(state="doubtful", why=failed)
+    return Cell(state="ready")
