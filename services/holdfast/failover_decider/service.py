@@ -39,6 +39,7 @@ from holdfast.failover_decider.shell.configurations import Configurations
 from holdfast.failover_decider.shell.duplicate_voter import DuplicateDetector
 from holdfast.failover_decider.shell.effects import Effects
 from holdfast.failover_decider.shell.fence_runs import FenceRuns
+from holdfast.failover_decider.shell.inspections import Inspections
 from holdfast.failover_decider.shell.publisher import StatusPublisher
 from holdfast.failover_decider.shell.voter import Voter
 from holdfast.lease import electorate
@@ -51,6 +52,7 @@ from holdfast.wire import (
     AdminRequest,
     Pulse,
 )
+from holdfast.wire.inspections import Inspection
 
 TICK = 0.1
 RECORD_AGAIN = 2.0
@@ -140,6 +142,9 @@ class Decider:
         self._rt.paths.start(self._rt.spawn)
         await self._rt.paths.subscribe_pulses(self._on_pulse)
         await bus.serve(subjects.admin("decider"), AdminRequest, self._admin.asked)
+        inspections = Inspections(self._rt, self._admin)
+        await bus.serve(subjects.admin("inspect"), Inspection, inspections.asked)
+        self._rt.spawn(inspections.forget(), "inspections")
         self._rt.spawn(self._fences.check_devices(), "check fence devices")
         self._rt.spawn(self._voter.vote(), "vote")
         self._rt.spawn(self._voter.change(list(self._rt.cluster.nodes)), "change of voters")

@@ -59,20 +59,23 @@ class Unreachable(HoldfastError):
     """No nats-server of the cluster let us in."""
 
 
-async def connect(cluster: ClusterFile, secrets: Path, user: str, *, timeout: float) -> Bus:
+async def connect(
+    cluster: ClusterFile, secrets: Path, user: str, *, timeout: float, keys: Path | None = None
+) -> Bus:
     """Connected as `operator`, `reader` or `<service>@<place>`; `secrets` is init's folder.
 
-    `timeout` in seconds. Raises Unreachable.
+    `keys`: the user's folder, if it is not in there. `timeout` in seconds. Raises Unreachable.
     """
     service, _, place = user.partition("@")
     folder = place or service
-    bus = bus_of(cluster, folder, service, secrets / folder)
+    keys = keys or secrets / folder
+    bus = bus_of(cluster, folder, service, keys)
     try:
         async with asyncio.timeout(timeout):
             await bus.connect()
     except TimeoutError as error:
         await bus.close()
-        _raise_if_expired(bus, secrets / folder, error)
+        _raise_if_expired(bus, keys, error)
         raise Unreachable(
             f"no nats-server accepted `{user}` within {timeout:.0f} s",
             place=", ".join(bus.servers),

@@ -5,11 +5,9 @@ from pathlib import Path
 
 import msgspec
 from rich.console import Console
-from rich.table import Table
 from rich.text import Text
 
-from holdfast.config import addresses, machines, volume_check
-from holdfast.config.capacity import refused, voter_weaknesses, weaknesses
+from holdfast.client.tables import Table
 from holdfast.config.load import in_order, read
 from holdfast.config.problem import ConfigError, Problem
 from holdfast.console.config import validation
@@ -68,20 +66,11 @@ def _examine(file: Path, *, explain: bool) -> _Result:
     """Raises ConfigError."""
     cluster, text = read(file, verify_files=True, new=True)
     devices = asyncio.run(check_devices(cluster))
-    known = validation.resolve(validation.names_of(cluster))
-    claimed = validation.claim_problems(cluster)
-    found = [*refused(cluster), *validation.own_names(cluster, known), *claimed, *devices.problems]
+    judged = validation.judge(cluster)
     return _Result(
-        problems=in_order(text, found),
-        claims=[one.key for one in claimed],
-        weaknesses=[
-            *weaknesses(cluster),
-            *voter_weaknesses(cluster),
-            *machines.weaknesses(cluster, detected=validation.virtual_here(cluster)),
-            *volume_check.weaknesses(cluster),
-            *addresses.weaknesses(cluster),
-            *validation.unknown_names(known),
-        ],
+        problems=in_order(text, [*judged.problems, *devices.problems]),
+        claims=judged.claims,
+        weaknesses=judged.weaknesses,
         notes=[*text.notes, *devices.notes],
         unchecked=devices.unchecked,
         explained=facts(cluster) if explain else None,

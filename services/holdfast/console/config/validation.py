@@ -16,7 +16,8 @@ import msgspec
 
 from holdfast.config import ClusterFile, claims, machines, volume_check
 from holdfast.config.addresses import as_ip, every
-from holdfast.config.capacity import weaknesses
+from holdfast.config.addresses import weaknesses as address_weaknesses
+from holdfast.config.capacity import refused, voter_weaknesses, weaknesses
 from holdfast.config.load import MAX_BYTES, understood
 from holdfast.config.problem import ConfigError, Problem
 from holdfast.errors import HoldfastError
@@ -54,6 +55,31 @@ def read_new(file: Path) -> New:
     if cluster.cluster.admission != "enforce":
         notes += weaknesses(cluster)
     return New(name=str(file), text=text, cluster=cluster, notes=notes, in_file=True)
+
+
+class Judged(msgspec.Struct, frozen=True, kw_only=True):
+    """`claims`: the keys of the problems that are conflicts of claims."""
+
+    problems: list[Problem]
+    claims: list[str]
+    weaknesses: list[str]
+
+
+def judge(cluster: ClusterFile) -> Judged:
+    """What `config check` finds in a file that can be read, apart from its fence devices."""
+    known, claimed = resolve(names_of(cluster)), claim_problems(cluster)
+    return Judged(
+        problems=[*refused(cluster), *own_names(cluster, known), *claimed],
+        claims=[one.key for one in claimed],
+        weaknesses=[
+            *weaknesses(cluster),
+            *voter_weaknesses(cluster),
+            *machines.weaknesses(cluster, detected=virtual_here(cluster)),
+            *volume_check.weaknesses(cluster),
+            *address_weaknesses(cluster),
+            *unknown_names(known),
+        ],
+    )
 
 
 def resolve(names: set[str]) -> dict[str, list[str]]:

@@ -1,0 +1,1 @@
+"""`holdfast doctor` and `holdfast report`: collecting evidence, judging it, and packing it."""

@@ -1,0 +1,163 @@
+"""Finds the cluster and a key for it, and sends the requests that only read.
+
+The operator's key is used if it is here. On a place without it, root has the key of that place's
+decider, which may send these requests too.
+"""
+
+import asyncio
+import contextlib
+import os
+import re
+from collections.abc import AsyncIterator
+from dataclasses import dataclass
+from pathlib import Path
+from typing import TypeVar
+
+import msgspec
+
+from holdfast.applied.cluster_file import recall
+from holdfast.applied.signed import unpack
+from holdfast.bus import subjects
+from holdfast.bus.bus import Bus, BusError
+from holdfast.client import connection
+from holdfast.client.connection import CONNECT_TIMEOUT, PLACE, Which, state_folder
+from holdfast.clock import monotonic
+from holdfast.config import ClusterFile
+from holdfast.config.load import load, understood
+from holdfast.confirmation import OPERATOR
+from holdfast.errors import HoldfastError
+from holdfast.wire import Refused
+from holdfast.wire.configurations import ConfigurationReply, ConfigurationRequest
+from holdfast.wire.inspections import Inspection, PlaceInspection
+
+T = TypeVar("T", bound=msgspec.Struct)
+DECIDER = "failover_decider"
+ASK_WITHIN, LEADER_WITHIN, PAUSE = 4.0, 15.0, 0.3
+"""Seconds. A leader is waited for longer than an election takes."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Access:
+    """A cluster as this machine knows it."""
+
+    cluster: ClusterFile
+    secrets: Path
+    user: str = OPERATOR
+    place: str = ""
+    """The place that this machine is, if any."""
+    states: dict[str, Path]
+    """The state folders of the places that are on this machine."""
+
+    def last_known(self) -> ClusterFile:
+        """What a decider here used last, which may be newer than the file."""
+        kept = (recall(state / DECIDER) for state in self.states.values())
+        return next(filter(None, kept), self.cluster)
+
+
+def find(which: Which) -> Access:
+    """Raises HoldfastError."""
+    here = {} if which.state or which.secrets else _this_place()
+    try:
+        target = which.find()
+    except HoldfastError:  # no folder of `holdfast init`, or a mistake in the place's own file
+        if not here:
+            raise
+    else:
+        if not here or os.access(target.secrets / OPERATOR, os.R_OK):
+            return _as_operator(target.cluster, target.secrets, which, here)
+    place, state = here["PLACE"], Path(here["STATE"])
+    if not os.access(Path(here["SECRETS"], f"{DECIDER}.nk"), os.R_OK):
+        cure = "run this as root, or give the folder of `holdfast init` with --state"
+        raise HoldfastError("this user may read no key", place=here["SECRETS"], cure=cure)
+    return Access(
+        cluster=recall(state / DECIDER) or load(which.config or here["CONFIG"]),
+        secrets=Path(here["SECRETS"]),
+        user=f"{DECIDER}@{place}",
+        place=place,
+        states={place: state},
+    )
+
+
+def _as_operator(cluster: ClusterFile, secrets: Path, which: Which, here: dict[str, str]) -> Access:
+    folders = {name: state_folder(which.state) / "places" / name for name in cluster.places()}
+    states = {name: folder for name, folder in folders.items() if os.path.isdir(folder)}
+    place = here.get("PLACE", "")
+    if states or place not in folders or not os.access(Path(here["STATE"], DECIDER), os.W_OK):
+        return Access(cluster=cluster, secrets=secrets, states=states)
+    return Access(
+        cluster=cluster, secrets=secrets, place=place, states={place: Path(here["STATE"])}
+    )
+
+
+def _this_place() -> dict[str, str]:
+    """The services' variables: a container has them, and systemd reads them from a file."""
+    text = ""
+    with contextlib.suppress(OSError):
+        text = (PLACE / "place.env").read_text(errors="replace")
+    names = ("CONFIG", "PLACE", "STATE", "SECRETS")
+    in_file = dict(re.findall(r'^HOLDFAST_(\w+)="?([^"\n]*)', text, re.MULTILINE))
+    for found in ({name: os.environ.get(f"HOLDFAST_{name}", "") for name in names}, in_file):
+        if all(found.get(name) for name in names):
+            return found
+    return {}
+
+
+@dataclass(frozen=True)
+class Asker:
+    """A connection to the bus."""
+
+    bus: Bus
+    is_operator: bool
+
+    async def ask(self, request: Inspection, reply: type[T], timeout: float) -> T | Refused | None:
+        """None: no answer within `timeout` seconds."""
+        # A leader of an earlier version answers the operator, but only on the other subject.
+        usual = self.is_operator and not isinstance(request, PlaceInspection)
+        subject = subjects.admin("decider" if usual else "inspect")
+        try:
+            found: T | Refused = await self.bus.request(
+                subject, request, reply | Refused, timeout=timeout
+            )
+        except BusError:
+            return None
+        return found
+
+    async def insist(self, request: Inspection, reply: type[T], within: float) -> T | None:
+        """Asks again for up to `within` seconds."""
+        deadline = monotonic() + within
+        while not isinstance(found := await self.ask(request, reply, ASK_WITHIN), reply):
+            if monotonic() >= deadline:
+                return None
+            await asyncio.sleep(PAUSE)
+        return found
+
+    async def configurations(self, *, earlier: bool = False) -> list[ClusterFile]:
+        """The one in use, then the earlier ones; none if no leader answers."""
+        now = await self.insist(ConfigurationRequest(), ConfigurationReply, LEADER_WITHIN)
+        if now is None:
+            return []
+        numbers = [one.number for one in now.history if earlier and one.number != now.number]
+        asked = [ConfigurationRequest(number=one) for one in numbers]
+        older = await asyncio.gather(*(self.insist(one, ConfigurationReply, 0) for one in asked))
+        found = [understood(unpack(now.packed), "the configuration in use").cluster]
+        for reply in filter(None, older):
+            with contextlib.suppress(HoldfastError):
+                found.append(understood(unpack(reply.packed), "").cluster)
+        return found
+
+
+@contextlib.asynccontextmanager
+async def connected(access: Access) -> AsyncIterator[Asker | HoldfastError]:
+    """The bus, or why it cannot be reached: that is a finding, and no reason to stop."""
+    keys = access.secrets if access.user != OPERATOR else None
+    try:
+        bus = await connection.connect(
+            access.cluster, access.secrets, access.user, timeout=CONNECT_TIMEOUT, keys=keys
+        )
+    except connection.Unreachable as error:
+        yield error
+        return
+    try:
+        yield Asker(bus, access.user == OPERATOR)
+    finally:
+        await bus.close()

@@ -1,0 +1,185 @@
+"""The checks of the cluster as a whole, by its configuration and what its leader says. Pure."""
+
+import re
+from collections.abc import Iterator
+
+from holdfast.client.findings import findings
+from holdfast.config import machines
+from holdfast.config.addresses import same
+from holdfast.config.model import FenceDevice, LogChannel, Node
+from holdfast.console.deploy import preflight
+from holdfast.console.deploy.machine import unit_name
+from holdfast.console.doctor.evidence import Evidence, Verdict
+
+_BOARDS = re.compile(
+    r"fence_(ipmilan(plus)?|redfish|idrac|drac5?|ilo(\d|_mp)?(_ssh)?|imm|amt(_ws)?|rsa|rsb|alom)"
+)
+"""Agents for a management board inside the host."""
+_NO_FILE = Verdict("skip", "there is no cluster file", "give one with --config")
+
+
+def _not_running(evidence: Evidence) -> Verdict:
+    return Verdict("skip", "no leader answers" if evidence.leaderless else "--host asks no cluster")
+
+
+def places(evidence: Evidence) -> Iterator[Verdict]:
+    """Who answered."""
+    if evidence.leaderless:
+        yield Verdict("fail", evidence.leaderless.problem, evidence.leaderless.cure)
+    for name, one in evidence.unexamined.items():
+        yield Verdict("skip" if one.older else "fail", one.problem, one.cure, name)
+    for name in evidence.examined:
+        if name not in evidence.unexamined:
+            yield Verdict("pass", "examined", place=name)
+
+
+def configuration(evidence: Evidence) -> Iterator[Verdict]:
+    """What `holdfast config check` says."""
+    if (judged := evidence.judged) is None:
+        yield _NO_FILE
+        return
+    for one in judged.problems:
+        yield Verdict("fail", f"{one.key}: {one.problem}", one.cure)
+    for text in judged.weaknesses:
+        yield Verdict("warn", text, "change the configuration, unless you accept that")
+    if not (judged.problems or judged.weaknesses):
+        yield Verdict("pass", "`config check` finds nothing")
+
+
+def health(evidence: Evidence) -> Iterator[Verdict]:
+    """What `holdfast status` says, the probes included."""
+    if evidence.running is None:
+        yield _not_running(evidence)
+        return
+    problems = [
+        Verdict(
+            "fail" if one.wrong else "warn",
+            one.text,
+            f"`{one.command}`" if one.command else "see `holdfast status` and `holdfast health`",
+        )
+        for one in findings(evidence.running.status)
+    ]
+    yield from problems or [Verdict("pass", "`status` and the probes find nothing")]
+
+
+def rollout(evidence: Evidence) -> Iterator[Verdict]:
+    """What `holdfast deploy` and `holdfast upgrade` ask before they restart anything."""
+    if evidence.running is None:
+        yield _not_running(evidence)
+        return
+    status = evidence.running.status
+    problems = [
+        Verdict("warn", f"an upgrade would not begin: {one.key} {one.problem}", one.cure)
+        for one in preflight.in_maintenance(status)
+    ]
+    if preflight.health_problems(status):
+        text = "an upgrade would not begin: the cluster is not healthy"
+        problems.append(Verdict("warn", text, "cure what the check `health` names"))
+    yield from problems or [Verdict("pass", "the cluster is fit for an upgrade")]
+
+
+def groups(evidence: Evidence) -> Iterator[Verdict]:
+    """What `holdfast try` says of each group."""
+    if evidence.running is None or evidence.cluster is None:
+        yield _not_running(evidence)
+        return
+    enabled = [name for name, group in evidence.cluster.groups.items() if group.enabled]
+    problems = []
+    for name in enabled:
+        again = f"`holdfast try {name}`"
+        if name not in evidence.running.tried:
+            problems.append(Verdict("skip", f"no answer about {name} in time", again))
+        for one in evidence.running.tried.get(name, []):
+            cure = f"correct that, then {again}"
+            if one.unable:
+                problems.append(Verdict("fail", f"cannot run {name}: {one.unable}", cure, one.node))
+            problems += [
+                Verdict("warn", f"may not start {name}: {text}", cure, one.node)
+                for text in one.obstacles
+            ]
+    well = Verdict("pass", "every group could run on each of its nodes")
+    yield from problems or [well if enabled else Verdict("skip", "no group is enabled")]
+
+
+def moved(evidence: Evidence) -> Iterator[Verdict]:
+    """Only a move shows that a group works on another node."""
+    running, cluster = evidence.running, evidence.cluster
+    if running is None or cluster is None:
+        yield _not_running(evidence)
+        return
+    if running.ran_on is None:
+        yield Verdict("skip", "the record cannot be read", "try again; see `holdfast status`")
+        return
+    movable = {n: g.nodes for n, g in cluster.groups.items() if g.enabled and len(g.nodes) > 1}
+    owners = {one.group: [one.owner] for one in running.status.groups if one.runs}
+    problems = [
+        Verdict(
+            "warn",
+            f"the record shows no move of {name}, so its failover is untested",
+            f"`holdfast switchover {name}`, at a time when a short outage does no harm",
+        )
+        for name, nodes in movable.items()
+        if len({*running.ran_on.get(name, []), *owners.get(name, [])} & {*nodes}) < 2
+    ]
+    well = Verdict("pass", "every group has run on at least two nodes")
+    yield from problems or [well if movable else Verdict("skip", "no group could move")]
+
+
+def fence_power(evidence: Evidence) -> Iterator[Verdict]:
+    """A host that loses power is failed over only if something can still prove it off."""
+    if (cluster := evidence.cluster) is None:
+        yield _NO_FILE
+        return
+    for name, node in cluster.nodes.items():
+        levels = node.fence_levels()
+        if node.watchdog is not None and machines.watchdog_proves(cluster, name):
+            yield Verdict("pass", "its watchdog covers a loss of power", place=name)
+        elif not levels:
+            text = "nothing proves it off, so a frozen host may run a group twice"
+            yield Verdict("warn", text, "add a fence device or a watchdog", name)
+        elif why := machines.unprovable(cluster, name):
+            yield Verdict("warn", why, "add a fence device for the machine's power", name)
+        elif all(any(_shares_power(node, one) for one in level) for level in levels):
+            text = "its fence devices lose power with it, and its groups then wait for a person"
+            cure = "add switched outlets as a further level, or a watchdog"
+            yield Verdict("warn", text, cure, name)
+        else:
+            yield Verdict("pass", "a level of its fence devices is outside the host", place=name)
+
+
+def _shares_power(node: Node, device: FenceDevice) -> bool:
+    at = device.options.get("ip") or device.options.get("ipaddr") or ""
+    on_host = same(at) in map(same, node.all_addresses())
+    return on_host or bool(_BOARDS.fullmatch(device.agent.rpartition("/")[2]))
+
+
+def notifications(evidence: Evidence) -> Iterator[Verdict]:
+    """Whether somebody would hear of a failure."""
+    if evidence.cluster is None:
+        yield _NO_FILE
+        return
+    channels = evidence.cluster.notifications.channels.values()
+    cure = "see the log of the notifier, and try `holdfast notify test CHANNEL`"
+    complaints = evidence.running.channels if evidence.running else []
+    problems = [Verdict("fail" if one.wrong else "warn", one.text, cure) for one in complaints]
+    if all(isinstance(one, LogChannel) for one in channels):
+        cure = "add one for mail or chat under [notifications]"
+        unheard = Verdict("warn", "no channel tells a person of a failure", cure)
+        problems = [unheard, *(problems if channels else ())]
+    if channels and _no_notifier_at_boot(evidence):
+        cure = f"`systemctl enable {unit_name('notifier')}` on two places"
+        problems.append(Verdict("fail", "no place starts a notifier after a reboot", cure))
+    works = ", and a notifier runs" if evidence.running else ""
+    yield from problems or [Verdict("pass", f"a channel is configured{works}")]
+
+
+def _no_notifier_at_boot(evidence: Evidence) -> bool:
+    assert evidence.cluster is not None
+    found = [one.facts for one in evidence.examined.values()]
+    return len(found) == len(evidence.cluster.places()) and all(
+        one.system is not None
+        and one.system.installed == "systemd"
+        and one.units is not None
+        and one.units.get(unit_name("notifier")) != "enabled"
+        for one in found
+    )

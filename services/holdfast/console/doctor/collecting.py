@@ -1,0 +1,154 @@
+"""Collects the evidence about a running cluster, over its bus. Every wait has a deadline."""
+
+import asyncio
+import contextlib
+import time
+from collections.abc import Awaitable, Callable
+
+from holdfast.bus import subjects
+from holdfast.client.configurations import ask_place
+from holdfast.clock import monotonic
+from holdfast.config import ClusterFile, examination
+from holdfast.console.config.validation import judge
+from holdfast.console.deploy.preflight import heard
+from holdfast.console.doctor.access import ASK_WITHIN, LEADER_WITHIN, Access, Asker
+from holdfast.console.doctor.evidence import Clock, Evidence, Examined, Running, Unexamined
+from holdfast.errors import HoldfastError
+from holdfast.events import decode_data, decode_envelope
+from holdfast.events.hands import GroupStarted
+from holdfast.history import channels
+from holdfast.history.feed import replay
+from holdfast.local import gatherer
+from holdfast.wire import Refused, StatusReply, StatusRequest, Tried, TryReply, TryRequest
+from holdfast.wire.configurations import PlaceRequest
+from holdfast.wire.inspections import ClockReply, ClockRequest, FactsReply, FactsRequest
+
+CLOCK_READINGS = 3
+FACTS_WITHIN, TRY_WITHIN, TRY_ALL_WITHIN, RECORD_WITHIN = 30.0, 20.0, 60.0, 20.0
+TRIED_AT_ONCE = 4
+LOOK_THERE = "run `holdfast doctor` on that place, and see the log of its failover_decider"
+SILENT = Unexamined("it does not answer", f"is it on? If so, {LOOK_THERE}")
+OLDER = Unexamined(
+    "it is alive, but its version, or the configuration of its bus, is too old to be examined",
+    "run `holdfast upgrade`, or examine it over ssh with --host",
+    older=True,
+)
+NO_LEADER = Unexamined(
+    "no leading decider answers, so nothing would fail over",
+    "start most of the voters, and let them reach each other. A leader of an earlier version "
+    "answers only the operator's key",
+)
+
+
+async def collect(access: Access, asker: Asker | HoldfastError) -> Evidence:
+    """As much as can be had. This machine is examined directly if its decider does not answer."""
+    cluster, running, leaderless = access.last_known(), None, None
+    found: dict[str, Examined | Unexamined] = {}
+    if isinstance(asker, HoldfastError):
+        leaderless = Unexamined(f"{asker.place}: {asker.problem}", asker.cure)
+    else:
+        in_use = await asker.configurations()
+        cluster = in_use[0] if in_use else cluster
+        places = await asyncio.gather(*(_examine(asker, one) for one in cluster.places()))
+        found = dict(zip(cluster.places(), places, strict=True))
+        running = await _running(asker, cluster) if in_use else None
+        leaderless = None if running else NO_LEADER
+        for place in found:
+            if found[place] is SILENT and await _is_alive(asker, cluster, running, place):
+                found[place] = OLDER
+    unexamined = {name: one for name, one in found.items() if isinstance(one, Unexamined)}
+    if access.place in cluster.places() and not isinstance(found.get(access.place), Examined):
+        with contextlib.suppress(HoldfastError):
+            found[access.place] = await _examine_here(access, cluster)
+    return Evidence(
+        cluster=cluster,
+        judged=await asyncio.to_thread(judge, cluster),
+        examined={name: one for name, one in found.items() if isinstance(one, Examined)},
+        unexamined=unexamined,
+        running=running,
+        leaderless=leaderless,
+    )
+
+
+async def compare_clock(read: Callable[[], Awaitable[float | None]]) -> Clock | None:
+    """By the quickest of some readings; None if there was none."""
+    found = []
+    for _ in range(CLOCK_READINGS):
+        wall, began = time.time(), monotonic()
+        if (theirs := await read()) is not None:
+            half = (monotonic() - began) / 2
+            found.append(Clock(theirs - wall - half, half))
+    return min(found, key=lambda one: one.error, default=None)
+
+
+async def _examine(asker: Asker, place: str) -> Examined | Unexamined:
+    async def read() -> float | None:
+        reply = await asker.ask(ClockRequest(place=place), ClockReply, ASK_WITHIN)
+        return reply.now if isinstance(reply, ClockReply) else None
+
+    if (clock := await compare_clock(read)) is None:
+        return SILENT
+    reply = await asker.ask(FactsRequest(place=place), FactsReply, FACTS_WITHIN)
+    if isinstance(reply, FactsReply):
+        return Examined(facts=reply.facts, clock=clock, devices=reply.devices)
+    why = reply.reason if isinstance(reply, Refused) else f"no answer in {FACTS_WITHIN:.0f} s"
+    cure = "see `dmesg` there, and `holdfast health`"
+    return Unexamined(f"it could not be examined: {why}", cure, answers=True)
+
+
+async def _examine_here(access: Access, cluster: ClusterFile) -> Examined:
+    plan = examination.plan(cluster, access.place, str(access.states[access.place]))
+    async with gatherer.started(access.place, "") as running:
+        return Examined(facts=await running.gather(plan), clock=Clock(0.0, 0.0))
+
+
+async def _is_alive(
+    asker: Asker, cluster: ClusterFile, running: Running | None, place: str
+) -> bool:
+    """Whether the decider of the place answers other requests."""
+    if asker.is_operator:
+        return await ask_place(asker.bus, PlaceRequest(place=place)) is not None
+    if running is None or place in running.status.silent_voters:
+        return False
+    return place in cluster.cluster.all_voters() and heard(running.status, cluster, place)
+
+
+async def _running(asker: Asker, cluster: ClusterFile) -> Running | None:
+    tried, ran_on, (_, complaints) = await asyncio.gather(
+        _try_groups(asker, cluster),
+        _ran_on(asker),
+        channels.check(asker.bus, cluster.notifications.channels),
+    )
+    status = await asker.insist(StatusRequest(), StatusReply, LEADER_WITHIN)
+    if status is None:
+        return None
+    return Running(status=status, tried=tried, ran_on=ran_on, channels=complaints)
+
+
+async def _try_groups(asker: Asker, cluster: ClusterFile) -> dict[str, list[Tried]]:
+    found, slots = {}, asyncio.Semaphore(TRIED_AT_ONCE)
+
+    async def try_one(group: str) -> None:
+        async with slots:
+            reply = await asker.ask(TryRequest(group=group), TryReply, TRY_WITHIN)
+        if isinstance(reply, TryReply):
+            found[group] = reply.nodes
+
+    enabled = [name for name, group in cluster.groups.items() if group.enabled]
+    with contextlib.suppress(TimeoutError):
+        await asyncio.wait_for(asyncio.gather(*map(try_one, enabled)), TRY_ALL_WITHIN)
+    return found
+
+
+async def _ran_on(asker: Asker) -> dict[str, list[str]] | None:
+    found: dict[str, set[str]] = {}
+    try:
+        async with asyncio.timeout(RECORD_WITHIN):
+            async for raw in replay(asker.bus, subject=subjects.event("group_started")):
+                with contextlib.suppress(HoldfastError):  # `audit verify` reports such an event
+                    data = decode_data(decode_envelope(raw, place="the record"))
+                    if isinstance(data, GroupStarted):
+                        found.setdefault(data.group, set()).add(data.node)
+    except (TimeoutError, HoldfastError):
+        return None
+    return {group: sorted(nodes) for group, nodes in found.items()}

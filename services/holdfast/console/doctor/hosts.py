@@ -1,0 +1,135 @@
+"""Collects the evidence about machines over ssh, whether or not Holdfast is installed there."""
+
+import asyncio
+import contextlib
+import inspect
+import json
+import os
+import re
+from collections.abc import Awaitable, Callable, Collection
+
+from holdfast.client.connection import Which, state_folder
+from holdfast.config import ClusterFile, examination
+from holdfast.config.load import load
+from holdfast.config.model import Bus
+from holdfast.console.config.validation import judge
+from holdfast.console.deploy.home import Home
+from holdfast.console.deploy.machine import CLUSTER
+from holdfast.console.deploy.remote import Remote
+from holdfast.console.doctor.collecting import compare_clock
+from holdfast.console.doctor.evidence import Evidence, Examined, Unexamined
+from holdfast.errors import HoldfastError
+from holdfast.local import facts, gatherer
+from holdfast.local.facts import Endpoint, Plan
+from holdfast.structs import replace
+
+ALL, MOST_HOSTS = "all", 30
+LOGIN_WITHIN = 45.0
+_HOST = re.compile(r"(?:(\w[\w.@-]*)@)?([\w:][\w.:%-]*)")
+
+
+async def collect(which: Which, hosts: list[str]) -> Evidence:
+    """Raises HoldfastError for hosts that cannot be meant, and for an unusable cluster file."""
+    home = Home(state_folder(which.state))
+    cluster = _cluster_file(which, home)
+    remotes = remotes_of(hosts, cluster, home.settings().ssh_user)
+    async with contextlib.AsyncExitStack() as stack:
+        visit = _Visit(cluster, remotes, stack)
+        await visit.each(visit.open)
+        await visit.each(visit.examine)
+    return Evidence(
+        cluster=cluster,
+        judged=await asyncio.to_thread(judge, cluster) if cluster else None,
+        examined={name: visit.examined[name] for name in remotes if name in visit.examined},
+        unexamined=visit.unexamined,
+    )
+
+
+def _cluster_file(which: Which, home: Home) -> ClusterFile | None:
+    file = which.config or home.path / CLUSTER
+    return load(file, new=True) if which.config or which.state or os.path.exists(file) else None
+
+
+def remotes_of(hosts: list[str], cluster: ClusterFile | None, user: str) -> dict[str, Remote]:
+    """The machines that the values of `--host` name, by place or address. Raises HoldfastError."""
+    places = {name: one.address for name, one in cluster.places().items()} if cluster else {}
+    found: dict[str, Remote] = {}
+    for host in hosts:
+        if (given := _HOST.fullmatch(host)) is None:
+            cure = "write an address, a host name or a place, with USER@ before it if needed"
+            raise HoldfastError("is no host", place=f"--host {host}", cure=cure)
+        meant = {name: at for name, at in places.items() if given[2] in (name, at)}
+        if not meant and given[2] == ALL:
+            meant = places
+        elif not places:
+            meant = {given[2]: given[2]}
+        if not meant:
+            cure = f"give one of {', '.join([*places, ALL])}, or an empty folder in HOLDFAST_HOME"
+            cure = cure if places else "name each host, or give a cluster file with --config"
+            raise HoldfastError("no cluster file has that", place=f"--host {host}", cure=cure)
+        found |= {name: Remote(name, at, given[1] or user) for name, at in meant.items()}
+    if len(found) > MOST_HOSTS:
+        raise HoldfastError("too many", place="--host", cure=f"name at most {MOST_HOSTS}")
+    return found
+
+
+class _Visit:
+    """All machines first open their ports, and only then try each other's."""
+
+    def __init__(
+        self,
+        cluster: ClusterFile | None,
+        remotes: dict[str, Remote],
+        stack: contextlib.AsyncExitStack,
+    ) -> None:
+        self._cluster, self._remotes, self._stack = cluster, remotes, stack
+        self._gatherers: dict[str, gatherer.Gatherer] = {}
+        self._held: dict[str, list[Endpoint]] = {}
+        self.examined: dict[str, Examined] = {}
+        self.unexamined: dict[str, Unexamined] = {}
+
+    async def each(self, step: Callable[[str], Awaitable[None]]) -> None:
+        """Take a step on every machine that has answered so far."""
+
+        async def take(name: str) -> None:
+            try:
+                await step(name)
+            except HoldfastError as error:
+                self.unexamined[name] = Unexamined(error.problem, error.cure)
+
+        await asyncio.gather(*(take(one) for one in self._remotes if one not in self.unexamined))
+
+    async def open(self, name: str) -> None:
+        """Log in, and hold the ports of a blank machine open."""
+        remote, source = self._remotes[name], f"{json.dumps(inspect.getsource(facts))}\n"
+        starting = gatherer.started(name, remote.cure, remote.argv, source.encode())
+        running = self._gatherers[name] = await self._stack.enter_async_context(starting)
+        await running.clock(LOGIN_WITHIN)
+        self._held[name] = await running.listen(self._plan(name, ()))
+
+    async def examine(self, name: str) -> None:
+        """Gather, and try the ports that the other machines have open."""
+        running, blank = self._gatherers[name], [one for one, held in self._held.items() if held]
+        clock = await compare_clock(running.clock)
+        assert clock is not None
+        plan = self._plan(name, blank)
+        connect = [one for one in plan.connect if self._is_open(one)]
+        self.examined[name] = Examined(
+            facts=await running.gather(replace(plan, connect=connect)),
+            clock=clock,
+            blank=name in blank,
+            held=self._held[name],
+        )
+
+    def _is_open(self, port: Endpoint) -> bool:
+        held = self._held.get(port.place)
+        return held == [] or replace(port, outcome="open") in (held or [])
+
+    def _plan(self, name: str, blank: Collection[str]) -> Plan:
+        if self._cluster is not None:
+            return examination.plan(self._cluster, name, blank=blank)
+        ports = [port for one in self._remotes for port in examination.bus_ports(one, one, Bus())]
+        return Plan(
+            listen=[one for one in ports if one.place == name],
+            connect=[one for one in ports if one.place != name],
+        )

@@ -1,0 +1,178 @@
+"""The checks of one machine by its facts. Pure."""
+
+from collections.abc import Iterator
+from fnmatch import fnmatchcase
+
+from holdfast.config import ClusterFile
+from holdfast.config.volumes import ReplicatedVolume
+from holdfast.console.deploy.machine import STATE, STORE, unit_name
+from holdfast.console.doctor.evidence import Evidence, Examined, Verdict
+from holdfast.kinds.vm.section import VmResource
+from holdfast.kinds.volume.section import VolumeResource
+from holdfast.local.facts import GATHER_WITHIN, Disk
+
+SLOW_SYNC, TOO_SLOW_SYNC = 0.1, 1.0
+"""Seconds. A takeover waits for several syncs in a row, and a write of the store for 3 s."""
+ROOM = 6 << 30
+_VOLATILE, _REMOTE = ("tmpfs", "ramfs"), ("nfs", "nfs4", "cifs", "smb3", "ceph", "fuse.sshfs")
+_HOST_SERVICES = ("storage_replication", "monitor", "recovery")
+_LATE = Verdict("skip", f"not found out within {GATHER_WITHIN:.0f} s", "run the doctor again")
+_FASTER = "put it on a faster local disk, or take other load off this one"
+
+
+def install(evidence: Evidence, place: str, found: Examined) -> Iterator[Verdict]:
+    """What `holdfast deploy` needs of a blank machine."""
+    if not found.blank:
+        return
+    if (system := found.facts.system) is None:
+        yield _LATE
+        return
+    problems = []
+    if not system.systemd:
+        cure = "use a system with systemd, or make the bundles with `init --compose IMAGE`"
+        problems.append(Verdict("warn", "systemd does not run here", cure))
+    elif not system.venv:
+        cure = "install Python's venv module (Debian: python3-venv)"
+        problems.append(Verdict("fail", f"Python {system.python} cannot make an environment", cure))
+    if system.leftovers:
+        text = "it keeps votes and records of an earlier installation"
+        problems.append(Verdict("fail", text, f"move {STATE} and {STORE} away"))
+    for disk in found.facts.disks or []:
+        if not disk.error and disk.free < ROOM:
+            text = f"{disk.folder} would have {disk.free / (1 << 30):.1f} GiB"
+            problems.append(Verdict("warn", text, f"make room for {ROOM >> 30} GiB"))
+    yield from problems or [Verdict("pass", "it has systemd, Python with venv, and room")]
+
+
+def fsync(evidence: Evidence, place: str, found: Examined) -> Iterator[Verdict]:
+    """Votes and records wait for the disk, and must outlast a reboot."""
+    if found.facts.disks is None:
+        text = f"a write to the state folder was not synced within {GATHER_WITHIN:.0f} s"
+        yield Verdict("fail", text, "see `dmesg` for a dead disk or a frozen file system")
+        return
+    lasting = found.blank or bool(found.facts.system and found.facts.system.installed)
+    problems = [one for disk in found.facts.disks if (one := _disk(disk, lasting=lasting))]
+    yield from problems or [Verdict("pass", f"a write is synced within {SLOW_SYNC * 1000:.0f} ms")]
+
+
+def _disk(disk: Disk, *, lasting: bool) -> Verdict | None:
+    if disk.error:
+        cure = "free space there, and see `dmesg` for errors of the disk"
+        return Verdict("fail", f"{disk.folder} cannot be written: {disk.error}", cure)
+    if lasting and disk.kind in _VOLATILE + _REMOTE:
+        harm = "a reboot loses its votes" if disk.kind in _VOLATILE else "votes need that server"
+        text = f"{disk.folder} is on {disk.kind}, so {harm}"
+        return Verdict("fail", text, "put it on a local disk")
+    if disk.sync < SLOW_SYNC:
+        return None
+    text = f"a sync in {disk.folder} takes {disk.sync * 1000:.0f} ms, and a takeover waits for it"
+    return Verdict("warn" if disk.sync < TOO_SLOW_SYNC else "fail", text, _FASTER)
+
+
+def watchdog(evidence: Evidence, place: str, found: Examined) -> Iterator[Verdict]:
+    """Whether the configured watchdog can be used, now and after a reboot."""
+    if evidence.cluster is None:
+        yield Verdict("skip", "no cluster file names one", "give the file with --config")
+        return
+    if (node := evidence.cluster.nodes.get(place)) is None:
+        return
+    if node.watchdog is None:
+        yield Verdict("skip", "none is configured")
+        return
+    device, seen = node.watchdog.device, found.facts.watchdog
+    if seen is None:
+        yield _LATE
+        return
+    problems = []
+    if not seen.present:
+        cure = "load its driver, also at every boot, in /etc/modules-load.d"
+        problems.append(Verdict("fail", f"there is no {device}", cure))
+    if seen.nowayout:
+        text = f"{device} cannot be disarmed"
+        problems.append(Verdict("fail", text, "load its driver with nowayout=0"))
+    if seen.other_users:
+        cure = "stop that daemon; for systemd, set RuntimeWatchdogSec=0 in system.conf"
+        problems.append(Verdict("fail", f"{', '.join(seen.other_users)} holds {device}", cure))
+    if not seen.loaded_at_boot:
+        cure = "echo softdog > /etc/modules-load.d/softdog.conf"
+        problems.append(Verdict("warn", "softdog is in no list of modules to load at boot", cure))
+    if seen.identity == "Software Watchdog":
+        text = f"{device} is softdog, which does not reset a kernel that hangs"
+        problems.append(Verdict("warn", text, "use the board's watchdog, or add a fence device"))
+    yield from problems or [Verdict("pass", f"{device} is there, and no other program holds it")]
+
+
+def fence_agents(evidence: Evidence, place: str, found: Examined) -> Iterator[Verdict]:
+    """Every voter may have to fence."""
+    cluster, system = evidence.cluster, found.facts.system
+    if cluster is None or place not in cluster.cluster.all_voters():
+        return
+    if not any(node.fence for node in cluster.nodes.values()):
+        yield Verdict("skip", "no fence device is configured")
+    elif system is None:
+        yield _LATE
+    elif system.absent or found.devices:
+        cure = "put agents (Debian: fence-agents) and their secret files on every voter"
+        yield from (Verdict("fail", f"{one} is missing", cure) for one in system.absent)
+        for one in found.devices:
+            if not (system.absent and one.key.endswith(".secret_file")):
+                yield Verdict("fail", f"{one.key}: {one.problem}", one.cure)
+    else:
+        yield Verdict("pass", "every agent and secret file is there")
+
+
+def boot(evidence: Evidence, place: str, found: Examined) -> Iterator[Verdict]:
+    """Whether the place comes back after a reboot."""
+    system, units = found.facts.system, found.facts.units
+    if system is None or units is None:
+        yield _LATE
+        return
+    if not system.installed:
+        why = "nothing is installed yet" if found.blank else "systemd does not start this place"
+        yield Verdict("skip", why)
+        return
+    wanted = ["docker"]
+    if system.installed == "systemd":
+        is_host = evidence.cluster is not None and place in evidence.cluster.nodes
+        services = ("bus", "failover_decider", *(_HOST_SERVICES if is_host else ()))
+        wanted = [unit_name(one) for one in services]
+    if off := [one for one in wanted if units.get(one) != "enabled"]:
+        unmask = "`systemctl unmask`, then " * any("masked" in units.get(one, "") for one in off)
+        text = f"{', '.join(off)} would not start after a reboot"
+        yield Verdict("fail", text, f"{unmask}`systemctl enable {' '.join(off)}`")
+    else:
+        yield Verdict("pass", "its units are enabled")
+
+
+def security(evidence: Evidence, place: str, found: Examined) -> Iterator[Verdict]:
+    """SELinux and AppArmor, for which Holdfast ships no policy."""
+    if (seen := found.facts.security) is None:
+        yield _LATE
+        return
+    problems = []
+    if seen.selinux == "enforcing":
+        cure = "move each group once, then look for denials with `ausearch -m avc`"
+        problems.append(Verdict("warn", "SELinux enforces, and Holdfast has no policy", cure))
+    for profile in seen.profiles:
+        cure = f"run a failover under `aa-complain {profile}`, and allow what it logs"
+        problems.append(Verdict("warn", f"AppArmor enforces the profile {profile}", cure))
+    if seen.denial:
+        cure = f"allow it with {'audit2allow' if seen.selinux else 'aa-logprof'}, on every place"
+        problems.append(Verdict("warn", f"denied within the last day: {seen.denial}", cure))
+    if evidence.cluster is not None and seen.qemu_rules is not None:
+        for socket in _guest_sockets(evidence.cluster, place):
+            if not any(fnmatchcase(socket, rule) for rule in seen.qemu_rules):
+                cure = f"add `{socket} rw,` to /etc/apparmor.d/local/abstractions/libvirt-qemu"
+                problems.append(Verdict("warn", f"no rule lets QEMU use {socket}", cure))
+    yield from problems or [Verdict("pass", "neither SELinux nor AppArmor is seen to interfere")]
+
+
+def _guest_sockets(cluster: ClusterFile, place: str) -> Iterator[str]:
+    for group in cluster.groups.values():
+        resources = group.resources.values()
+        if any(isinstance(one, VmResource) for one in resources):
+            used = [cluster.volumes[r.volume] for r in resources if isinstance(r, VolumeResource)]
+            for volume in used:
+                member = volume.members.get(place) if isinstance(volume, ReplicatedVolume) else None
+                if member and member.socket:
+                    yield member.socket

@@ -1,0 +1,54 @@
+"""What `holdfast doctor` looks at on a place, by the cluster file. Pure.
+
+A decider makes the plan from its own file, so no request can point it at a path or an address.
+"""
+
+from collections.abc import Collection, Iterator
+
+from holdfast.config.model import Bus, ClusterFile
+from holdfast.config.volume_check import address_of
+from holdfast.config.volumes import CopiedVolume, DrbdVolume
+from holdfast.local.facts import Endpoint, Plan
+
+MOST_ENDPOINTS = 200
+"""So that the facts fit into one message."""
+
+
+def plan(cluster: ClusterFile, place: str, state: str = "", blank: Collection[str] = ()) -> Plan:
+    """`blank`: the places without Holdfast, whose ports the doctor itself holds open."""
+    node, others = cluster.nodes.get(place), [one for one in cluster.places() if one != place]
+    votes = place in cluster.cluster.all_voters()
+    devices = [device for one in cluster.nodes.values() for device in one.fence] if votes else []
+    connect = [one for other in others for one in _bus_ports(cluster, other)]
+    connect += [one for one in _volume_ports(cluster, place, blank) if one.place != place]
+    own = [one for one in _volume_ports(cluster, place, [place]) if one.place == place]
+    return Plan(
+        state=state,
+        listen=[*_bus_ports(cluster, place), *own],
+        connect=connect[:MOST_ENDPOINTS],
+        watchdog=node.watchdog.device if node and node.watchdog else "",
+        programs=sorted({device.agent for device in devices}),
+        files=sorted({device.secret_file for device in devices if device.secret_file}),
+    )
+
+
+def bus_ports(place: str, address: str, bus: Bus) -> list[Endpoint]:
+    """The ports of a nats-server that other places connect to."""
+    return [
+        Endpoint(place, address, bus.client_port, "clients"),
+        Endpoint(place, address, bus.route_port, "routes"),
+    ]
+
+
+def _bus_ports(cluster: ClusterFile, place: str) -> list[Endpoint]:
+    member = cluster.places()[place]
+    return [one for at in member.all_addresses() for one in bus_ports(place, at, member.bus)]
+
+
+def _volume_ports(cluster: ClusterFile, place: str, blank: Collection[str]) -> Iterator[Endpoint]:
+    """Of the volumes that `place` has a copy of. A running DRBD would take a probe for its peer."""
+    for volume in cluster.volumes.values():
+        if isinstance(volume, CopiedVolume) and place in volume.members:
+            for node, member in volume.members.items():
+                if member.port and (node in blank or not isinstance(volume, DrbdVolume)):
+                    yield Endpoint(node, address_of(cluster, node, member), member.port, "volume")
