@@ -1,7 +1,5 @@
 """`holdfast try`: could each node run a group? Nothing is started or stopped."""
 
-from collections.abc import Iterator
-
 import msgspec
 from rich.console import Console
 from rich.markup import escape
@@ -10,6 +8,7 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
 from holdfast.client.tables import Table
+from holdfast.client.trials import differing
 from holdfast.wire import Refused, Tried, TryReply, TryRequest
 
 TIMEOUT = 20.0
@@ -79,12 +78,3 @@ def _show(console: Console, tried: list[Tried]) -> None:
     console.print(table)
     for text in differing(tried):
         console.print(f"[yellow]![/] {escape(text)}")
-
-
-def differing(tried: list[Tried]) -> Iterator[str]:
-    """Resources of which other packages are installed on some nodes than on others."""
-    for resource in dict.fromkeys(name for one in tried for name in one.versions):
-        found = {one.node: one.versions[resource] for one in tried if resource in one.versions}
-        if len(set(found.values())) > 1:
-            versions = ", ".join(f"{package} on {node}" for node, package in found.items())
-            yield f"{resource} differs: {versions}"
