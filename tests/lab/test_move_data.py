@@ -9,13 +9,15 @@ import os
 import pytest
 
 from tests.lab.machines import need
-from tests.lab.moving_site import PACKAGE, PROJECT, UNIT, running, seconds
+from tests.lab.moving_site import ADDRESS, PACKAGE, PROJECT, UNIT, running, seconds
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(2400)]
 
 MEBIBYTES, RATE = int(os.environ.get("MOVE_MIB", 30)), int(os.environ.get("MOVE_RATE", 200))
 TOOLS = ("systemd-nspawn", "pgbench", "pg_createcluster", "rsync", "nbdfuse", "fusermount3")
 DATA = "/var/lib/postgresql/15/main"
+RULE = f"pref 1 to {ADDRESS} ipproto tcp unreachable"
+WALL = f"ip rule add pref 2 table local && ip rule del pref 0 && ip rule add {RULE}"
 LINKED_LOG = """set -e
 cd /var/lib/postgresql; mv 15/main/pg_wal wal; ln -s $PWD/wal 15/main/pg_wal
 """
@@ -65,19 +67,26 @@ def test_a_database_moves_under_load_and_outlives_its_host(tmp_path, kind):
         alpha.run(f"test -e {original}.before-holdfast/PG_VERSION && mountpoint {original}")
 
 
+def begin(site):
+    # Started in the background, it would ignore SIGINT.
+    command = f"env --default-signal=INT {site.command} {UNIT} --timeout 2m"
+    return site.alpha.run(f"{command} >/run/said 2>&1 & echo $!").strip()
+
+
+def end(site, pid, signal):
+    site.alpha.run(f"kill -{signal} {pid}")
+    site.until("ended", lambda: site.alpha.does(f"kill -0 {pid}")[0])
+
+
 def interrupt(site, during, signal):
     """Send a signal to the command while rsync is held in a `live` pass or in the `last` one."""
     alpha = site.alpha
     alpha.run(f"rm -f /run/held; touch /run/hold-{during}")
-    # Started in the background, it would ignore SIGINT.
-    command = f"env --default-signal=INT {site.command} {UNIT} --timeout 2m"
-    pid = alpha.run(f"{command} >/run/said 2>&1 & echo $!").strip()
-    ended = f"! kill -0 {pid}"
-    site.until("held", lambda: not alpha.does(f"test -e /run/held || {ended}")[0])
+    pid = begin(site)
+    site.until("held", lambda: not alpha.does(f"test -e /run/held || ! kill -0 {pid}")[0])
     alpha.run("cat /run/said; test -e /run/held")
     if signal:
-        alpha.run(f"kill -{signal} {pid}")
-        site.until("ended", lambda: not alpha.does(ended)[0])
+        end(site, pid, signal)
         alpha.run(f"rm /run/hold-{during}")
 
 
@@ -90,6 +99,7 @@ def test_the_service_runs_on_whole_data_whatever_interrupts_the_move(tmp_path):
 
         def runs_on(side):
             site.writes_on("alpha")
+            site.cluster.until(lambda status: status.groups[0].runs, "started")
             assert (alpha.does(f"mountpoint {DATA}")[0] == 0) == (side == "volume")
 
         beta.run("usermod -u 4711 postgres; echo >>/etc/postgresql/15/main/pg_hba.conf")
@@ -98,6 +108,14 @@ def test_the_service_runs_on_whole_data_whatever_interrupts_the_move(tmp_path):
         site.protect(f"{UNIT} --size 40MiB", 1, *warnings, *plan)
         beta.run(f"usermod -u {alpha.run('id -u postgres').strip()} postgres")
         site.protect(f"{UNIT} --size 900TiB", 1, "are free")
+
+        # The first step is undone, and the next attempt uses the volume that it has left.
+        alpha.run(WALL)
+        pid = begin(site)
+        site.until("mounted", lambda: not alpha.does("findmnt /var/lib/holdfast-mounts/*")[0])
+        end(site, pid, "INT")
+        alpha.run(f"grep undoing /run/said && ip rule del {RULE} && systemctl is-active {UNIT}")
+        assert "[groups." not in site.cluster.holdfast("config show")[1]
 
         for signal in ("INT", "KILL"):
             interrupt(site, "live", signal)

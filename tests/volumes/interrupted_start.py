@@ -16,6 +16,8 @@ UNTOUCHED = 99
 def run(left: int, how: str) -> int:
     def count(event, arguments):
         nonlocal left
+        # In a container, the modules are out of sight once the host's files are entered.
+        assert event != "import", arguments
         syncs = event == "open" and arguments[2] & os.O_DIRECTORY
         changes = event in ("os.rename", "os.remove", "os.utime", "subprocess.Popen")
         if (syncs or changes) and not str(arguments[0]).startswith("/run"):

@@ -39,6 +39,8 @@ class DataMove:
         self._takeover, self._task, self._timeout, self._limit = takeover, task, timeout, limit
         self._draft, self._console = takeover.draft, takeover.console
         self._side: Side | None = None
+        self._took = 0.0
+        """Seconds from the last request until the service was seen to run."""
 
     async def run(self, copy: str) -> None:
         """`copy`: the file of the volume on this node. Raises HoldfastError."""
@@ -99,7 +101,6 @@ class DataMove:
         return took
 
     async def _switch(self) -> None:
-        began = monotonic()
         runs, problem = await self._restart("volume", self._limit)
         if not runs and self._side != "local":
             self._console.print(f"it does not start on the volume: {problem}; moving the data back")
@@ -107,17 +108,16 @@ class DataMove:
             problem = "; ".join(filter(None, [f"it did not start on the volume: {problem}", why]))
         if not runs or self._side != "volume":
             raise self._takeover.failed(problem or "the last pass was interrupted")
-        self._console.print(f"it runs on the volume, and was down for {monotonic() - began:.1f} s")
+        self._console.print(f"it runs on the volume; the restart took {self._took:.1f} s")
 
     async def _restart(self, to: Side, within: float) -> tuple[bool, str]:
         """Have recovery move the data. Whether the service runs again, and what went wrong."""
         task, service = self._task, self._draft.found.service
         before, known = await self._run_of_service(), self._side
         patience = self._timeout + service.stop_timeout
-        expires = monotonic() + patience
-        self._side = None
+        began, self._side = monotonic(), None
         notes.remove(task, Outcome)
-        notes.write(task, Request(to=to, within=within, expires=expires))
+        notes.write(task, Request(to=to, within=within, expires=began + patience))
         try:
             while notes.requested(task):
                 if to == "local":  # the group may have been given up
@@ -128,7 +128,7 @@ class DataMove:
                 self._side = known
         if withdrawn:
             raise self._takeover.failed(f"recovery has not restarted it within {patience:g} s")
-        failure = await self._restarted(before, within + self._timeout + service.start_timeout)
+        failure = await self._restarted(before, began, within)
         outcome = notes.read(task, Outcome)
         if not failure:
             await self._read_side()
@@ -136,20 +136,23 @@ class DataMove:
             self._side = outcome.side
         return not failure, (outcome.problem if outcome else "") or failure
 
-    async def _restarted(self, before: list[str], within: float) -> str:
-        """Why the service does not run again; "" once it does."""
-        deadline, reason = monotonic() + within, "no decider answers"
+    async def _restarted(self, before: list[str], began: float, within: float) -> str:
+        """Why the service does not run again; "" once it does. `within` limits the copy."""
+        start_takes = self._timeout + self._draft.found.service.start_timeout
+        deadline, reason = monotonic() + within + start_takes, "no decider answers"
         while monotonic() < deadline:
+            if notes.read(self._task, Outcome):
+                deadline = min(deadline, monotonic() + start_takes)
             group = await self._takeover.until(lambda _: True, self._timeout)
             if group is not None and _given_up(group):
                 return group.reason or f"its group is {group.phase}"
-            reason = group.reason if group else reason
+            reason, self._took = group.reason if group else reason, monotonic() - began
             # A status may be from before the restart, so it counts only after the new run was seen.
             new = group and group.runs and await self._run_of_service() not in ([], before)
             if new and await self._takeover.until(lambda one: one.runs, POLL):
                 return ""
             await asyncio.sleep(POLL)
-        return f"it has not started within {within:.0f} s: {reason}"
+        return f"it has not started within {self._took:.0f} s: {reason}"
 
     async def _run_of_service(self) -> list[str]:
         home = self._draft.nodes[0]

@@ -160,7 +160,7 @@ def rsync(
             stdout=subprocess.PIPE,
             stderr=errors,
             close_fds=False,  # rsync holds the caller's lock for as long as it may write
-            text=True,
+            encoding="utf-8",
             errors="replace",
         ) as process,
     ):
@@ -209,7 +209,7 @@ class _Progress:
     def _run(self) -> None:
         done = 0
         while self._report is not None and not self._over.wait(REPORT_EVERY):
-            memory = Path("/proc/meminfo").read_text("ascii")
+            memory = Path("/proc/meminfo").read_text("utf-8")
             unwritten = sum(map(int, re.findall(r"(?m)^(?:Dirty|Writeback): +(\d+)", memory)))
             done = min(max(done, sum(self._counts) - 1024 * unwritten), self._total)
             try:

@@ -57,7 +57,7 @@ def side(task: Task, node: str) -> Side:
     if not (os.path.ismount(task.store) and os.path.samefile(".", task.store)):
         raise Problem(f"nothing is mounted at {task.store}: let its `filesystem` start before")
     sync_folder(Path())  # act only on a record that survives a loss of power
-    record = RECORD.read_text("ascii").strip() if RECORD.exists() else None
+    record = RECORD.read_text("utf-8", "replace").strip() if RECORD.exists() else None
     return side_of(task, node, record, [p + KEPT for p in task.paths if os.path.lexists(p + KEPT)])
 
 
