@@ -5,6 +5,7 @@ import fcntl
 import itertools
 import mmap
 import os
+import random
 import shutil
 import struct
 import subprocess
@@ -152,7 +153,7 @@ def described(folder):
     facts = "%P %y %m %U %G %n %l %T@\n"
     listed = sorted(run("find", folder, "-printf", facts).splitlines())
     script = 'cd "$1"; find . -print0 | sort -z | xargs -0 getfattr -h -d -m - -e hex'
-    contents = {one.name: one.read_bytes() for one in folder.iterdir() if one.is_file()}
+    contents = {p.relative_to(folder): p.read_bytes() for p in folder.rglob("*") if p.is_file()}
     return listed, run("sh", "-c", script, "sh", folder), contents
 
 
@@ -188,6 +189,45 @@ def test_the_last_pass_finds_changes_that_keep_size_and_time(node):
     assert node.move() == ("volume", "")
     found = [(node.data / name).read_text()[0] for name in ("plain", "mapped", "a/file", "b/file")]
     assert found == ["x", "2", "b", "a"]
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_the_copy_is_exact_after_random_changes_between_passes(node, seed):
+    draw = random.Random(seed)
+    names = [node.data / outer / inner for outer in "abc" for inner in ("", "x", "y")]
+
+    def write(path, _):
+        fd = os.open(path, os.O_WRONLY | os.O_CREAT)
+        os.pwrite(fd, draw.randbytes(draw.randrange(9000)), draw.randrange(600_000))
+        os.utime(fd, (1e9, 1e9))
+        os.close(fd)
+
+    changes = [
+        *[write] * 4,
+        *[os.rename, os.link] * 2,
+        lambda path, _: os.truncate(path, draw.choice([0, 4096, 300_000, 700_000])),
+        lambda path, _: path.mkdir(),
+        lambda path, _: shutil.rmtree(path) if path.is_dir() else path.unlink(),
+        lambda path, other: path.symlink_to(other.name),
+    ]
+    for _ in range(8):
+        node.copy()
+        for _ in range(20):
+            with contextlib.suppress(OSError):
+                draw.choice(changes)(*draw.sample(names, 2))
+    before = described(node.data)
+    assert node.move() == ("volume", "")
+    assert described(node.data) == before
+
+
+def test_a_renamed_file_is_not_copied_again(node):
+    node.write("data")
+    node.copy()
+    (node.log / "file").rename(node.log / "recycled")
+    with Path(f"{node.store}/files{node.log}/file").open("rb") as held:
+        inode = os.fstat(held.fileno()).st_ino
+        node.copy()
+        assert Path(f"{node.store}/files{node.log}/recycled").stat().st_ino == inode
 
 
 def test_the_originals_stay_in_use_if_the_move_could_lose_a_write(node, tmp_path, monkeypatch):

@@ -1,7 +1,8 @@
 """Copies folders with rsync, in passes, while they are written to.
 
 rsync skips a file whose size and time are unchanged, which misses changes. So each pass notes the
-inode and change time of what it copied, and makes rsync compare the content of everything else.
+inode and change time of what it copied, and compares the content of every other file that has a
+copy. rsync copies the new files, and in the last pass all attributes.
 """
 
 import contextlib
@@ -9,6 +10,7 @@ import ctypes
 import hashlib
 import os
 import re
+import shutil
 import signal
 import stat
 import subprocess
@@ -20,6 +22,7 @@ from dataclasses import dataclass, field
 from pathlib import Path
 
 from holdfast.kinds.filesystem.task import Problem
+from holdfast.kinds.folders.patching import File, patch
 from holdfast.kinds.folders.task import Copying
 from holdfast.local.files import replace_durably
 
@@ -45,8 +48,8 @@ class Scan:
 
     signatures: set[bytes] = field(default_factory=set)
     settled: set[bytes] = field(default_factory=set)
-    changed: dict[str, int] = field(default_factory=dict)
-    """The size of each file that is not known to be copied, by its path."""
+    changed: dict[str, File] = field(default_factory=dict)
+    """Each file that is not known to be copied, by its path."""
 
 
 def walk(folder: str) -> Iterator[tuple[str, os.stat_result]]:
@@ -78,7 +81,7 @@ def scan(paths: Sequence[str], copied: set[bytes], suffix: str = "") -> Scan:
             if about.st_ctime < before:
                 found.settled.add(signature)
             if stat.S_ISREG(about.st_mode) and signature not in copied:
-                found.changed[whole] = about.st_size
+                found.changed[whole] = File(about.st_ino, about.st_size, about.st_mtime_ns)
     return found
 
 
@@ -110,14 +113,20 @@ def copy(
     found = scan(paths, copied)
     if copied - found.signatures:  # an interrupted pass must not leave these counted as copied
         replace_durably(listing, b"".join(copied & found.signatures), mode=0o600)
-    with _Progress(sum(found.changed.values()), report) as progress:
+    options = ["--delete", "--inplace", *(["--ignore-existing"] if deadline is None else [])]
+    with _Progress(sum(one.size for one in found.changed.values()), report) as progress:
+
+        def advance(count: int) -> None:
+            progress.done += count
+            _check_time(deadline)
+
         for path in paths:
             if deadline is None:
                 sync(path)  # a page of a mapped file changes the file's time only if it was clean
             os.makedirs(target + path, mode=0o700, exist_ok=True)
-            _mark_stale(path, target + path, found)
-            block = _block_size(max(found.changed.values(), default=0))
-            options = ["--delete", "--inplace", "--no-whole-file", f"--block-size={block}"]
+            for name in _reusable(path, target + path, found):
+                source = f"{path}/{name}"
+                patch(source, found.changed[source], target + source, advance)
             rsync(options, path, target + path, deadline, progress.counter())
         sync(target)
     if deadline is None:
@@ -125,21 +134,43 @@ def copy(
     return found
 
 
-def _mark_stale(path: str, copy: str, found: Scan) -> None:
-    """Give the copy of each changed file a wrong time, so that rsync compares its content."""
+def _reusable(path: str, copy: str, found: Scan) -> list[str]:
+    """The changed files that have an earlier copy, after the removal of copies that are of no use.
+
+    A file that was renamed, as PostgreSQL's log segments are, keeps its copy.
+    """
+    names, folders, orphans = [], {""}, {}
     for name, about in walk(copy):
-        if stat.S_ISREG(about.st_mode) and f"{path}/{name}" in found.changed:
-            if about.st_nlink > 1:  # an update in place would also change its other names
-                os.unlink(f"{copy}/{name}")
-                continue
-            with contextlib.suppress(FileNotFoundError, NotADirectoryError):
-                other = 0 if os.lstat(f"{path}/{name}").st_mtime > 3600 else 7200
-                os.utime(f"{copy}/{name}", (other, other), follow_symlinks=False)
+        try:
+            kind = stat.S_IFMT(os.lstat(f"{path}/{name}").st_mode)
+        except (FileNotFoundError, NotADirectoryError):
+            if stat.S_ISREG(about.st_mode) and about.st_nlink == 1:
+                orphans[about.st_size, about.st_mtime_ns] = name
+            continue
+        changed = f"{path}/{name}" in found.changed
+        linked = about.st_nlink > 1 or not stat.S_ISREG(about.st_mode)
+        if stat.S_ISDIR(about.st_mode):
+            if kind == stat.S_IFDIR and not changed:
+                folders.add(name)
+            else:
+                shutil.rmtree(f"{copy}/{name}")
+        # An update in place would also change the other names of a hard link.
+        elif kind != stat.S_IFMT(about.st_mode) or (changed and linked):
+            os.unlink(f"{copy}/{name}")
+        elif changed:
+            names.append(name)
+    for whole, file in found.changed.items() if orphans else ():
+        name = whole.removeprefix(f"{path}/")
+        new = os.path.dirname(name) in folders and not os.path.lexists(f"{copy}/{name}")
+        if new and (old := orphans.pop((file.size, file.mtime_ns), None)):
+            os.rename(f"{copy}/{old}", f"{copy}/{name}")
+            names.append(name)
+    return names
 
 
-def _block_size(largest: int) -> int:
-    """A database's page, unless rsync would need too much memory for so many checksums."""
-    return min(max(8192, 1 << (largest >> 20).bit_length()), 131072)
+def _check_time(deadline: float | None) -> None:
+    if deadline is not None and time.monotonic() >= deadline:
+        raise Problem("the copy took longer than allowed: raise --max-downtime")
 
 
 def rsync(
@@ -172,8 +203,7 @@ def rsync(
         lines = errors.read(65536).decode(errors="replace").splitlines()
     if code == 0 or (code == _VANISHED and deadline is None):
         return
-    if deadline is not None and time.monotonic() >= deadline:
-        raise Problem("the copy took longer than allowed: raise --max-downtime")
+    _check_time(deadline)
     reason = next((one for one in lines if "vanished" not in one), f"rsync ended with {code}")
     raise (Incomplete if code == _PARTIAL else Problem)(f"{source} is not copied: {reason}")
 
@@ -188,7 +218,7 @@ class _Progress:
 
     def __init__(self, total: int, report: Callable[[Copying], None] | None) -> None:
         self._total, self._report = total, report
-        self._counts: list[int] = []
+        self.done = 0
         self._over = threading.Event()
         self._thread = threading.Thread(target=self._run, daemon=True)
 
@@ -202,16 +232,15 @@ class _Progress:
 
     def counter(self) -> Callable[[int], None]:
         """For one run of rsync."""
-        at = len(self._counts)
-        self._counts.append(0)
-        return lambda done: self._counts.__setitem__(at, done)
+        before = self.done
+        return lambda done: setattr(self, "done", before + done)
 
     def _run(self) -> None:
         done = 0
         while self._report is not None and not self._over.wait(REPORT_EVERY):
             memory = Path("/proc/meminfo").read_text("utf-8")
             unwritten = sum(map(int, re.findall(r"(?m)^(?:Dirty|Writeback): +(\d+)", memory)))
-            done = min(max(done, sum(self._counts) - 1024 * unwritten), self._total)
+            done = min(max(done, self.done - 1024 * unwritten), self._total)
             try:
                 self._report(Copying(done=done, total=self._total))
             except BrokenPipeError:  # the command was killed; rsync ends with its own pipe
