@@ -63,7 +63,7 @@ class Gatherer:
                 said = (await self.process.stderr.read(_LONGEST_LINE)).decode(errors="replace")
         except TimeoutError:
             said = f"none within {within:.0f} s"
-        except ValueError as error:
+        except (ValueError, msgspec.DecodeError) as error:
             said = str(error)
         raise NotGathered(f"no answer: {said.strip()[-500:]}", place=self._place, cure=self._cure)
 

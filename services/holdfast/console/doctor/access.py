@@ -81,9 +81,10 @@ def find(which: Which) -> Access:
 def _as_operator(cluster: ClusterFile, secrets: Path, which: Which, here: dict[str, str]) -> Access:
     folders = {name: state_folder(which.state) / "places" / name for name in cluster.places()}
     states = {name: folder for name, folder in folders.items() if os.path.isdir(folder)}
-    place = here.get("PLACE", "")
-    if states or place not in folders or not os.access(Path(here["STATE"], DECIDER), os.W_OK):
+    kept = recall(Path(here["STATE"], DECIDER)) if here and not states else None
+    if kept is None or kept.cluster.name != cluster.cluster.name:
         return Access(cluster=cluster, secrets=secrets, states=states)
+    place = here["PLACE"]
     return Access(
         cluster=cluster, secrets=secrets, place=place, states={place: Path(here["STATE"])}
     )

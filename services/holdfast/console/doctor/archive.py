@@ -132,6 +132,8 @@ class Report:
 
     def _event(self, raw: bytes) -> tuple[bytes, bool]:
         """The event, and whether something was removed from it."""
+        if b"\\" not in raw and not self._redactor.may_hold(raw):  # an escape would hide a secret
+            return raw, False
         try:
             event = msgspec.json.decode(raw)
         except (ValueError, RecursionError):

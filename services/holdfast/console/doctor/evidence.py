@@ -74,3 +74,5 @@ class Evidence(msgspec.Struct, frozen=True, kw_only=True):
     running: Running | None = None
     leaderless: Unexamined | None = None
     """Why the cluster did not answer; None if it did, or was not asked."""
+    for_containers: bool = False
+    """The machines were reached over ssh, and `holdfast init` made bundles for Compose."""

@@ -7,6 +7,7 @@ import json
 import os
 import re
 from collections.abc import Awaitable, Callable, Collection
+from dataclasses import replace
 
 from holdfast.client.connection import Which, state_folder
 from holdfast.config import ClusterFile, examination
@@ -21,7 +22,6 @@ from holdfast.console.doctor.evidence import Evidence, Examined, Unexamined
 from holdfast.errors import HoldfastError
 from holdfast.local import facts, gatherer
 from holdfast.local.facts import Endpoint, Plan
-from holdfast.structs import replace
 
 ALL, MOST_HOSTS = "all", 30
 LOGIN_WITHIN = 45.0
@@ -32,7 +32,8 @@ async def collect(which: Which, hosts: list[str]) -> Evidence:
     """Raises HoldfastError for hosts that cannot be meant, and for an unusable cluster file."""
     home = Home(state_folder(which.state))
     cluster = _cluster_file(which, home)
-    remotes = remotes_of(hosts, cluster, home.settings().ssh_user)
+    settings = home.settings()
+    remotes = remotes_of(hosts, cluster, settings.ssh_user)
     async with contextlib.AsyncExitStack() as stack:
         visit = _Visit(cluster, remotes, stack)
         await visit.each(visit.open)
@@ -42,6 +43,7 @@ async def collect(which: Which, hosts: list[str]) -> Evidence:
         judged=await asyncio.to_thread(judge, cluster) if cluster else None,
         examined={name: visit.examined[name] for name in remotes if name in visit.examined},
         unexamined=visit.unexamined,
+        for_containers=settings.image is not None,
     )
 
 

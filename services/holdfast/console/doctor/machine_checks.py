@@ -28,10 +28,10 @@ def install(evidence: Evidence, place: str, found: Examined) -> Iterator[Verdict
         yield _LATE
         return
     problems = []
-    if not system.systemd:
+    if not (system.systemd or evidence.for_containers):
         cure = "use a system with systemd, or make the bundles with `init --compose IMAGE`"
         problems.append(Verdict("warn", "systemd does not run here", cure))
-    elif not system.venv:
+    elif not (system.venv or evidence.for_containers):
         cure = "install Python's venv module (Debian: python3-venv)"
         problems.append(Verdict("fail", f"Python {system.python} cannot make an environment", cure))
     if system.leftovers:
@@ -41,7 +41,7 @@ def install(evidence: Evidence, place: str, found: Examined) -> Iterator[Verdict
         if not disk.error and disk.free < ROOM:
             text = f"{disk.folder} would have {disk.free / (1 << 30):.1f} GiB"
             problems.append(Verdict("warn", text, f"make room for {ROOM >> 30} GiB"))
-    yield from problems or [Verdict("pass", "it has systemd, Python with venv, and room")]
+    yield from problems or [Verdict("pass", "nothing is seen to hinder an installation")]
 
 
 def fsync(evidence: Evidence, place: str, found: Examined) -> Iterator[Verdict]:
@@ -111,6 +111,8 @@ def fence_agents(evidence: Evidence, place: str, found: Examined) -> Iterator[Ve
         yield Verdict("skip", "no fence device is configured")
     elif system is None:
         yield _LATE
+    elif evidence.for_containers or system.installed == "compose":
+        yield Verdict("skip", "they belong into the containers", "run the doctor without --host")
     elif system.absent or found.devices:
         cure = "put agents (Debian: fence-agents) and their secret files on every voter"
         yield from (Verdict("fail", f"{one} is missing", cure) for one in system.absent)
@@ -132,6 +134,9 @@ def boot(evidence: Evidence, place: str, found: Examined) -> Iterator[Verdict]:
         yield Verdict("skip", why)
         return
     wanted = ["docker"]
+    if system.installed == "compose" and units.get("docker", "") in ("", "not-found"):
+        yield Verdict("skip", "the container engine has no unit `docker`")
+        return
     if system.installed == "systemd":
         is_host = evidence.cluster is not None and place in evidence.cluster.nodes
         services = ("bus", "failover_decider", *(_HOST_SERVICES if is_host else ()))

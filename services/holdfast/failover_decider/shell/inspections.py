@@ -101,6 +101,8 @@ class Inspections:
         return []
 
     async def _piece(self, request: ExcerptRequest) -> ExcerptReply | Refused:
+        if request.offset and (self._excerpt is None or request.report != self._report):
+            return Refused(reason="the archive was dropped before all of it was fetched")
         if self._excerpt is None or (self._fetched and request.report != self._report):
             self._report, self._fetched = request.report, False
             self._excerpt = asyncio.create_task(self._make(request.size))
