@@ -7,11 +7,10 @@ from pathlib import Path
 import pytest
 
 from tests.support.boards import PASSWORD, USER, ipmi_board
-from tests.support.compose_site import compose_site
+from tests.support.compose_site import PLACES, compose_site
 from tests.support.containers import docker
 
 pytestmark = [pytest.mark.compose, pytest.mark.timeout(900)]
-PLACES = "--node alpha=10.77.0.1 --node beta=10.77.0.2 --witness witness=10.77.0.3"
 # A stand-in for a service, since those of a lone host have no majority that would give them work.
 PARENT = """
 import os, subprocess
@@ -30,7 +29,7 @@ def test_children_outlive_their_container_and_the_console_acts_on_the_host(
 ) -> None:
     with compose_site(tmp_path, [image], ["alpha"]) as site:
         alpha = site.machines["alpha"]
-        site.desk.run(f"holdfast init {PLACES} --lease-only --compose {image}")
+        site.desk.run(f"holdfast init {PLACES} --compose {image}")
         alpha.shell(f"{sys.executable} -m holdfast.console join {site.desk.home}/alpha.tar.gz")
         alpha.shell("cd /etc/holdfast; /usr/local/bin/holdfast config check cluster.toml")
 

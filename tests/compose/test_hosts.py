@@ -7,13 +7,24 @@ from pathlib import Path
 
 import pytest
 
-from tests.support.compose_site import ComposeSite, compose_site, derived
+from tests.support.compose_site import PLACES, ComposeSite, compose_site, derived
 from tests.support.containers import ROOT
 from tests.support.lab import inside
+from tests.support.machine import Machine
 
 EXAMPLE = ROOT / "docs/examples/compose/cluster.toml"
 ADDRESS, PASSWORD = "10.77.0.10", "only-for-this-test"
 WITHIN = 240.0
+PROJECT = f"""
+services:
+  database:
+    image: postgres:16
+    environment: {{POSTGRES_PASSWORD: {PASSWORD}}}
+    ports: ["5432:5432"]
+    volumes: ["data:/var/lib/postgresql/data"]
+volumes:
+  data:
+"""
 
 pytestmark = [pytest.mark.compose, pytest.mark.timeout(1800)]
 
@@ -21,13 +32,13 @@ pytestmark = [pytest.mark.compose, pytest.mark.timeout(1800)]
 class Client:
     """Somebody on the network, who knows the address and the password."""
 
-    def __init__(self, namespace: str, password: str) -> None:
-        self._namespace, self._password = namespace, password
+    def __init__(self, namespace: str, password: str, address: str = ADDRESS) -> None:
+        self._namespace, self._password, self._address = namespace, password, address
         self._psql = next(iter(Path("/usr/lib/postgresql").glob("*/bin/psql")))
 
     def ask(self, query: str) -> str | None:
         """Its answer; None if there is none."""
-        where = f"host={ADDRESS} user=postgres connect_timeout=2"
+        where = f"host={self._address} user=postgres connect_timeout=2"
         with inside(self._namespace):
             process = subprocess.Popen(
                 [self._psql, "--no-psqlrc", "-qtAX", "-c", query, where],
@@ -66,34 +77,72 @@ def deploy_example(site: ComposeSite, image: str) -> Client:
     return client
 
 
-def test_the_database_outlives_holdfasts_containers(image: str, tmp_path: Path) -> None:
+def serving(alpha: Machine) -> tuple[str, str]:
+    """What tells whether the database, or a process behind its disk, was restarted."""
+    started = alpha.docker("inspect", "--format", "{{.State.StartedAt}}", "shop-database")
+    return started, alpha.shell("pgrep -x nbdfuse; pgrep -f 'replication[.]data_path'")
+
+
+def crash(site: ComposeSite, service: str) -> None:
+    """Kill a container of alpha, and wait until the engine has started it again."""
+    alpha = site.machines["alpha"]
+    pid = ("inspect", "--format", "{{.State.Pid}}", alpha.compose("ps", "-q", service).strip())
+    killed = alpha.docker(*pid)
+    alpha.shell(f"kill -KILL {killed}")
+    until(lambda: alpha.docker(*pid) not in ("0\n", killed), site.logs)
+
+
+def test_the_database_outlives_an_upgrade(image: str, tmp_path: Path) -> None:
     newer = derived(image, "holdfast-newer:test")
     with compose_site(tmp_path, [image, newer, "postgres:16"]) as site:
-        alpha, desk = site.machines["alpha"], site.desk
-        client = deploy_example(site, image)
-
-        def untouched() -> tuple[str, str]:
-            started = alpha.docker("inspect", "--format", "{{.State.StartedAt}}", "shop-database")
-            return started, alpha.shell("pgrep -x nbdfuse; pgrep -f 'replication[.]data_path'")
-
-        before = untouched()
-        desk.run(f"holdfast upgrade {newer}")
-        assert site.images("alpha") == {
-            newer: {"bus", "decider", "monitor", "presence", "recovery", "storage"},
-            image: {"workloads"},
-        }
+        alpha, client = site.machines["alpha"], deploy_example(site, image)
+        before = serving(alpha)
+        site.desk.run(f"holdfast upgrade {newer}")
+        replaced = {"bus", "decider", "monitor", "presence", "recovery", "storage"}
+        assert site.images("alpha") == {newer: replaced, image: {"workloads"}}
         containers = alpha.docker("ps", "--quiet")
         alpha.compose("up", "--detach")
         assert alpha.docker("ps", "--quiet") == containers
+        assert client.ask("insert into t values (2)") == ""
+        assert serving(alpha) == before
 
+        site.desk.run(f"holdfast upgrade {newer} --move")
+        assert list(site.images("alpha")) == list(site.images("beta")) == [newer]
+        assert client.ask("select count(*) from t") == "2"
+
+
+def test_the_database_outlives_a_new_setting_and_a_crash(image: str, tmp_path: Path) -> None:
+    with compose_site(tmp_path, [image, "postgres:16"]) as site:
+        alpha, desk, client = site.machines["alpha"], site.desk, deploy_example(site, image)
+        before = serving(alpha)
         desk.describe('[telemetry]\nendpoint = "http://127.0.0.1:4318"\n')
         assert "which keeps shop" in desk.run("holdfast config apply web/cluster.toml --yes")
-        assert client.ask("insert into t values (2)") == "", site.logs()
-        assert untouched() == before
+        crash(site, "storage")
+        crash(site, "recovery")
+        desk.run("holdfast deploy")  # it returns when every service has connected
+        assert client.ask("insert into t values (2)") == ""
+        assert serving(alpha) == before
 
-        desk.run("holdfast switchover shop")
-        assert client.ask("select count(*) from t") == "2"
-        assert not alpha.shell("findmnt /srv/holdfast/shop || true")
+
+def test_a_project_is_protected_with_its_named_volume(image: str, tmp_path: Path) -> None:
+    with compose_site(tmp_path, [image, "postgres:16"]) as site:
+        alpha, beta, witness = site.machines.values()
+        site.desk.run(f"holdfast init {PLACES} --compose {image} --operator alpha")
+        (tmp_path / "shop.yaml").write_text(PROJECT)
+        for host, how in ((alpha, "--detach"), (beta, "--no-start")):
+            host.shell(f"install -D {tmp_path}/shop.yaml /srv/shop/compose.yaml")
+            host.shell(f"cd /srv/shop; docker-compose up {how}")
+        site.desk.run("holdfast deploy")
+        protect = f"holdfast protect shop --move-data --address {ADDRESS}/24 --yes"
+        own = Client(witness.namespace, PASSWORD, site.lab.address("alpha"))
+        until(lambda: own.ask("select 1") == "1", site.logs)
+        assert own.ask("create table t (n int); insert into t values (1)") == ""
+        site.desk.run(f"ssh root@{site.lab.address('alpha')} {protect}")
+        site.desk.status()
+        client = Client(witness.namespace, PASSWORD)
+        assert client.ask("insert into t values (2)") == ""
+        alpha.kill()
+        until(lambda: client.ask("select count(*) from t") == "2", site.logs)
 
 
 def test_the_database_outlives_its_host(image: str, tmp_path: Path) -> None:

@@ -6,15 +6,11 @@ import sys
 import pytest
 
 from tests.lab.machines import need
-from tests.support.compose_site import compose_site
+from tests.support.compose_site import PLACES, compose_site
 from tests.support.containers import ROOT, docker
 from tests.year.builds import RELEASED
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(1800)]
-PLACES = (
-    "--node alpha=10.77.0.1 --node beta=10.77.0.2 --witness witness=10.77.0.3 "
-    "--lease-only --profile tolerant"
-)
 SPARE = "10.77.0.4"
 LEDGER = """
 [volumes.ledger]

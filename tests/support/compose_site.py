@@ -16,6 +16,12 @@ from tests.support.lab import missing as no_lab
 from tests.support.machine import Machine
 from tests.support.workstation import Workstation
 
+PLACES = (
+    "--node alpha=10.77.0.1 --node beta=10.77.0.2 --witness witness=10.77.0.3 "
+    "--lease-only --profile tolerant"
+)
+"""The flags of `holdfast init` for the usual machines, which share a processor."""
+
 
 @dataclass
 class ComposeSite:

@@ -61,7 +61,6 @@ _NAMES = {one: one for one in SERVICES} | {
     "storage_replication": "storage",
 }
 """The Compose service of each of Holdfast's."""
-_WITH_CHILDREN = ("storage_replication", "recovery")
 _TRY = """
 cd /etc/holdfast
 holdfast bus-config --config cluster.toml --place {place} --secrets /etc/holdfast/secrets \\
@@ -172,23 +171,25 @@ def start(files: Files, environment: str, services: list[str]) -> None:
     _set_up()
     if defines(project, WORKLOADS) and not keep_workloads:
         _replace(WORKLOADS)
-    for one in (one for one in SERVICES if one in services):
-        if one in project["services"]:
-            _restart(one)
-        elif old := found.get(_NAMES[one]):
-            run("docker", "rm", "--force", old.id)
+    _restart(project, services)
 
 
-def _restart(service: str) -> None:
+def _restart(project: Project, services: list[str]) -> None:
     found = _running()
-    old, workloads = found.get(_NAMES[service]), found.get(WORKLOADS)
-    # In bundles of earlier versions, data paths and programs run in their service's container.
-    if service in _WITH_CHILDREN and old and workloads and "outlive" not in old.command:
-        move_children(old, workloads)
-    if service == "recovery" and (presence := found.get("presence")):
-        # Killed: if it were asked to end, it would tell recovery to stop the groups.
-        run("docker", "rm", "--force", presence.id)
-    _replace(_NAMES[service], *(["presence"] if service == "recovery" else []))
+    names = [_NAMES[one] for one in project["services"] if one in services]
+    for name in {"storage", "recovery"}.intersection(names, found):
+        # In bundles of earlier versions, data paths and programs run in their service's container.
+        if WORKLOADS in found and "outlive" not in found[name].command:
+            move_children(found[name], found[WORKLOADS])
+    killed = [_NAMES[one] for one in SERVICES if one in services and _NAMES[one] not in names]
+    if "recovery" in names:
+        # If it were asked to end, it would tell recovery to stop the groups.
+        killed.append("presence")
+        names.append("presence")
+    if ids := [found[name].id for name in killed if name in found]:
+        run("docker", "rm", "--force", *ids)
+    if names:
+        _replace(*names)
 
 
 def _replace(*names: str) -> None:
