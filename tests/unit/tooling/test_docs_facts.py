@@ -189,6 +189,5 @@ def test_the_network_soaks_page_says_what_its_runs_say() -> None:
 
 
 def test_the_manual_lists_the_default_notifications() -> None:
-    page = (DOCS / "status.md").read_text()
-    listed = page.partition("## Notifications")[2].partition("## Outages")[0]
+    listed = (DOCS / "notifications.md").read_text().partition("## Events")[2]
     assert [name for name in sorted(NOTABLE | CRITICAL) if f"`{name}`" not in listed] == []
