@@ -22,6 +22,7 @@ from holdfast.config.ordering import find_cycle, guest_of
 from holdfast.config.policy_check import policy_problems
 from holdfast.config.problem import Problem, did_you_mean
 from holdfast.config.volumes import DrbdVolume, ReplicatedVolume, Volume
+from holdfast.config.web import web_problems
 from holdfast.diagnosis import Cause
 from holdfast.events.registry import event_types
 from holdfast.kinds.adoptable import unmanaged
@@ -130,6 +131,7 @@ def problems(cluster: ClusterFile) -> list[Problem]:
         *_report_only(cluster),
         *policy_problems(cluster),
         *vm_problems(cluster),
+        *web_problems(cluster.web, cluster.places()),
         *(one for name, group in cluster.groups.items() for one in _group(cluster, name, group)),
     ]
     reported = {one.key for one in found}

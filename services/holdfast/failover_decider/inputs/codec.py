@@ -98,7 +98,8 @@ def without_options(cluster: ClusterFile) -> ClusterFile:
         for name, node in cluster.nodes.items()
     }
     notifications = cluster.notifications.without_secrets()
-    return msgspec.structs.replace(cluster, nodes=nodes, notifications=notifications)
+    web = msgspec.UNSET  # with the hashes of passwords
+    return msgspec.structs.replace(cluster, nodes=nodes, notifications=notifications, web=web)
 
 
 def encode_state(state: State) -> bytes:
