@@ -1,4 +1,4 @@
-"""Two installed hosts with PostgreSQL on alpha, as Debian's unit or in a Compose project.
+"""Two installed hosts with PostgreSQL on alpha, as Debian's unit or in a container.
 
 The data and the copies of the volume lie on this machine's disk. All else is in memory.
 """
@@ -41,7 +41,7 @@ pg_createcluster 15 main -p 5432 -o listen_addresses='*' -- --no-sync --data-che
 echo 'host all all 10.9.0.0/16 trust' >>/etc/postgresql/15/main/pg_hba.conf
 systemctl daemon-reload; systemctl enable postgresql
 """
-PROJECT = """set -e
+_IMAGE = """set -e
 mkdir -p /etc/docker /srv/shop /srv/image/data /srv/image/tmp; cd /srv/image
 echo '{"iptables": false, "bridge": "none"}' >/etc/docker/daemon.json
 systemctl enable --now docker
@@ -58,6 +58,12 @@ cat >run-db <<END
 exec $bin/postgres -D /data -h '*' -k /tmp -c jit=off
 END
 tar -c . | docker import - shop
+"""
+CONTAINER = f"""{_IMAGE}
+docker create --name shop --user postgres --network host --restart unless-stopped \\
+    --stop-signal INT --volume shop_db:/data shop /bin/sh /run-db
+"""
+PROJECT = f"""{_IMAGE}
 cat >/srv/shop/compose.yaml <<END
 services:
   db:

@@ -9,13 +9,18 @@ import os
 import pytest
 
 from tests.lab.machines import need
-from tests.lab.moving_site import ADDRESS, PACKAGE, PROJECT, UNIT, running, seconds
+from tests.lab.moving_site import ADDRESS, CONTAINER, PACKAGE, PROJECT, UNIT, running, seconds
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(2400)]
 
 MEBIBYTES, RATE = int(os.environ.get("MOVE_MIB", 30)), int(os.environ.get("MOVE_RATE", 200))
 TOOLS = ("systemd-nspawn", "pgbench", "pg_createcluster", "rsync", "nbdfuse", "fusermount3")
 DATA = "/var/lib/postgresql/15/main"
+KINDS = {
+    "unit": (PACKAGE, f"systemctl start {UNIT}"),
+    "compose": (PROJECT, "cd /srv/shop && docker-compose start"),
+    "container": (CONTAINER, "docker start shop"),
+}
 RULE = f"pref 1 to {ADDRESS} ipproto tcp unreachable"
 WALL = f"ip rule add pref 2 table local && ip rule del pref 0 && ip rule add {RULE}"
 LINKED_LOG = """set -e
@@ -37,13 +42,14 @@ systemctl daemon-reload
 """
 
 
-@pytest.mark.parametrize("kind", ["unit", "compose"])
+@pytest.mark.parametrize("kind", KINDS)
 def test_a_database_moves_under_load_and_outlives_its_host(tmp_path, kind):
     unit = kind == "unit"
     need(*TOOLS, *([] if unit else ["dockerd", "docker-compose", "busybox"]))
-    with running(tmp_path, PACKAGE if unit else PROJECT) as site:
+    setup, start = KINDS[kind]
+    with running(tmp_path, setup) as site:
         alpha = site.alpha
-        alpha.run(f"systemctl start {UNIT}" if unit else "cd /srv/shop && docker-compose start")
+        alpha.run(start)
         site.fill(MEBIBYTES)
         with site.load(RATE):
             said = site.protect(UNIT if unit else "shop", 0, "is protected")

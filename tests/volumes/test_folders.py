@@ -17,9 +17,9 @@ import pytest
 from holdfast import clock
 from holdfast.kinds.filesystem.probe import Answer
 from holdfast.kinds.filesystem.task import Problem
-from holdfast.kinds.folders import copying, inspecting, mounting, moving
+from holdfast.kinds.folders import copying, inspecting, measuring, mounting, moving
 from holdfast.kinds.folders import task as notes
-from holdfast.kinds.folders.section import FoldersResource
+from holdfast.kinds.folders.section import PROGRAM, FoldersResource
 from holdfast.kinds.folders.task import KEPT, Outcome, Request
 from holdfast.structs import replace
 from tests.support.mounting import cleared
@@ -290,14 +290,34 @@ def test_no_start_is_on_data_that_may_be_outdated(node):
     assert "earlier move" in problem
 
 
-def test_links_to_other_data_folders_are_followed(node, tmp_path, monkeypatch):
-    monkeypatch.setattr(inspecting, "_NOT_DATA", ("/etc",))  # the test's folder may be in /tmp
-    (node.disk / "key").touch()
-    for name, target in {"wal": node.log, "etc": "/etc", "key": "../key", "own": "."}.items():
-        (node.data / name).symlink_to(target)
-    given = [str(node.data), str(node.store), "/var/lib", str(node.disk / "key")]
-    found = inspecting.measure(given, [], follow=True)
-    assert list(found.used) == [str(node.data), str(node.log)]
-    assert found.warnings == [f"{node.data}/key leads to {node.disk}/key, which is not moved"]
+def test_the_plan_has_the_linked_folders_and_names_what_stays(node, monkeypatch):
+    # The test's folder may be in /tmp.
+    monkeypatch.setattr(inspecting, "NOT_DATA", ("/etc",))
+    monkeypatch.setattr(measuring, "_EXPENDABLE", ())
+    script = """set -e; cd "$1"; mkdir ../others ../app ../app/db ../app/uploads; touch ../key
+    ln -s ../log wal; ln -s /etc etc; ln -s . own; ln -s ../key "$(printf 'key\\033\\377')"
+    ln -s ../others planted; chown -h 4711 planted ../app ../app/db"""
+    run("sh", "-c", script, "sh", node.data)
+    given = [node.data, node.disk / "app/db", node.store, "/var/lib", node.disk / "key"]
+    found = measuring.measure(list(map(str, given)), [], follow=True)
+    assert list(found.used) == [f"{node.disk}/app/db", str(node.data), str(node.log)]
+    assert sorted(found.warnings) == [
+        f"{node.disk}/app/uploads is not moved: if it is data, add --data {node.disk}/app",
+        f"{node.data}/key?? leads to {node.disk}/key, which is not moved",
+        f"{node.data}/planted leads to {node.disk}/others, which is not moved",
+    ]
     for words in ("is a mount point", "files of others", "is not a folder"):
         assert any(words in one for one in found.unmovable)
+
+
+def test_a_disk_without_room_for_the_volume_is_found_before_the_copy(node):
+    def reserve(size):
+        run("truncate", "--size", size, node.disk / "copy.raw")
+        argv = [*PROGRAM, "reserve", node.disk / "copy.raw"]
+        environment = node.config.commands().environment
+        return subprocess.run(argv, env=environment, capture_output=True, text=True, timeout=120)
+
+    assert reserve("8M").returncode == 0
+    assert (node.disk / "copy.raw").stat().st_blocks >= (8 << 20) // 512
+    assert "too full" in reserve("1G").stdout
+    node.write("the service still has room")

@@ -11,10 +11,10 @@ import msgspec
 
 from holdfast.kinds.filesystem import namespace
 from holdfast.kinds.filesystem.probe import Answer
-from holdfast.kinds.filesystem.programs import PATH, last, log, run
+from holdfast.kinds.filesystem.programs import PATH, log, run
 from holdfast.kinds.filesystem.task import Problem
-from holdfast.kinds.folders import copying, inspecting, mounting, moving
-from holdfast.kinds.folders.task import TASK, Task
+from holdfast.kinds.folders import copying, measuring, mounting, moving
+from holdfast.kinds.folders.task import TASK, Task, printable
 
 
 def _print(value: object) -> None:
@@ -23,10 +23,13 @@ def _print(value: object) -> None:
 
 def _reserve(file: str) -> None:
     """Allocate a sparse copy of the volume, so that a full disk cannot fail the last pass."""
-    if os.path.isfile(file):
-        code, output = run("fallocate", "--keep-size", f"--length={os.path.getsize(file)}", file)
-        if code and "No space" in output:
-            raise Problem(f"the disk of {file} is too full: make room there ({last(output)})")
+    if not os.path.isfile(file):
+        return
+    about, disk = os.stat(file), os.statvfs(file)
+    # Checked first: an allocation that fails keeps what it got, and the disk may be the service's.
+    if about.st_size - 512 * about.st_blocks > disk.f_bavail * disk.f_frsize:
+        raise Problem(f"the disk of {file} is too full for the volume: make room there")
+    run("fallocate", "--keep-size", f"--length={about.st_size}", file)  # not every disk can
 
 
 def _act(task: Task, verb: str, arguments: list[str]) -> int:
@@ -37,7 +40,7 @@ def _act(task: Task, verb: str, arguments: list[str]) -> int:
             mounting.stop(task)
         case "measure" | "measure-linked":
             service = list(map(int, arguments))
-            _print(inspecting.measure(task.paths, service, follow=verb != "measure"))
+            _print(measuring.measure(task.paths, service, follow=verb != "measure"))
         case "side":
             _print(moving.side(task, task.moving_from))
         case "reserve":
@@ -63,9 +66,9 @@ def main(verb: str, *arguments: str) -> int:
         os.chdir("/")
         return _act(task, verb, list(arguments))
     except Problem as error:
-        log(str(error))
+        log(printable(str(error)))
     except OSError as error:
-        log(f"{error.filename or task.store}: {error.strerror or error}")
+        log(printable(f"{error.filename or task.store}: {error.strerror or error}"))
     return Answer.UNCLEAR if verb == "probe" else Answer.FAILED
 
 

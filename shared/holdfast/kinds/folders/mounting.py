@@ -37,8 +37,8 @@ def _move(task: Task, node: str, request: Request) -> str:
             for step in moving.STEPS[request.to] if moving.settle(task, node) != request.to else ():
                 step(move)
     except (Problem, OSError) as error:
-        log(f"the data is not moved: {error}")
-        return str(error)
+        log(f"the data is not moved: {(why := notes.printable(str(error)))}")
+        return why
     return ""
 
 

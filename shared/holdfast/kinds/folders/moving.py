@@ -122,7 +122,7 @@ def _check_copyable(task: Task) -> None:
 
 def _check_unused(move: Move, suffix: str = "") -> None:
     if found := inspecting.writers([path + suffix for path in move.task.paths]):
-        raise Problem(f"{found[0]}: end it first")
+        raise Problem(found[0])
 
 
 def _last_pass(move: Move) -> None:

@@ -79,6 +79,11 @@ class Copying(msgspec.Struct, frozen=True, kw_only=True):
 _Note = TypeVar("_Note", Started, Request, Outcome)
 
 
+def printable(sentence: str) -> str:
+    """For JSON and terminals: a file's name may hold any bytes. Pure."""
+    return "".join(letter if letter.isprintable() else "?" for letter in sentence)
+
+
 def notes(task: Task) -> Path:
     """The folder of the task's notes."""
     which = hashlib.sha256(os.fsencode(task.store)).hexdigest()[:8]
