@@ -49,6 +49,27 @@ x-nats: &nats
     timeout: 3s
     retries: 15
 
+x-check: &check
+  interval: 3s
+  timeout: 5s
+  retries: 5
+
+x-web: &web
+  <<: *holdfast
+  command: ["holdfast.web"]
+  init: true
+  networks: [default, published]
+  healthcheck:
+    <<: *check
+    test: ["CMD", "python", "-m", "holdfast.healthcheck", "web"]
+
+# Who serves the web page, and where a browser finds each.
+x-pages: &pages
+  HOLDFAST_WEB_LISTEN: 0.0.0.0:8470
+  HOLDFAST_WEB_URLS: >-
+    witness=http://127.0.0.1:${HOLDFAST_PORT_WEB:-8470}
+    beta=http://127.0.0.1:${HOLDFAST_PORT_WEB_BETA:-8471}
+
 x-observe: &observe
   <<: *restricted
   profiles: [observe]
@@ -58,11 +79,6 @@ x-after-bus: &after-bus
   nats-alpha: {condition: service_healthy}
   nats-beta: {condition: service_healthy}
   nats-witness: {condition: service_healthy}
-
-x-check: &check
-  interval: 3s
-  timeout: 5s
-  retries: 5
 
 # A profile cannot change other services, so they always send, and say nothing if no collector runs.
 x-telemetry: &telemetry
@@ -282,6 +298,15 @@ services:
     depends_on: *after-bus
     healthcheck: *decider-health
 
+  # It does not join `beta`, which is on no network that publishes a port.
+  beta-web:
+    <<: *web
+    environment:
+      <<: [*place-beta, *pages]
+    ports: ["127.0.0.1:${HOLDFAST_PORT_WEB_BETA:-8471}:8470"]
+    volumes: *volumes-beta
+    depends_on: *after-bus
+
   witness-decider:
     <<: *holdfast
     command: ["holdfast.failover_decider"]
@@ -305,12 +330,21 @@ services:
       <<: *check
       test: ["CMD", "python", "-m", "holdfast.healthcheck", "notifier"]
 
+  witness-web:
+    <<: *web
+    environment:
+      <<: [*place-witness, *pages]
+    ports: ["127.0.0.1:${HOLDFAST_PORT_WEB:-8470}:8470"]
+    volumes: *volumes-witness
+    depends_on: *after-bus
+
   # The operator's terminal. Meanwhile it prints all events: docker compose logs --follow console.
   console:
     <<: *holdfast
     command: ["holdfast.console", "events", "--follow"]
     init: true
     environment:
+      <<: *pages
       HOLDFAST_CONFIG: /etc/holdfast/cluster.toml
       HOLDFAST_SECRETS: /secrets
     volumes:

@@ -3,6 +3,7 @@
 import json
 import re
 import subprocess
+import urllib.request
 from pathlib import Path
 from typing import Any
 
@@ -17,16 +18,19 @@ pytestmark = [
 ]
 
 HOSTS = ("alpha", "beta")
+RUN_ONCE = {"setup", "reader-folder"}
 SERVICES = {
-    "setup",
+    *RUN_ONCE,
+    "beta-web",
+    "witness-web",
     "console",
     "notifier",
     "witness-decider",
     *(f"nats-{place}" for place in (*HOSTS, "witness")),
     *(f"{host}{part}" for host in HOSTS for part in ("", "-monitor", "-storage", "-decider")),
 }
-WITHOUT_HEALTH = {"setup", "console"}
-"""`setup` ends; the operator's container serves nobody."""
+WITHOUT_HEALTH = {*RUN_ONCE, "console"}
+"""The operator's container serves nobody."""
 MOST_OUTAGE = 30.0
 """The lease of 6 s, an election of JetStream (8.5 s at worst) and a slow machine."""
 LIST_SECRETS = """
@@ -56,7 +60,7 @@ def test_everything_promised_happened(outcome: dict[str, Any]) -> None:
 def test_every_service_is_there_and_healthy(containers: dict[str, Any]) -> None:
     assert set(containers) == SERVICES
     assert containers["setup"]["State"]["ExitCode"] == 0
-    for service in SERVICES - {"setup"}:
+    for service in SERVICES - RUN_ONCE:
         assert containers[service]["State"]["Status"] == "running", service
     for service in SERVICES - WITHOUT_HEALTH:
         assert containers[service]["Config"]["Healthcheck"]["Test"][0] == "CMD", service
@@ -64,7 +68,8 @@ def test_every_service_is_there_and_healthy(containers: dict[str, Any]) -> None:
 
 
 def test_no_container_was_given_any_privilege(containers: dict[str, Any]) -> None:
-    for service, container in containers.items():
+    for service in SERVICES - {"reader-folder"}:
+        container = containers[service]
         host = container["HostConfig"]
         assert container["Config"]["User"] == "10001:10001", service
         assert host["Privileged"] is False, service
@@ -73,15 +78,37 @@ def test_no_container_was_given_any_privilege(containers: dict[str, Any]) -> Non
         assert host["ReadonlyRootfs"] is True, service
         assert "no-new-privileges:true" in host["SecurityOpt"], service
         assert not host["Devices"], service
-        assert not host["PortBindings"], service
+        published = [one for port in (host["PortBindings"] or {}).values() for one in port]
+        assert {one["HostIp"] for one in published} <= {"127.0.0.1"}, service
         assert "host" not in (host["PidMode"], host["NetworkMode"], host["IpcMode"]), service
         bound = {m["Destination"]: m for m in container["Mounts"] if m["Type"] == "bind"}
         assert set(bound) <= {"/etc/holdfast/cluster.toml"}, service
         assert not any(mount["RW"] for mount in bound.values()), service
 
 
+def test_the_one_container_of_root_sees_the_readers_keys_alone(containers: dict[str, Any]) -> None:
+    container = containers["reader-folder"]
+    added = {name.removeprefix("CAP_") for name in container["HostConfig"]["CapAdd"]}
+    assert added == {"CHOWN", "DAC_OVERRIDE"}
+    assert container["HostConfig"]["NetworkMode"] == "none"
+    mounted = {mount["Destination"]: mount["RW"] for mount in container["Mounts"]}
+    assert mounted == {
+        "/etc/holdfast/cluster.toml": False,
+        "/secrets/reader": False,
+        "/reader": True,
+    }
+
+
+def test_both_web_pages_answer_on_loopback(containers: dict[str, Any]) -> None:
+    direct = urllib.request.build_opener(urllib.request.ProxyHandler({}))
+    for service in ("witness-web", "beta-web"):
+        ((published,),) = containers[service]["HostConfig"]["PortBindings"].values()
+        with direct.open(f"http://127.0.0.1:{published['HostPort']}", timeout=60) as page:
+            assert b"Holdfast" in page.read()
+
+
 def test_the_kernel_agrees(containers: dict[str, Any]) -> None:
-    for service in SERVICES - {"setup"}:
+    for service in SERVICES - RUN_ONCE:
         status = Path(f"/proc/{containers[service]['State']['Pid']}/status").read_text()
         fields = dict(line.split(":\t", 1) for line in status.splitlines() if ":\t" in line)
         assert fields["Uid"].split() == ["10001"] * 4, service
@@ -91,7 +118,7 @@ def test_the_kernel_agrees(containers: dict[str, Any]) -> None:
 
 
 def test_each_place_sees_only_its_own_secrets(containers: dict[str, Any]) -> None:
-    for service in SERVICES - {"setup"}:
+    for service in SERVICES - RUN_ONCE:
         secret = {
             mount["Destination"]: mount["RW"]
             for mount in containers[service]["Mounts"]
@@ -113,9 +140,9 @@ def test_secrets_are_in_no_image_argument_log_or_event(
     python = ["--network", "none", "--entrypoint", "python", image, "-c", LIST_SECRETS]
     held = json.loads(docker("run", "--rm", "--volumes-from", setup, *python))
     secrets = [_secret_part(text) for text in held.values()]
-    # Seeds of 5 services on each of 2 hosts, 2 at the witness and 2 people; a token per place and
+    # Seeds of 6 services on each of 2 hosts, 3 at the witness and 2 people; a token per place and
     # its origin; keys of the CA, 3 servers and 5 clients.
-    assert len([name for name in held if name.endswith(".nk")]) == 14
+    assert len([name for name in held if name.endswith(".nk")]) == 17
     assert len([name for name in held if name.endswith(".token")]) == 4
     assert len([name for name in held if name.endswith(".key")]) == 9
     assert docker("run", "--rm", "--entrypoint", "find", image, "/secrets", "-type", "f") == ""

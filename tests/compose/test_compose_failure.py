@@ -35,4 +35,5 @@ def test_a_promise_not_kept_is_a_failure() -> None:
     assert demo.returncode == 1
     assert report["kept"] is False
     assert report["failure"] == "the failover did not happen within 45 s"
+    assert report["findings"], "it tells what `status` said before the cluster was removed"
     assert existing() == set(), "it cleans up after a failure, too"

@@ -1,15 +1,12 @@
 """`docker compose up` alone, and a machine that loses power: the ledger answers, with its data."""
 
 import json
-import subprocess
 import time
 from collections.abc import Iterator
-from pathlib import Path
 
 import pytest
 
-from holdfast.console.sandbox.demo.compose_stage import Engine
-from tests.support.containers import ENVIRONMENT, LABEL, PROJECT, ROOT, docker, existing, remove
+from tests.support.containers import LABEL, compose, container_of, docker, existing, remove
 
 pytestmark = [
     pytest.mark.compose,
@@ -35,11 +32,7 @@ URLS = ["--url", "http://alpha:8080", "--url", "http://beta:8080"]
 def up(image: str) -> Iterator[None]:
     """What compose.yaml says to type, and nothing else."""
     remove()
-    engine = Engine(Path(ROOT / "compose.yaml"), PROJECT)
-    command = engine.command_line("up", "--detach").split()
-    file = ["--file", str(ROOT / "compose.yaml")]
-    at = command.index("-p")
-    subprocess.run([*command[:at], *file, *command[at:]], env=ENVIRONMENT, check=True, timeout=300)
+    compose("up", "--detach")
     yield
     remove()
 
@@ -66,11 +59,6 @@ def written(report: dict[str, int]) -> range:
     """How many entries there may be: the last write may have been stored after its time-out."""
     least = report["acknowledged"]
     return range(least, least + bool(report["failed_requests"]) + 1)
-
-
-def container_of(host: str) -> str:
-    label = f"label=com.docker.compose.service={host}"
-    return docker("ps", "-q", "--filter", LABEL, "--filter", label).strip()
 
 
 @pytest.mark.usefixtures("up")

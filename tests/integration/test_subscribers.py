@@ -1,9 +1,7 @@
 """The subscribers of docs/examples, as the user `reader` of a real server, see everything."""
 
 import asyncio
-import os
 import shutil
-import subprocess
 import sys
 from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager, suppress
@@ -22,12 +20,10 @@ from holdfast.structs import replace
 from tests.support.buses import WITHIN, routed
 from tests.support.cluster_file import write_cluster_file
 from tests.support.nats import MakeServers, NatsServer
-from tests.support.subscriber import EXAMPLES, Subscriber
+from tests.support.subscriber import EXAMPLES, Subscriber, node_example
 from tests.support.users import authorization, bus_as, relaying
 from tests.support.waiting import until
 
-NODE_PACKAGE = "@nats-io/transport-node@3"
-INSTALL_WITHIN = 100.0
 RECORD = record()
 PLACES = ["alpha", "beta", "gamma"]
 USERS = ["reader", "operator", "failover_decider@alpha", "monitor@alpha"]
@@ -198,40 +194,10 @@ def _trigger(envelope: Envelope) -> str:
     return f"trigger {encode_envelope(envelope).decode()}"
 
 
-def _npm_install(folder: Path) -> None:
-    """Install NATS' client for Node; where npm or its registry is missing, skip, but not in CI."""
-    npm = shutil.which("npm")
-    required = bool(os.environ.get("CI"))
-    if npm is None or shutil.which("node") is None:
-        assert not required, "CI needs node and npm"
-        pytest.skip("node or npm is not installed")
-    quick = ["--prefer-offline", "--fetch-retries=1", "--fetch-retry-mintimeout=1000"]
-    quiet = ["--no-audit", "--no-fund", "--ignore-scripts"]
-    command = [npm, "install", *quick, *quiet, NODE_PACKAGE]
-    try:
-        done = subprocess.run(
-            command, cwd=folder, capture_output=True, timeout=INSTALL_WITHIN, check=False
-        )
-        problem = "" if done.returncode == 0 else done.stderr.decode()[-300:]
-    except subprocess.TimeoutExpired:
-        problem = f"not within {INSTALL_WITHIN:.0f} s"
-    if problem:
-        assert not required, problem
-        pytest.skip(f"npm could not install {NODE_PACKAGE}: {problem}")
-
-
 async def test_the_node_subscriber_sees_everything(
     servers: list[NatsServer], tmp_path: Path
 ) -> None:
-    folder = tmp_path / "node"
-    folder.mkdir()
-    (folder / "package.json").write_text("{}")
-    await asyncio.to_thread(_npm_install, folder)
-    script = folder / "subscribe.mjs"
-    shutil.copy(EXAMPLES / script.name, script)
-    node = shutil.which("node")
-    assert node
-    await _see_everything([node, str(script)], servers, tmp_path)
+    await _see_everything(await asyncio.to_thread(node_example, tmp_path), servers, tmp_path)
 
 
 async def test_who_follows_the_record_has_each_event_once_whatever_dies(

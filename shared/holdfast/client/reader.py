@@ -1,9 +1,11 @@
 """Live events for a program that has only the cluster's folder `reader`."""
 
 import asyncio
-from collections.abc import AsyncGenerator
+import contextlib
+from collections.abc import AsyncGenerator, Callable
 from pathlib import Path
 
+import nats.errors
 from nats.aio.msg import Msg
 
 from holdfast.bus.bus import Bus
@@ -19,16 +21,18 @@ FIRST_WITHIN = 30.0
 MAX_WAITING = 1000
 
 
-async def live_events(folder: Path) -> AsyncGenerator[bytes, None]:
+async def live_events(
+    folder: Path, listening: Callable[[str], None]
+) -> AsyncGenerator[bytes, None]:
     """Every event from now on, once from each server. Raises HoldfastError.
 
     A reader may not read the record to catch up after the loss of its server, so all servers are
-    listened to at once.
+    listened to at once. `listening` is called with the URL of each when that has begun.
     """
     buses = _buses(folder)
     heard: asyncio.Queue[bytes | BaseException] = asyncio.Queue(MAX_WAITING)
     connected = asyncio.Event()
-    tasks = [asyncio.create_task(_listen(bus, heard, connected)) for bus in buses]
+    tasks = [asyncio.create_task(_listen(bus, heard, connected, listening)) for bus in buses]
     try:
         try:
             await asyncio.wait_for(connected.wait(), FIRST_WITHIN)
@@ -62,7 +66,10 @@ def _buses(folder: Path) -> list[Bus]:
 
 
 async def _listen(
-    bus: Bus, heard: "asyncio.Queue[bytes | BaseException]", connected: asyncio.Event
+    bus: Bus,
+    heard: "asyncio.Queue[bytes | BaseException]",
+    connected: asyncio.Event,
+    listening: Callable[[str], None],
 ) -> None:
     """Pass on one server's events, and at last the error that ends the connection for good."""
     faults: asyncio.Queue[BaseException] = asyncio.Queue()
@@ -74,6 +81,9 @@ async def _listen(
     try:
         await bus.connect()
         await bus.client.subscribe(EVENTS, cb=receive)
+        with contextlib.suppress(nats.errors.Error):  # a lost connection subscribes again
+            await bus.flush()
+        listening(bus.servers[0])
     except Exception as error:
         faults.put_nowait(error)
     connected.set()

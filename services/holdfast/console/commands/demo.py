@@ -195,3 +195,5 @@ def _show_next_steps(console: Console, stage: Stage) -> None:
     console.print("The cluster is still running. Try:")
     for idea in stage.ideas:
         console.print(f"  {idea}")
+    if page := stage.page():
+        console.print(f"Its web page: {page}")

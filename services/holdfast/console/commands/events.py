@@ -55,7 +55,7 @@ async def events(
         if since or not follow:
             cure = "give --follow without --since, or use the operator's keys"
             raise HoldfastError("a reader gets new events only", place="--reader", cure=cure)
-        async with contextlib.aclosing(live_events(reader)) as heard:
+        async with contextlib.aclosing(live_events(reader, _listening)) as heard:
             async for raw in heard:
                 printer.show(raw)
     now = datetime.now(UTC)
@@ -79,6 +79,10 @@ async def events(
     if group and not printer.found:
         sys.stderr.write(f"--group {group}: it has no events in this period\n")
     return 0
+
+
+def _listening(server: str) -> None:
+    sys.stderr.write(f"listening at {server}\n")
 
 
 async def _show_past(bus: Bus, start: datetime | None, printer: "_Printer", *, wait: bool) -> None:

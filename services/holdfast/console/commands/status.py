@@ -8,7 +8,6 @@ import msgspec
 from rich.console import Console, Group
 from rich.live import Live
 from rich.markup import escape
-from rich.table import Table
 
 from holdfast.bus.bus import Bus
 from holdfast.bus.certificates import CURE, ending
@@ -18,6 +17,7 @@ from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
 from holdfast.client.findings import Finding, findings, life
 from holdfast.client.leader import read_status
 from holdfast.client.starting import STARTING, is_starting
+from holdfast.client.tables import Table
 from holdfast.clock import monotonic
 from holdfast.config.model import ClusterFile
 from holdfast.errors import HoldfastError

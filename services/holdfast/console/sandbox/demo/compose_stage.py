@@ -24,7 +24,7 @@ FILE = Path("compose.yaml")
 DEFAULT_PROJECT = "holdfast-demo"
 CONSOLE = "console"
 RUN_ONCE = ("setup", "reader-folder")
-PORTS = {"ALPHA": 14222, "BETA": 14223, "WITNESS": 14224}
+PORTS = {"ALPHA": 14222, "BETA": 14223, "WITNESS": 14224, "WEB": 8470, "WEB_BETA": 8471}
 """The defaults of compose.yaml's variables `HOLDFAST_PORT_*`."""
 PORT_STEP, PORT_TRIES = 10, 50
 URLS = ("http://alpha:8080", "http://beta:8080")
@@ -195,9 +195,15 @@ class ComposeStage:
         if CONSOLE in self._containers:
             self._engine.restart([self._containers[CONSOLE]])
 
+    def page(self) -> str | None:
+        """The address of the witness's web page."""
+        return f"http://127.0.0.1:{os.environ['HOLDFAST_PORT_WEB']}"
+
     def holdfast(self, *arguments: str) -> list[str]:
-        """The command that runs `holdfast` in the operator's container."""
-        console = self._containers[CONSOLE]
+        """The command that runs `holdfast` in the operator's container. Raises DemoFailed."""
+        console = self._containers.get(CONSOLE)
+        if console is None:
+            raise DemoFailed("the containers did not start")
         return ["docker", "exec", console, "python", "-m", "holdfast.console", *arguments]
 
     def observer(self) -> list[str]:

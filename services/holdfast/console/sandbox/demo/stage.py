@@ -29,6 +29,9 @@ class Stage(Protocol):
     def leave(self) -> None:
         """Let it run on."""
 
+    def page(self) -> str | None:
+        """The address of the web page, once the cluster is started; None if none is served."""
+
     def holdfast(self, *arguments: str) -> list[str]:
         """The command that runs `holdfast` against this cluster."""
         ...
@@ -59,7 +62,7 @@ class LocalStage:
         self.state = self.folder / "state"
         self.ideas = [f"holdfast {idea} --state {os.path.relpath(self.state)}" for idea in _IDEAS]
         config, self.url = cluster_file.write(self.folder)
-        self.cluster = LocalCluster(config, self.state, on_report=report)
+        self.cluster = LocalCluster(config, self.state, on_report=report, web=True)
 
     async def start(self) -> None:
         await self.cluster.start()
@@ -70,6 +73,9 @@ class LocalStage:
 
     def leave(self) -> None:
         self.cluster.leave()
+
+    def page(self) -> str | None:
+        return self.cluster.web_urls.get("witness")
 
     def holdfast(self, *arguments: str) -> list[str]:
         command = [sys.executable, "-m", "holdfast.console", *arguments]

@@ -115,6 +115,8 @@ class Story:
     async def _prologue(self) -> None:
         self._screen.step("starting two hosts and a witness, each with its own nats-server")
         await self._stage.start()
+        if page := self._stage.page():
+            self._screen.note(f"watch it in a browser: {page}")
         self._screen.step("the deciders elect a leader, and start the ledger on alpha")
         await self._on_alpha()
         follow = self._stage.holdfast("events", "--follow", "--json", "--since", "all")
