@@ -263,10 +263,10 @@ def _tree(found: Incident) -> RenderableType:
         cell.add_column(no_wrap=True, style="bright_black")
         cell.add_column(overflow="fold")
         cell.add_row(_lead(lead, step), Text(describe(step.envelope), _style(step)))
-        notes = list(_notes(step.data, known, found))
+        notes = list(notes_of(step.data, known, found))
         if notes:
             cell.add_row(below, _annotation(notes))
-        table.add_row(f"{since:+.2f} s", _source(step.envelope), cell)
+        table.add_row(f"{since:+.2f} s", source_of(step.envelope), cell)
     return table
 
 
@@ -296,7 +296,7 @@ def _lead(lead: str, step: Step) -> Text:
     return Text(lead[:-2], "bright_black").append(lead[-2:], _style(step))
 
 
-def _notes(
+def notes_of(
     data: EventData | None, known: dict[str, Envelope], found: Incident
 ) -> Iterator[tuple[str, str]]:
     """The rule, the evidence, and what was rejected: label and text."""
@@ -364,7 +364,7 @@ def _name(step: Step) -> str:
     return event_name(step.data) if step.data is not None else ""
 
 
-def _source(envelope: Envelope) -> str:
+def source_of(envelope: Envelope) -> str:
     """`/demo/beta/failover_decider` → `beta/decider`: the cluster is the same for all."""
     parts = envelope.source.strip("/").split("/")
     if len(parts) != 3:
