@@ -13,6 +13,8 @@ from holdfast.kinds.folders.section import PROGRAM
 from holdfast.kinds.folders.task import TASK, Task
 
 LONGEST_LINE = 1 << 20
+SILENT_FOR = 3600.0
+"""Seconds: the program prints nothing while it lists the files, of which there may be millions."""
 
 
 async def run(task: Task, *arguments: str, hear: Callable[[str], None] = lambda _: None) -> str:
@@ -29,11 +31,16 @@ async def run(task: Task, *arguments: str, hear: Callable[[str], None] = lambda 
     )
     line = ""
     try:
-        while process.stdout and (raw := await process.stdout.readline()):
+        while process.stdout and (
+            raw := await asyncio.wait_for(process.stdout.readline(), SILENT_FOR)
+        ):
             line = raw.decode(errors="replace").strip()
             if line.startswith("{"):
                 hear(line)
         code = await process.wait()
+    except TimeoutError as error:
+        problem, cure = f"no progress for {SILENT_FOR / 60:.0f} min", "see whether its disk hangs"
+        raise HoldfastError(problem, place=", ".join(task.paths), cure=cure) from error
     finally:
         if process.returncode is None:
             with contextlib.suppress(ProcessLookupError):

@@ -21,6 +21,7 @@ from holdfast.kinds.container.members import Members
 from holdfast.kinds.container.models import SERVICE
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.systemd.section import SystemdResource
+from holdfast.local import image
 from holdfast.wire.surveys import Details, Proposal
 
 MOST_FILES, MOST_BYTES = 300, 1 << 20
@@ -68,8 +69,7 @@ async def _of_unit(name: str) -> Setup:
 
 def read(proposal: Proposal, setup: Setup) -> Details:
     """May wait for a disk."""
-    # Where recovery runs in a container, process 1 has the host's files.
-    root = "/proc/1/root" if os.access("/proc/1/root/etc", os.R_OK) else ""
+    root = image.host_root()
     settings = dict(setup.settings)
     for file in islice(_files(root, setup.files), MOST_FILES):
         with contextlib.suppress(OSError), open(root + file, "rb") as opened:
