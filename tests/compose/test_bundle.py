@@ -13,8 +13,9 @@ from tests.support.containers import docker
 pytestmark = [pytest.mark.compose, pytest.mark.timeout(900)]
 # A stand-in for a service, since those of a lone host have no majority that would give them work.
 PARENT = """
-import os, subprocess
-print(os.getuid(), subprocess.Popen(["sleep", "900"], process_group=0, stdout=-3, stderr=-3).pid)
+from os import getuid
+from subprocess import DEVNULL, Popen
+print(getuid(), Popen(["sleep", "900"], process_group=0, stdout=DEVNULL, stderr=DEVNULL).pid)
 """
 ON_HOST = """
 import subprocess
@@ -33,15 +34,14 @@ def test_children_outlive_their_container_and_the_console_acts_on_the_host(
         alpha.shell(f"{sys.executable} -m holdfast.console join {site.desk.home}/alpha.tar.gz")
         alpha.shell("cd /etc/holdfast; /usr/local/bin/holdfast config check cluster.toml")
 
-        (tmp_path / "parent.py").write_text(PARENT)
-        run = ("run", "--rm", "--no-deps", "-T")
-        module = ("-v", f"{tmp_path}/parent.py:/tmp/parent.py", "-e", "PYTHONPATH=/tmp")
-        said = alpha.compose(*run, *module, "storage", "holdfast.pod", "outlive", "parent")
-        user, child = next(line for line in said.splitlines() if line[:1].isdigit()).split()
+        storage = alpha.compose("ps", "--quiet", "storage").strip()
+        script = 'echo "$0" >/tmp/parent.py; PYTHONPATH=/tmp python -m holdfast.pod outlive parent'
+        user, child = alpha.docker("exec", storage, "sh", "-ec", script, PARENT).split()
+        alpha.docker("rm", "--force", storage)
         assert user == "10001"
         assert "CapEff:\t0000000000000000" in alpha.shell(f"cat /proc/{child}/status")
 
-        said = alpha.compose(*run, "--entrypoint", "python", "console", "-c", ON_HOST)
+        said = alpha.compose("run", "--rm", "-T", "--entrypoint", "python", "console", "-c", ON_HOST)
         assert "nbdfuse" in said
         assert "protocol version" in said
         assert "seen" in alpha.shell("findmnt /srv")

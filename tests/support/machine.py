@@ -28,10 +28,11 @@ for name in etc opt usr var; do
     layers="lowerdir=/$name,upperdir=$2/changes/$name,workdir=$2/work/$name"
     mount -t overlay overlay -o "$layers" "/$name"
 done
+mkdir -p /var/lib/docker && mount --bind "$2/data" /var/lib/docker
 # The image must bring these.
 rm -f /usr/bin/nbdfuse /usr/bin/nbdinfo /usr/bin/fusermount3 /usr/bin/rsync /usr/sbin/nbd-client
 exec docker-init -- dockerd --host=unix:///run/docker.sock --host="unix://$2/docker.sock" \
-    --data-root="$2/data" --config-file="$2/daemon.json" --iptables=false --ip-masq=false
+    --config-file="$2/daemon.json" --iptables=false --ip-masq=false
 """
 # Loop devices are those of the real machine: each is freed as soon as its mount is gone.
 _FREE_LOOPS = """
