@@ -4,17 +4,23 @@ from collections.abc import Iterable, Iterator
 from dataclasses import asdict, dataclass, field, replace
 from typing import NamedTuple
 
+import msgspec
 from rich.console import Group, RenderableType
 from rich.table import Table
 from rich.text import Text
 
-from holdfast.events import Envelope
-from holdfast.events.audit import Incident
-from holdfast.events.hands import RecoverySucceeded
+from holdfast.events import Envelope, event_type
+from holdfast.events.audit import Incident, read
+from holdfast.events.hands import (
+    GroupVerified,
+    RecoveryExhausted,
+    RecoveryStarted,
+    RecoverySucceeded,
+)
 from holdfast.events.ownership import DecisionMade, MoveCompleted
 from holdfast.events.sentences import seconds
 from holdfast.ids import moment
-from holdfast.telemetry.steps import MOVE, RECOVERY, Progress, Step, book
+from holdfast.telemetry.steps import MOVE, RECOVERY, Progress, Step, book, early_failure
 
 COLOURS = {
     "detect": "yellow",
@@ -54,6 +60,14 @@ class Timeline:
     """The spans of the trace in order: a stop or a start for each resource."""
 
 
+class EarlyFailure(msgspec.Struct, frozen=True):
+    """A group failed soon after a move of this incident. `incident`: the one that this began."""
+
+    group: str
+    error: str
+    incident: str
+
+
 class _Reported(NamedTuple):
     """A step that recovery timed, and where."""
 
@@ -74,7 +88,7 @@ def timelines(incident: Incident) -> list[Timeline]:
     for envelope, data in events:
         group, node = getattr(data, "group", ""), getattr(data, "node", "")
         key = (envelope.source, group)
-        steps, progress[key] = book(data, made_at(envelope), progress.get(key, Progress()))
+        steps, progress[key] = book(data, _made_at(envelope), progress.get(key, Progress()))
         if isinstance(data, MoveCompleted):
             ends.append((data, steps))  # laid out last: another host's clock may be ahead
         elif isinstance(data, RecoverySucceeded):
@@ -90,7 +104,21 @@ def timelines(incident: Incident) -> list[Timeline]:
     ]
 
 
-def made_at(envelope: Envelope) -> float:
+def early_failures(event_log: list[Envelope], found: Incident) -> Iterator[EarlyFailure]:
+    """The groups that did not stay up after the incident's moves: the traces' step `run`."""
+    kinds = (event_type(RecoveryStarted), event_type(RecoveryExhausted))
+    failures = sorted((one for one in event_log if one.type in kinds), key=lambda e: e.id)
+    for step in found.steps():
+        if not isinstance(step.data, GroupVerified):
+            continue
+        for one in failures:
+            after = _made_at(one) - _made_at(step.envelope)
+            if run := early_failure(step.data, read(one), after):
+                yield EarlyFailure(step.data.group, run.error, one.correlationid)
+                break
+
+
+def _made_at(envelope: Envelope) -> float:
     """The time of an event as traces have it: that of its id, in seconds."""
     made = moment(envelope.id)
     return made.timestamp() if made else 0.0

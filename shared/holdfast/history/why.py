@@ -23,7 +23,6 @@ from holdfast.events.audit import (
 )
 from holdfast.events.audit.causes import references
 from holdfast.events.hands import (
-    GroupVerified,
     RecoveryExhausted,
     RecoveryStarted,
     RecoverySucceeded,
@@ -43,7 +42,7 @@ from holdfast.events.standings import GroupState, NodeState, VolumeState
 from holdfast.events.system import NotificationFailed, NotificationSent
 from holdfast.history import timeline
 from holdfast.telemetry.spans import trace_id
-from holdfast.telemetry.steps import RECOVERY, early_failure
+from holdfast.telemetry.steps import RECOVERY
 
 MIN_WIDTH = 60
 MAX_WIDTH = 120
@@ -114,14 +113,6 @@ def explain(event_log: Iterable[Envelope], wanted: str | None) -> Incident:
     return of_group(found, wanted) if wanted is not None and wanted in concerned else found
 
 
-class EarlyFailure(msgspec.Struct, frozen=True):
-    """A group failed soon after a move of this incident. `incident`: the one that this began."""
-
-    group: str
-    error: str
-    incident: str
-
-
 class IncidentState(msgspec.Struct, frozen=True):
     """What the rest of the record says of an incident's groups."""
 
@@ -129,7 +120,7 @@ class IncidentState(msgspec.Struct, frozen=True):
     """Seconds by group, of those that serve again."""
     waiting: list[GroupState] = []
     """The groups that wait for a person now."""
-    early_failures: list[EarlyFailure] = []
+    early_failures: list[timeline.EarlyFailure] = []
 
 
 def current_state(event_log: Iterable[Envelope], found: Incident) -> IncidentState:
@@ -147,20 +138,7 @@ def current_state(event_log: Iterable[Envelope], found: Incident) -> IncidentSta
             case _:
                 pass
     waiting = [state for state in latest.values() if state.command]
-    return IncidentState(outages, waiting, list(_early_failures(event_log, found)))
-
-
-def _early_failures(event_log: list[Envelope], found: Incident) -> Iterator[EarlyFailure]:
-    kinds = (event_type(RecoveryStarted), event_type(RecoveryExhausted))
-    failures = sorted((one for one in event_log if one.type in kinds), key=lambda e: e.id)
-    for step in found.steps():
-        if not isinstance(step.data, GroupVerified):
-            continue
-        for one in failures:
-            after = timeline.made_at(one) - timeline.made_at(step.envelope)
-            if run := early_failure(step.data, read(one), after):
-                yield EarlyFailure(step.data.group, run.error, one.correlationid)
-                break
+    return IncidentState(outages, waiting, list(timeline.early_failures(event_log, found)))
 
 
 def show(

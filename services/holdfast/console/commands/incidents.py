@@ -1,5 +1,6 @@
 """`holdfast incidents` and `holdfast why`: the list of incidents, and the explanation of one."""
 
+import asyncio
 from datetime import UTC, datetime, timedelta
 
 import msgspec
@@ -7,8 +8,11 @@ from rich.console import Console
 from rich.padding import Padding
 from rich.text import Text
 
-from holdfast.client import arguments
+from holdfast.bus.bus import Bus
+from holdfast.client import arguments, configurations
 from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which
+from holdfast.config.model import Telemetry
+from holdfast.errors import HoldfastError
 from holdfast.events import Envelope, MalformedEvent, decode_envelope
 from holdfast.events.sentences import seconds
 from holdfast.history import event_log, why
@@ -16,6 +20,7 @@ from holdfast.history.feed import replay
 from holdfast.history.incidents import Summary, summaries
 
 DEFAULT_SINCE = timedelta(days=30)
+CONFIGURATION_WITHIN = 3.0
 SHORT_ID = 18
 """Characters of an id: its time and a few random ones, enough for `why`."""
 _STYLES = {"cured": "green", "open": "bold red"}
@@ -113,11 +118,9 @@ async def explain_incident(
         Columns to use: default those of the terminal.
     """
     console = Console(highlight=False, width=width, force_terminal=True if width else None)
-    target = which.find()
-    events = await _all_events(target)
+    events, telemetry = await _read(which.find())
     found = why.explain(events, wanted)
     now = why.current_state(events, found)
-    telemetry = target.cluster.telemetry
     if json:
         document = why.to_json(found, now, telemetry)
         console.out(msgspec.json.encode(document).decode(), highlight=False)
@@ -126,9 +129,19 @@ async def explain_incident(
     return 0
 
 
-async def _all_events(target: Target) -> list[Envelope]:
+async def _read(target: Target) -> tuple[list[Envelope], Telemetry]:
     bus = await target.connect()
     try:
-        return await event_log.read_events(bus, lambda _read, _all: None)
+        events = await event_log.read_events(bus, lambda _read, _all: None)
+        return events, await _telemetry(bus, target.cluster.telemetry)
     finally:
         await bus.close()
+
+
+async def _telemetry(bus: Bus, local: Telemetry) -> Telemetry:
+    """The section in use, since the local file may be older; without a leader, the local one."""
+    try:
+        async with asyncio.timeout(CONFIGURATION_WITHIN):
+            return (await configurations.fetch(bus)).cluster().telemetry
+    except (TimeoutError, HoldfastError):
+        return local
