@@ -25,6 +25,7 @@ PROGRAMS = {
     "ssh": "openssh-client",
     "nginx": "nginx-light",
     "pg_createcluster": "postgresql",
+    "rsync": "rsync",
     "nbdfuse": "libnbd-bin",
     "fusermount3": "fuse3",
     "mkfs.xfs": "xfsprogs",

@@ -13,7 +13,7 @@ ADDRESSES = {
     name: f"10.9.0.{octet}" for octet, name in enumerate(("nginx", "database", "wiki", *APPS), 10)
 }
 UNITS = {"nginx": "nginx.service", "database": "postgresql@15-main.service", "wiki": "wiki.service"}
-VOLUME, FIRST_SIZE, GROWTH = "yearbook", 320, 64
+VOLUME, FIRST_SIZE, GROWTH = "database", 320, 64
 """Sizes are in MiB."""
 
 

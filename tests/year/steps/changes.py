@@ -72,19 +72,10 @@ def protect(site: Site, group: str) -> None:
 
 @step(0, after=lambda model: model.configured(size=FIRST_SIZE))
 def add_database(site: Site) -> None:
-    """As docs/postgresql.md says."""
+    """By hand, which the released version needs."""
     alpha, data = site.machines["alpha"], "/var/lib/postgresql"
-    alpha.run(
-        "pg_createcluster 15 main -o listen_addresses='*' -o max_wal_size=32MB -o min_wal_size=32MB"
-        " -- --no-sync --wal-segsize=4 && echo 'host all all 10.9.0.0/24 trust' "
-        ">>/etc/postgresql/15/main/pg_hba.conf && echo 'create table writes (n int)' | "
-        "runuser -u postgres -- /usr/lib/postgresql/15/bin/postgres --single "
-        "-D /etc/postgresql/15/main postgres"
-    )
+    _create_database(site)
     lab.run("mv", f"{alpha.root}{data}/15", f"{site.folder}/data")
-    lab.run("cp", "-a", f"{alpha.root}/etc/postgresql", f"{site.folder}/")
-    for host in HOSTS:
-        prepare_for_database(site, host)
     member = {"path": f"/var/lib/holdfast-volumes/{VOLUME}.raw", "port": 7801}
     files = {"kind": "filesystem", "volume": VOLUME, "mountpoint": data, "type": "xfs"}
     store = {"kind": "volume", "volume": VOLUME}
@@ -109,6 +100,35 @@ def add_database(site: Site) -> None:
     site.apply(
         lambda file: file["groups"]["database"]["resources"].update(unit), "--restart database"
     )
+
+
+@step(0, after=lambda model: model.configured(size=FIRST_SIZE))
+def move_database(site: Site) -> None:
+    """In place of `add_database`, as docs/postgresql.md says."""
+    alpha, data, unit = site.machines["alpha"], "/var/lib/postgresql", UNITS["database"]
+    # An overlay cannot rename a folder of the machine below it.
+    alpha.run(f"rm -r {data} && install -d -o postgres {data}")
+    _create_database(site)
+    alpha.run(f"systemctl daemon-reload && systemctl start {unit}")
+    flags = f"--group database --address {ADDRESSES['database']}/24 --nodes alpha,beta --yes"
+    move = f"--move-data --data {data} --size {FIRST_SIZE}MiB --filesystem xfs"
+    site.desk.run(f"ssh root@{alpha.address()} holdfast protect {unit} {flags} {move}")
+    alpha.run(f"rm -r {data}.before-holdfast")
+    site.reread()
+
+
+def _create_database(site: Site) -> None:
+    alpha = site.machines["alpha"]
+    alpha.run(
+        "pg_createcluster 15 main -o listen_addresses='*' -o max_wal_size=32MB -o min_wal_size=32MB"
+        " -- --no-sync --wal-segsize=4 && echo 'host all all 10.9.0.0/24 trust' "
+        ">>/etc/postgresql/15/main/pg_hba.conf && echo 'create table writes (n int)' | "
+        "runuser -u postgres -- /usr/lib/postgresql/15/bin/postgres --single "
+        "-D /etc/postgresql/15/main postgres"
+    )
+    lab.run("cp", "-a", f"{alpha.root}/etc/postgresql", f"{site.folder}/")
+    for host in HOSTS:
+        prepare_for_database(site, host)
 
 
 def prepare_for_database(site: Site, host: str) -> None:
