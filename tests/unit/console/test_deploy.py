@@ -1,11 +1,13 @@
 """Bundles, cluster files from flags, and what stops a rolling restart."""
 
+import json
 import os
 import random
 import shlex
 import shutil
 import subprocess
 import sys
+from pathlib import Path
 
 import pytest
 
@@ -16,10 +18,12 @@ from holdfast.console import cli
 from holdfast.console.config import copies
 from holdfast.console.deploy import bundle, cluster_file, installer, remote
 from holdfast.console.deploy.bundle import read_package
+from holdfast.console.deploy.drivers import driver_for
 from holdfast.console.deploy.flags import Fencing
 from holdfast.console.deploy.home import Home, locked
 from holdfast.console.deploy.machine import as_text
 from holdfast.console.deploy.preflight import disturbed, health_problems, lost_copies
+from holdfast.console.provision import credentials
 from holdfast.errors import HoldfastError
 from holdfast.events.policies import Scope
 from holdfast.lease.voter import NO_MEMORY
@@ -52,6 +56,27 @@ def test_a_bundle_holds_its_own_keys_only(init, tmp_path):
         assert {key.parent.name for key in keys if key.read_text() in held} == owners
         assert (tmp_path / f"{place}.tar.gz").stat().st_mode & 0o777 == 0o600
     assert Which(state=tmp_path).find().secrets == tmp_path
+
+
+def test_a_folder_of_an_earlier_version_gets_the_key_of_the_page(init, tmp_path):
+    init(f"{PLACES} --watchdog --compose holdfast:1")
+    home, key = Home(tmp_path), credentials.seed_file(tmp_path, "web@beta")
+    register = tmp_path / credentials.REGISTER
+    key.unlink()
+    users = json.loads(register.read_text())
+    del users["web@beta"]
+    register.write_text(json.dumps(users))
+    home.make_keys(bundle.parsed(home.text()))
+    assert key.read_text() in home.bundle(home.text(), "beta").values()
+
+
+@pytest.mark.parametrize(
+    ("package", "said"), [("holdfast-1-py3-none-any.whl", "in containers"), ("a b", "no image")]
+)
+def test_places_in_containers_take_an_image_only(init, tmp_path, package, said):
+    init(f"{PLACES} --watchdog --compose holdfast:1")
+    with pytest.raises(HoldfastError, match=said):
+        driver_for(Home(tmp_path), Path(package))
 
 
 def test_a_second_init_changes_nothing(init, tmp_path):
