@@ -38,7 +38,7 @@ class AppriseChannel(ChannelSection, frozen=True, kw_only=True, tag="apprise"):
 
     url: Text | UnsetType = UNSET
     url_file: Text | UnsetType = UNSET
-    deadline: Positive = 30.0
+    deadline: Positive = 20.0
     attempts: Attempts | UnsetType = UNSET
 
     def required_secrets(self) -> tuple[str, ...]:

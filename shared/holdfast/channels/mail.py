@@ -58,7 +58,7 @@ class MailChannel(ChannelSection, frozen=True, kw_only=True, tag="mail"):
     user: Text | UnsetType = UNSET
     password: Text | UnsetType = UNSET
     password_file: Text | UnsetType = UNSET
-    deadline: Positive = 30.0
+    deadline: Positive = 20.0
     attempts: Attempts | UnsetType = UNSET
 
     def encryption(self) -> str:
