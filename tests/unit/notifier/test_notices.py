@@ -16,7 +16,7 @@ from holdfast.events.notices import IncidentAcknowledged, NoticeIssued
 from holdfast.events.ownership import LeaderElected
 from holdfast.events.policies import MaintenanceBegan, MaintenanceEnded, Scope
 from holdfast.events.standings import NodeState, VolumeState
-from holdfast.events.storage import VolumeLossAccepted, VolumeResyncStarted
+from holdfast.events.storage import VolumeLossAccepted, VolumeReleased, VolumeResyncStarted
 from holdfast.events.system import ChannelState, NotificationSent, ServiceStopped
 from holdfast.notifier.core import schedule
 from holdfast.notifier.core.learning import learn
@@ -308,6 +308,19 @@ def test_an_incident_whose_end_is_missing_does_not_hide_the_next(people: Listene
     people.wait(30)
     assert stages(people) == ["opened", "opened", "ended"]
     assert people.told[2].key == first
+
+
+def test_the_storage_fault_behind_an_incident_is_no_trouble_of_its_own(people: Listener) -> None:
+    seen = {"node": "alpha", "observer": "alpha", "previous": Health.OK, "reason": "I/O error"}
+    failed = HealthSignal(layer=Layer.STORAGE, probe="volume", state=Health.FAILED, **seen)
+    key = people.hear(failed, "volume/data").id
+    down(people, key)
+    people.wait(10)
+    people.hear(VolumeReleased(volume="data", node="alpha", epoch=1))
+    up(people, key)
+    people.wait(HOUR, step=10)
+    assert stages(people) == ["opened", "ended"]
+    assert not people.known.troubles
 
 
 def test_a_lost_standby_is_one_trouble_with_its_copy_and_its_vote(people: Listener) -> None:

@@ -202,3 +202,10 @@ def copy_catches_up(step: Step, volume: str, node: str) -> None:
     """A resync has begun, which needs nobody."""
     copies = step.known.copies.setdefault(volume, Copies())
     copies.catching_up = [*{*copies.catching_up, node}]
+
+
+def released(step: Step, volume: str, node: str) -> None:
+    """A node that no longer uses a volume does not report that it takes writes again."""
+    for fault in list(step.known.faults()):
+        if (fault.probe, fault.volume, fault.node) == (ProbeName.VOLUME, volume, node):
+            step.end(fault.name, f"{volume} is no longer used on {node}")

@@ -23,6 +23,7 @@ from holdfast.events.standings import GroupState, NodeState, VolumeState
 from holdfast.events.storage import (
     VolumeDiskFailed,
     VolumeMemberLost,
+    VolumeReleased,
     VolumeResyncStarted,
     VolumeVerified,
 )
@@ -126,6 +127,8 @@ def _volumes(step: Step, data: EventData) -> None:
             findings.copy_failed(step, data.volume, data.member, data.reason)
         case VolumeDiskFailed():
             findings.copy_failed(step, data.volume, data.node, f"its disk failed: {data.reason}")
+        case VolumeReleased():
+            findings.released(step, data.volume, data.node)
         case VolumeResyncStarted():
             findings.copy_catches_up(step, data.volume, data.member)
 

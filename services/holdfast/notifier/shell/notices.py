@@ -30,6 +30,10 @@ STAND_BY = 5.0
 CHECKED_WITHIN = 30.0
 """Seconds for which a message waits until the record says which channels have it already."""
 CUT_OFF_AFTER = 60.0
+UNREAD = (
+    "the record cannot be read, retrying: %s. Cure, if it lasts while the cluster is well: renew "
+    "the configuration of every nats-server with `holdfast bus-config`, and reload it"
+)
 _log = logging.getLogger("holdfast.notifier")
 
 
@@ -140,7 +144,7 @@ class Notices:
         """Without a majority nothing is recorded, so people are told of that directly."""
         saved, now = self._record.saved, clock.monotonic()
         if self._unread_since is None:
-            _log.warning("the record cannot be read, retrying: %s", error.problem)
+            _log.warning(UNREAD, error.problem)
             self._unread_since = now
         # A cluster that is being installed has no record yet.
         planned = not saved.stream or saved.known.in_maintenance("cluster", time.time())

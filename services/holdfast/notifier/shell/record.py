@@ -76,8 +76,10 @@ class Record:
             if saved.stream != info["created"]:
                 saved.stream, saved.position = info["created"], max(0, last - MOST_AT_FIRST)
             saved.position = min(max(saved.position, first - 1), last)
+            batch = 1  # a server that does not permit it logs each request
             while saved.position < last:
-                numbers = range(saved.position + 1, min(saved.position + BATCH, last) + 1)
+                numbers = range(saved.position + 1, min(saved.position + batch, last) + 1)
+                batch = BATCH
                 for found in await asyncio.gather(*map(self._get, numbers), return_exceptions=True):
                     if isinstance(found, BaseException):
                         raise found
