@@ -9,7 +9,6 @@ from msgspec import Meta
 from holdfast.client import arguments
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import Name
-from holdfast.events.sentences import seconds
 
 LONGEST = 31 * 86_400
 _LASTING = ("drain", "maintenance_on", "acknowledge")
@@ -120,21 +119,23 @@ def preview(action: Action, answer: dict[str, Any] | None) -> Preview:
     asked = shlex.join(["holdfast", "whatif", answer["question"]])
     if answer["answer"] != "begun":
         return Preview(lines=[], harm=[answer["answer"]], command=asked)
-    took = {one["group"]: sum(one["phases"].values()) for one in answer["moves"]}
     refused = {one["group"]: one["reason"] for one in answer["refusals"]}
     lines, harm = [], []
     for end in answer["groups"]:
         name, before, owner = end["group"], end["before"], end["owner"]
+        if before is None and not end["served"]:
+            continue  # the action changes nothing for a group that runs nowhere
         if not end["served"]:
             harm.append(f"{name} would not be served: {end['reason'] or end['phase']}")
         elif owner != before:
             way = f"moves from {before} to {owner}" if before else f"starts on {owner}"
-            own = f"; Holdfast's steps take about {seconds(took[name])}" if name in took else ""
-            lines.append(f"{name} {way}{own}")
+            lines.append(f"{name} {way}")
         elif name in refused or (action.kind == "drain" and owner == action.node):
             harm.append(f"{name} would stay on {owner}: {refused.get(name, 'it cannot move')}")
     if not lines:
         lines.append("No group starts or moves.")
+    elif action.kind in ("switchover", "drain"):
+        lines.append("A group does not serve between its stop and its start.")
     if action.kind == "maintenance_on":
         what = action.group or (f"what runs on {action.node}" if action.node else "any group")
         lines.append(f"For that time, Holdfast does not act on a failure of {what}.")

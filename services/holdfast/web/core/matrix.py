@@ -22,6 +22,8 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
         "active", "starting", "stopping", "down", "ready", "doubtful", "unable", "never", "unknown"
     ]
     why: str = ""
+    word: str = ""
+    """In place of `unable`, if the state of the host is the reason."""
 
 
 class Column(msgspec.Struct, frozen=True, kw_only=True):
@@ -39,11 +41,11 @@ class Row(msgspec.Struct, frozen=True, kw_only=True):
     """A group. `state` is empty if nothing is to be said beside its cells."""
 
     name: str
+    owner: str | None
     state: str
     tone: Tone
     why: str
     since: str
-    movable: bool
     cells: list[Cell]
     offers: list[Offer]
 
@@ -60,8 +62,7 @@ def matrix(status: StatusReply, cluster: ClusterFile, standbys: StandbysReply | 
     """`standbys` None: not known, and so is whether any node is ready."""
     columns = [_host(status, node) for node in status.nodes]
     columns += [_witness(status, cluster, name) for name in cluster.witnesses]
-    places = [column.name for column in columns]
-    rows = [_row(status, cluster, group, places, standbys) for group in status.groups]
+    rows = [_row(status, cluster, group, columns, standbys) for group in status.groups]
     if len(rows) > IN_SIGHT:
         rows.sort(key=lambda row: (row.tone != "critical", row.tone != "warn"))
     work = _mark(status, "maintenance", "cluster", status.cluster)
@@ -122,7 +123,7 @@ def _row(
     status: StatusReply,
     cluster: ClusterFile,
     group: GroupStatus,
-    places: list[str],
+    columns: list[Column],
     standbys: StandbysReply | None,
 ) -> Row:
     name, unserved = group.group, why_unserved(group, status)
@@ -139,17 +140,19 @@ def _row(
     # This place's configuration may lag behind the leader's for a moment.
     nodes = cluster.groups[name].nodes if name in cluster.groups else None
     cells = [
-        _owner(group, unserved) if place == group.owner else _standby(group, place, nodes, standbys)
-        for place in places
+        _owner(group, unserved)
+        if one.name == group.owner
+        else _standby(group, one, nodes, standbys)
+        for one in columns
     ]
     move = [] if unserved else [offer("Switchover", Action(kind="switchover", group=name))]
     return Row(
         name=name,
+        owner=group.owner,
         state=state,
         tone=tone,
         why=why,
         since="" if unserved else group.since,
-        movable=not unserved,
         cells=cells,
         offers=[*move, _maintenance(work, group=name)],
     )
@@ -164,15 +167,17 @@ def _owner(group: GroupStatus, unserved: str) -> Cell:
 
 
 def _standby(
-    group: GroupStatus, place: str, nodes: list[str] | None, standbys: StandbysReply | None
+    group: GroupStatus, column: Column, nodes: list[str] | None, standbys: StandbysReply | None
 ) -> Cell:
+    place = column.name
     if nodes is not None and place not in nodes:
         return Cell(state="never")
     if nodes is None or standbys is None or place not in standbys.nodes:
         return Cell(state="unknown")
     index = standbys.nodes.index(place)
     if (reason := standbys.unable.get(group.group, {}).get(index)) is not None:
-        return Cell(state="unable", why=standbys.reasons[reason])
+        word = {"note": column.state, "critical": f"host {column.state}"}.get(column.tone, "")
+        return Cell(state="unable", why=standbys.reasons[reason], word=word)
     if (reason := standbys.doubtful.get(group.group, {}).get(index)) is not None:
         return Cell(state="doubtful", why=standbys.reasons[reason])
     if failed := group.failed_starts.get(place):

@@ -64,10 +64,14 @@ def verdict(
     if wrong:
         risk = f"The loss of {_named(at_risk, 'or')} would not be survived." if at_risk else ""
         count = f"{number(len(wrong), 'problem')} need{'s' * (len(wrong) == 1)} attention."
+        # The sentence says already what would not be survived; the detail is to say why.
+        causes = (
+            one for one in wrong if not any(loss.reason in one.text for loss in status.unbearable)
+        )
         return Verdict(
             tone="critical" if command else "warn",
             text=f"{served} {risk or count}",
-            detail=wrong[0].text,
+            detail=(wrong[0] if command else next(causes, wrong[0])).text,
             command=command,
         )
     work = [mark for mark in status.marks if mark.kind == "maintenance"]
@@ -78,6 +82,8 @@ def verdict(
     if at_risk:
         text = f"{served} The loss of {_named(at_risk, 'or')} would not be survived."
         return Verdict(tone="note", text=text)
+    if doubtful := [one.group for one in status.groups if _without_ready_standby(one, cluster)]:
+        return Verdict(tone="note", text=f"{served} No other host is ready for {_named(doubtful)}.")
     return Verdict(
         tone="ok", text=f"{served} Any one host may be lost." if status.groups else served
     )
@@ -116,11 +122,20 @@ def _served(status: StatusReply) -> str:
 def _not_survived(status: StatusReply, cluster: ClusterFile) -> list[str]:
     """The places whose groups would have nowhere to go, or whose vote the majority needs."""
     found = [loss.node for loss in status.unbearable]
+    silent = {*status.silent_voters, *(one.node for one in status.nodes if one.state != "alive")}
     for voters in cluster.cluster.voter_lists():
-        voting = [name for name in voters if name not in status.silent_voters]
+        voting = [name for name in voters if name not in silent]
         if len(voting) - 1 <= len(voters) // 2:
             found += voting
     return list(dict.fromkeys(found))
+
+
+def _without_ready_standby(group: GroupStatus, cluster: ClusterFile) -> bool:
+    """Whether a failover would be tried, but on hosts that have already said it may fail."""
+    if group.owner is None or group.group not in cluster.groups:
+        return False
+    others = set(cluster.groups[group.group].nodes) - {group.owner}
+    return others <= {*group.unready, *group.failed_starts}
 
 
 def _named(names: list[str], joint: str = "and") -> str:

@@ -19,7 +19,7 @@ const blank = ({ columns, rows }) => ({
 
 function Place({ column, choose }) {
   const content = html`<span class="name">${column.name}</span>
-    <span class="state ${column.tone}">${column.state}${column.leads && html`<span class="leads"> · leads</span>`}</span>`;
+    <span class="state ${column.tone}">${column.state}${column.leads && html`<span class="leads"> leads</span>`}</span>`;
   const open = () => choose({ title: `Host ${column.name}`, offers: column.offers });
   return html`<th scope="col" class=${column.host ? "" : "witness"} data-place=${column.name}>
     ${column.offers.length ? html`<button aria-haspopup="dialog" onClick=${open}>${content}</button>` : html`<div>${content}</div>`}
@@ -28,8 +28,8 @@ function Place({ column, choose }) {
 
 function Cell({ row, column, cell, choose }) {
   if (cell.state === "never") return html`<td class="never"><span class="unseen">does not run here</span></td>`;
-  const word = WORDS[cell.state] ?? cell.state;
-  const moves = row.movable && cell.state !== "active";
+  const word = cell.word ?? WORDS[cell.state] ?? cell.state;
+  const moves = row.offers.length > 0 && row.owner !== column.name;
   const offers = moves ? [{ label: "Switchover", action: { kind: "switchover", group: row.name, node: column.name } }] : row.offers;
   const open = () => choose({ title: `${row.name} on ${column.name}`, about: cell.why && `${word}: ${cell.why}`, offers });
   const more = cell.why ?? (cell.state === "active" && row.since ? `since ${clock(row.since)}` : "");
@@ -47,10 +47,11 @@ function Row({ row, columns, choose }) {
   return html`<tr data-group=${row.name}>
       <th scope="row"><button aria-haspopup="dialog" title=${row.why} disabled=${!row.offers.length} onClick=${open}>
         <span class="name">${row.name}</span> ${row.state && html`<span class="state ${row.tone}">${row.state}</span>`}
+        ${row.owner && html`<span class="owner">on ${row.owner}</span>`}
       </button></th>
       ${row.cells.map((cell, at) => html`<${Cell} row=${row} column=${columns[at]} cell=${cell} choose=${choose} />`)}
     </tr>
-    ${alone && html`<tr class="remark"><td></td><td colspan=${columns.length}><${Sentence} text=${row.why} /></td></tr>`}`;
+    ${alone && html`<tr class="remark"><td></td><td colspan=${columns.length}><div><${Sentence} text=${row.why} /></div></td></tr>`}`;
 }
 
 export function Matrix({ matrix, last, age, choose }) {

@@ -1,0 +1,146 @@
+"""The web service as a process: who gets in, and what it does when it cannot serve."""
+
+import asyncio
+import shutil
+import socket
+import ssl
+import subprocess
+import sys
+from functools import partial
+from pathlib import Path
+
+from holdfast.bus import subjects
+from holdfast.config.load import load
+from holdfast.console.provision import credentials
+from holdfast.web.core.attempts import PER_NAME_AND_ADDRESS
+from holdfast.wire import AdminRequest, GroupRequest, Refused
+from tests.support.cluster import eventually
+from tests.support.cluster_file import write_cluster_file
+from tests.support.nats import NatsServer, free_ports
+from tests.support.web_service import PASSWORD, request, web_service
+
+SWITCHOVER = {"kind": "switchover", "group": "orders"}
+call = partial(asyncio.to_thread, request)
+
+
+def user(*arguments: str) -> str:
+    """The table of `holdfast web user`, for a password from a file that Notepad saved."""
+    command = [sys.executable, "-m", "holdfast.console", "web", "user", *arguments]
+    typed = f"\ufeff{PASSWORD}\r\n".encode()
+    return subprocess.run(
+        command, input=typed, capture_output=True, check=True, timeout=120
+    ).stdout.decode()
+
+
+async def test_on_loopback_anybody_there_may_look_and_nobody_act(
+    tmp_path: Path, nats_server: NatsServer
+) -> None:
+    (port,) = free_ports(1)
+    section = f'[web]\nport = {port}\nurls = {{ witness = "http://localhost:9000" }}\n'
+    config = write_cluster_file(tmp_path, [nats_server], extra=section)
+    with socket.create_server(("127.0.0.1", port)) as taken:
+        async with web_service(config, "beta", nats_server) as web:
+            await web.says("cannot be listened on")
+            taken.close()
+            url = (await web.says()).url
+
+            page = await call(url, "/")
+            assert b"<title>Holdfast" in page.body
+            assert "script-src 'self';" in page.headers["content-security-policy"]
+            assert (await call(url, "/api/view")).json()["site"]["person"] is None
+            assert (await call(url, "/api/action", SWITCHOVER)).status == 401
+            assert (await call(url, "/../service.py")).status == 404
+
+            assert (await call(url, "/", host="localhost:1234")).status == 200
+            assert (await call(url, "/", host=f"rebound.example:{port}")).status == 421
+            assert (await call(url, "/api/view", origin="http://localhost:9001")).status == 403
+            assert (await call(url, "/api/view", sec_fetch_site="cross-site")).status == 403
+            other = await call(url, "/api/action", method="OPTIONS", origin="http://localhost:9000")
+            assert other.headers["access-control-allow-origin"] == "http://localhost:9000"
+            assert (
+                await call(url, "/api/preview", SWITCHOVER, content_type="text/plain")
+            ).status == 415
+
+            for bad in (b"{", b"\xff", b"[" * 8000, {"kind": "fence"}, SWITCHOVER | {"node": "-x"}):
+                assert (await call(url, "/api/preview", bad)).status == 400
+            assert (await call(url, "/api/preview", b" " * 9000)).status == 413
+            assert (await call(url, "/api/session", {"link": "a.b"})).status == 401
+
+
+async def test_beyond_loopback_there_is_tls_and_a_sign_in_that_holds_on_both_places(
+    tmp_path: Path, nats_server: NatsServer
+) -> None:
+    pem, key, tls = tmp_path / "page.pem", tmp_path / "page.key", tmp_path / "tls"
+    ports = [f"port = {port}" for port in free_ports(2)]
+    section = f'[web]\nlisten = "address"\n{ports[0]}\ncertificate = "{pem}"\nkey = "{key}"\n'
+    ann = await asyncio.to_thread(user, "ann.lee", "--act")
+    section += ann + ann.replace('"ann.lee"', "bob").replace('"act"', '"look"')
+    first = write_cluster_file(tmp_path, [nats_server], extra=section)
+    second = tmp_path / "second.toml"
+    second.write_text(
+        first.read_text().replace(f"\n{ports[0]}", f'\nplaces = ["witness"]\n{ports[1]}')
+    )
+    asked: list[AdminRequest] = []
+
+    async def decide(wanted: AdminRequest) -> Refused | None:
+        if not isinstance(wanted, GroupRequest):
+            return None
+        asked.append(wanted)
+        return Refused(reason="not now")
+
+    def issue(folder: Path) -> Path:
+        credentials.initialise(load(first), folder, tls=True)
+        shutil.copy(folder / "beta/server.key", key)
+        shutil.copy(folder / "beta/server.pem", pem)
+        return folder / "beta/ca.pem"
+
+    async with (
+        web_service(first, "beta", nats_server) as beta,
+        web_service(second, "witness", nats_server) as witness,
+    ):
+        await witness.bus.serve(subjects.admin("decider"), AdminRequest, decide)
+        await beta.says("cannot be used for TLS")
+        secure = partial(call, ca=issue(tls))
+        here, there = (await beta.says()).url, (await witness.says()).url
+
+        async def sign_in(name: str) -> str:
+            answer = await secure(here, "/api/session", {"name": name, "password": PASSWORD})
+            return f"Bearer {answer.json()['token']}"
+
+        for path, body in (("view", None), ("incidents/0", None), ("preview", SWITCHOVER)):
+            assert (await secure(here, f"/api/{path}", body)).status == 401
+        looks, acts = await sign_in("bob"), await sign_in("ann.lee")
+        assert (await secure(there, "/api/view", authorization=looks)).status == 200
+        assert (await secure(there, "/api/action", SWITCHOVER, authorization=looks)).status == 403
+        assert asked == []
+
+        async def arrives() -> bool:
+            await secure(there, "/api/action", SWITCHOVER, authorization=acts)
+            return bool(asked)
+
+        await eventually(arrives, "the decider is asked")
+        assert asked[0].operator == "ann.lee (web)"
+
+        guess = partial(secure, here, "/api/session", {"name": "bob", "password": "a guess"})
+        answers = await asyncio.gather(*(guess() for _ in range(PER_NAME_AND_ADDRESS + 2)))
+        assert sorted(one.status for one in answers) == [401] * PER_NAME_AND_ADDRESS + [429] * 2
+        assert PASSWORD not in beta.log.read_text()
+
+        renewed = issue(tmp_path / "renewed")
+
+        async def has_the_new_certificate() -> bool:
+            try:
+                return (await call(here, "/", ca=renewed)).status == 200
+            except (ssl.SSLError, ConnectionError):
+                return False
+
+        await eventually(has_the_new_certificate, "the renewed certificate is served")
+
+
+async def test_without_the_extra_the_service_stays_up_and_names_the_cure(
+    tmp_path: Path, nats_server: NatsServer
+) -> None:
+    config = write_cluster_file(tmp_path, [nats_server])
+    (tmp_path / "uvicorn.py").write_text("raise ModuleNotFoundError(name='uvicorn')")
+    async with web_service(config, "beta", nats_server, PYTHONPATH=str(tmp_path)) as web:
+        assert "holdfast[web]" in (await web.says("uvicorn is not installed")).problem
