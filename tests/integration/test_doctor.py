@@ -10,7 +10,6 @@ import zlib
 from pathlib import Path
 
 import pytest
-import pytest_asyncio
 
 from holdfast.console.sandbox.demo.processes import ask
 from holdfast.failover_decider.inputs.journal import MAGIC, Segment
@@ -19,7 +18,7 @@ from tests.support.cluster_fixture import running
 from tests.support.nats import free_ports
 from tests.support.waiting import until
 
-pytestmark = [pytest.mark.chaos, pytest.mark.asyncio(loop_scope="module")]
+pytestmark = pytest.mark.chaos
 
 SECRET = "S3cr3t"
 """Every planted secret contains it."""
@@ -59,10 +58,30 @@ class Cluster(RunningCluster):
         assert done.output.startswith("{"), done
         return done.code, json.loads(done.output)
 
+    async def apply(self, text: str, reason: str) -> None:
+        (file := self.local.state.parent / "new.toml").write_text(text)
+        command = self.holdfast("config", "apply", str(file), "--yes", "--reason", reason)
+        done = await ask(command, timeout=240)
+        assert done.code == 0, done
+
+    async def change_secrets(self) -> None:
+        """Those of the earlier configuration stay in the record and the inputs."""
+        first = self.local.config.read_text()
+        await self.apply(first + "\n", "was S3cr3t-of-environment")
+        await self.apply(first.replace(SECRET, f"New{SECRET}2"), "new secrets")
+        await self.recorded(await self.seen("configuration_applied"))
+        await ask(self.holdfast("try", "later"), timeout=240)
+
+        def journalled() -> bool:
+            files = self.local.run_dir.glob("*/failover_decider/inputs/*.inputs")
+            return any(b"cannot use NewS3cr3t" in plain(one.read_bytes()) for one in files)
+
+        await until(journalled, what="the inputs hold what the probe printed")
+
     def as_place(self, place: str, *arguments: str) -> list[str]:
         """The command as on a place, which has its own keys and no others."""
         variables = {
-            "CONFIG": self.local.state.parent / "cluster.toml",
+            "CONFIG": self.local.config,
             "PLACE": place,
             "STATE": self.local.place(place).state,
             "SECRETS": self.local.secrets / place,
@@ -71,9 +90,9 @@ class Cluster(RunningCluster):
         return ["env", *named, sys.executable, "-m", "holdfast.console", *arguments]
 
 
-@pytest_asyncio.fixture(scope="module", loop_scope="module")
-async def cluster(tmp_path_factory):
-    folder = tmp_path_factory.mktemp("doctor")
+@pytest.fixture
+async def cluster(tmp_path):
+    (folder := tmp_path / "cluster").mkdir()
     (folder / "signing").write_text("S3cr3t-of-a-channel-file\n")
     more = MORE.format(port=free_ports(1)[0], folder=folder)
     async with running(Cluster(folder, extra=more)) as started:
@@ -141,26 +160,10 @@ def plain(raw: bytes) -> bytes:
 
 
 async def test_a_report_has_no_secret_and_its_inputs_can_be_replayed(cluster, tmp_path):
-    # The secrets of an earlier configuration stay in the record, the inputs and the logs.
-    first = (cluster.local.state.parent / "cluster.toml").read_text()
-    for number, text in enumerate((first + "\n", first.replace(SECRET, f"New{SECRET}2"))):
-        (file := tmp_path / f"{number}.toml").write_text(text)
-        reason = "was S3cr3t-of-environment"
-        done = await ask(
-            cluster.holdfast("config", "apply", str(file), "--yes", "--reason", reason), timeout=240
-        )
-        assert done.code == 0, done
-    await cluster.recorded(await cluster.seen("configuration_applied"))
-    await ask(cluster.holdfast("try", "later"), timeout=240)
+    await cluster.change_secrets()
     state = cluster.local.place("alpha").state
     with (state / "log/monitor.log").open("a") as log:
         log.write("sent S3cr3t-of-a-channel-file and S3cr3t-of-argument, then password=S3cr3t!\n")
-
-    def journalled() -> bool:
-        files = cluster.local.run_dir.glob("*/failover_decider/inputs/*.inputs")
-        return any(b"cannot use NewS3cr3t" in plain(one.read_bytes()) for one in files)
-
-    await until(journalled, what="the inputs hold what the probe printed")
 
     async def complete() -> bool:
         (tmp_path / "r.tar.gz").unlink(missing_ok=True)
@@ -184,31 +187,26 @@ async def test_a_report_has_no_secret_and_its_inputs_can_be_replayed(cluster, tm
     assert replayed["same"], replayed
 
 
-async def test_a_silent_place_fails_and_the_report_takes_what_is_here(cluster, tmp_path):
+async def test_a_place_is_lost_and_then_the_whole_cluster(cluster, tmp_path):
+    await cluster.change_secrets()
     await cluster.lead_from("alpha")
     await cluster.kill_host("witness")
-    try:
-        code, said = await doctor_where(
-            cluster.holdfast("doctor"),
-            lambda now: results(now, "places").get("alpha") == "pass",
-            "alpha answers",
-        )
-        assert (code, results(said, "places")["witness"]) == (1, "fail")
-        assert results(said, "ports")["alpha"] == "fail"
+    code, said = await doctor_where(
+        cluster.holdfast("doctor"),
+        lambda now: results(now, "places").get("alpha") == "pass",
+        "alpha answers",
+    )
+    assert (code, results(said, "places")["witness"]) == (1, "fail")
+    assert results(said, "ports")["alpha"] == "fail"
 
-        file = tmp_path / "r.tar.gz"
-        done = await ask(cluster.as_place("alpha", "report", str(file), "--json"), timeout=240)
-        assert done.code == 1, done
-        assert any(
-            "logs and inputs of witness" in one for one in json.loads(done.output)["missing"]
-        )
-        assert "places/alpha/logs/recovery.log" in unpacked(file, tmp_path / "out")
-    finally:
-        await cluster.local.place("witness").start()
+    done = await ask(
+        cluster.as_place("alpha", "report", str(tmp_path / "1"), "--json"), timeout=240
+    )
+    assert done.code == 1, done
+    assert any("logs and inputs of witness" in one for one in json.loads(done.output)["missing"])
+    assert "places/alpha/logs/recovery.log" in unpacked(tmp_path / "1", tmp_path / "first")
 
-
-async def test_a_place_examines_itself_when_the_whole_cluster_is_down(cluster, tmp_path):
-    await asyncio.gather(*map(cluster.kill_host, cluster.local.places))
+    await asyncio.gather(*map(cluster.kill_host, ("alpha", "beta")))
     done = await ask(cluster.as_place("beta", "doctor", "--json"), timeout=240)
     said = json.loads(done.output)
     assert done.code == 1
@@ -216,9 +214,9 @@ async def test_a_place_examines_itself_when_the_whole_cluster_is_down(cluster, t
     assert results(said, "ports") == {"beta": "fail"}
     assert results(said, "health") == {"": "skip"}
 
-    code, contents = await cluster.json("report", str(tmp_path / "r.tar.gz"))
+    code, contents = await cluster.json("report", str(tmp_path / "2"))
     assert code == 1
     assert any(one.startswith("the record") for one in contents["missing"])
-    files = unpacked(tmp_path / "r.tar.gz", tmp_path / "out")
+    files = unpacked(tmp_path / "2", tmp_path / "second")
     assert "places/witness/logs/failover_decider.log" in files
     assert [name for name, content in files.items() if SECRET.encode() in content] == []

@@ -369,8 +369,9 @@ def _read(path: Path) -> str:
 
 
 def _output(*argv: str) -> str:
+    """A program that is slow makes its part late, and so never gives a wrong fact."""
     try:
-        done = subprocess.run(argv, input=b"", capture_output=True, timeout=CONNECT_WITHIN * 2)
+        done = subprocess.run(argv, input=b"", capture_output=True, timeout=GATHER_WITHIN * 2)
     except (OSError, subprocess.TimeoutExpired):
         return ""
     return done.stdout.decode(errors="replace")

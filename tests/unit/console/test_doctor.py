@@ -14,6 +14,7 @@ import pytest
 from holdfast.client.findings import Finding
 from holdfast.config import ClusterFile, examination
 from holdfast.config.load import understood
+from holdfast.console.commands.report import report
 from holdfast.console.config.validation import judge
 from holdfast.console.doctor import checks
 from holdfast.console.doctor.collecting import OLDER
@@ -334,3 +335,11 @@ def test_hosts_are_named_by_place_or_address():
 def test_a_host_that_cannot_be_meant_is_refused(host, file):
     with pytest.raises(HoldfastError, match="--host"):
         remotes_of([host], file, "root")
+
+
+async def test_a_report_never_replaces_a_file(tmp_path):
+    (file := tmp_path / "cluster.toml").write_text("mine")
+    for wrong in (file, tmp_path / "no/folder"):
+        with pytest.raises(HoldfastError, match=r"already exists|cannot be written"):
+            await report(wrong)
+    assert file.read_text() == "mine"

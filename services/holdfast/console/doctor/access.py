@@ -20,7 +20,7 @@ from holdfast.applied.signed import unpack
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.client import connection
-from holdfast.client.connection import CONNECT_TIMEOUT, PLACE, Which, state_folder
+from holdfast.client.connection import CONNECT_TIMEOUT, PLACE, Target, Which, state_folder
 from holdfast.clock import monotonic
 from holdfast.config import ClusterFile
 from holdfast.config.load import load, understood
@@ -56,21 +56,22 @@ class Access:
 
 def find(which: Which) -> Access:
     """Raises HoldfastError."""
-    here = {} if which.state or which.secrets else _this_place()
+    here = _this_place()
+    named = which.state or which.secrets or which.config or os.environ.get("HOLDFAST_HOME")
     try:
         target = which.find()
     except HoldfastError:  # no folder of `holdfast init`, or a mistake in the place's own file
-        if not here:
+        if named or not here:
             raise
     else:
-        if not here or os.access(target.secrets / OPERATOR, os.R_OK):
-            return _as_operator(target.cluster, target.secrets, which, here)
+        if named or not here or os.access(target.secrets / OPERATOR, os.R_OK):
+            return _as_operator(target, state_folder(which.state), here)
     place, state = here["PLACE"], Path(here["STATE"])
     if not os.access(Path(here["SECRETS"], f"{DECIDER}.nk"), os.R_OK):
         cure = "run this as root, or give the folder of `holdfast init` with --state"
         raise HoldfastError("this user may read no key", place=here["SECRETS"], cure=cure)
     return Access(
-        cluster=recall(state / DECIDER) or load(which.config or here["CONFIG"]),
+        cluster=recall(state / DECIDER) or load(here["CONFIG"]),
         secrets=Path(here["SECRETS"]),
         user=f"{DECIDER}@{place}",
         place=place,
@@ -78,16 +79,16 @@ def find(which: Which) -> Access:
     )
 
 
-def _as_operator(cluster: ClusterFile, secrets: Path, which: Which, here: dict[str, str]) -> Access:
-    folders = {name: state_folder(which.state) / "places" / name for name in cluster.places()}
-    states = {name: folder for name, folder in folders.items() if os.path.isdir(folder)}
-    kept = recall(Path(here["STATE"], DECIDER)) if here and not states else None
-    if kept is None or kept.cluster.name != cluster.cluster.name:
-        return Access(cluster=cluster, secrets=secrets, states=states)
-    place = here["PLACE"]
-    return Access(
-        cluster=cluster, secrets=secrets, place=place, states={place: Path(here["STATE"])}
-    )
+def _as_operator(target: Target, home: Path, here: dict[str, str]) -> Access:
+    def is_of_cluster(state: Path) -> bool:
+        kept = recall(state / DECIDER)
+        return kept is not None and kept.cluster.name == target.cluster.cluster.name
+
+    of_up = {name: home / "places" / name for name in target.cluster.places()}
+    states = {name: state for name, state in of_up.items() if is_of_cluster(state)}
+    place = here["PLACE"] if here and not states and is_of_cluster(Path(here["STATE"])) else ""
+    states |= {place: Path(here["STATE"])} if place else {}
+    return Access(cluster=target.cluster, secrets=target.secrets, place=place, states=states)
 
 
 def _this_place() -> dict[str, str]:

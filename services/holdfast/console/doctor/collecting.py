@@ -2,11 +2,12 @@
 
 import asyncio
 import contextlib
+import itertools
 import time
 from collections.abc import Awaitable, Callable
 
 from holdfast.bus import subjects
-from holdfast.client.configurations import ask_place
+from holdfast.bus.bus import BusError
 from holdfast.clock import monotonic
 from holdfast.config import ClusterFile, examination
 from holdfast.console.config.validation import judge
@@ -19,8 +20,16 @@ from holdfast.events.hands import GroupStarted
 from holdfast.history import channels
 from holdfast.history.feed import replay
 from holdfast.local import gatherer
-from holdfast.wire import Refused, StatusReply, StatusRequest, Tried, TryReply, TryRequest
-from holdfast.wire.configurations import PlaceRequest
+from holdfast.wire import (
+    Refused,
+    SnapshotReply,
+    SnapshotRequest,
+    StatusReply,
+    StatusRequest,
+    Tried,
+    TryReply,
+    TryRequest,
+)
 from holdfast.wire.inspections import ClockReply, ClockRequest, FactsReply, FactsRequest
 
 CLOCK_READINGS = 3
@@ -53,9 +62,9 @@ async def collect(access: Access, asker: Asker | HoldfastError) -> Evidence:
         found = dict(zip(cluster.places(), places, strict=True))
         running = await _running(asker, cluster) if in_use else None
         leaderless = None if running else NO_LEADER
-        for place in found:
-            if found[place] is SILENT and await _is_alive(asker, cluster, running, place):
-                found[place] = OLDER
+        silent = [place for place, one in found.items() if one is SILENT]
+        alive = await asyncio.gather(*(_is_alive(asker, cluster, running, one) for one in silent))
+        found |= dict.fromkeys(itertools.compress(silent, alive), OLDER)
     unexamined = {name: one for name, one in found.items() if isinstance(one, Unexamined)}
     if access.place in cluster.places() and not isinstance(found.get(access.place), Examined):
         with contextlib.suppress(HoldfastError):
@@ -107,7 +116,11 @@ async def _is_alive(
 ) -> bool:
     """Whether the decider of the place answers other requests."""
     if asker.is_operator:
-        return await ask_place(asker.bus, PlaceRequest(place=place)) is not None
+        request, subject = SnapshotRequest(place=place), subjects.admin("decider")
+        with contextlib.suppress(BusError):  # every version knows this request
+            await asker.bus.request(subject, request, SnapshotReply | Refused, timeout=ASK_WITHIN)
+            return True
+        return False
     if running is None or place in running.status.silent_voters:
         return False
     return place in cluster.cluster.all_voters() and heard(running.status, cluster, place)
