@@ -45,9 +45,9 @@ _IMAGE = """set -e
 mkdir -p /etc/docker /srv/shop /srv/image/data /srv/image/tmp; cd /srv/image
 echo '{"iptables": false, "bridge": "none"}' >/etc/docker/daemon.json
 systemctl enable --now docker
-bin=/usr/lib/postgresql/15/bin
-tar -ch /bin/busybox /bin/sh /etc/passwd $bin/postgres $bin/initdb $bin/../lib/dict_snowball.so \\
-    $bin/../lib/plpgsql.so /usr/share/postgresql/15 /usr/share/zoneinfo/UTC \\
+bin=/usr/lib/postgresql/15/bin lib=/usr/lib/postgresql/15/lib
+tar -ch /bin/busybox /bin/sh /etc/passwd $bin/postgres $bin/initdb $lib/dict_snowball.so \\
+    $lib/plpgsql.so /usr/share/postgresql/15 /usr/share/zoneinfo/UTC \\
     $(ldd $bin/postgres $bin/initdb /bin/busybox | grep -o '/[^ :]*' | sort -u) | tar -x
 chown postgres data; chmod 1777 tmp
 cat >run-db <<END
