@@ -11,8 +11,8 @@ from tests.support.documents import ROOT
 
 PROJECT = tomllib.loads((ROOT / "pyproject.toml").read_text())["project"]
 OPTIONAL = PROJECT["optional-dependencies"]
-REQUIRED = [*PROJECT["dependencies"], *OPTIONAL["host"], *OPTIONAL["dev"]]
-REQUIRED.remove("holdfast[host]")
+EXTRAS = [one for extra in OPTIONAL.values() for one in extra if not one.startswith("holdfast[")]
+REQUIRED = [*PROJECT["dependencies"], *EXTRAS]
 TESTED = (ROOT / "constraints.txt").read_text().splitlines()
 VERSIONS = {canonicalize_name(line.split("==")[0]): line.split("==")[1] for line in TESTED}
 

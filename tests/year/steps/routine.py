@@ -76,6 +76,36 @@ def health(site: Site) -> None:
     site.until("`holdfast health` shows the system of every host", answered)
 
 
+def _failing(said: str) -> list[tuple[str, list[str]]]:
+    """Of `doctor --json`. A slow disk is this machine's."""
+    lines = [one for one in json.loads(said)["lines"] if one["result"] == "fail"]
+    return [(one["check"], one["places"]) for one in lines if one["check"] != "fsync"]
+
+
+@step(1, lambda model: when(not model.away))
+def doctor(site: Site) -> None:
+    """On the witness, which lacks the operator's key."""
+    witness, beta = site.machines[WITNESS], site.machines["beta"]
+
+    def finds(*expected: tuple[str, list[str]]) -> bool:
+        said = witness.run("holdfast doctor --json || true", within=WITHIN)
+        (site.folder / "doctor.json").write_text(said)
+        return _failing(said) == list(expected)
+
+    site.until("the doctor finds nothing", finds)
+    beta.run("systemctl disable holdfast@recovery 2>&-")
+    site.until("the doctor finds the disabled unit", lambda: finds(("boot", ["beta"])))
+    assert ("boot", ["beta"]) in _failing(
+        site.desk.run("holdfast doctor --host all --json", code=1)
+    )
+    beta.run("systemctl enable holdfast@recovery 2>&-")
+
+    packed = (
+        "cd /run && holdfast report r.tgz; tar -xzOf r.tgz --wildcards '*/beta/logs/*'; rm r.tgz"
+    )
+    assert "recovery@beta" in witness.run(packed, within=3 * WITHIN)
+
+
 @step(
     0,
     after=lambda model: replace(model, version="present"),
@@ -84,6 +114,8 @@ def upgrade(site: Site) -> None:
     site.database_before_upgrade = site.view.runs["database"]
     site.use(site.model.version)
     site.disturbs(places=site.model.places)
+    lines = json.loads(site.desk.run("holdfast doctor --json || true"))["lines"]
+    assert [one["result"] for one in lines if one["check"] == "places"] == ["skip"], lines
     site.desk.run("holdfast upgrade wheels")
     release = site.builds[site.model.version].release
     for place in site.model.places:
