@@ -96,7 +96,7 @@ async def test_the_page_goes_on_from_another_place_and_explains_the_failover(
         await browser.shows(".incident", "cured after")
         await browser.picture("failover", height=980)
         await browser.picture("failover-phone", width=375, height=1300, scheme="dark")
-        await browser.click(".incident")
+        await browser.click(".incident:has(.state.ok)")
         await browser.shows(".timeline", "fence")
         await browser.shows(".tree", "rule")
         await browser.shows('.trace a[href^="http://127.0.0.1:16686/trace/"]')

@@ -110,12 +110,12 @@ class Listener:
         )
 
 
-def _version(file: Path) -> tuple[int, int] | None:
+def _version(file: Path) -> tuple[int, ...] | None:
     try:
         found = file.stat()
     except OSError:
         return None
-    return found.st_ino, found.st_mtime_ns
+    return found.st_ino, found.st_size, found.st_mtime_ns
 
 
 async def _bound(site: Site) -> socket.socket:

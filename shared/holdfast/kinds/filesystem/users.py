@@ -22,8 +22,8 @@ _STATX_SIZE, _STATX_DEVICE = 256, 136
 _OF_FD_CACHED = 0x1000 | 0x4000  # AT_EMPTY_PATH, AT_STATX_DONT_SYNC
 _NEVER = re.compile(r"init|systemd.*|sshd.*|dbus-.*|nats-server|login|agetty|nbdfuse|nbd-client")
 _OURS = re.compile(
-    r"holdfast\.(monitor|recovery|storage_replication|failover_decider|notifier|console|pod)(\..*)?"
-    r"|(.*/)?holdfast"
+    r"holdfast\.(monitor|recovery|storage_replication|failover_decider|notifier|console|pod|web)"
+    r"(\..*)?|(.*/)?holdfast"
 )
 
 
