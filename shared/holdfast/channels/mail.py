@@ -238,6 +238,8 @@ def _failure(settings: MailChannel, error: Exception) -> SendFailed:
         reason = f"it answered {_said(error.code, error.message)}"
     elif isinstance(error, TimeoutError):
         reason = f"no answer within {settings.deadline:g} s; check `server`, `port` and `tls`"
+    elif isinstance(error.__cause__, ConnectionRefusedError):
+        reason = "Connection refused; check `server` and `port`"
     else:
         reason = f"{line(str(error), 200).rstrip('.')}; check `server`, `port` and `tls`"
     return SendFailed(f"{where}: {reason}", everything=True)

@@ -46,7 +46,7 @@ async def test_after_an_outage_another_notifier_sends_the_same_mail() -> None:
         await server.stop()
         failed = await failure_of(channel)
         assert (failed.final, failed.everything) == (False, True)
-        assert f"127.0.0.1 port {server.port}" in failed.reason
+        assert f"127.0.0.1 port {server.port}: Connection refused" in failed.reason
         await server.start()
         await opened(keys(server)).notify(notice())
     assert server.mails[0].raw == server.mails[1].raw
