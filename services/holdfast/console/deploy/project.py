@@ -46,7 +46,7 @@ base64 /tmp/out/{place}.tar.gz
 _COMMAND = """\
 #!/bin/sh
 # Holdfast's console, in its container.
-export HOLDFAST_WORKING_FOLDER="$PWD"
+export HOLDFAST_WORKING_FOLDER="$PWD" COMPOSE_PROGRESS=quiet
 [ -t 0 ] && [ -t 1 ] && terminal= || terminal=-T
 cd {folder} && exec {compose} run --rm --no-deps $terminal console "$@"
 """
