@@ -30,7 +30,7 @@ function Trouble({ trouble, offers, choose }) {
       <b><${Sentence} text=${title} /></b><br />
       <span class="age">${taken
         ? `Acknowledged by ${taken.operator} until ${clock(taken.until)}: ${taken.reason}`
-        : `Open since ${clock(since)}. It waits for a person, and reminders are being sent.`}</span>
+        : `Open since ${clock(since)}. It waits for a person.`}</span>
     </div>
     ${offers.map((one) => html`<button aria-haspopup="dialog" title=${one.command}
       onClick=${() => choose({ title: "Acknowledge", about: title, offers: [one] })}>${one.label}…</button>`)}

@@ -35,7 +35,7 @@ export function Command({ text }) {
   const [copied, setCopied] = useState("");
   const copy = () => navigator.clipboard.writeText(text).then(() => setCopied(text), () => {});
   return html`<div class="command">
-    <code>${text}</code>
+    <code>${text.split(" ").map((word, at) => html`${at > 0 && " "}<span>${word}</span>`)}</code>
     <button type="button" class="quiet" onClick=${copy}>${copied === text ? "Copied" : "Copy"}</button>
   </div>`;
 }
