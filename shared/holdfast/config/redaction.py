@@ -28,12 +28,14 @@ _COMMANDS = {"command", "start", "stop", "probe", "grant", "on_role_change"}
 _RESOURCE_KEYS = {
     *("after", "address", "interface", "host", "status", "user", "database", "umask", "name"),
     *("image", "volumes", "ports", "network", "capabilities", "security", "project", "volume"),
-    *("device", "devices", "type", "service", "agent", "unit", "domain"),
+    *("device", "devices", "type", "service", "agent", "unit", "domain", "env_file"),
 }
 _NAMES_A_SECRET = re.compile(r"pass|pw|secret|token|key|auth|credential|community|^-p$", re.I)
 _NO_SECRET = re.compile(r"--?[a-z][a-z-]*|/[a-z]+(/[\w.-]*)*|[\d:]*\.[\d.:/]*")
 """A flag, a path, an address."""
 _BARE_NAME = re.compile(r"[\w./-]*")
+_PATH = re.compile(r"/[\w./@+-]*")
+_PROGRAM = re.compile(rf"{_PATH.pattern}|[a-z][a-z0-9_.-]*")
 _WORD = re.compile(r"[a-z_-]+")
 _ORIGIN = re.compile(r"(https?://)(?:[^/]*@)?([\w.:\[\]-]+)(?=[/?#]|$)(?!.*@)")
 _SIGNS = ("://", "pass", "secret", "token", "key", "community", "bearer ", "authorization")
@@ -79,13 +81,18 @@ class Redactor:
                 self.files.add(tree)
             return tree
         self.learn(key[-1], tree)
-        origin = _ORIGIN.match(tree) if key[-1] in ("url", "endpoint", "trace_url") else None
-        return f"{origin[1]}{origin[2]}/{REMOVED}" if origin and "channels" not in key else REMOVED
+        if key[-1] in ("url", "endpoint", "trace_url") and "channels" not in key:
+            origin = _ORIGIN.match(tree)
+            return f"{origin[1]}{origin[2]}/{REMOVED}" if origin else f"http://{REMOVED}"
+        return f"/{REMOVED}" if tree.startswith("/") else REMOVED  # as the key's type may demand
 
     def _command(self, argv: list[str]) -> list[str]:
-        for before, argument in itertools.pairwise(["", *argv[1:]]):
+        """The program stays. The command of a container may begin with an argument."""
+        program = argv[:1] if _PROGRAM.fullmatch(argv[0]) else []
+        arguments = argv[len(program) :]
+        for before, argument in itertools.pairwise(["", *arguments]):
             self.learn(before, argument)
-        return [self.text(argv[0]), *(REMOVED for _ in argv[1:])]
+        return [*program, *(REMOVED for _ in arguments)]
 
     def learn(self, name: str, value: str, *, whole: bool = False) -> None:
         """A value that may be secret or, unless `whole`, contain one as a URL or a script does."""
@@ -151,7 +158,7 @@ def _is_public(key: Key, value: str) -> bool:
         case ("groups", _, "resources", _, "limits", _):
             return True
         case ("groups", _, "resources", _, name) | ("groups", _, "resources", _, "checks", name):
-            return name in _RESOURCE_KEYS or value.startswith("/") or value in _choices()
+            return name in _RESOURCE_KEYS or value in _choices() or bool(_PATH.fullmatch(value))
         case ("notifications", "channels", _, _):
             return not is_secret(".".join(key))
         case ("groups", _, "resources", *_) | ("notifications", "channels", *_) | ("web", _, _, _):

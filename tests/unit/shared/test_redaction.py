@@ -9,9 +9,10 @@ import msgspec
 import pytest
 
 from holdfast.config import ClusterFile
-from holdfast.config.load import understood
+from holdfast.config.load import load, understood
 from holdfast.config.redaction import Redactor
 from holdfast.local.excerpts import learn_local_secrets
+from tests.support.documents import ROOT
 
 PLANTED = """
 [cluster]
@@ -65,7 +66,7 @@ parameters = { test_passwd = "S3cr3t20" }
 kind = "container"
 name = "box"
 image = "redis:7"
-command = ["--requirepass", "S3cr3t21"]
+command = ["--requirepass=S3cr3t21"]
 environment = { A = "S3cr3t22" }
 env_file = "FOLDER/env"
 """
@@ -101,6 +102,12 @@ def test_every_planted_secret_is_removed_and_the_rest_stays_usable(tmp_path, mon
     assert kept.groups["app"].resources["box"].image == "redis:7"
     ordinary = "alpha at 10.0.0.1: fence_x cannot read /mnt/share; write lines such as password=..."
     assert redactor.text(ordinary) == ordinary
+
+
+@pytest.mark.parametrize("file", sorted(ROOT.glob("docs/examples/*.toml")), ids=lambda p: p.name)
+def test_a_configuration_without_its_secrets_still_fits_the_types_that_a_replay_needs(file):
+    tree = Redactor().configuration(msgspec.to_builtins(load(file)))
+    msgspec.convert(tree | {"notifications": {}}, ClusterFile)
 
 
 def test_a_value_that_is_a_common_word_leaves_states_and_ids_alone():

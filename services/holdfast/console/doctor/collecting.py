@@ -83,7 +83,7 @@ async def compare_clock(read: Callable[[], Awaitable[float | None]]) -> Clock | 
     """By the quickest of some readings; None if there was none."""
     found = []
     for _ in range(CLOCK_READINGS):
-        wall, began = time.time(), monotonic()
+        began, wall = monotonic(), time.time()
         if (theirs := await read()) is not None:
             half = (monotonic() - began) / 2
             found.append(Clock(theirs - wall - half, half))
