@@ -255,7 +255,7 @@ def _show_move(console: Console, proposed: Proposed) -> None:
         return
     for path, used in measured.used.items():
         console.print(f"  gets {path}: {spelled(used)}")
-    console.print(f"  {measured.files} files, of which {spelled(measured.changing)} are changing")
+    console.print(f"  {measured.files} files; recently changed: {spelled(measured.changing)}")
     downtime = roughly(data_plan.downtime(measured, draft.found.restart_takes))
     console.print(f"estimated downtime: {downtime}, once, after the data is copied", style="bold")
     for warning in data_plan.warnings(draft, measured, proposed.answers):
