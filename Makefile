@@ -9,7 +9,7 @@ STAMP := $(VENV)/.installed
 # compiles some hundred files, while its lease runs out.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo compose-demo test test-loaded test-newest test-oldest constraints check soak-part lab-and-models-part chaos-part soak-all compose-part compose chaos drills fencing network network-soak volumes postgres causes causes-part lab lab-all year year-part traces simulation simulate crash crash-replay soak model bench generate clean
+.PHONY: demo compose-demo test test-loaded test-newest test-oldest constraints check soak-part lab-and-models-part chaos-part operator-part web soak-all compose-part compose chaos drills fencing network network-soak volumes postgres causes causes-part lab lab-all year year-part traces simulation simulate crash crash-replay soak model bench generate clean
 
 $(STAMP): pyproject.toml constraints.txt
 	$(PYTHON) -m venv --clear $(VENV)
@@ -81,9 +81,22 @@ CHAOS_PART := $(addprefix tests/integration/test_, \
 chaos-part: $(STAMP)
 	$(BIN)/pytest -n 3 --dist loadfile --no-loadscope-reorder $(CHAOS_PART)
 
+# What an operator works with: the page, alerts, messages, the doctor, and moving data.
+OPERATOR_PART := tests/web/test_failover.py \
+	tests/traces/test_prometheus.py::test_the_loss_of_the_leading_host_and_then_of_all \
+	tests/volumes/test_folders.py \
+	tests/integration/test_doctor_hosts.py \
+	tests/integration/test_notices.py::test_nothing_is_lost_through_crashes_a_takeover_and_an_outage_of_the_receiver
+operator-part: $(STAMP)
+	$(BIN)/pytest -n 2 --dist loadfile --no-loadscope-reorder $(OPERATOR_PART)
+
+# The page in a browser (Debian: chromium chromium-driver).
+web: $(STAMP)
+	$(BIN)/pytest tests/web
+
 # Every long suite in full, one after the other, some hours; or those named by SUITES. One that fails
 # stops no other; at the end it says how each went, and where its output is.
-SUITES ?= simulation crash model compose fencing network volumes postgres lab-all causes year drills chaos traces
+SUITES ?= simulation crash model compose fencing network volumes postgres lab-all causes year drills chaos traces web
 soak-all: $(STAMP)
 	tests/soak-all $(SUITES)
 
@@ -135,14 +148,20 @@ postgres: $(STAMP)
 	POSTGRES_ROUNDS=$(N) POSTGRES_SEED=$(SEED) $(BIN)/pytest -m postgres -s tests/postgres
 
 # A failover in Jaeger, and the picture of it in the documentation (micromamba: conda-forge has both
-# Jaeger and a browser).
+# Jaeger and a browser). The same in Phoenix, which takes OTLP; alerts and the dashboard's queries in
+# Prometheus (Debian: prometheus).
 BACKEND := $(CURDIR)/.venv-traces
 $(BACKEND)/bin/jaeger-all-in-one:
 	micromamba create --yes --quiet --prefix $(BACKEND) --channel conda-forge \
 		jaeger-all-in-one firefox gtk3 xorg-libxt alsa-lib fonts-conda-forge
 
-traces: $(STAMP) $(BACKEND)/bin/jaeger-all-in-one
-	PATH="$(BACKEND)/bin:$$PATH" PICTURE=docs/trace.png $(BIN)/pytest tests/traces
+$(BACKEND)-phoenix/bin/phoenix:
+	$(PYTHON) -m venv $(BACKEND)-phoenix
+	$(BACKEND)-phoenix/bin/pip install --quiet --disable-pip-version-check \
+		arize-phoenix==20.26.1 'opentelemetry-sdk<1.45' 'opentelemetry-exporter-otlp<1.45'
+
+traces: $(STAMP) $(BACKEND)/bin/jaeger-all-in-one $(BACKEND)-phoenix/bin/phoenix
+	PATH="$(BACKEND)/bin:$$PATH:$(BACKEND)-phoenix/bin" PICTURE=docs/trace.png $(BIN)/pytest tests/traces
 
 # Faults of every layer and harmless situations, in real clusters: is the right cause named, and the
 # right thing done? It writes docs/evidence/causes.md. ONLY names stages or rows of
@@ -169,7 +188,7 @@ STEPS ?= 100
 year: $(STAMP)
 	$(BIN)/python -m tests.year --seed $(SEED) --steps $(STEPS) --only '$(ONLY)'
 
-# Apply a volume, reboot each host, switch the room off.
+# Move a database onto a volume, reboot each host, switch the room off.
 year-part: $(STAMP)
 	$(BIN)/python -m tests.year --part
 
@@ -212,4 +231,4 @@ generate: $(STAMP)
 	$(BIN)/python -m docs.generate
 
 clean:
-	rm -rf $(VENV) .venv-newest .venv-oldest $(BACKEND) .demo dist
+	rm -rf $(VENV) .venv-newest .venv-oldest $(BACKEND) $(BACKEND)-phoenix .demo dist

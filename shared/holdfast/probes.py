@@ -69,6 +69,8 @@ class ProbeName(StrEnum):
         "The resource's containers run, and pass their own health checks.")
     FILESYSTEM = ("filesystem", "application", "monitor",
         "A file system is mounted, works, and has free space.")
+    FOLDERS = ("folders", "application", "monitor",
+        "Data folders are mounted from their volume.")
     SYSTEMD = ("systemd", "application", "monitor",
         "The resource's systemd unit is active.")
     VM = ("vm", "application", "monitor",

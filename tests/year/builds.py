@@ -67,12 +67,12 @@ def _make(folder: Path, version: str) -> None:
 
 def _dependencies() -> Path:
     """Wheels of all but Holdfast, and an environment with them."""
-    base = CACHE / f"dependencies-{_digest('pyproject.toml', 'constraints.txt')}"
+    base = CACHE / f"dependencies-{_digest('pyproject.toml', 'constraints.txt', __file__)}"
     if not (base / "complete").exists():
         wheels, environment = base / "wheels", base / "environment"
         _run(PYTHON, "-m", "venv", "--clear", environment)
         pinned = ("--constraint", ROOT / "constraints.txt")
-        _pip(environment, "wheel", *pinned, "--wheel-dir", wheels, f"{ROOT}[host]")
+        _pip(environment, "wheel", *pinned, "--wheel-dir", wheels, f"{ROOT}[host,web]")
         next(wheels.glob("holdfast-*")).unlink()
         _pip(environment, "install", "--no-index", "--no-deps", *wheels.glob("*.whl"))
         (base / "complete").touch()

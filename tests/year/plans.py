@@ -10,8 +10,8 @@ from tests.year.steps import TABLE
 
 FIRST_DAYS = [("deploy", {}), ("protect", {"group": "nginx"}), ("add_database", {})]
 PART = (
-    "add_database; reboot place=alpha slow=false; reboot place=beta slow=false; "
-    "room_off order=beta,witness,alpha apart=0 slow=nobody; health"
+    "move_database; reboot place=alpha slow=false; reboot place=beta slow=false; "
+    "room_off order=beta,witness,alpha apart=0 slow=nobody; health; page; try_channel"
 )
 
 

@@ -43,7 +43,7 @@ def test_every_probe_is_used_by_each_service_that_is_said_to_report_it() -> None
 
 
 def test_no_service_spells_out_the_name_of_a_probe() -> None:
-    literal = re.compile(r'\bprobe(?:=| == | != |: str = )f?"')
+    literal = re.compile(r'\bprobe(?:=| == | != |: str = )f?"[^"]')
     assert [str(path) for path, text in SOURCE.items() if literal.search(text)] == []
 
 

@@ -40,10 +40,9 @@ def differences(model=MODEL, view=VIEW):
 
 
 def test_a_hundred_steps_have_every_kind():
+    typed_only = {"change_profile", "move_database"}
     for seed in range(100):
-        assert {step.name for step in plans.year(seed, 100)} == set(TABLE) - {"change_profile"}, (
-            seed
-        )
+        assert {step.name for step in plans.year(seed, 100)} == set(TABLE) - typed_only, seed
 
 
 def test_a_shorter_run_replays_the_beginning_and_another_seed_does_not():

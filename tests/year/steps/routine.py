@@ -76,6 +76,25 @@ def health(site: Site) -> None:
     site.until("`holdfast health` shows the system of every host", answered)
 
 
+@step(1, lambda model: when(not model.away))
+def page(site: Site) -> None:
+    def served() -> list[dict[str, str]]:
+        found = json.loads(site.desk.run("holdfast web --json || true") or "[]")
+        return [one for one in found if one["url"]]
+
+    site.until("two places serve the page", lambda: len(served()) == 2)
+    for one in served():
+        assert "Holdfast" in site.machines[one["place"]].run(f"curl -fsS {one['url']}")
+
+
+@step(1, lambda model: when(not model.away))
+def try_channel(site: Site) -> None:
+    def accepted() -> bool:
+        return site.desk.run("holdfast notify test team || true").count("accepted the test") == 2
+
+    site.until("both notifiers reach the webhook", accepted)
+
+
 def _failing(said: str) -> list[tuple[str, list[str]]]:
     """Of `doctor --json`. A slow disk is this machine's."""
     lines = [one for one in json.loads(said)["lines"] if one["result"] == "fail"]

@@ -144,6 +144,7 @@ class KernelWatchdog:
         Seen before it is opened, and so set going, where the kernel shows it (WATCHDOG_SYSFS).
         """
         name = Path(self._path).resolve().name
+        name = "watchdog0" if name == "watchdog" else name  # sysfs has no entry for the alias
         with contextlib.suppress(OSError):
             if Path(f"/sys/class/watchdog/{name}/nowayout").read_text().strip() == "1":
                 raise WatchdogError("nowayout is set", place=self._path, cure=_NOWAYOUT)
