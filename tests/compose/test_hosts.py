@@ -72,6 +72,7 @@ def deploy_example(site: ComposeSite, image: str) -> Client:
     site.desk.run(f"holdfast init --config cluster.toml --compose {image} --operator alpha")
     site.desk.run(f"echo POSTGRES_PASSWORD={PASSWORD} | tee web/{{alpha,beta}}/postgres.env")
     site.desk.run("holdfast deploy")
+    site.bring_to_alpha()
     client = Client(site.machines["witness"].namespace, PASSWORD)
     assert client.ask("create table t (n int); insert into t values (1)") == ""
     return client

@@ -51,8 +51,7 @@ def with_ledger(site):
     """The processes that serve it on alpha."""
     site.desk.describe(LEDGER)
     site.desk.run("holdfast config apply web/cluster.toml --yes")
-    site.desk.active_on("alpha")
-    site.desk.status()
+    site.bring_to_alpha()
     return site.machines["alpha"].shell(PROCESSES)
 
 

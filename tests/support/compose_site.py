@@ -40,6 +40,14 @@ class ComposeSite:
             found.setdefault(image, set()).add(service)
         return found
 
+    def bring_to_alpha(self) -> None:
+        """The only group, in a healthy cluster: a new one starts where its copy is ready first."""
+        (group,) = self.desk.status(lambda now: now["groups"] and not now["wrong"])["groups"]
+        if group["owner"] != "alpha":
+            self.desk.run(f"holdfast switchover {group['group']}")
+        self.desk.active_on("alpha")
+        self.desk.status()
+
     def logs(self) -> str:
         """The end of every container's log."""
         script = "docker ps -a --format '{{.Names}}' | xargs -rtn1 docker logs --tail=25"
