@@ -327,8 +327,9 @@ def main() -> None:
 
 
 def _print_error(error: HoldfastError) -> None:
-    from rich.console import Console
     from rich.markup import escape
+
+    from holdfast.client.terminal import Console
 
     console = Console(stderr=True, soft_wrap=True, highlight=False)
     for one in error.each():

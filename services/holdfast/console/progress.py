@@ -10,10 +10,10 @@ from types import TracebackType
 from typing import Self
 
 from rich import progress
-from rich.console import Console
 from rich.table import Column
 
 from holdfast import clock
+from holdfast.client.terminal import Console
 from holdfast.client.volume_view import size
 
 LINE_EVERY = 5.0

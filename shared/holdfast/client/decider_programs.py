@@ -10,11 +10,11 @@ from typing import Any
 
 import msgspec
 import orjson
-from rich.console import Console
 from rich.text import Text
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
+from holdfast.client.terminal import Console
 from holdfast.config import ClusterFile
 from holdfast.errors import HoldfastError
 from holdfast.wire import Refused, SnapshotReply, SnapshotRequest

@@ -3,7 +3,6 @@
 from collections.abc import Mapping
 
 import msgspec
-from rich.console import Console
 from rich.text import Text
 
 from holdfast.bus.bus import Bus
@@ -11,6 +10,7 @@ from holdfast.client.connection import Unreachable
 from holdfast.client.findings import kills
 from holdfast.client.groups import request_and_wait, waiting
 from holdfast.client.leader import status_where, store_override
+from holdfast.client.terminal import Console
 from holdfast.errors import HoldfastError
 from holdfast.events.policies import Scope
 from holdfast.wire import GroupRequest, GroupStatus, MaintenanceRequest, StatusReply

@@ -4,12 +4,12 @@ from dataclasses import dataclass, field
 from datetime import datetime, timedelta
 
 import msgspec
-from rich.console import Console
 from rich.markup import escape
 
 from holdfast.bus.bus import Bus
 from holdfast.client.findings import describe_switchover, kills
 from holdfast.client.leader import ask, ask_with_retries, status_where
+from holdfast.client.terminal import Console
 from holdfast.clock import monotonic
 from holdfast.errors import HoldfastError
 from holdfast.parsing.times import future_time

@@ -132,11 +132,12 @@ def report(
     """`answers` holds the reply of each live node within the scope."""
     status = replace(status, nodes=[_updated(one, answers.get(one.node)) for one in status.nodes])
     shown = within(status, cluster, scope)
+    dead = {node_entity(one.node) for one in status.nodes if one.state == "dead"}
     return HealthReport(
         nodes=[
             NodeHealth(
                 node=node.node,
-                layers=_layers(shown, cluster, scope, node, answers.get(node.node)),
+                layers=_layers(shown, cluster, scope, node, answers.get(node.node), dead),
                 diagnosis=_cause(status, cluster, node.node, ""),
             )
             for node in shown.nodes
@@ -183,7 +184,9 @@ def _layers(
     scope: Scope,
     node: NodeStatus,
     answer: ObservationsReply | None,
+    dead: set[str],
 ) -> list[LayerHealth]:
+    """`dead`: the entities of dead nodes, whose silence says nothing about this node's network."""
     if answer is None:
         answer = ObservationsReply(node=node.node, problem=_silence(node))
     results = {
@@ -203,7 +206,8 @@ def _layers(
         if one.owner == node.node
         if not any(entity.startswith(resource_entity(one.group, "")) for entity, _ in results)
     ]
-    return [_layer(layer, results.values(), answer, unwatched) for layer in Layer]
+    own = [one for one in results.values() if one.entity not in dead - {node_entity(node.node)}]
+    return [_layer(layer, own, answer, unwatched) for layer in Layer]
 
 
 def _copies(shown: StatusReply, node: NodeStatus) -> Iterable[Observed]:

@@ -3,13 +3,13 @@
 import asyncio
 import getpass
 
-from rich.console import Console
 from rich.markup import escape
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError, BusUnavailable
 from holdfast.client.connection import Unreachable
 from holdfast.client.leader import read_status, status_where
+from holdfast.client.terminal import Console
 from holdfast.client.volume_view import size
 from holdfast.clock import monotonic
 from holdfast.config.model import ClusterFile, VolumeResource

@@ -223,3 +223,12 @@ async def test_an_older_leader_and_a_lost_one_are_named_as_the_problem():
     assert (await read_observations(leader, "alpha")).problem == OLDER_LEADER
     leader.lost = True
     assert "no decider answered" in (await read_observations(leader, "alpha")).problem
+
+
+@pytest.mark.parametrize(("peer", "network"), [("suspected", "failing"), ("dead", "ok")])
+def test_the_silence_of_a_dead_peer_is_no_fault_of_the_survivors_network(peer, network):
+    reply = status()
+    reply.nodes[1] = replace(reply.nodes[1], state=peer)
+    silent = seen("pulse", "network", "no pulse", entity="node/beta", state=Health.FAILED)
+    heard = seen("pulse", "network", entity="node/gamma")
+    assert states(report(reply, silent, heard))["network"] == network

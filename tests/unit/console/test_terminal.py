@@ -7,8 +7,10 @@ import sys
 
 from rich.console import Console
 
+from holdfast.client import terminal
 from holdfast.client.tables import Table
 from holdfast.console.cli import build
+from tests.support.documents import ROOT
 
 SENTENCE = "it could not be started on alpha-in-the-cellar: the port 5432 is taken by pid 4711"
 
@@ -65,3 +67,13 @@ def test_nothing_is_cut_at_any_width():
         text = drawn(width, "X" * 63)
         assert max(map(len, text.splitlines())) <= width
         assert (text.count("X"), "…" in text, "4711" in text) == (63, False, True), text
+
+
+def test_no_command_prints_on_a_console_that_replaces_emoji_codes():
+    out = io.StringIO()
+    terminal.Console(file=out).print("ocf:heartbeat:IPaddr2 at fd00:a:b::1")
+    assert out.getvalue() == "ocf:heartbeat:IPaddr2 at fd00:a:b::1\n"
+    for path in (one for top in ("services", "shared") for one in (ROOT / top).rglob("*.py")):
+        text = path.read_text()
+        if re.search(r"(?<!class )\bConsole\(", text):
+            assert "from holdfast.client.terminal import Console" in text, path

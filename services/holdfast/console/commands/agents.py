@@ -5,9 +5,9 @@ from typing import Annotated
 
 import msgspec
 from cyclopts import Parameter
-from rich.console import Console
 
 from holdfast.client.tables import Table
+from holdfast.client.terminal import Console
 from holdfast.errors import HoldfastError
 from holdfast.kinds.base import Unable
 from holdfast.kinds.ocf.metadata import Agent, describe, installed

@@ -7,7 +7,6 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
-from rich.console import Console
 from rich.text import Text
 
 from holdfast.bus.bus import Bus
@@ -15,6 +14,7 @@ from holdfast.client import decider_programs
 from holdfast.client.arguments import Timeout
 from holdfast.client.connection import DEFAULT_CLUSTER, NoCluster, Which, state_folder
 from holdfast.client.tables import Table
+from holdfast.client.terminal import Console
 from holdfast.confirmation import REGISTER, operators
 from holdfast.errors import HoldfastError
 from holdfast.history import audit, event_log

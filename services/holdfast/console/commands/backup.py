@@ -7,7 +7,6 @@ from importlib.metadata import version
 from pathlib import Path
 
 import msgspec
-from rich.console import Console
 from rich.text import Text
 
 from holdfast.bus.bus import Bus
@@ -16,6 +15,7 @@ from holdfast.channels import files as channel_files
 from holdfast.client import arguments, configurations
 from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
 from holdfast.client.leader import status_where
+from holdfast.client.terminal import Console
 from holdfast.config import ClusterFile
 from holdfast.console.provision.backup import (
     CLUSTER,

@@ -11,7 +11,6 @@ from pathlib import Path
 from typing import Annotated, NamedTuple
 
 from cyclopts import Parameter
-from rich.console import Console
 from rich.text import Text
 
 from holdfast.bus.bus import Bus
@@ -19,6 +18,7 @@ from holdfast.client import configurations
 from holdfast.client.arguments import Reason, Timeout
 from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which
 from holdfast.client.leader import status_where
+from holdfast.client.terminal import Console
 from holdfast.config import ClusterFile
 from holdfast.console.commands.config_history import fetch_revision
 from holdfast.console.commands.config_plan import Prepared, prepare, show

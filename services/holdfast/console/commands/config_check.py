@@ -4,10 +4,10 @@ import asyncio
 from pathlib import Path
 
 import msgspec
-from rich.console import Console
 from rich.text import Text
 
 from holdfast.client.tables import Table
+from holdfast.client.terminal import Console
 from holdfast.config.load import in_order, read
 from holdfast.config.problem import ConfigError, Problem
 from holdfast.console.config import validation

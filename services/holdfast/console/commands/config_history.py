@@ -5,12 +5,12 @@ import sys
 from pathlib import Path
 
 import msgspec
-from rich.console import Console
 from rich.text import Text
 
 from holdfast.client import arguments, configurations
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.client.tables import Table
+from holdfast.client.terminal import Console
 from holdfast.console.config import copies
 from holdfast.console.config.validation import read_new
 

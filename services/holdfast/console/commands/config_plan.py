@@ -6,7 +6,6 @@ from pathlib import Path
 from typing import Any
 
 import msgspec
-from rich.console import Console
 from rich.text import Text
 
 from holdfast.applied.signed import digest
@@ -16,6 +15,7 @@ from holdfast.client.arguments import Timeout
 from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which
 from holdfast.client.decider_programs import predict
 from holdfast.client.leader import status_where
+from holdfast.client.terminal import Console
 from holdfast.config.capacity import refused
 from holdfast.config.live import fixed
 from holdfast.config.problem import Problem

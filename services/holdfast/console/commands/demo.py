@@ -7,7 +7,7 @@ from typing import Annotated
 
 import msgspec
 from cyclopts import Parameter
-from rich.console import Console, Group
+from rich.console import Group
 from rich.live import Live
 from rich.markup import escape
 from rich.panel import Panel
@@ -15,6 +15,7 @@ from rich.spinner import Spinner
 from rich.table import Table
 from rich.text import Text
 
+from holdfast.client.terminal import Console
 from holdfast.console.sandbox.demo.processes import DemoFailed, ask
 from holdfast.console.sandbox.demo.stage import LocalStage, Stage
 from holdfast.console.sandbox.demo.story import COMMAND_TIMEOUT, Outcome, Story
@@ -76,7 +77,11 @@ class LiveScreen:
         shown: list[Text | Spinner] = list(self._done)
         if self._current:
             notes = "".join(f"\n    [cyan]{escape(note)}[/]" for note in self._notes)
-            shown.append(Spinner("dots", text=Text.from_markup(f"{escape(self._current)}{notes}")))
+            shown.append(
+                Spinner(
+                    "dots", text=Text.from_markup(f"{escape(self._current)}{notes}", emoji=False)
+                )
+            )
         elapsed = time.monotonic() - self._began
         title = f"Holdfast, {elapsed:.0f} s"
         self._live.update(Panel(Group(*shown), title=title, border_style="blue"))

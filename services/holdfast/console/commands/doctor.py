@@ -1,10 +1,10 @@
 """`holdfast doctor`: finds the mistakes that would otherwise show only in a failover."""
 
 import msgspec
-from rich.console import Console
 from rich.text import Text
 
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.terminal import Console
 from holdfast.console.doctor import access, checks, collecting, hosts
 
 _STYLES = {"pass": "green", "warn": "yellow", "fail": "bold red", "skip": "dim"}

@@ -3,13 +3,13 @@
 import getpass
 
 import msgspec
-from rich.console import Console
 from rich.text import Text
 
 from holdfast.client.arguments import Reason, Timeout, duration
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.client.draining import Drained, empty, status_with
 from holdfast.client.leader import store_override
+from holdfast.client.terminal import Console
 from holdfast.console.commands.maintenance import LONGEST, For
 from holdfast.events.policies import Scope
 from holdfast.wire import MaintenanceRequest

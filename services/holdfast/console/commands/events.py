@@ -8,13 +8,13 @@ from pathlib import Path
 from typing import Annotated
 
 from cyclopts import Parameter
-from rich.console import Console
 from rich.text import Text
 
 from holdfast.bus.bus import Bus
 from holdfast.client import arguments
 from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
 from holdfast.client.reader import live_events
+from holdfast.client.terminal import Console
 from holdfast.errors import HoldfastError
 from holdfast.events import Envelope, MalformedEvent, decode_envelope
 from holdfast.events.audit import group_of

@@ -5,12 +5,12 @@ import getpass
 from datetime import UTC, datetime
 from typing import Literal
 
-from rich.console import Console
 from rich.markup import escape
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
+from holdfast.client.terminal import Console
 from holdfast.confirmation import OPERATOR, sign
 from holdfast.console.provision.credentials import seed_file
 from holdfast.errors import HoldfastError

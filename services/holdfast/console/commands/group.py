@@ -5,7 +5,6 @@ from datetime import UTC, datetime
 from typing import Literal
 
 import msgspec
-from rich.console import Console
 from rich.markup import escape
 
 from holdfast.bus.bus import Bus
@@ -15,6 +14,7 @@ from holdfast.client.configurations import newest
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.client.groups import UNDER_WAY_WITHIN, Outcome, request_and_wait
 from holdfast.client.leader import status_where
+from holdfast.client.terminal import Console
 from holdfast.client.volumes import accept_loss_on
 from holdfast.config import ClusterFile
 from holdfast.errors import HoldfastError

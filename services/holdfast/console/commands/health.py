@@ -6,7 +6,6 @@ from collections.abc import Iterator
 
 import msgspec
 from cyclopts import App
-from rich.console import Console
 from rich.text import Text
 
 from holdfast.client import layers
@@ -15,6 +14,7 @@ from holdfast.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.client.layers import HealthReport, LayerHealth, NamedCause, ProbeHealth, Scope
 from holdfast.client.leader import read_status
 from holdfast.client.observations import read_observations
+from holdfast.client.terminal import Console
 from holdfast.console.commands.health_explain import explain
 from holdfast.diagnosis import explanatory
 from holdfast.errors import HoldfastError

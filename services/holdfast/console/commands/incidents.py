@@ -4,13 +4,13 @@ import asyncio
 from datetime import UTC, datetime, timedelta
 
 import msgspec
-from rich.console import Console
 from rich.padding import Padding
 from rich.text import Text
 
 from holdfast.bus.bus import Bus
 from holdfast.client import arguments, configurations
 from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which
+from holdfast.client.terminal import Console
 from holdfast.config.model import Telemetry
 from holdfast.errors import HoldfastError
 from holdfast.events import Envelope, MalformedEvent, decode_envelope

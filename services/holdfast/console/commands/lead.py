@@ -1,12 +1,12 @@
 """`holdfast lead`: hand the deciders' leadership, and the streams', to a place."""
 
 import msgspec
-from rich.console import Console
 
 from holdfast.bus.bus import Bus, BusError
 from holdfast.bus.streams import move_stream_leaders
 from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
 from holdfast.client.leader import hand_over
+from holdfast.client.terminal import Console
 from holdfast.config.model import ClusterFile
 
 

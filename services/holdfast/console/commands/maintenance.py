@@ -5,13 +5,13 @@ from typing import Annotated
 
 import msgspec
 from cyclopts import Parameter
-from rich.console import Console
 from rich.markup import escape
 
 from holdfast.client.arguments import duration
 from holdfast.client.connection import DEFAULT_CLUSTER, Target, Unreachable, Which
 from holdfast.client.leader import STORED_WITHIN, status_where, store_override
 from holdfast.client.tables import Table
+from holdfast.client.terminal import Console
 from holdfast.errors import HoldfastError
 from holdfast.events.policies import Scope
 from holdfast.wire import ClearRequest, MaintenanceRequest, MarkStatus

@@ -5,13 +5,13 @@ from typing import Annotated
 
 import msgspec
 from cyclopts import Parameter
-from rich.console import Console
 
 from holdfast.client import notifier
 from holdfast.client.arguments import Reason, duration, local_time
 from holdfast.client.configurations import newest
 from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
 from holdfast.client.leader import read_status
+from holdfast.client.terminal import Console
 from holdfast.errors import HoldfastError
 from holdfast.history.channels import summary
 from holdfast.wire.notifier import LONGEST_ACKNOWLEDGEMENT

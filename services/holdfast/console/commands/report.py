@@ -5,10 +5,10 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import msgspec
-from rich.console import Console
 from rich.text import Text
 
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.terminal import Console
 from holdfast.console.doctor import access, archive, collecting
 from holdfast.console.progress import Progress
 from holdfast.errors import HoldfastError

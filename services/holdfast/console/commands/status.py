@@ -5,7 +5,7 @@ from datetime import UTC, datetime
 from pathlib import Path
 
 import msgspec
-from rich.console import Console, Group
+from rich.console import Group
 from rich.live import Live
 from rich.markup import escape
 
@@ -18,6 +18,7 @@ from holdfast.client.findings import Finding, findings, life
 from holdfast.client.leader import read_status
 from holdfast.client.starting import STARTING, is_starting
 from holdfast.client.tables import Table
+from holdfast.client.terminal import Console
 from holdfast.clock import monotonic
 from holdfast.config.model import ClusterFile
 from holdfast.errors import HoldfastError

@@ -1,13 +1,13 @@
 """`holdfast try`: could each node run a group? Nothing is started or stopped."""
 
 import msgspec
-from rich.console import Console
 from rich.markup import escape
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
 from holdfast.client.tables import Table
+from holdfast.client.terminal import Console
 from holdfast.client.trials import differing
 from holdfast.wire import Refused, Tried, TryReply, TryRequest
 

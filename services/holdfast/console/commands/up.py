@@ -8,10 +8,10 @@ from pathlib import Path
 from typing import Annotated
 
 from cyclopts import Parameter
-from rich.console import Console
 from rich.markup import escape
 
 from holdfast.client.connection import CLUSTER_FILE, read_local_state, state_folder
+from holdfast.client.terminal import Console
 from holdfast.console.sandbox import web_pages
 from holdfast.console.sandbox.local_cluster import LocalCluster
 from holdfast.local.stopping import unless_stopping

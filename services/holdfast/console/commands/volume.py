@@ -6,7 +6,6 @@ from functools import partial
 from typing import Literal
 
 import msgspec
-from rich.console import Console
 from rich.markup import escape
 
 from holdfast.bus.bus import Bus
@@ -14,6 +13,7 @@ from holdfast.client import configurations, volume_view
 from holdfast.client.arguments import Timeout
 from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
 from holdfast.client.leader import status_where
+from holdfast.client.terminal import Console
 from holdfast.client.volumes import (
     NotThere,
     ask_storage,

@@ -3,10 +3,10 @@
 from pathlib import Path
 
 import msgspec
-from rich.console import Console
 from rich.markup import escape
 
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.terminal import Console
 from holdfast.client.volumes import serving
 from holdfast.kinds.volume.attaching import attach as attaching
 from holdfast.kinds.volume.attaching.attachments import AttachError, AttachmentStore

@@ -8,12 +8,12 @@ import time
 
 import msgspec
 from cyclopts import App
-from rich.console import Console
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.client import sign_in as tokens
 from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which
+from holdfast.client.terminal import Console
 from holdfast.config.web import USER_NAME
 from holdfast.confirmation import OPERATOR
 from holdfast.console.provision.credentials import public_key, seed_file

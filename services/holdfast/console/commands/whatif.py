@@ -3,7 +3,6 @@
 from typing import Any
 
 import msgspec
-from rich.console import Console
 from rich.text import Text
 
 from holdfast.client import decider_programs
@@ -11,6 +10,7 @@ from holdfast.client.arguments import Timeout
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.client.decider_programs import read_snapshots
 from holdfast.client.tables import Table
+from holdfast.client.terminal import Console
 
 
 async def whatif(

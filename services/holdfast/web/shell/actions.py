@@ -1,13 +1,13 @@
 """Predicts and carries out the page's actions, with the functions that the commands use."""
 
 import msgspec
-from rich.console import Console
 
 from holdfast.bus.bus import Bus
 from holdfast.client import decider_programs, draining
 from holdfast.client.groups import request_and_wait
 from holdfast.client.leader import store_override
 from holdfast.client.notifier import acknowledge
+from holdfast.client.terminal import Console
 from holdfast.config.model import ClusterFile
 from holdfast.events.policies import Scope
 from holdfast.web.core import actions
