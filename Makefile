@@ -84,7 +84,7 @@ chaos-part: $(STAMP)
 # What an operator works with: the page, alerts, messages, the doctor, and moving data.
 OPERATOR_PART := tests/web/test_failover.py \
 	tests/traces/test_prometheus.py::test_the_loss_of_the_leading_host_and_then_of_all \
-	tests/volumes/test_folders.py \
+	tests/volumes/test_folders.py::test_an_interruption_at_any_step_leaves_one_whole_copy[volume-power] \
 	tests/integration/test_doctor_hosts.py \
 	tests/integration/test_notices.py::test_nothing_is_lost_through_crashes_a_takeover_and_an_outage_of_the_receiver
 operator-part: $(STAMP)

@@ -77,11 +77,7 @@ class LiveScreen:
         shown: list[Text | Spinner] = list(self._done)
         if self._current:
             notes = "".join(f"\n    [cyan]{escape(note)}[/]" for note in self._notes)
-            shown.append(
-                Spinner(
-                    "dots", text=Text.from_markup(f"{escape(self._current)}{notes}", emoji=False)
-                )
-            )
+            shown.append(Spinner("dots", text=Text.from_markup(f"{escape(self._current)}{notes}")))
         elapsed = time.monotonic() - self._began
         title = f"Holdfast, {elapsed:.0f} s"
         self._live.update(Panel(Group(*shown), title=title, border_style="blue"))

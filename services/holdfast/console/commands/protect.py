@@ -7,12 +7,12 @@ from pathlib import Path
 from typing import Annotated, Literal
 
 from cyclopts import Parameter
-from rich.console import Console
 
 from holdfast.bus.bus import Bus
 from holdfast.client import configurations
 from holdfast.client.arguments import Reason, Timeout
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.terminal import Console
 from holdfast.config.model import Group
 from holdfast.config.volumes import COPIES, size_in_bytes
 from holdfast.console.commands.config_apply import confirmed
@@ -165,7 +165,7 @@ async def protect(
     if not (yes or dry_run or sys.stdin.isatty()):
         cure = "look at --dry-run, then give --yes"
         raise HoldfastError("it is not a terminal", place="standard input", cure=cure)
-    console = Console(highlight=False, markup=False, emoji=False, soft_wrap=True)
+    console = Console(highlight=False, markup=False, soft_wrap=True)
     where = which.find()
     found = await find(service, kind, str(Path.cwd() / engine) if engine else None)
     bus = await where.connect()
