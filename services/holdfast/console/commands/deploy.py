@@ -3,10 +3,9 @@
 import sys
 from pathlib import Path
 
-from rich.console import Console
-
 from holdfast.applied.local_settings import overridden
 from holdfast.client import configurations
+from holdfast.client.terminal import Console
 from holdfast.config import ClusterFile
 from holdfast.config.live import LIVE, fixed
 from holdfast.config.problem import ConfigError

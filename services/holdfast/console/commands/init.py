@@ -6,10 +6,10 @@ from pathlib import Path
 from typing import Annotated
 
 from cyclopts import Parameter
-from rich.console import Console
 from rich.text import Text
 
 from holdfast.bus.certificates import CURE, ending
+from holdfast.client.terminal import Console
 from holdfast.config.load import in_order, load, read
 from holdfast.config.problem import ConfigError
 from holdfast.confirmation import OPERATOR

@@ -5,14 +5,13 @@ from collections.abc import AsyncIterator, Awaitable, Callable
 from contextlib import asynccontextmanager
 from pathlib import Path
 
-from rich.console import Console
-
 from holdfast.bus.bus import Bus
 from holdfast.bus.members import keepers
 from holdfast.client import configurations
 from holdfast.client.connection import Target
 from holdfast.client.groups import request_and_wait
 from holdfast.client.leader import ASK_TIMEOUT, hand_over, status_where, store_override
+from holdfast.client.terminal import Console
 from holdfast.clock import monotonic
 from holdfast.config import ClusterFile
 from holdfast.console.config.sending import send
