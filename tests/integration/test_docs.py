@@ -48,6 +48,7 @@ def test_getting_started_is_one_session_that_works(folder: Path) -> None:
 
 def _shape(line: str) -> str:
     """A line without what differs from run to run: figures, and the widths they give columns."""
+    line = re.sub(r"\(suspect .*\)", "(…)", line)
     return " ".join(re.sub(r"\d+(\.\d+)?", "#", line).split())
 
 

@@ -153,7 +153,7 @@ async def test_each_user_may_do_what_its_grant_says_and_no_more(cluster: LocalCl
         "_INBOX.>", "_INBOX_recovery_alpha.>", "_INBOX_operator_operator.>", "$KV.>", ">", "$SYS.>",
     ]  # fmt: skip
     mine = [user for user in users(cluster.cluster) if user.partition("@")[2] in ("", "alpha")]
-    assert len(mine) == 7
+    assert len(mine) == 8
     for user in mine:
         allowed = grant(user)
         async with raw(cluster, user) as client:

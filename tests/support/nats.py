@@ -70,6 +70,7 @@ class NatsServer:
         self.url = f"nats://127.0.0.1:{port}"
         self._process: subprocess.Popen[bytes] | None = None
         self._reader: threading.Thread | None = None
+        self._reloaded = threading.Event()
         folder.mkdir(parents=True, exist_ok=True)
         self._config, self._cluster = folder / "nats.conf", cluster
         self._write(extra)
@@ -113,8 +114,13 @@ class NatsServer:
         self._signal(signal.SIGCONT)
 
     def reload(self) -> None:
-        """Let it read its configuration and certificates again."""
+        """Let it read its configuration and certificates again, and wait until it has.
+
+        A reload ends for good the connections that are being authenticated meanwhile.
+        """
+        self._reloaded.clear()
         self._signal(signal.SIGHUP)
+        assert self._reloaded.wait(READY_WITHIN), f"nats-server did not reload:\n{self.log}"
 
     def replace(self, extra: str) -> None:
         """Go on with another `extra` part of the configuration."""
@@ -151,6 +157,8 @@ class NatsServer:
                 log.write(line)
                 if b"Server is ready" in line:
                     ready.set()
+                elif b"Reloaded server configuration" in line:
+                    self._reloaded.set()
         ready.set()
 
 

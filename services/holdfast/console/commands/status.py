@@ -58,7 +58,9 @@ async def status(
         reports, notices = await _channels(bus, where.cluster, reply.configuration)
         found = [*findings(reply), *notices, *_own_keys(where.secrets / "operator")]
         lost = any(node.state == "dead" for node in reply.nodes)
-        if any(one.wrong for one in found) and not lost and await is_starting(bus, where.cluster):
+        lasting = any(one.command for one in found) or any(one.local_data for one in reply.groups)
+        passing = any(one.wrong for one in found) and not lost and not lasting
+        if passing and await is_starting(bus, where.cluster):
             found.insert(0, Finding(f"{STARTING}: ask again in a few seconds", wrong=False))
     finally:
         await bus.close()
