@@ -81,14 +81,13 @@ CHAOS_PART := $(addprefix tests/integration/test_, \
 chaos-part: $(STAMP)
 	$(BIN)/pytest -n 3 --dist loadfile --no-loadscope-reorder $(CHAOS_PART)
 
-# What an operator works with: the page, alerts, messages, the doctor, and moving data.
+# What an operator works with: the page, messages, the doctor, and moving data.
 OPERATOR_PART := tests/web/test_failover.py \
-	tests/traces/test_prometheus.py::test_the_loss_of_the_leading_host_and_then_of_all \
 	tests/volumes/test_folders.py::test_an_interruption_at_any_step_leaves_one_whole_copy[volume-power] \
 	tests/integration/test_doctor_hosts.py \
 	tests/integration/test_notices.py::test_nothing_is_lost_through_crashes_a_takeover_and_an_outage_of_the_receiver
 operator-part: $(STAMP)
-	$(BIN)/pytest -n 2 --dist loadfile --no-loadscope-reorder $(OPERATOR_PART)
+	$(BIN)/pytest -n 3 --dist loadfile --no-loadscope-reorder $(OPERATOR_PART)
 
 # The page in a browser (Debian: chromium chromium-driver).
 web: $(STAMP)
@@ -102,7 +101,7 @@ soak-all: $(STAMP)
 
 # The cluster in containers (docker, docker-compose): one project, and beside it what needs none.
 # The rest runs alone: beside another cluster a restart of recovery can outlast its lease.
-ALONE := tests/compose/test_compose_failure.py tests/compose/test_hosts.py
+ALONE := $(addprefix tests/compose/test_,compose_start.py compose_failure.py hosts.py)
 compose-part: $(STAMP)
 	$(BIN)/pytest -n 2 --dist loadgroup -m compose tests/compose $(addprefix --ignore=,$(ALONE))
 
