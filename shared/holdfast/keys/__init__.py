@@ -1,0 +1,1 @@
+"""Whose keys count: operators, certificates, and signed requests."""
