@@ -4,7 +4,7 @@ import logging
 import ssl
 from datetime import UTC, datetime
 from pathlib import Path
-from typing import Any
+from typing import Any, Literal
 
 import msgspec
 
@@ -18,7 +18,6 @@ CURE = "`holdfast init --renew` makes new ones (docs/operate.md, Renew the certi
 SOON = 5.0
 """Seconds between two handshakes of which the first did not lead to a connection."""
 LOG_EVERY = 3600.0
-_PARTS = ("ca.pem", "client.pem", "client.key")
 _log = logging.getLogger("holdfast.bus")
 
 
@@ -66,19 +65,35 @@ def held(folder: Path) -> list[Validity]:
 
 
 class RenewedContext(ssl.SSLContext):
-    """Mutual TLS with the files of a secrets folder, as they are at each handshake."""
+    """Mutual TLS with the files of a secrets folder, as they are at each handshake.
+
+    A context cannot forget an authority, so each state of the files gets a context of its own.
+    """
 
     _folder: Path
+    _kind: str
+    _current: ssl.SSLContext
     _seen: tuple[tuple[int, int], ...] = ()
     _tried = float("-inf")
     _logged = float("-inf")
 
     @classmethod
-    def of(cls, folder: Path) -> "RenewedContext":
-        """Raises UnusableCertificate, or OSError for a file that cannot be read."""
-        context = cls(ssl.PROTOCOL_TLS_CLIENT)
-        context.minimum_version = ssl.TLSVersion.TLSv1_3
-        context._folder = folder
+    def of(
+        cls,
+        folder: Path,
+        *,
+        kind: Literal["client", "server"] = "client",
+        server_side: bool = False,
+        minimum: ssl.TLSVersion = ssl.TLSVersion.TLSv1_3,
+    ) -> "RenewedContext":
+        """`kind` names the certificate to present; `server_side` is for accepting connections.
+
+        Raises UnusableCertificate, or OSError for a file that cannot be read.
+        """
+        context = cls(ssl.PROTOCOL_TLS_SERVER if server_side else ssl.PROTOCOL_TLS_CLIENT)
+        context.minimum_version = minimum
+        context.verify_mode = ssl.CERT_REQUIRED
+        context._folder, context._kind = folder, kind
         try:
             context._load()
         except ssl.SSLError as error:
@@ -91,6 +106,13 @@ class RenewedContext(ssl.SSLContext):
 
     def wrap_bio(self, *arguments: Any, **options: Any) -> ssl.SSLObject:
         """Begin a handshake; asyncio calls it for each."""
+        return self._for_handshake().wrap_bio(*arguments, **options)
+
+    def wrap_socket(self, *arguments: Any, **options: Any) -> ssl.SSLSocket:
+        """Begin a handshake on a blocking socket."""
+        return self._for_handshake().wrap_socket(*arguments, **options)
+
+    def _for_handshake(self) -> ssl.SSLContext:
         try:
             self._load()
         except OSError as error:  # half of the files are new: the next attempt sees the rest
@@ -101,15 +123,19 @@ class RenewedContext(ssl.SSLContext):
             self._logged = now
             self._log_expiry()
         self._tried = now
-        return super().wrap_bio(*arguments, **options)
+        return self._current
 
     def _load(self) -> None:
-        stats = [(self._folder / name).stat() for name in _PARTS]
-        seen = tuple((stat.st_ino, stat.st_mtime_ns) for stat in stats)
+        files = [self._folder / one for one in ("ca.pem", f"{self._kind}.pem", f"{self._kind}.key")]
+        seen = tuple((stat.st_ino, stat.st_mtime_ns) for stat in map(Path.stat, files))
         if seen != self._seen:
-            self.load_verify_locations(self._folder / "ca.pem")
-            self.load_cert_chain(self._folder / "client.pem", self._folder / "client.key")
-            self._seen = seen
+            context = ssl.SSLContext(self.protocol)
+            context.minimum_version = self.minimum_version
+            context.check_hostname = self.check_hostname
+            context.verify_mode = self.verify_mode
+            context.load_verify_locations(files[0])
+            context.load_cert_chain(files[1], files[2])
+            self._current, self._seen = context, seen
 
     def _log_expiry(self) -> None:
         """Say in the log what has run out, for no connection will tell."""

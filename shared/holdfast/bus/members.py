@@ -20,9 +20,11 @@ from nats.aio.client import Client
 from holdfast.bus.credentials import tls_context
 from holdfast.bus.errors import BusUnavailable
 from holdfast.config.model import ClusterFile
+from holdfast.errors import HoldfastError
+from holdfast.keys import route_tokens
 
 SYSTEM_USER = "system"
-ROUTE_TOKEN = "route.token"
+ROUTE_TOKEN = route_tokens.FILE
 ASK = "$SYS.REQ.SERVER.PING.JSZ"
 REMOVE = "$JS.API.SERVER.REMOVE"
 CONNECT_WITHIN = 5.0
@@ -89,9 +91,12 @@ async def _system_account(servers: list[str], secrets: Path) -> AsyncIterator[Cl
 
 
 async def _connect(servers: list[str], secrets: Path) -> Client:
+    try:
+        token = route_tokens.read(secrets).own
+    except HoldfastError as error:
+        raise _unavailable(error) from error
     client = Client()
     try:
-        token = (secrets / ROUTE_TOKEN).read_text().strip()
         async with asyncio.timeout(CONNECT_WITHIN):
             await client.connect(
                 servers,

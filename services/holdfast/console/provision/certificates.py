@@ -45,6 +45,16 @@ def issue_missing(
     return made + [_sign(signer, out / one, "client", one) for one in absent]
 
 
+def issue_client(out: Path, where: Path, name: str) -> None:
+    """Give `where` a new key, a client certificate for `name`, and the authority's certificate.
+
+    Raises HoldfastError.
+    """
+    signer = _existing_authority(out)
+    write(folder(where) / "client.key", _pem(ec.generate_private_key(ec.SECP256R1())))
+    _sign(signer, where, "client", name)
+
+
 def _missing(where: Path, kind: str) -> bool:
     """Whether a folder that was not moved to its place lacks one."""
     return where.is_dir() and not (where / f"{kind}.pem").exists()
@@ -84,7 +94,9 @@ def renew(
             _sign(signer, where, "server", place, hosts),
             _sign(signer, where, "client", place),
         ]
-    return made + [_sign(signer, folder(out / one), "client", one) for one in people]
+    made += [_sign(signer, folder(out / one), "client", one) for one in people]
+    personal = sorted(out.glob("operator@*/operator"))
+    return made + [_sign(signer, where, "client", where.parent.name) for where in personal]
 
 
 def _known(places: Mapping[str, Node | Witness], names: Mapping[str, list[str]]) -> None:
@@ -118,6 +130,11 @@ def _authority(out: Path, made: list[Path]) -> Signer:
         write(key_file, _pem(key))
         _certify(key, certificate_file)
         made.append(certificate_file)
+    return _existing_authority(out)
+
+
+def _existing_authority(out: Path) -> Signer:
+    certificate_file, key_file = out / "ca" / "ca.pem", out / "ca" / "ca.key"
     try:
         private = serialization.load_pem_private_key(key_file.read_bytes(), None)
         certificate = x509.load_pem_x509_certificate(certificate_file.read_bytes())
