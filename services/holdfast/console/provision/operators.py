@@ -1,0 +1,128 @@
+"""Changes the list of operators in the folder of `holdfast init`. No place is contacted here.
+
+The register keeps a line `operator-NAME` for each key whose configurations may be in use, because
+earlier versions know no other list, and a place may go back to one of them.
+"""
+
+import secrets
+from datetime import UTC, datetime
+from pathlib import Path
+
+import msgspec
+import nkeys  # type: ignore[import-untyped]
+
+from holdfast.confirmation import signed_with
+from holdfast.console.provision.files import write
+from holdfast.keys import operators, signed_list
+from holdfast.keys.operators import FILE, OPERATOR, REGISTER, SHARED, Operator, Operators
+from holdfast.parsing import text
+from holdfast.structs import replace
+
+SIGNER = "operators.nk"
+"""The key that signs the list. It stays in this folder."""
+SEED = f"{OPERATOR}/{OPERATOR}.nk"
+
+
+def folder_of(out: Path, user: str) -> Path:
+    """The folder that a user gives with `--state`; its keys are in the subfolder `operator`."""
+    return out if user == OPERATOR else out / user
+
+
+def new_seed() -> bytes:
+    """The content of a new `.nk` file."""
+    return bytes(nkeys.encode_seed(secrets.token_bytes(32), nkeys.PREFIX_BYTE_USER))
+
+
+def now() -> str:
+    """The wall time as the list has it."""
+    return datetime.now(UTC).isoformat(timespec="seconds")
+
+
+def reconcile(out: Path, *, fresh: bool = False) -> None:
+    """Make the list from the register, or follow a key that was replaced there.
+
+    `fresh`: the cluster is new, so no console of an earlier version sends unsigned requests.
+    Raises HoldfastError.
+    """
+    listed = operators.read(out)
+    if fresh and not listed.serial:
+        listed = replace(listed, unsigned=False)
+    present = operators.from_register(_register(out))
+    for one in present.operators:
+        if listed.find(one.key) is not None:
+            continue
+        if one.retired:
+            listed = replace(listed, operators=[*listed.operators, one])
+        else:
+            names = [
+                old.name for old in listed.operators if old.user == OPERATOR and not old.retired
+            ]
+            listed = with_key(listed, names[0] if names else SHARED, OPERATOR, one.key)
+    save(out, listed)
+
+
+def with_key(listed: Operators, name: str, user: str, key: str) -> Operators:
+    """The list in which `key` is that of a bus user, whose earlier key is retired. Pure."""
+    kept = [replace(one, retired=True) if one.user == user else one for one in listed.operators]
+    return replace(
+        listed, operators=[*kept, Operator(name=name, key=key, user=user, added_at=now())]
+    )
+
+
+def save(out: Path, listed: Operators) -> None:
+    """Sign and write the list if it has changed, and bring its copies in `out` along.
+
+    Raises HoldfastError.
+    """
+    if not (out / SIGNER).exists():
+        write(out / SIGNER, new_seed())
+    signer = signed_list.public_key(out / SIGNER)
+    entries = [_endorsed(out, one, signer) for one in listed.operators]
+    listed, before = replace(listed, operators=entries, signer=signer), operators.read(out)
+    if listed != before:
+        listed = replace(listed, serial=before.serial + 1)
+        _, signature = signed_with(out / SIGNER, lambda _: signed_list.signed(listed))
+        listed = replace(listed, signature=signature)
+    content = msgspec.json.format(msgspec.json.encode(listed), indent=2)
+    register = msgspec.json.encode(_with_lines(_register(out), listed), order="sorted")
+    places = [path.parent for path in out.glob(f"*/{REGISTER}")]
+    people = [folder_of(out, user) for user in listed.bus_users() if user != OPERATOR]
+    for where in (out, *places, *filter(Path.is_dir, people)):
+        _update(where / FILE, content)
+    for where in (out, *places):
+        _update(where / REGISTER, msgspec.json.format(register, indent=2))
+
+
+def _endorsed(out: Path, one: Operator, signer: str) -> Operator:
+    """A key can endorse the list's signer only while its seed is still here."""
+    seed = folder_of(out, one.user) / SEED
+    if one.retired or not seed.exists():
+        return one
+    key, signature = signed_with(seed, lambda _: signed_list.endorsed(signer))
+    return replace(one, endorsement=signature) if key == one.key else one
+
+
+def _with_lines(register: dict[str, str], listed: Operators) -> dict[str, str]:
+    prefix = f"{OPERATOR}-"
+    lines = {name: key for name, key in register.items() if not name.startswith(prefix)}
+    if own := listed.bus_users().get(OPERATOR):
+        lines[OPERATOR] = own
+    for one in reversed(listed.operators):
+        if one.configurations is None and one.key != own:
+            name = prefix + one.name.removeprefix(prefix)
+            lines[f"{name}-{one.key[:12]}" if name in lines else name] = one.key
+    return lines
+
+
+def _register(out: Path) -> dict[str, str]:
+    try:
+        return msgspec.json.decode(text.key_in(out / REGISTER), type=dict[str, str])
+    except (OSError, msgspec.DecodeError) as error:
+        raise operators.OperatorsUnreadable(
+            f"cannot be read: {error}", place=str(out / REGISTER), cure="restore it from a backup"
+        ) from error
+
+
+def _update(path: Path, content: bytes) -> None:
+    if not path.exists() or path.read_bytes() != content:
+        write(path, content, 0o644)
