@@ -67,8 +67,12 @@ class Operators(msgspec.Struct, frozen=True, kw_only=True):
         return None if found is None or found.retired else found
 
     def bus_users(self) -> dict[str, str]:
-        """The public keys that may enter the bus, by bus user."""
-        return {one.user: one.key for one in self.operators if not one.retired}
+        """The bus users, each with its newest key."""
+        return dict(self.bus_keys())
+
+    def bus_keys(self) -> list[tuple[str, str]]:
+        """Bus user and public key of all that may enter the bus. A rotation gives a user two."""
+        return [(one.user, one.key) for one in self.operators if not one.retired]
 
     def names(self) -> list[str]:
         """The names that have an active key."""

@@ -62,11 +62,23 @@ def reconcile(out: Path, *, fresh: bool = False) -> None:
 
 
 def with_key(listed: Operators, name: str, user: str, key: str) -> Operators:
-    """The list in which `key` is that of a bus user, whose earlier key is retired. Pure."""
-    kept = [replace(one, retired=True) if one.user == user else one for one in listed.operators]
-    return replace(
-        listed, operators=[*kept, Operator(name=name, key=key, user=user, added_at=now())]
-    )
+    """The list in which `key` is that of a bus user, whose other keys are retired. Pure."""
+    others = [old for owner, old in listed.bus_keys() if owner == user and old != key]
+    return adding(retiring(listed, *others), name, user, key)
+
+
+def adding(listed: Operators, name: str, user: str, key: str) -> Operators:
+    """The list with a further key of a bus user. A key that it knows stays as it is. Pure."""
+    if listed.find(key) is not None:
+        return listed
+    added = Operator(name=name, key=key, user=user, added_at=now())
+    return replace(listed, operators=[*listed.operators, added])
+
+
+def retiring(listed: Operators, *keys: str) -> Operators:
+    """The list with these keys retired. `config.retired.settle` must follow. Pure."""
+    entries = [replace(one, retired=True) if one.key in keys else one for one in listed.operators]
+    return replace(listed, operators=entries)
 
 
 def save(out: Path, listed: Operators) -> None:
@@ -105,10 +117,10 @@ def _endorsed(out: Path, one: Operator, signer: str) -> Operator:
 def _with_lines(register: dict[str, str], listed: Operators) -> dict[str, str]:
     prefix = f"{OPERATOR}-"
     lines = {name: key for name, key in register.items() if not name.startswith(prefix)}
-    if own := listed.bus_users().get(OPERATOR):
-        lines[OPERATOR] = own
+    if not listed.active(lines.get(OPERATOR, "")) and OPERATOR in listed.bus_users():
+        lines[OPERATOR] = listed.bus_users()[OPERATOR]
     for one in reversed(listed.operators):
-        if one.configurations is None and one.key != own:
+        if one.configurations is None and one.key != lines.get(OPERATOR):
             name = prefix + one.name.removeprefix(prefix)
             lines[f"{name}-{one.key[:12]}" if name in lines else name] = one.key
     return lines
