@@ -5,6 +5,7 @@ ownership records and in the voters' terms. The input journal stores the state, 
 keeps its stored `name`.
 """
 
+from functools import cached_property
 from typing import Literal
 
 import msgspec
@@ -123,7 +124,7 @@ class Newcomer(msgspec.Struct, frozen=True):
     """What that alarm asked a person to type."""
 
 
-class NodeView(msgspec.Struct, frozen=True):
+class NodeView(msgspec.Struct, frozen=True, dict=True):
     """One node as its pulses show it."""
 
     node: str
@@ -172,7 +173,7 @@ class NodeView(msgspec.Struct, frozen=True):
 
     def copy(self, volume: str) -> VolumePulse | None:
         """What the node last said of its copy of a replicated volume."""
-        return next((one for one in self.volumes if one.volume == volume), None)
+        return self._copies.get(volume)
 
     @property
     def proof(self) -> Proof | None:
@@ -181,10 +182,16 @@ class NodeView(msgspec.Struct, frozen=True):
 
     def report(self, group: str) -> GroupReport | None:
         """What the node's recovery last said of a group."""
-        for report in self.recovery.groups if self.recovery else ():
-            if report.group == group:
-                return report
-        return None
+        return self.reports.get(group)
+
+    @cached_property
+    def reports(self) -> dict[str, GroupReport]:
+        """By group. Each step of the core looks up every group at every node."""
+        return {one.group: one for one in self.recovery.groups[::-1]} if self.recovery else {}
+
+    @cached_property
+    def _copies(self) -> dict[str, VolumePulse]:
+        return {one.volume: one for one in self.volumes[::-1]}
 
 
 class Preflight(msgspec.Struct, frozen=True):

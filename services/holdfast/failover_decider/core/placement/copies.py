@@ -6,7 +6,6 @@ A hint: the storage service that is ordered to promote asks the record, which al
 from collections.abc import Iterator
 
 from holdfast.config.model import VolumeResource
-from holdfast.config.volume_check import copied
 from holdfast.config.volumes import CopiedVolume, ReachedVolume
 from holdfast.failover_decider.core.state import NodeView, State
 from holdfast.wire.volumes import MemberPulse, VolumePulse
@@ -79,10 +78,11 @@ def misgivings(state: State, group: str, view: NodeView) -> list[str]:
 
 def volumes(state: State, group: str) -> Iterator[tuple[str, CopiedVolume]]:
     """The replicated volumes of a group, by name."""
-    known = copied(state.cluster)
     for resource in state.cluster.groups[group].resources.values():
-        if isinstance(resource, VolumeResource) and resource.volume in known:
-            yield resource.volume, known[resource.volume]
+        if isinstance(resource, VolumeResource):
+            volume = state.cluster.volumes.get(resource.volume)
+            if isinstance(volume, CopiedVolume):
+                yield resource.volume, volume
 
 
 def reached(state: State, group: str) -> Iterator[tuple[str, ReachedVolume]]:

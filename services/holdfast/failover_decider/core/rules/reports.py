@@ -38,8 +38,12 @@ def of_group(state: State, group: str) -> list[tuple[NodeView, GroupReport]]:
 
 def above(state: State, view: GroupView) -> list[tuple[NodeView, GroupReport]]:
     """The reports at a higher epoch than the record's, of which there should be none."""
-    known = view.record.epoch
-    return [(n, report) for n, report in of_group(state, view.group) if report.epoch > known]
+    group, known = view.group, view.record.epoch
+    return [
+        (node, report)
+        for node in state.nodes.values()
+        if (report := node.reports.get(group)) is not None and report.epoch > known
+    ]
 
 
 def contradiction(state: State, view: GroupView) -> str:
