@@ -26,6 +26,7 @@ from holdfast.wire import (
 
 ASK_TIMEOUT = 3.0
 POLL = 0.3
+FIRST_POLL = 0.02
 TAKE_OVER_TIMEOUT = 15.0
 STORED_WITHIN = 30.0
 
@@ -64,7 +65,8 @@ async def status_where(
     bus: Bus, wanted: Callable[[StatusReply], bool], timeout: float
 ) -> StatusReply | None:
     """The leader's status as soon as it is as wanted; None if that takes more than `timeout` s."""
-    deadline = monotonic() + timeout
+    began = monotonic()
+    deadline = began + timeout
     while monotonic() < deadline:
         try:
             reply = await bus.request(
@@ -75,7 +77,8 @@ async def status_where(
         else:
             if wanted(reply):
                 return reply
-        await asyncio.sleep(POLL)
+        # The pause grows with the wait, so it adds little to a short one.
+        await asyncio.sleep(min(POLL, FIRST_POLL + (monotonic() - began) / 4))
     return None
 
 
