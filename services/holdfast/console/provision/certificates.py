@@ -15,6 +15,7 @@ from cryptography.x509.oid import ExtendedKeyUsageOID, NameOID
 
 from holdfast.config.model import Node, Witness
 from holdfast.console.provision.files import folder, write
+from holdfast.console.provision.unfinished import refuse_during_rotation
 from holdfast.errors import HoldfastError
 
 CA_DAYS = 3650
@@ -50,6 +51,7 @@ def issue_client(out: Path, where: Path, name: str) -> None:
 
     Raises HoldfastError.
     """
+    refuse_during_rotation(out)
     signer = _existing_authority(out)
     write(folder(where) / "client.key", _pem(ec.generate_private_key(ec.SECP256R1())))
     _sign(signer, where, "client", name)
@@ -73,6 +75,7 @@ def renew(
     to its place is made again, with new keys.
     """
     _known(places, names)
+    refuse_during_rotation(out)
     certificate_file, key_file = out / "ca" / "ca.pem", out / "ca" / "ca.key"
     if not (certificate_file.exists() and key_file.exists()):
         raise HoldfastError(
