@@ -2,10 +2,11 @@
 
 from typing import Annotated, Literal
 
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from holdfast.events.fields import EventId, Name, Reason, WallTime
 from holdfast.events.registry import EventData, event
+from holdfast.events.signatures import RequestProof
 
 Key = Annotated[
     EventId, Meta(description="the same for one trouble; `holdfast ack` and `holdfast why` take it")
@@ -49,3 +50,4 @@ class IncidentAcknowledged(EventData, frozen=True, kw_only=True):
     operator: Annotated[str, Meta(max_length=100)]
     reason: Reason
     until: Annotated[WallTime, Meta(description="when the reminders resume")]
+    proof: RequestProof | UnsetType = UNSET

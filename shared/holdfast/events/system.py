@@ -2,10 +2,11 @@
 
 from typing import Annotated
 
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from holdfast.events.fields import EventId, Name, Reason, ServiceName
 from holdfast.events.registry import EventData, event
+from holdfast.events.signatures import RequestProof
 
 
 @event("service_started")
@@ -78,6 +79,7 @@ class OperatorRequest(EventData, frozen=True, kw_only=True):
     signature: Annotated[
         str, Meta(max_length=200, description="base64, by the nkey in the arguments")
     ] = ""
+    proof: RequestProof | UnsetType = UNSET
 
 
 Names = Annotated[list[Name], Meta(max_length=64)]

@@ -6,7 +6,7 @@ import msgspec
 from msgspec import Meta
 
 from holdfast.events.fields import Command, EventId, GroupName, Name, Reason, WallTime
-from holdfast.wire.message import Message
+from holdfast.wire.message import Change, Message
 
 LONGEST_ACKNOWLEDGEMENT = 31 * 86_400
 Operator = Annotated[str, Meta(max_length=100)]
@@ -16,22 +16,20 @@ class TroublesRequest(Message, frozen=True, kw_only=True, tag="troubles"):
     """Asks for the open troubles. Every notifier that can read the record answers."""
 
 
-class AcknowledgeRequest(Message, frozen=True, kw_only=True, tag="acknowledge"):
+class AcknowledgeRequest(Change, frozen=True, kw_only=True, tag="acknowledge"):
     """Pauses the reminders of a trouble. Only the notifier of `place` answers."""
 
     place: Name
     incident: Annotated[str, Meta(max_length=100)]
     """An incident's id or its beginning, or the name of a group."""
     seconds: Annotated[float, Meta(gt=0, le=LONGEST_ACKNOWLEDGEMENT)]
-    operator: Operator
     reason: Reason
 
 
-class ChannelTestRequest(Message, frozen=True, kw_only=True, tag="channel_test"):
+class ChannelTestRequest(Change, frozen=True, kw_only=True, tag="channel_test"):
     """Sends one test message to a channel: `ha.admin.notifier-<place>`."""
 
     channel: Name
-    operator: Operator
 
 
 class Acknowledgement(msgspec.Struct, frozen=True, kw_only=True):

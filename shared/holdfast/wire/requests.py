@@ -8,7 +8,7 @@ from holdfast.events.fields import BootId, GroupName, Name, NodeName, Reason
 from holdfast.events.policies import Scope
 from holdfast.overrides import UnixTime
 from holdfast.wire.configurations import ApplyRequest, ConfigurationRequest, PlaceRequest
-from holdfast.wire.message import Message
+from holdfast.wire.message import Change, Message
 from holdfast.wire.surveys import SurveyRequest
 
 
@@ -22,24 +22,22 @@ class StatusRequest(Message, frozen=True, kw_only=True, tag="status"):
     """Asks for the `StandbysReply` instead, in the same way."""
 
 
-class LeadRequest(Message, frozen=True, kw_only=True, tag="lead"):
+class LeadRequest(Change, frozen=True, kw_only=True, tag="lead"):
     """Hand the leadership over to the decider of this place."""
 
     place: Name
-    operator: Annotated[str, Meta(max_length=100)]
 
 
-class GroupRequest(Message, frozen=True, kw_only=True, tag="group"):
+class GroupRequest(Change, frozen=True, kw_only=True, tag="group"):
     """An operator's word about one group: move it, stop it and keep it stopped, start it again."""
 
     action: Literal["switchover", "stop", "start"]
     group: GroupName
     target: NodeName | None = None
-    operator: Annotated[str, Meta(max_length=100)]
     reason: Annotated[str, Meta(max_length=200)] = ""
 
 
-class ScheduleRequest(Message, frozen=True, kw_only=True, tag="schedule"):
+class ScheduleRequest(Change, frozen=True, kw_only=True, tag="schedule"):
     """Move a group at a set time; without one, call that off.
 
     Not a field of GroupRequest: an earlier version would ignore it, and move the group at once.
@@ -48,7 +46,6 @@ class ScheduleRequest(Message, frozen=True, kw_only=True, tag="schedule"):
     group: GroupName
     at: UnixTime | None
     target: NodeName | None = None
-    operator: Annotated[str, Meta(max_length=100)]
     reason: Annotated[str, Meta(max_length=200)] = ""
 
 
@@ -58,7 +55,7 @@ class TryRequest(Message, frozen=True, kw_only=True, tag="try"):
     group: GroupName
 
 
-class MaintenanceRequest(Message, frozen=True, kw_only=True, tag="maintenance"):
+class MaintenanceRequest(Change, frozen=True, kw_only=True, tag="maintenance"):
     """Take cluster, node or group into maintenance for `seconds` (on), or end it (off).
 
     `drain`: nothing is placed on the node, and what runs there is seen to until it has left.
@@ -70,17 +67,15 @@ class MaintenanceRequest(Message, frozen=True, kw_only=True, tag="maintenance"):
     seconds: Annotated[float, Meta(gt=0, le=31 * 86_400)] | None = None
     drain: bool = False
     reason: Reason = ""
-    operator: Annotated[str, Meta(max_length=100)]
     network: bool = False
     """Work on the network, which all of it may be without: of the cluster alone."""
 
 
-class ClearRequest(Message, frozen=True, kw_only=True, tag="clear"):
+class ClearRequest(Change, frozen=True, kw_only=True, tag="clear"):
     """Forget what failed on a node or in a group: its quarantine ends, the decider tries again."""
 
     scope: Literal["node", "group"]
     name: Name
-    operator: Annotated[str, Meta(max_length=100)]
 
 
 OverrideRequest = MaintenanceRequest | ClearRequest

@@ -10,7 +10,7 @@ from msgspec import Meta
 
 from holdfast.config.volumes import MAX_MEMBERS
 from holdfast.events.fields import BootId, Epoch, EventId, NodeName, Reason, VolumeName
-from holdfast.wire.message import Message
+from holdfast.wire.message import Change, Message
 
 Text = Annotated[str, Meta(max_length=200)]
 Count = Annotated[int, Meta(ge=0)]
@@ -140,9 +140,8 @@ class NodeLease(Message, frozen=True, kw_only=True, tag="node_lease"):
 # --- ha.admin.storage-<node> ------------------------------------------------------------------
 
 
-class _VolumeRequest(Message, frozen=True, kw_only=True):
+class _VolumeRequest(Change, frozen=True, kw_only=True):
     volume: VolumeName
-    operator: Annotated[str, Meta(max_length=100)]
 
 
 class CreateVolume(_VolumeRequest, frozen=True, kw_only=True, tag="create_volume"):
