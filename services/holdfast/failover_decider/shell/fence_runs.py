@@ -3,6 +3,8 @@
 import asyncio
 import logging
 from collections.abc import Callable
+from dataclasses import dataclass, replace
+from typing import Any
 
 from holdfast import clock
 from holdfast.config import ClusterFile
@@ -12,14 +14,24 @@ from holdfast.failover_decider.core.messages import (
     FenceDone,
     RunFence,
 )
+from holdfast.failover_decider.core.nodes import early
 from holdfast.failover_decider.core.nodes.fencing import stands
 from holdfast.failover_decider.core.state import DeviceAnswer, State
-from holdfast.failover_decider.shell.fence_agent import FenceResult, check_each, fence
+from holdfast.failover_decider.shell.fence_agent import MAX_DETAIL, FenceResult, check_each, fence
 from holdfast.fence_agents.check import check_devices
 
 END_WITHIN = 10.0
 """Seconds for a killed agent to be gone."""
 _log = logging.getLogger("holdfast.decider")
+
+
+@dataclass(slots=True)
+class _EarlyRun:
+    """The agents that answer an early question."""
+
+    question: early.Question
+    task: asyncio.Task[FenceResult]
+    answered: float = 0.0
 
 
 class FenceRuns:
@@ -34,11 +46,18 @@ class FenceRuns:
         self._cluster, self._state, self._done = cluster, state, done
         self._running: dict[str, tuple[RunFence, asyncio.Task[FenceResult]]] = {}
         self._checking: asyncio.Task[tuple[DeviceAnswer, ...]] | None = None
+        self._asked: dict[str, early.Question] = {}
+        """The last early question about each node."""
+        self._early: dict[str, _EarlyRun] = {}
+        """Those that no run has taken over yet."""
 
     def use(self, cluster: ClusterFile) -> list[str]:
         """Later runs use these devices. Returns the nodes whose devices have changed."""
         before, self._cluster = self._cluster.nodes, cluster
-        return [name for name, node in cluster.nodes.items() if node.fence != before[name].fence]
+        changed = [name for name, node in cluster.nodes.items() if node.fence != before[name].fence]
+        for name in self._early.keys() & changed:
+            self._early.pop(name).task.cancel()
+        return changed
 
     async def check_devices(self) -> None:
         """Say at once what would fail in need. It also spares the first fencing the metadata."""
@@ -54,6 +73,29 @@ class FenceRuns:
             if not self._stands(run):
                 task.cancel()
 
+    async def ask_early(self, node: str) -> None:
+        """Ask for the status of a node that has missed two pulses, unless agents are at work.
+
+        The core learns nothing of it, unless a run takes the answer over.
+        """
+        state, before = self._state(), self._early.get(node)
+        checking = self._checking is not None and not self._checking.done()
+        if checking or node in self._running or (before is not None and not before.task.done()):
+            return
+        asked = early.question(state, state.nodes[node], self._asked.get(node), clock.monotonic())
+        if asked is None:
+            return
+        task = asyncio.create_task(
+            fence(node, asked.boot, self._cluster.nodes[node], "status"), name=f"agents {node}"
+        )
+        self._asked[node] = asked
+        run = self._early[node] = _EarlyRun(asked, task)
+        try:
+            await asyncio.wait([task])
+            run.answered = clock.monotonic()
+        finally:
+            await _end(task)  # if it is we who are cancelled: the service ends
+
     async def carry_out(self, run: RunFence) -> None:
         """One run, to its end. A run before it against the same node is ended first."""
         before = self._running.get(run.node)
@@ -66,9 +108,7 @@ class FenceRuns:
         try:
             await asyncio.wait([task])
         finally:
-            if not task.done():  # it is we who are cancelled: the service ends
-                task.cancel()
-                await asyncio.wait([task], timeout=END_WITHIN)
+            await _end(task)  # if it is we who are cancelled: the service ends
         if self._running[run.node] != (run, task):
             return  # a later run has taken its place, and the core waits for that one
         del self._running[run.node]
@@ -107,18 +147,42 @@ class FenceRuns:
         results = await check_each(check.node, check.boot, self._cluster.nodes[check.node])
         return tuple(DeviceAnswer(name, seen.outcome, seen.detail[:400]) for name, seen in results)
 
-    async def _end_check(self) -> None:
-        if self._checking is not None and not self._checking.done():
-            self._checking.cancel()
-            await asyncio.wait([self._checking], timeout=END_WITHIN)
-
     async def _one(self, run: RunFence, before: asyncio.Task[FenceResult] | None) -> FenceResult:
-        if before is not None:
-            before.cancel()
-            await asyncio.wait([before], timeout=END_WITHIN)
-        await self._end_check()
+        await _end(before)
+        await _end(self._checking)
+        if (answer := await self._early_answer(run)) is not None:
+            return answer
         config = self._cluster.nodes[run.node]
         return await fence(run.node, run.boot, config, run.action, lambda: self._stands(run))
 
+    async def _early_answer(self, run: RunFence) -> FenceResult | None:
+        """The answer to an early question, if it serves for this run. No agent of it is left.
+
+        Agents that are still at work become the run's. Of a finished question only `off` is used.
+        """
+        ahead, now = self._early.pop(run.node, None), clock.monotonic()
+        if ahead is None:
+            return None
+        asked, task = ahead.question, ahead.task
+        if run.action != "status" or not early.still_open(self._state(), asked):
+            await _end(task)
+            return None
+        if task.done() and (
+            task.cancelled()
+            or task.result().outcome != "off"
+            or not early.counts(self._state(), asked, ahead.answered or now, now)
+        ):
+            return None
+        result = await task
+        note = f" (asked {now - asked.asked:.2f} s earlier, after two missed pulses)"
+        return replace(result, detail=result.detail[: MAX_DETAIL - len(note)] + note)
+
     def _stands(self, run: RunFence) -> bool:
         return stands(self._state(), run, clock.monotonic())
+
+
+async def _end(task: asyncio.Task[Any] | None) -> None:
+    """Kill the agents of a task, and wait until they are gone."""
+    if task is not None and not task.done():
+        task.cancel()
+        await asyncio.wait([task], timeout=END_WITHIN)
