@@ -14,6 +14,8 @@ NOTIFIER_CONSUMER = "notifier"
 STATES = "ha.state.*.*"
 STATE_STREAM = "HA_STATE"
 PULSES = "ha.pulse.*"
+LEADER_ELECTED = "$JS.EVENT.ADVISORY.STREAM.LEADER_ELECTED.*"
+"""JetStream's notice that the stream in the last token has a new leader."""
 
 OWNERSHIP_BUCKET = "ha_ownership"
 VOLUMES_BUCKET = "ha_volumes"
