@@ -17,13 +17,12 @@ from cryptography.exceptions import InvalidSignature
 from cryptography.hazmat.primitives.asymmetric.ed25519 import Ed25519PublicKey
 
 from holdfast.errors import HoldfastError
+from holdfast.keys import operators
+from holdfast.keys.operators import OPERATOR as OPERATOR
+from holdfast.keys.operators import REGISTER as REGISTER
 from holdfast.parsing.text import TextError, key_in
 from holdfast.wire import FenceRequest
 
-REGISTER = "public_keys.json"
-"""In every place's secrets folder: the public keys of all users of the bus, by name."""
-OPERATOR = "operator"
-"""Keys that operators had before stay in the register as `operator-...`, for `audit verify`."""
 LASTS = 600.0
 """Seconds between signing and hearing, by two wall clocks, in either direction."""
 
@@ -80,16 +79,7 @@ def verify(request: FenceRequest, *, cluster: str, secrets: Path, now: datetime)
 
     `secrets` is the secrets folder of this place, `now` its wall time.
     """
-    place = str(secrets / REGISTER)
-    cure = "run `holdfast init` and copy this place's folder here"
-    try:
-        known = msgspec.json.decode((secrets / REGISTER).read_bytes(), type=dict[str, str])
-    except (OSError, msgspec.DecodeError) as error:
-        raise ConfirmationError(
-            f"the operators' keys cannot be read: {error}", place=place, cure=cure
-        ) from error
-    if known.get(OPERATOR) != request.key:
-        raise ConfirmationError("the key is not the operator's", place=place, cure=cure)
+    check_signer(secrets, request.key, request.operator)
     if not fits(text(request, cluster), key=request.key, signature=request.signature):
         cure = "ask again with `holdfast fence`, with the operator's own key"
         raise ConfirmationError("the signature is invalid", place=request.key, cure=cure)
@@ -97,6 +87,37 @@ def verify(request: FenceRequest, *, cluster: str, secrets: Path, now: datetime)
         at = f"signed at {request.signed_at or 'no time'}, heard at {now.isoformat()}"
         cure = "repeat the command; if you ran it just now, check the clocks of both machines"
         raise ConfirmationError(f"the signature has expired: {at}", place=request.key, cure=cure)
+
+
+def check_signer(secrets: Path, key: str, name: str) -> None:
+    """Returns if `key` may sign something new under that name. Raises ConfirmationError."""
+    try:
+        listed = operators.read(secrets)
+    except operators.OperatorsUnreadable as error:
+        raise ConfirmationError(error.problem, place=error.place, cure=error.cure) from error
+    if listed.active(key) is None:
+        retired = listed.find(key) is not None
+        raise ConfirmationError(
+            "the key is retired" if retired else "the key is not the operator's",
+            place=key,
+            cure="use a key that `holdfast operator list` shows as active; if it does, bring the "
+            "keys to this place with `holdfast deploy`",
+        )
+    if not listed.may_state(key, name):
+        problem = f"the key is not that of {name}"
+        raise ConfirmationError(problem, place=key, cure="use your own folder, and this version")
+
+
+def signer_name(secrets: Path, login: str) -> str:
+    """The name under which the key in `<secrets>/operator` signs. Raises HoldfastError."""
+    if person := operators.own_user(secrets).partition("@")[2]:
+        return person
+    key, _ = signed_with(secrets / OPERATOR / f"{OPERATOR}.nk", lambda _: "")
+    try:
+        listed = operators.read(secrets)
+    except operators.OperatorsUnreadable:
+        listed = operators.Operators()  # the shared key needs no other file
+    return listed.name_for(key, login)
 
 
 def text(request: FenceRequest, cluster: str) -> str:
@@ -120,18 +141,6 @@ def fits(signed: str, *, key: str, signature: str) -> bool:
     except (InvalidSignature, ValueError):
         return False
     return True
-
-
-def operators(register: Path) -> frozenset[str] | None:
-    """The public keys that are, or were, operators'. None if the file cannot be read."""
-    try:
-        known = msgspec.json.decode(register.read_bytes(), type=dict[str, str])
-    except (OSError, msgspec.DecodeError):
-        return None
-    former = f"{OPERATOR}-"
-    return frozenset(
-        key for name, key in known.items() if name == OPERATOR or name.startswith(former)
-    )
 
 
 def lately(signed_at: str, now: datetime) -> bool:

@@ -7,7 +7,6 @@ its number and what it replaces. An old one cannot be brought back but under a n
 
 import hashlib
 import zlib
-from collections.abc import Collection
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -16,6 +15,7 @@ import msgspec
 from holdfast.config.load import MAX_BYTES, Read, understood
 from holdfast.confirmation import fits, signed_with
 from holdfast.errors import HoldfastError
+from holdfast.keys.operators import Operators
 from holdfast.wire.configurations import MAX_PACKED, Applied, Configuration
 
 
@@ -91,25 +91,32 @@ def signed(configuration: Configuration) -> str:
     return msgspec.json.encode(["holdfast config 1", *fields, *whose]).decode()
 
 
-def verified(configuration: Configuration, operators: Collection[str] | None) -> Read:
-    """The cluster file, if an operator signed it. `operators`: their public keys.
+def verified(configuration: Configuration, operators: Operators) -> Read:
+    """The cluster file, if an operator signed it.
 
     Raises NotApplicable, or ConfigError for a file that this version cannot use.
     """
     return understood(authentic(configuration, operators), named(configuration))
 
 
-def authentic(configuration: Configuration, operators: Collection[str] | None) -> bytes:
+def authentic(configuration: Configuration, operators: Operators) -> bytes:
     """Its text, if an operator signed it, whether or not this version can use it.
 
     Raises NotApplicable.
     """
-    if operators is None or configuration.key not in operators:
+    signer = operators.find(configuration.key)
+    if signer is None:
         raise NotApplicable(
             f"is signed with {configuration.key}, which is not an operator's key here",
             place=named(configuration),
-            cure="copy this place's folder from `holdfast init`, with the lines of former "
-            "operators in public_keys.json, and restart its services",
+            cure="if an operator applied it, copy operators.json and public_keys.json from the "
+            "folder of `holdfast init`; `holdfast deploy` does so for places",
+        )
+    if not operators.admits(configuration.key, configuration.number, configuration.digest):
+        raise NotApplicable(
+            f"is signed with a retired key of {signer.name}, and was not applied before that",
+            place=named(configuration),
+            cure="apply the file that you want: `holdfast config apply FILE`",
         )
     message = signed(configuration)
     if not fits(message, key=configuration.key, signature=configuration.signature):

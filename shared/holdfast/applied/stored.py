@@ -8,9 +8,9 @@ from pathlib import Path
 
 import msgspec
 
-from holdfast.applied.signed import NotApplicable, authentic, verified
+from holdfast.applied.signed import NotApplicable, authentic, named, verified
 from holdfast.config import ClusterFile
-from holdfast.confirmation import REGISTER, operators
+from holdfast.keys import operators
 from holdfast.local.files import replace_durably
 from holdfast.wire.configurations import Configuration
 
@@ -38,11 +38,7 @@ class Home(msgspec.Struct, frozen=True, kw_only=True):
 
     def version(self) -> tuple[int, ...]:
         """What changes with it; empty: there is none."""
-        try:
-            found = (self.state / FILE).stat()
-        except OSError:
-            return ()
-        return found.st_ino, found.st_size, found.st_mtime_ns
+        return _version(self.state / FILE)
 
     def read(self) -> Kept | None:
         """What is kept, whoever signed it; None: nothing ever was. Raises NotApplicable."""
@@ -66,10 +62,48 @@ class Home(msgspec.Struct, frozen=True, kw_only=True):
         """
         replace_durably(self.state / FILE, msgspec.json.encode(kept), mode=0o600)
 
-    def authentic(self, configuration: Configuration) -> bytes:
-        """Its text, if an operator of this cluster signed it. Raises NotApplicable."""
-        return authentic(configuration, operators(self.secrets / REGISTER))
+    def operators(self) -> operators.Operators:
+        """Whose signatures count here now. Raises NotApplicable."""
+        try:
+            return operators.read(self.secrets)
+        except operators.OperatorsUnreadable as error:
+            raise NotApplicable(error.problem, place=error.place, cure=error.cure) from error
+
+    def keys_version(self) -> tuple[int, ...]:
+        """What changes with the operators' keys."""
+        return _version(self.secrets / operators.FILE) or _version(
+            self.secrets / operators.REGISTER
+        )
+
+    def acceptable(self, configuration: Configuration) -> None:
+        """Returns if it may be taken from the bucket. Raises NotApplicable.
+
+        Until the list says what a retired key has signed, nothing counts that is newer than what
+        this place keeps.
+        """
+        listed = self.operators()
+        authentic(configuration, listed)
+        signer = listed.find(configuration.key)
+        if signer is None or not signer.retired or signer.configurations is not None:
+            return
+        kept = self.read()
+        if kept is None or kept.configuration == configuration:
+            return
+        if configuration.number >= kept.configuration.number:
+            raise NotApplicable(
+                f"is signed with a retired key of {signer.name}",
+                place=named(configuration),
+                cure=f"finish its removal: `holdfast operator remove {signer.name}`",
+            )
 
     def judged(self, configuration: Configuration) -> ClusterFile:
         """What it says, if it counts here. Raises NotApplicable, ConfigError."""
-        return verified(configuration, operators(self.secrets / REGISTER)).cluster
+        return verified(configuration, self.operators()).cluster
+
+
+def _version(path: Path) -> tuple[int, ...]:
+    try:
+        found = path.stat()
+    except OSError:
+        return ()
+    return found.st_ino, found.st_size, found.st_mtime_ns

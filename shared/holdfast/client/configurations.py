@@ -5,7 +5,7 @@ from collections.abc import Iterable
 
 import msgspec
 
-from holdfast.applied.signed import unpack
+from holdfast.applied.signed import NotApplicable, digest, unpack
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.client.connection import Unreachable
@@ -13,6 +13,7 @@ from holdfast.clock import monotonic
 from holdfast.config import ClusterFile
 from holdfast.config.load import understood
 from holdfast.errors import HoldfastError
+from holdfast.keys.operators import Operators
 from holdfast.wire import Refused
 from holdfast.wire.configurations import (
     Applied,
@@ -46,6 +47,11 @@ class Revision(msgspec.Struct, frozen=True, kw_only=True):
     latest: int
     history: list[Applied]
     stopped: list[str] = []
+    signed: Configuration | None = None
+    operators: int = 0
+    """The serial number of the decider's list of operators."""
+    doubt: str = "has not been verified"
+    """Why the text may be neither signed nor installed; see `holdfast.console.config.verified`."""
 
     @property
     def name(self) -> str:
@@ -58,19 +64,36 @@ class Revision(msgspec.Struct, frozen=True, kw_only=True):
 
 
 async def fetch(bus: Bus, number: int = 0) -> Revision:
-    """The one in use, or the one of that number. Raises HoldfastError."""
+    """The one in use, or the one of that number, on the word of whichever decider answers first.
+
+    As good as a status, and no better. Raises HoldfastError.
+    """
     reply = await _request(bus, ConfigurationRequest(number=number))
     if isinstance(reply, Refused):
         cure = "see `holdfast config history`"
         raise HoldfastError(reply.reason, place=ASKED_FOR, cure=cure)
+    text = unpack(reply.packed)
     return Revision(
         number=reply.number,
-        digest=reply.digest,
-        text=unpack(reply.packed),
+        digest=digest(text),
+        text=text,
         latest=reply.latest,
         history=reply.history,
         stopped=reply.stopped,
+        signed=reply.signed and msgspec.structs.replace(reply.signed, packed=reply.packed),
+        operators=reply.operators,
     )
+
+
+async def fetch_operators(bus: Bus) -> Operators | None:
+    """A decider's list of operators, not verified; None: it sent none. Raises Unreachable."""
+    reply = await _request(bus, ConfigurationRequest(operators=True))
+    if isinstance(reply, Refused):
+        return None
+    try:
+        return msgspec.json.decode(unpack(reply.packed), type=Operators)
+    except (NotApplicable, msgspec.DecodeError):
+        return None
 
 
 async def _request(bus: Bus, request: ConfigurationRequest) -> ConfigurationReply | Refused:

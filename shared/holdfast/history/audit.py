@@ -10,9 +10,11 @@ from rich.progress import BarColumn, Progress, TextColumn, TimeRemainingColumn
 from rich.text import Text
 
 from holdfast.bus.bus import Bus
+from holdfast.client.configurations import Revision
 from holdfast.client.tables import Table
 from holdfast.events.audit import CURES, Audit, Kind, Report
 from holdfast.history import event_log
+from holdfast.keys.operators import Operators
 
 SOUND, UNSOUND, UNREADABLE = 0, 1, 2
 """Exit codes of `holdfast audit verify`."""
@@ -24,15 +26,17 @@ async def verify(
     console: Console,
     *,
     as_json: bool = False,
-    operators: frozenset[str] | None = None,
+    operators: Operators | None = None,
+    in_use: Revision | None = None,
 ) -> int:
     """Audit the stream or a file, print the verdict, return the exit code.
 
-    `operators`: see `holdfast.events.audit.Audit`.
+    `operators`: see `holdfast.events.audit.Audit`. `in_use`: a configuration that the record must
+    explain.
     """
     try:
         with _progress(console, shown=not as_json and console.is_terminal) as progress:
-            report = await audit(source, progress, operators)
+            report = await audit(source, progress, operators, in_use)
     except event_log.EventLogUnreadable as error:
         if as_json:
             reply = {"error": error.problem, "place": error.place, "cure": error.cure}
@@ -48,7 +52,10 @@ async def verify(
 
 
 async def audit(
-    source: Bus | Path, progress: event_log.Progress, operators: frozenset[str] | None = None
+    source: Bus | Path,
+    progress: event_log.Progress,
+    operators: Operators | None = None,
+    in_use: Revision | None = None,
 ) -> Report:
     """Read and audit the whole record. Raises RecordUnreadable."""
     whole = True
@@ -61,6 +68,8 @@ async def audit(
     verdict = Audit(whole=whole, operators=operators)
     async for stored in messages:
         verdict.add_raw(stored.raw, place=stored.place)
+    if in_use is not None and in_use.number:
+        verdict.explain(in_use.number, in_use.digest, in_use.doubt)
     return verdict.report()
 
 

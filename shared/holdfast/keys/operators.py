@@ -81,14 +81,20 @@ class Operators(msgspec.Struct, frozen=True, kw_only=True):
     def name_for(self, key: str, stated: str) -> str:
         """The name under which a request signed with `key` is recorded.
 
-        The shared key has no name but the login that its holder states, which must not pass for a
-        person with a key of their own.
+        With the shared key, the login that its holder states comes first, as a hint.
         """
         found = self.find(key)
         if found is not None and _personal(found):
             return found.name
-        taken = any(one.name == stated for one in self.operators if _personal(one))
-        return f"{stated} (shared key)" if taken else stated
+        mark = " (shared key)"
+        return (stated.removesuffix(mark) or OPERATOR)[: 100 - len(mark)] + mark
+
+    def may_state(self, key: str, stated: str) -> bool:
+        """Whether `key` may sign a text that names its author: a person's name is theirs alone."""
+        found = self.find(key)
+        if found is not None and _personal(found):
+            return stated == found.name
+        return not any(one.name == stated for one in self.operators if _personal(one))
 
     def admits(self, key: str, number: int, digest: str) -> bool:
         """Whether a configuration counts that `key` has signed."""

@@ -9,7 +9,7 @@ import msgspec
 from msgspec import Meta
 
 from holdfast.events.fields import EventId, Name
-from holdfast.wire.message import Message
+from holdfast.wire.message import Change, Message
 
 MAX_PACKED = 36 * 1024
 """Bytes of a compressed cluster file; some 300 KiB of text."""
@@ -57,6 +57,8 @@ class ConfigurationRequest(Message, frozen=True, kw_only=True, tag="configuratio
     """The text of a configuration, and which there were. 0: the one in use."""
 
     number: Annotated[int, Meta(ge=0)] = 0
+    operators: bool = False
+    """Asks for the place's list of operators in `packed` instead of a cluster file."""
 
 
 class ConfigurationReply(Message, frozen=True, kw_only=True, tag="configuration_reply"):
@@ -71,6 +73,11 @@ class ConfigurationReply(Message, frozen=True, kw_only=True, tag="configuration_
     """The newest first."""
     stopped: list[Name] = []
     """Removed groups that an operator had stopped: a new group of such a name stays stopped."""
+    signed: Configuration | None = None
+    """What the operator signed, but for its `packed`: two of them would not fit into a message.
+    None: nobody signed this text, or the decider is of an earlier version."""
+    operators: int = 0
+    """The serial number of the place's list of operators."""
 
 
 class AppliedReply(Message, frozen=True, kw_only=True, tag="applied"):
@@ -93,7 +100,7 @@ class Loaded(msgspec.Struct, frozen=True, kw_only=True):
     """No service manager supervises it, as in a container: its children may end with it."""
 
 
-class PlaceRequest(Message, frozen=True, kw_only=True, tag="place"):
+class PlaceRequest(Change, frozen=True, kw_only=True, tag="place"):
     """What the services of one place have loaded; its decider replies, leading or not."""
 
     place: Name
@@ -101,6 +108,8 @@ class PlaceRequest(Message, frozen=True, kw_only=True, tag="place"):
     """A configuration that is about to be applied, for a check of this place's devices."""
     restart: Annotated[list[Name], Meta(max_length=16)] = []
     """Services to restart, if the configuration in use needs that."""
+    operator: Annotated[str, Meta(max_length=100)] = ""
+    """Who asks for `restart`."""
 
 
 class PlaceReply(Message, frozen=True, kw_only=True, tag="place_reply"):

@@ -6,10 +6,11 @@ from pathlib import Path
 import msgspec
 import pytest
 
-from holdfast.confirmation import LASTS, REGISTER, ConfirmationError, operators, sign, text, verify
+from holdfast.confirmation import LASTS, REGISTER, ConfirmationError, sign, text, verify
 from holdfast.events import ChainHead, Draft, Envelope, seal
 from holdfast.events.audit import CURES, Audit, Kind
 from holdfast.events.system import OperatorRequest
+from holdfast.keys import operators
 from holdfast.wire import FenceRequest
 from tests.support.cluster_file import write_seed
 
@@ -122,7 +123,7 @@ def test_a_word_without_a_time_does_not_count(
 
 
 def test_the_record_proves_a_word(secrets: Path) -> None:
-    known = operators(secrets / REGISTER)
+    known = operators.read(secrets)
     audit = Audit(operators=known)
     audit.add(on_record(word(secrets / "ann")))
     report = audit.report()
@@ -150,7 +151,7 @@ def test_the_record_proves_a_word(secrets: Path) -> None:
 def test_the_audit_finds_a_word_that_nobody_gave(
     secrets: Path, altered: dict[str, str], why: str
 ) -> None:
-    audit = Audit(operators=operators(secrets / REGISTER))
+    audit = Audit(operators=operators.read(secrets))
     audit.add(on_record(word(secrets / "ann"), **altered))
     (finding,) = audit.report().findings
     assert finding.kind is Kind.UNPROVEN_WORD
@@ -162,13 +163,11 @@ def test_the_audit_finds_a_word_that_nobody_gave(
 def test_the_audit_knows_former_operators_and_nobody_else(secrets: Path) -> None:
     former = write_seed(secrets / "bob", "operator")
     envelope = on_record(word(secrets / "bob"))
-    audit = Audit(operators=operators(secrets / REGISTER))
+    audit = Audit(operators=operators.read(secrets))
     audit.add(envelope)
     assert "not an operator's key" in audit.report().findings[0].detail
     register = {"operator": "other", "operator-2025": former, "reader": "r"}
     (secrets / REGISTER).write_bytes(msgspec.json.encode(register))
-    assert operators(secrets / REGISTER) == frozenset({"other", former})
-    audit = Audit(operators=operators(secrets / REGISTER))
+    audit = Audit(operators=operators.read(secrets))
     audit.add(envelope)
     assert audit.report().passed
-    assert operators(secrets / "none") is None

@@ -1,5 +1,6 @@
 """`holdfast audit verify` and `audit replay`: check the event log and the deciders' decisions."""
 
+import asyncio
 import contextlib
 import tempfile
 from collections.abc import AsyncIterator
@@ -12,17 +13,22 @@ from rich.text import Text
 from holdfast.bus.bus import Bus
 from holdfast.client import decider_programs
 from holdfast.client.arguments import Timeout
+from holdfast.client.configurations import Revision
 from holdfast.client.connection import DEFAULT_CLUSTER, NoCluster, Which, state_folder
 from holdfast.client.tables import Table
 from holdfast.client.terminal import Console
-from holdfast.confirmation import REGISTER, operators
+from holdfast.console.config.verified import Verifier, known_operators
 from holdfast.errors import HoldfastError
 from holdfast.history import audit, event_log
+from holdfast.keys import operators
+from holdfast.keys.operators import Operators
 
 SAME, DIFFERENT, UNREADABLE = 0, 1, 2
 """Exit codes of `holdfast audit replay`."""
 DECIDER = b"/failover_decider"
 MAX_SHOWN = 10
+LEADER_WITHIN = 15.0
+"""Seconds; longer than an election takes."""
 
 
 async def audit_replay(
@@ -179,7 +185,8 @@ async def audit_verify(
 ) -> int:
     """Verify the record: hashes, gaps, forks, the cause of every action, and operators' signatures.
 
-    Signatures are checked against `public_keys.json` in the secrets folder, if it is there.
+    Signatures are checked against the operators that the secrets folder names, if it is there.
+    The configuration in use must have a signed request in the record.
     Exit code 0: proven, 1: something is wrong, 2: the record could not be read.
 
     Parameters
@@ -192,16 +199,32 @@ async def audit_verify(
     console = Console(highlight=False)
     if file is not None:
         return await audit.verify(file, console, as_json=json, operators=_operators(which))
-    bus = await which.connect()
+    where = which.find()
+    bus = await where.connect()
     try:
-        return await audit.verify(bus, console, as_json=json, operators=_operators(which))
+        in_use = await _in_use(Verifier(bus, where))
+        known = _operators(which)
+        return await audit.verify(bus, console, as_json=json, operators=known, in_use=in_use)
     finally:
         await bus.close()
 
 
-def _operators(which: Which) -> frozenset[str] | None:
-    """The operators' public keys; None where no cluster and no register of it is at hand."""
+async def _in_use(verifier: Verifier) -> Revision | None:
+    """The record can be verified without a leader, too."""
     try:
-        return operators(which.find().secrets / REGISTER)
+        async with asyncio.timeout(LEADER_WITHIN):
+            return await verifier.examine()
+    except (TimeoutError, HoldfastError):
+        note = "no leader tells the configuration in use, so that is not compared with the record"
+        Console(stderr=True, soft_wrap=True).print(Text(note, "yellow"))
+        return None
+
+
+def _operators(which: Which) -> Operators | None:
+    """None where no cluster and no list of its operators is at hand."""
+    try:
+        secrets = which.find().secrets
     except HoldfastError:
         return None
+    known = known_operators(secrets)
+    return known if known.serial or (secrets / operators.REGISTER).exists() else None

@@ -12,11 +12,12 @@ from rich.text import Text
 from holdfast.bus.bus import Bus
 from holdfast.bus.members import ROUTE_TOKEN
 from holdfast.channels import files as channel_files
-from holdfast.client import arguments, configurations
-from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
+from holdfast.client import arguments
+from holdfast.client.connection import DEFAULT_CLUSTER, Target, Unreachable, Which
 from holdfast.client.leader import status_where
 from holdfast.client.terminal import Console
 from holdfast.config import ClusterFile
+from holdfast.console.config.verified import Verifier, trusted
 from holdfast.console.provision.backup import (
     CLUSTER,
     CONFIGURATIONS,
@@ -31,9 +32,11 @@ from holdfast.console.provision.backup import (
 )
 from holdfast.console.provision.credentials import REGISTER
 from holdfast.console.provision.files import folder, replacing, unwritable, write
+from holdfast.console.provision.operators import SIGNER
 from holdfast.console.provision.permissions import PEOPLE
 from holdfast.errors import HoldfastError
 from holdfast.history.event_log import extent, read_stream
+from holdfast.keys import operators
 from holdfast.wire import StatusReply
 
 AUTHORITY = "ca"
@@ -64,7 +67,7 @@ async def backup(file: Path, /, *, json: bool = False, which: Which = DEFAULT_CL
     try:
         try:
             with tempfile.TemporaryDirectory(prefix=".holdfast-", dir=file.parent) as room:
-                manifest = await _saved(bus, where.secrets, file, Path(room) / "record")
+                manifest = await _saved(bus, where, file, Path(room) / "record")
         except OSError as error:
             raise unwritable(file, error) from error
     finally:
@@ -83,7 +86,7 @@ async def backup(file: Path, /, *, json: bool = False, which: Which = DEFAULT_CL
     return 1 if manifest.without_keys else 0
 
 
-async def _saved(bus: Bus, secrets: Path, file: Path, event_log: Path) -> Manifest:
+async def _saved(bus: Bus, where: Target, file: Path, event_log: Path) -> Manifest:
     """`event_log`: where there is room for it until it is packed."""
     status = await status_where(bus, lambda _: True, LEADER_WITHIN)
     if status is None:
@@ -93,13 +96,16 @@ async def _saved(bus: Bus, secrets: Path, file: Path, event_log: Path) -> Manife
             cure="check `holdfast status` for a leader. Without one, save the cluster file and the "
             "folder of `holdfast init` by hand",
         )
-    now = await configurations.fetch(bus)
+    verifier = Verifier(bus, where)
+    now = trusted(await verifier.examine())
     cluster = now.cluster()
-    files = {CLUSTER: now.text, **_keys(cluster, secrets)}
-    for one in now.history:
-        if one.number != now.number:
-            earlier = await configurations.fetch(bus, one.number)
-            files[f"{CONFIGURATIONS}{one.number}.toml"] = earlier.text
+    files = {CLUSTER: now.text, **_keys(cluster, where.secrets)}
+    for earlier in await verifier.remembered(now):
+        if earlier.doubt:
+            warning = f"{earlier.name} {earlier.doubt}: it is not in the backup"
+            Console(stderr=True, soft_wrap=True).print(Text(warning, "yellow"))
+        elif earlier.number != now.number:
+            files[f"{CONFIGURATIONS}{earlier.number}.toml"] = earlier.text
     manifest = Manifest(
         cluster=cluster.cluster.name,
         made_at=datetime.now(UTC).isoformat(timespec="seconds"),
@@ -116,7 +122,7 @@ async def _saved(bus: Bus, secrets: Path, file: Path, event_log: Path) -> Manife
 
 def _keys(cluster: ClusterFile, secrets: Path) -> dict[str, bytes]:
     """What `holdfast init` made and the channels' files, and nothing else. Raises HoldfastError."""
-    found = [secrets / REGISTER, secrets / ROUTE_TOKEN]
+    found = [secrets / name for name in (REGISTER, ROUTE_TOKEN, operators.FILE, SIGNER)]
     for owner in (*cluster.places(), *PEOPLE, AUTHORITY):
         found += sorted((secrets / owner).glob("[!.]*"))
     of_channels = sorted((secrets / channel_files.FOLDER).glob("*"))
@@ -192,7 +198,7 @@ def restore(file: Path, /, *, out: Path, place: str | None = None) -> int:
     for name, content in wanted.items():
         path = out / name
         folder(path.parent)
-        write(path, content, READABLE if path.name == REGISTER else 0o600)
+        write(path, content, READABLE if path.name in (REGISTER, operators.FILE) else 0o600)
     if event_log is not None:
         with replacing(event_log) as written:
             for piece in event_log_of(file):

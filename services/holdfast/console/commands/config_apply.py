@@ -26,6 +26,7 @@ from holdfast.console.commands.group import start, stop
 from holdfast.console.config import copies, volumes
 from holdfast.console.config.sending import fulfilled, send
 from holdfast.console.config.validation import New, read_new
+from holdfast.console.config.verified import Verifier, trusted
 from holdfast.console.deploy import networks
 from holdfast.console.deploy.machine import as_text
 from holdfast.console.deploy.restarts import restart_all
@@ -141,9 +142,14 @@ async def rollback(
     timeout
         How long to wait for the plan, and for each step: seconds, or a duration such as 2m.
     """
-    bus = await which.connect()
+    where = which.find()
+    bus = await where.connect()
     try:
-        now = await configurations.fetch(bus)
+        verifier = Verifier(bus, where)
+        now = await verifier.examine()
+        if number is None and now.doubt:
+            cure = "name the one to go back to; `holdfast config history` lists them"
+            raise HoldfastError(now.doubt, place=now.name, cure=cure)
         before = [one.number for one in now.history if one.number < (now.number or now.latest + 1)]
         if number is None and not before:
             raise HoldfastError(
@@ -151,7 +157,7 @@ async def rollback(
                 place=now.name,
                 cure="apply the file that you want: `holdfast config apply FILE`",
             )
-        found = await configurations.fetch(bus, number or before[0])
+        found = trusted(await verifier.examine(number or before[0]))
     finally:
         await bus.close()
     why = reason or f"back to configuration {found.number}"

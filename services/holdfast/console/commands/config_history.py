@@ -13,20 +13,29 @@ from holdfast.client.tables import Table
 from holdfast.client.terminal import Console
 from holdfast.console.config import copies
 from holdfast.console.config.validation import read_new
+from holdfast.console.config.verified import Verifier, trusted
+from holdfast.wire.configurations import Applied
 
 
-async def show(number: int = 0, /, *, which: Which = DEFAULT_CLUSTER) -> int:
+async def show(
+    number: int = 0, /, *, unverified: bool = False, which: Which = DEFAULT_CLUSTER
+) -> int:
     """Print the cluster's configuration as its author wrote it, with comments: a cluster file.
 
     Parameters
     ----------
     number
         An earlier one: `config history` lists them.
+    unverified
+        Print it even if no operator has signed it and it differs from your own file.
     """
-    found = await fetch_revision(which, number)
+    found = await fetch_revision(which, number, unverified=unverified)
     sys.stdout.buffer.write(found.text)
     sys.stdout.flush()
-    copies.note(which.find().secrets, found.text)
+    if found.doubt:
+        Console(stderr=True, soft_wrap=True).print(Text(f"{found.name} {found.doubt}", "yellow"))
+    else:
+        copies.note(which.find().secrets, found.text)
     return 0
 
 
@@ -60,26 +69,49 @@ async def diff(file: Path | None = None, /, *, which: Which = DEFAULT_CLUSTER) -
 async def history(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
     """List the configurations that were applied, the newest first: who, when and why.
 
+    Exit code 0: each was signed by an operator; 1: one could not be verified, and is marked.
+
     Parameters
     ----------
     json
-        Print them as JSON: in_use, and number, digest, operator, reason and signed_at of each.
+        Print them as JSON: in_use, and number, digest, operator, reason and signed_at of each;
+        unverified has the reason for each that could not be verified.
     """
-    now = await fetch_revision(which, 0)
+    where = which.find()
+    bus = await where.connect()
+    try:
+        verifier = Verifier(bus, where)
+        now = await verifier.examine()
+        found = [(one, await verifier.examine(one.number)) for one in now.history if one.number]
+    finally:
+        await bus.close()
+    entries = [verifier.entry(revision, stated) for stated, revision in found]
+    doubts = {stated.number: revision.doubt for stated, revision in found if revision.doubt}
+    if now.doubt:
+        doubts[now.number] = now.doubt
     console = Console(highlight=False)
     if json:
-        report = {"in_use": {"number": now.number, "digest": now.digest}, "history": now.history}
+        in_use = {"number": now.number, "digest": now.digest}
+        report = {"in_use": in_use, "history": entries, "unverified": doubts}
         console.out(msgspec.json.encode(report).decode())
-        return 0
+    else:
+        _show_history(now, entries, doubts, console)
+    return 1 if any(doubts) else 0  # nobody signs number 0
+
+
+def _show_history(
+    now: configurations.Revision, entries: list[Applied], doubts: dict[int, str], console: Console
+) -> None:
     table = Table("", "number", "digest", "applied", "by", "reason", box=None, padding=(0, 2, 0, 0))
-    for one in now.history:
-        in_use = "in use" if one.number == now.number else ""
-        row = (in_use, str(one.number), one.digest[:12], arguments.local_time(one.signed_at))
+    for one in entries:
+        mark = "unverified" if one.number in doubts else "in use" * (one.number == now.number)
+        row = (mark, str(one.number), one.digest[:12], arguments.local_time(one.signed_at))
         table.add_row(*row, Text(one.operator), Text(one.reason))
     if not now.number:
         console.print(f"in use: {now.name} ({now.digest[:12]})")
-    console.print(table if now.history else "no configuration was applied to this cluster yet")
-    return 0
+    console.print(table if entries else "no configuration was applied to this cluster yet")
+    for number, doubt in doubts.items():
+        console.print(Text(f"{f'configuration {number}' if number else now.name} {doubt}", "red"))
 
 
 _COLOURS = {"+": "green", "-": "red", "@": "dim"}
@@ -89,10 +121,14 @@ def _lines(text: bytes) -> list[str]:
     return text.decode(errors="replace").splitlines()
 
 
-async def fetch_revision(which: Which, number: int) -> configurations.Revision:
-    """The configuration of that number; 0: the one in use. Raises HoldfastError."""
-    bus = await which.connect()
+async def fetch_revision(
+    which: Which, number: int, *, unverified: bool = False
+) -> configurations.Revision:
+    """The verified configuration of that number; 0: the one in use. Raises HoldfastError."""
+    where = which.find()
+    bus = await where.connect()
     try:
-        return await configurations.fetch(bus, number)
+        found = await Verifier(bus, where).examine(number)
     finally:
         await bus.close()
+    return found if unverified else trusted(found)

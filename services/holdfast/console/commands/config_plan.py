@@ -20,8 +20,10 @@ from holdfast.config.capacity import refused
 from holdfast.config.live import fixed
 from holdfast.config.problem import Problem
 from holdfast.console.config import copies, local_data, volumes
+from holdfast.console.config.additions import Addition, additions
 from holdfast.console.config.plan import Difference, Plan, differences, plan
 from holdfast.console.config.validation import New, claim_problems, read_new
+from holdfast.console.config.verified import Verifier
 from holdfast.console.deploy import networks, restarts
 from holdfast.console.deploy.running import AGAIN
 from holdfast.errors import HoldfastError
@@ -46,18 +48,23 @@ class Prepared(msgspec.Struct, frozen=True, kw_only=True):
     @property
     def in_use(self) -> bool:
         """Whether the new configuration is the applied one already."""
-        return self.new.text == self.now.text and self.now.number > 0
+        return self.new.text == self.now.text and self.now.number > 0 and not self.now.doubt
+
+    @property
+    def additions(self) -> list[Addition]:
+        """What takes effect. Nothing is taken as known from a text that is not verified."""
+        return additions(None if self.now.doubt else self.now.text, self.new.text)
 
 
 async def prepare(
     bus: Bus, where: Target, new: New, timeout: float, *, move: bool = False
 ) -> Prepared:
     """Ask the leader, the places and the deciders' cores. Raises HoldfastError."""
-    now = await configurations.fetch(bus)
+    now = await Verifier(bus, where).examine()
     old = now.cluster()
     changed = differences(old, new.cluster)
     stale = None
-    if changed and new.in_file:
+    if changed and new.in_file and not now.doubt:
         stale = await copies.stale(bus, where.secrets, now, new.cluster)
     if networks.due(where.secrets, old, new.cluster):
         return replace(_of_networks(new, now, changed, move=move), stale=stale)
@@ -125,6 +132,8 @@ def as_json(prepared: Prepared) -> str:
         "digest": digest(prepared.new.text),
         "problems": prepared.problems,
         "differences": prepared.plan.differences,
+        "additions": prepared.additions,
+        "unverified": prepared.now.doubt,
         "effects": prepared.plan.effects,
         "later": prepared.plan.later,
         "stale": prepared.stale,
@@ -137,8 +146,12 @@ def show(prepared: Prepared, console: Console, restart: Sequence[str] = ()) -> N
     """For people. `restart`: the groups that the operator wants restarted."""
     now, wanted = prepared.now, prepared.plan
     console.print(f"in use: {now.name} ({now.digest[:12]})")
+    if now.doubt:
+        warning = f"! {now.name} {now.doubt}: do not rely on the differences, read the whole file"
+        console.print(Text(warning, "yellow"))
     for one in wanted.differences:
         console.print(_difference(one))
+    _show_additions(prepared, console)
     for problem in prepared.problems:
         console.print(Text(f"! {problem.key}: {problem.problem}; {problem.cure}", "red"))
     if not wanted.differences:
@@ -156,6 +169,14 @@ def show(prepared: Prepared, console: Console, restart: Sequence[str] = ()) -> N
         console.print(Text(warning, "yellow"))
     if options := " ".join(f"--restart {name}" for name in wanted.later if name not in restart):
         console.print(Text(f"to change them now: {options}", "dim"))
+
+
+def _show_additions(prepared: Prepared, console: Console) -> None:
+    told = {(one.key, one.new) for one in prepared.plan.differences}
+    if untold := [one for one in prepared.additions if (one.key, one.value) not in told]:
+        console.print("in full:")
+        for one in untold:
+            console.print(Text(f"  {one.key} = {one.value}"))
 
 
 def _difference(one: Difference) -> Text:

@@ -11,7 +11,7 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
 from holdfast.client.terminal import Console
-from holdfast.confirmation import OPERATOR, sign
+from holdfast.confirmation import OPERATOR, sign, signer_name
 from holdfast.console.provision.credentials import seed_file
 from holdfast.errors import HoldfastError
 from holdfast.wire import Begun, FenceRequest, Refused, StatusReply, StatusRequest
@@ -65,7 +65,7 @@ async def _send(
             action=action,
             node=node,
             boot=boot or await _boot(bus, node),
-            operator=getpass.getuser(),
+            operator=signer_name(where.secrets, getpass.getuser()),
             now=datetime.now(UTC),
         )
         term = (await _status(bus)).leader_term

@@ -9,13 +9,13 @@ from typing import Annotated, Literal
 from cyclopts import Parameter
 
 from holdfast.bus.bus import Bus
-from holdfast.client import configurations
 from holdfast.client.arguments import Reason, Timeout
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.client.terminal import Console
 from holdfast.config.model import Group
 from holdfast.config.volumes import COPIES, size_in_bytes
 from holdfast.console.commands.config_apply import confirmed
+from holdfast.console.config import verified
 from holdfast.console.progress import roughly
 from holdfast.console.protect import data_plan, preflight
 from holdfast.console.protect.data_move import LONGEST_MOVE, DataMove
@@ -170,7 +170,7 @@ async def protect(
     found = await find(service, kind, str(Path.cwd() / engine) if engine else None)
     bus = await where.connect()
     try:
-        now = await configurations.fetch(bus)
+        now = await verified.fetch(bus, where)
         cluster = now.cluster()
         if (has := preflight.group_with(cluster, found.service)) and _whole(cluster.groups[has]):
             console.print(f"{found.title} is in the group {has} already: nothing is changed")

@@ -34,14 +34,19 @@ class Stale(msgspec.Struct, frozen=True, kw_only=True):
 
 def note(folder: Path, text: bytes | None) -> None:
     """Remember that the operator has this text; None: only begin to remember."""
-    seen = _seen(folder) or []
-    if text is not None and digest(text) not in seen:
-        seen.append(digest(text))
-    with contextlib.suppress(HoldfastError):  # a read-only folder gets warnings, not refusals
-        write(folder / SEEN, "".join(f"{one}\n" for one in seen[-SLOTS:]).encode())
+    note_seen(folder, text)
     with contextlib.suppress(OSError, HoldfastError):
         if text is not None and (folder / COPY).read_bytes() == text:
             write(folder / BASE, f"{digest(text)}\n")
+
+
+def note_seen(folder: Path, text: bytes | None) -> None:
+    """The same of a text that is not in use yet."""
+    digests = seen(folder) or []
+    if text is not None and digest(text) not in digests:
+        digests.append(digest(text))
+    with contextlib.suppress(HoldfastError):  # a read-only folder gets warnings, not refusals
+        write(folder / SEEN, "".join(f"{one}\n" for one in digests[-SLOTS:]).encode())
 
 
 def is_base(folder: Path, text: bytes) -> bool:
@@ -52,7 +57,8 @@ def is_base(folder: Path, text: bytes) -> bool:
         return False
 
 
-def _seen(folder: Path) -> list[str] | None:
+def seen(folder: Path) -> list[str] | None:
+    """The digests of the texts that the operator has had; None: nobody has kept them."""
     try:
         return (folder / SEEN).read_text("ascii", "replace").split()
     except OSError:
@@ -84,8 +90,8 @@ async def stale(
     found = undone(now.cluster(), await earlier(bus, now), new)
     if found is None:
         return None
-    seen = _seen(folder)
-    return Stale(base=found[0], keys=found[1], unseen=seen is not None and now.digest not in seen)
+    had = seen(folder)
+    return Stale(base=found[0], keys=found[1], unseen=had is not None and now.digest not in had)
 
 
 def undone(
@@ -98,6 +104,12 @@ def undone(
         return None
     keys = [key for key in _keys(earlier[base], now) if not _touched(key, edits[base])]
     return (base, keys) if keys else None
+
+
+def agreed(base: ClusterFile, new: ClusterFile, files: Sequence[ClusterFile]) -> bool:
+    """Whether each of `files` has all that `new` changes in `base`. Pure."""
+    changed, others = _keys(base, new), [key for file in files for key in _keys(new, file)]
+    return not any(_touched(key, others) for key in changed)
 
 
 def _keys(old: ClusterFile, new: ClusterFile) -> list[str]:

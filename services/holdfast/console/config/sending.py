@@ -14,8 +14,8 @@ from holdfast.client.connection import Target
 from holdfast.client.leader import status_where
 from holdfast.clock import monotonic
 from holdfast.config import ClusterFile
-from holdfast.confirmation import OPERATOR
-from holdfast.console.config import copies
+from holdfast.confirmation import OPERATOR, signer_name
+from holdfast.console.config import copies, verified
 from holdfast.console.config.validation import New
 from holdfast.console.provision.credentials import seed_file
 from holdfast.wire import Refused, StatusReply
@@ -30,7 +30,8 @@ async def send(
 ) -> bool:
     """Sign it, give it to the leader, and wait until every living place has it.
 
-    A file in use that nobody applied is stored first, so that a rollback finds it.
+    A file in use that nobody applied is stored first, so that a rollback finds it; but only if
+    it is verified.
     """
     began = monotonic()
 
@@ -41,12 +42,12 @@ async def send(
             cluster=new.cluster.cluster.name,
             number=number,
             replaces=now.digest,
-            operator=getpass.getuser(),
+            operator=signer_name(where.secrets, getpass.getuser()),
             reason=why,
             now=datetime.now(UTC),
         )
 
-    first = not now.number and now.text != new.text
+    first = not now.number and not now.doubt and now.text != new.text
     configuration = signed(new.text, now.latest + 1 + first, reason)
     if unusable := await _unusable(bus, now.cluster(), new.cluster, configuration):
         console.print(Text("\n".join(f"refused: {one}" for one in unusable), "bold red"))
@@ -59,6 +60,7 @@ async def send(
     if isinstance(reply, Refused):
         console.print(Text(f"refused: {reply.reason}", "bold red"))
         return False
+    verified.note_applied(where.secrets, configuration)
     copies.note(where.secrets, new.text if new.in_file else None)
     if not new.in_file:
         copies.follow(where.secrets, now.text, new.text)

@@ -7,7 +7,6 @@ from pathlib import Path
 
 from holdfast.bus.bus import Bus
 from holdfast.bus.members import keepers
-from holdfast.client import configurations
 from holdfast.client.connection import Target
 from holdfast.client.groups import request_and_wait
 from holdfast.client.leader import ASK_TIMEOUT, hand_over, status_where, store_override
@@ -16,6 +15,7 @@ from holdfast.clock import monotonic
 from holdfast.config import ClusterFile
 from holdfast.console.config.sending import send
 from holdfast.console.config.validation import New
+from holdfast.console.config.verified import Verifier
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.machine import as_bytes
 from holdfast.console.deploy.preflight import disturbed, health_problems, owned
@@ -49,6 +49,10 @@ class Running:
         if status is None:
             raise HoldfastError("no decider answers", place=self._cluster.name, cure=AGAIN)
         return status
+
+    def verifier(self) -> Verifier:
+        """For the configurations that deciders send."""
+        return Verifier(self.bus, self._where)
 
     async def settled(self) -> StatusReply:
         """Wait until nothing has been wrong for a whole lease.
@@ -186,8 +190,10 @@ class Running:
 
         `edited`: also if it differs from the one in use. Otherwise that is somebody's newer change.
         """
-        now = await configurations.fetch(self.bus)
-        if (edited and now.cluster() != parsed(text)) or (now.latest and not now.number):
+        now = await self.verifier().examine()
+        if (edited and (now.doubt or now.cluster() != parsed(text))) or (
+            now.latest and not now.number
+        ):
             new = New(name=self._reason, text=as_bytes(text), cluster=parsed(text), in_file=True)
             if not await send(self.bus, self._where, new, now, self._reason, _console):
                 raise HoldfastError("is not stored", place="the new cluster file", cure=AGAIN)

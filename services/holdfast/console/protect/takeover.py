@@ -20,6 +20,7 @@ from holdfast.client import configurations
 from holdfast.client.connection import Target
 from holdfast.client.leader import ask, status_where
 from holdfast.clock import monotonic
+from holdfast.console.config import verified
 from holdfast.console.config.sending import send
 from holdfast.console.config.validation import New
 from holdfast.console.protect.draft import Draft, appended, as_new
@@ -124,7 +125,7 @@ class Takeover:
         raise self.failed("the configuration is refused")
 
     async def _in_use(self) -> configurations.Revision:
-        now = await configurations.fetch(self.bus)
+        now = await verified.fetch(self.bus, self._where)
         if now.digest not in self._ours:
             raise self.failed(f"{now.name} was applied meanwhile")
         return now

@@ -11,6 +11,8 @@ import logging
 from collections.abc import Callable
 from datetime import UTC, datetime
 
+import msgspec
+
 from holdfast.applied.cluster_file import one_line
 from holdfast.applied.signed import NotApplicable, digest, named, pack, without_text
 from holdfast.applied.stored import Kept
@@ -20,7 +22,7 @@ from holdfast.bus.errors import Conflict
 from holdfast.bus.store import OwnershipStore
 from holdfast.clock import monotonic
 from holdfast.config import ClusterFile
-from holdfast.confirmation import lately
+from holdfast.confirmation import ConfirmationError, check_signer, lately
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import cluster_entity
 from holdfast.events.system import ConfigurationApplied, ConfigurationRefused
@@ -53,6 +55,8 @@ SHOWN_WITHIN = 4.0
 TAKEN_WITHIN = 2.0
 """Seconds in which this decider itself takes over what was applied last; less than is waited for
 an answer."""
+KEYS_AGAIN = 2.0
+"""Seconds between looks at the operators' keys, while a newer configuration is rejected."""
 MOST_STOPPED = 100
 DOUBTFUL = "it may or may not be stored: check `holdfast config history`"
 _log = logging.getLogger("holdfast.decider")
@@ -72,6 +76,9 @@ class Configurations:
         self._revisions: dict[int, int] = {}
         self._known: dict[int, Configuration] = {}
         """Those that count, by number."""
+        self._doubted: dict[int, Configuration] = {}
+        """Those that do not, by slot: their key may reach this place later."""
+        self._keys = runtime.home.keys_version()
         self._changed = asyncio.Event()
         self._learned = asyncio.Event()
         """Set with the next one that counts."""
@@ -85,14 +92,17 @@ class Configurations:
     def seen(self, slot: int, configuration: Configuration | None, revision: int) -> None:
         """The bucket shows what a slot holds; None: nonsense."""
         self._revisions[slot] = revision
+        self._doubted.pop(slot, None)
         if configuration is not None and configuration.number % SLOTS == slot:
             self._learn(configuration)
 
     def _learn(self, configuration: Configuration) -> None:
         """Only an operator's counts. Whether it can be used here, each service says."""
         try:
-            self._rt.home.authentic(configuration)
+            self._rt.home.acceptable(configuration)
         except NotApplicable as error:
+            self._doubted[configuration.number % SLOTS] = configuration
+            self._changed.set()
             subject = f"$KV.{subjects.OWNERSHIP_BUCKET}"
             self._rt.rejects.reject(subject, "forged", f"{error.place} {error.problem}")
             if configuration.number > max(self._known, default=0):
@@ -115,6 +125,16 @@ class Configurations:
             except SpoolError as error:
                 _log.critical("%s is in use, but not on record: %s", named(configuration), error)
 
+    def _follow_keys(self) -> None:
+        """Judge all of them anew if the operators' keys have changed."""
+        if (version := self._rt.home.keys_version()) == self._keys:
+            return
+        self._keys = version
+        again = [*self._known.values(), *self._doubted.values()]
+        self._known, self._doubted, self.rejected = {}, {}, ""
+        for configuration in again:
+            self._learn(configuration)
+
     async def keep(self) -> None:
         """Bring the newest one to this place whenever there is one. Runs until cancelled.
 
@@ -124,7 +144,14 @@ class Configurations:
             if (kept := self._rt.home.read()) is not None:
                 self._learn(kept.configuration)
         while True:
-            await self._changed.wait()
+            newest = max(self._known, default=0)
+            waiting = any(one.number > newest for one in self._doubted.values())
+            with contextlib.suppress(TimeoutError):
+                async with asyncio.timeout(KEYS_AGAIN if waiting else None):
+                    await self._changed.wait()
+            self._follow_keys()
+            if not self._changed.is_set():
+                continue
             self._changed.clear()
             latest = self._latest()
             if latest is None:
@@ -140,6 +167,9 @@ class Configurations:
 
     async def get(self, request: ConfigurationRequest) -> ConfigurationReply | Refused:
         """The one that is asked for, and which there were."""
+        if request.operators:
+            return self._operators()
+        self._follow_keys()
         unsettled = await self._unsettled()
         if unsettled and not self.problem:
             return Refused(reason=unsettled)
@@ -160,6 +190,8 @@ class Configurations:
                 latest=latest,
                 history=history,
                 stopped=self._stopped()[-MOST_STOPPED:],
+                signed=_signature(self._known.get(self._rt.configuration)),
+                operators=self._serial(),
             )
         found = self._known.get(wanted)
         if found is None:
@@ -171,18 +203,36 @@ class Configurations:
             packed=found.packed,
             latest=latest,
             history=history,
+            signed=_signature(found),
+            operators=self._serial(),
         )
+
+    def _serial(self) -> int:
+        try:
+            return self._rt.home.operators().serial
+        except NotApplicable:
+            return 0
+
+    def _operators(self) -> ConfigurationReply | Refused:
+        try:
+            text = msgspec.json.encode(self._rt.home.operators())
+            packed = pack(text, "the list of operators")
+        except NotApplicable as error:
+            return Refused(reason=one_line(error))
+        return ConfigurationReply(number=0, digest=digest(text), packed=packed)
 
     async def apply(self, request: ApplyRequest) -> AppliedReply | Refused:
         """Store it, unless something speaks against it. One at a time."""
         wanted = request.configuration
         async with self._applying:
+            self._follow_keys()
             if unsettled := await self._unsettled():
                 return Refused(reason=unsettled, transient=not self.problem)
             try:
                 new = await asyncio.to_thread(self._rt.home.judged, wanted)
+                check_signer(self._rt.home.secrets, wanted.key, wanted.operator)
             except HoldfastError as error:
-                if isinstance(error, NotApplicable):
+                if isinstance(error, NotApplicable | ConfirmationError):
                     subject = subjects.admin("decider")
                     self._rt.rejects.reject(subject, "forged", f"{error.place} {error.problem}")
                 return Refused(reason=f"{error.place}: {error.problem}: {error.cure}"[:1000])
@@ -290,3 +340,7 @@ class Configurations:
             return self._rt.config_file.read_bytes()
         except OSError:
             return b""
+
+
+def _signature(configuration: Configuration | None) -> Configuration | None:
+    return None if configuration is None else replace(configuration, packed=b"")

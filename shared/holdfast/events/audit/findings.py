@@ -19,6 +19,7 @@ class Kind(StrEnum):
     CYCLE = "cycle"
     SAME_ID = "same_id"
     UNPROVEN_WORD = "unproven_word"
+    UNEXPLAINED_CONFIGURATION = "unexplained_configuration"
 
 
 class Finding(msgspec.Struct, frozen=True, kw_only=True):
@@ -76,8 +77,11 @@ CURES = {
     " again once it has published its spool",
     Kind.ROOTLESS: "an action without a signal or request behind it: report this as a bug",
     Kind.CYCLE: "causes cannot form a circle: some event was forged",
-    Kind.UNPROVEN_WORD: "the operator's signature cannot be verified: ask the operator; a key that "
-    "was replaced stays in public_keys.json, under a name like operator-2026",
+    Kind.UNPROVEN_WORD: "the operator's signature cannot be verified: ask the operator, and see "
+    "whether `holdfast operator list` knows the key",
+    Kind.UNEXPLAINED_CONFIGURATION: "it bypassed `holdfast config apply`, unless its request is "
+    "still in a spool or the record was lost: read `holdfast config show --unverified`, remove "
+    "the key if its holder did not sign it, and apply a changed file",
     Kind.SAME_ID: "two different events carry one id: some event was forged",
 }
 """What an operator does about each kind."""

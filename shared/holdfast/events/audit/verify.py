@@ -7,6 +7,7 @@ from holdfast.events.audit.chains import Chains
 from holdfast.events.audit.findings import Finding, Kind, Report
 from holdfast.events.audit.words import Words
 from holdfast.events.envelope import Envelope, MalformedEvent, decode_envelope
+from holdfast.keys.operators import Operators
 
 
 class Audit:
@@ -14,11 +15,13 @@ class Audit:
 
     `whole` is False for a record that was full and dropped its oldest events: then chains may
     begin late and causes may be older than the first event fed, which must be the oldest.
-    `operators` are the public keys of those whose word may fence a node; None: they are not known
-    here, and whose the keys are that signed is left open.
+    `operators` is their list, or just their public keys; None: they are not known here, and
+    whose the keys are that signed is left open.
     """
 
-    def __init__(self, *, whole: bool = True, operators: Collection[str] | None = None) -> None:
+    def __init__(
+        self, *, whole: bool = True, operators: Operators | Collection[str] | None = None
+    ) -> None:
         self.events = 0
         self._whole = whole
         self._oldest = ""
@@ -46,6 +49,13 @@ class Audit:
         self._chains.add(envelope)
         self._causes.add(envelope)
         self._words.add(envelope)
+
+    def explain(self, number: int, digest: str, doubt: str = "") -> None:
+        """After the last event: this configuration is in use, so a request must have led to it.
+
+        `doubt`: what is wrong with its own signature.
+        """
+        self._words.explain(number, digest, doubt, whole=self._whole)
 
     def report(self) -> Report:
         """What the record proves, and what it does not."""

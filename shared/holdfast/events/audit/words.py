@@ -2,15 +2,17 @@
 who has the key."""
 
 from collections.abc import Collection
+from datetime import datetime
 
 import msgspec
 
 from holdfast.applied.signed import signed
-from holdfast.confirmation import fits, text
+from holdfast.confirmation import LASTS, fits, text
 from holdfast.events.audit.findings import Finding, Kind
 from holdfast.events.envelope import Envelope, MalformedEvent
 from holdfast.events.registry import decode_data
 from holdfast.events.system import OperatorRequest
+from holdfast.keys.operators import SHARED, Operator, Operators
 from holdfast.wire import FenceRequest
 from holdfast.wire.configurations import Configuration
 
@@ -23,7 +25,10 @@ APPLY = "config apply"
 class Words:
     """Counts words that hold. `operators`: their public keys; None where they are not known."""
 
-    def __init__(self, operators: Collection[str] | None) -> None:
+    def __init__(self, operators: Operators | Collection[str] | None) -> None:
+        if operators is not None and not isinstance(operators, Operators):
+            operators = Operators(operators=[Operator(name=SHARED, key=key) for key in operators])
+        self._requested: set[tuple[int, str]] = set()
         self._operators = operators
         self._seen: set[str] = set()
         self.verified = 0
@@ -43,9 +48,13 @@ class Words:
             return
         self._seen.add(envelope.id)
         cluster = envelope.source.removeprefix("/").partition("/")[0]
-        problem = _problem(data, cluster, self._operators)
+        problem = _problem(data, cluster)
+        if not problem and self._operators is not None:
+            problem = _whose(self._operators, data.arguments["key"], data.operator, envelope.time)
         if not problem:
             self.verified += 1
+            if data.request == APPLY:
+                self._requested.add((int(data.arguments["number"]), data.arguments["digest"]))
             return
         self.findings.append(
             Finding(
@@ -56,8 +65,41 @@ class Words:
             )
         )
 
+    def explain(self, number: int, digest: str, doubt: str, *, whole: bool) -> None:
+        """Add a finding unless a verified request asked for this configuration."""
+        dropped = not whole and all(other > number for other, _ in self._requested)
+        if doubt or not (dropped or (number, digest) in self._requested):
+            self.findings.append(
+                Finding(
+                    kind=Kind.UNEXPLAINED_CONFIGURATION,
+                    source=f"configuration {number}",
+                    event="",
+                    detail=doubt or f"{digest[:12]} is in use, but no request asked for it",
+                )
+            )
 
-def _problem(data: OperatorRequest, cluster: str, operators: Collection[str] | None) -> str:
+
+def _whose(operators: Operators, key: str, name: str, recorded_at: str) -> str:
+    """Why the key could not sign at that time, under that name; empty: it could."""
+    found = operators.find(key)
+    if found is None:
+        return f"{key} is not an operator's key"
+    if found.retired_at and _seconds(found.retired_at, recorded_at) > LASTS:
+        return f"the key of {found.name} was retired at {found.retired_at}"
+    # The shared key states a login, which may have become a person's name since.
+    if found.name != SHARED and operators.name_for(key, name) == found.name != name:
+        return f"the key is that of {found.name}"
+    return ""
+
+
+def _seconds(earlier: str, later: str) -> float:
+    try:
+        return (datetime.fromisoformat(later) - datetime.fromisoformat(earlier)).total_seconds()
+    except (ValueError, TypeError):
+        return float("inf")
+
+
+def _problem(data: OperatorRequest, cluster: str) -> str:
     key = data.arguments.get("key", "")
     if not data.signature:
         return "it holds no signature"
@@ -65,15 +107,14 @@ def _problem(data: OperatorRequest, cluster: str, operators: Collection[str] | N
         return f"the signature is not by {key}"
     if data.signed != _said(data, cluster, key):
         return "what was signed is not what the event says"
-    if operators is not None and key not in operators:
-        return f"{key} is not an operator's key"
     return ""
 
 
 def _said(data: OperatorRequest, cluster: str, key: str) -> str:
     """The text that an operator would have signed who asked for what the event says."""
     if data.request == APPLY:
-        return _applied(data, cluster, key)
+        configuration = configuration_of(data, cluster)
+        return signed(configuration) if configuration else ""
     try:
         signed_at = msgspec.json.decode(data.signed, type=list[str])[-1]
         request = msgspec.convert(
@@ -94,12 +135,12 @@ def _said(data: OperatorRequest, cluster: str, key: str) -> str:
     return text(request, cluster)
 
 
-def _applied(data: OperatorRequest, cluster: str, key: str) -> str:
-    """The same of a configuration."""
+def configuration_of(data: OperatorRequest, cluster: str) -> Configuration | None:
+    """The configuration, without its text, that a `config apply` in the record asked for."""
     given = data.arguments
     try:
         signed_at = msgspec.json.decode(data.signed, type=list[str | int])[-1]
-        configuration = msgspec.convert(
+        return msgspec.convert(
             {
                 "cluster": cluster,
                 "number": int(given["number"]),
@@ -108,11 +149,11 @@ def _applied(data: OperatorRequest, cluster: str, key: str) -> str:
                 "replaces": given["replaces"],
                 "operator": data.operator,
                 "reason": given.get("reason", ""),
-                "key": key,
+                "key": given["key"],
                 "signed_at": signed_at,
+                "signature": data.signature,
             },
             Configuration,
         )
     except (msgspec.DecodeError, msgspec.ValidationError, IndexError, KeyError, ValueError):
-        return ""
-    return signed(configuration)
+        return None

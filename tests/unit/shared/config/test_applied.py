@@ -18,7 +18,7 @@ from holdfast.applied.follower import ConfigFollower
 from holdfast.applied.signed import NotApplicable, digest, pack, sign, unpack, verified
 from holdfast.applied.stored import FILE, Home, Kept
 from holdfast.config.load import understood
-from holdfast.confirmation import REGISTER, operators
+from holdfast.confirmation import REGISTER
 from holdfast.local.state_folder import ALIVE
 from holdfast.wire.configurations import Configuration
 from tests.support.cluster_file import write_cluster_file, write_seed
@@ -195,7 +195,7 @@ def test_a_word_that_was_altered_makes_it_count_no_more(
     place: Place, change: dict[str, object]
 ) -> None:
     good = place.signed(place.with_shop())
-    known = operators(place.home.secrets / REGISTER)
+    known = place.home.operators()
     assert verified(good, known).cluster.groups
     with pytest.raises(NotApplicable):
         verified(msgspec.structs.replace(good, **change), known)
