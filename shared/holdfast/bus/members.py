@@ -3,7 +3,8 @@
 A place without a vote runs its nats-server without JetStream. One that had it once (an older
 configuration, a vote that it has no more) still counts as a member, and so against the majority
 without which no record can be written, until it is removed. That takes NATS' system account, whose
-only user may do this and nothing else, and proves itself with the secret of the routes.
+only user may do this and call elections (`holdfast.bus.elections`), and nothing else. The user
+proves itself with the secret of the routes.
 """
 
 import asyncio
@@ -43,7 +44,7 @@ async def leave_to_voters(cluster: ClusterFile, servers: list[str], secrets: Pat
     voters = set(cluster.cluster.all_voters())
     if voters == set(cluster.places()):
         return True
-    async with _system_account(servers, secrets) as client:
+    async with system_account(servers, secrets) as client:
         members, storing = await _members(client)
         strangers = sorted(set(members) - voters)
         if not strangers:
@@ -72,13 +73,13 @@ async def leave_to_voters(cluster: ClusterFile, servers: list[str], secrets: Pat
 
 async def keepers(servers: list[str], secrets: Path) -> set[str]:
     """JetStream's members; none while it has no leader. Takes seconds; raises BusUnavailable."""
-    async with _system_account(servers, secrets) as client:
+    async with system_account(servers, secrets) as client:
         members, _ = await _members(client)
     return set(members)
 
 
 @asynccontextmanager
-async def _system_account(servers: list[str], secrets: Path) -> AsyncIterator[Client]:
+async def system_account(servers: list[str], secrets: Path) -> AsyncIterator[Client]:
     """A connection for a limited time. Raises BusUnavailable."""
     client = await _connect(servers, secrets)
     try:
