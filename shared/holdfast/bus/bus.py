@@ -21,6 +21,7 @@ from nats.aio.msg import Msg
 from holdfast.bus.connection import Connection, unavailable
 from holdfast.bus.decoding import Bad, decode
 from holdfast.bus.errors import BadReply, BusError, BusTimeout, BusUnavailable, MessageTooLarge
+from holdfast.bus.leader_changes import LeaderChanges
 from holdfast.wire import MAX_MESSAGE_BYTES
 
 __all__ = ["BadReply", "Bus", "BusError", "BusTimeout", "BusUnavailable", "MessageTooLarge"]
@@ -51,6 +52,7 @@ class Bus(Connection):
         super().__init__(servers, name=name, inbox=inbox, seed=seed, tls=tls, local=local)
         self.reject: Reject = _log_reject
         """Where bad messages go: subject, kind, reason."""
+        self.leader_changes = LeaderChanges(self)
         self._handlers: set[asyncio.Task[None]] = set()
 
     async def publish(self, subject: str, message: msgspec.Struct) -> None:
