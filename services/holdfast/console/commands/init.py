@@ -17,7 +17,6 @@ from holdfast.console.config import validation
 from holdfast.console.deploy.flags import AS_BEFORE, NO_LAYOUT, Deployment, Layout
 from holdfast.console.provision import credentials
 from holdfast.console.provision.bus_access import admit, closed_to, group_of, known_group
-from holdfast.console.provision.bus_config import ROUTES_FILE, render, render_routes
 from holdfast.console.provision.files import folder, write
 from holdfast.console.provision.permissions import PEOPLE
 from holdfast.errors import HoldfastError
@@ -78,7 +77,8 @@ def init(
         console.print(
             Text(
                 f"{len(made)} made under {out}. Copy each folder to its place, and run there: "
-                "systemctl reload holdfast-bus. Services load them when they next connect"
+                "`holdfast bus-config`, and then systemctl reload holdfast-bus. Services load "
+                "them when they next connect"
             )
         )
         return 0
@@ -125,14 +125,12 @@ def bus_config(
     mine = (f"nodes.{place}.", f"witnesses.{place}.")
     if local := [one for one in found if one.key.startswith(mine)]:
         raise ConfigError(str(config), in_order(file, local))
-    keys = credentials.read_register(secrets)
+    files = credentials.bus_files(cluster, place, secrets, str(store))
     tls = credentials.server_tls(secrets)
-    token = credentials.read_route_token(secrets)
-    text = render(cluster, place, keys, store=str(store), tls=tls)
     folder(out)
     group = known_group(out) if user is None else group_of(user)
-    write(out / ROUTES_FILE, render_routes(cluster, place, token, tls=tls), group=group)
-    write(out / "nats.conf", text, group=group)
+    for name, content in files.items():
+        write(out / name, content, group=group)
     if group is not None and user is not None:
         proofs = [Path(one) for one in (tls.ca, tls.certificate, tls.key)] if tls else []
         admit(group, read=[out, *proofs], enter=[secrets] if tls else [])

@@ -4,6 +4,7 @@ They are those of `installer.py`. An `environment` is an image here.
 """
 
 import contextlib
+import functools
 import os
 import shlex
 import shutil
@@ -22,6 +23,17 @@ from holdfast.console.deploy.engine import (
     move_children,
     state_folder,
     variables,
+    volume_folder,
+)
+from holdfast.console.deploy.key_steps import (
+    KEYS_STAMP,
+    certificates_here,
+    drop_operator_key,
+    has_keys,
+    note_keys,
+    reload_bus,
+    secrets_of,
+    uses_list,
 )
 from holdfast.console.deploy.machine import (
     CLUSTER,
@@ -49,7 +61,6 @@ from holdfast.console.deploy.steps import (
     Found,
     judge_fencing,
     manifest_of,
-    renews_certificates,
     require_place,
     require_watchdog,
     unpack,
@@ -79,6 +90,7 @@ def inspect_machine(files: Files) -> Found:
         environment=variables().get("IMAGE", ""),
         running=[one for one in SERVICES if _NAMES[one] in found],
         releases=[],
+        certificates=certificates_here(),
     )
 
 
@@ -150,28 +162,47 @@ def _try(files: Files, image: str) -> None:
 
 
 def refresh(files: Files) -> None:
-    """Give a running place what needs no restart, such as renewed certificates."""
-    renewed = renews_certificates(files)
-    unpack({CLUSTER: files[CLUSTER], **_secrets(files)}, ETC)
+    """Give a running place the files of the bundle, and restart nothing."""
+    unpack({CLUSTER: files[CLUSTER], **secrets_of(files)}, ETC)
     _set_up()
-    if renewed and (bus := _running().get("bus")) and bus.pid:
-        os.kill(bus.pid, signal.SIGHUP)
+
+
+def install_keys(files: Files) -> bool:
+    """Put the bundle's keys into effect. Returns whether the place's version uses the list."""
+    require_place(files)
+    place = variables()
+    if not place:
+        raise Failed("Holdfast is not installed there", "run `holdfast deploy`")
+    if not has_keys(files, place["IMAGE"]):
+        unpack(secrets_of(files), ETC)
+        drop_operator_key(files)
+        _set_up()
+        run("sync", "--file-system", ETC)
+        if (bus := _running().get("bus")) and bus.pid:
+            hang_up = functools.partial(os.kill, bus.pid, signal.SIGHUP)
+            reload_bus(manifest_of(files)["bus_health"], hang_up, _log_command("bus"))
+        note_keys(files, place["IMAGE"])
+    return uses_list(volume_folder(f"{place['COMPOSE_PROJECT_NAME']}_config") / "bus")
 
 
 def start(files: Files, environment: str, services: list[str]) -> None:
     """Put the bundle in place, and start or replace the containers of these services."""
     project, found = _project(files, environment), _running()
     keep_workloads = WORKLOADS in found and WORKLOADS not in services
-    unpack(_secrets(files), ETC)
+    unpack(secrets_of(files), ETC)
+    drop_operator_key(files)
     write(project, files[CLUSTER], found, keep_workloads)
     run("sync", "--file-system", ETC)
     if not found:
         compose("up", "--detach", "--force-recreate")
+        note_keys(files, environment)
         return
     _set_up()
     if defines(project, WORKLOADS) and not keep_workloads:
         _replace(WORKLOADS)
     _restart(project, services)
+    if "bus" in services:
+        note_keys(files, environment)
 
 
 def _restart(project: Project, services: list[str]) -> None:
@@ -221,7 +252,7 @@ def leave(files: Files) -> None:
     for folder in (ETC / "secrets", NOTES):
         with contextlib.suppress(FileNotFoundError):
             shutil.rmtree(folder)
-    for file in (".env", "compose.yaml", CLUSTER, MANIFEST):
+    for file in (".env", "compose.yaml", CLUSTER, MANIFEST, KEYS_STAMP):
         (ETC / file).unlink(missing_ok=True)
     run("sync", "--file-system", "/etc")
 
@@ -232,10 +263,6 @@ def _running() -> dict[str, Container]:
 
 def _project(files: Files, image: str) -> Project:
     return project_of(image, files[CLUSTER], manifest_of(files)["place"])
-
-
-def _secrets(files: Files) -> Files:
-    return {name: text for name, text in files.items() if name.startswith("secrets/")}
 
 
 def _log_command(service: str) -> str:

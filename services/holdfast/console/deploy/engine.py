@@ -76,7 +76,12 @@ def in_image(image: str, script: str, *, options: tuple[str, ...] = (), text: st
 
 def state_folder() -> Path:
     """Where the machine keeps the state volume; a path that does not exist if there is none."""
-    inspect = ("docker", "volume", "inspect", "--format={{.Mountpoint}}", STATE_VOLUME)
+    return volume_folder(STATE_VOLUME)
+
+
+def volume_folder(name: str) -> Path:
+    """The same for any volume."""
+    inspect = ("docker", "volume", "inspect", "--format={{.Mountpoint}}", name)
     return Path(run(*inspect, codes=(0, 1)).strip() or os.devnull)
 
 

@@ -1,14 +1,17 @@
 """The folder that `holdfast init` creates: cluster file, keys, bundles and deployment settings."""
 
+import errno
 import fcntl
+import os
 import re
 from collections.abc import Iterator
-from contextlib import contextmanager
+from contextlib import ExitStack, contextmanager, suppress
 from dataclasses import dataclass, replace
 from pathlib import Path
 
 import msgspec
 
+from holdfast.bus.members import ROUTE_TOKEN
 from holdfast.channels.files import FOLDER as CHANNEL_FILES
 from holdfast.client.connection import Which, state_folder
 from holdfast.config.model import ClusterFile
@@ -19,11 +22,12 @@ from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.cluster_file import new_cluster
 from holdfast.console.deploy.flags import NO_LAYOUT, NO_MAILING, Deployment, Layout
 from holdfast.console.deploy.machine import CLUSTER, as_bytes, as_text
+from holdfast.console.deploy.remote import Remote
 from holdfast.console.deploy.steps import Files
-from holdfast.console.provision import credentials
+from holdfast.console.provision import credentials, key_list
 from holdfast.console.provision.files import write
-from holdfast.console.provision.permissions import users
 from holdfast.errors import HoldfastError
+from holdfast.keys import pins
 
 SETTINGS = "deployment.json"
 
@@ -79,18 +83,32 @@ class Home:
 
     def make_keys(self, cluster: ClusterFile) -> None:
         """For places that have none yet. The authority may be offline otherwise."""
-        if not all((self.path / place).is_dir() for place in cluster.places()):
-            tls = (self.path / OPERATOR / "ca.pem").exists()
-            if tls and not (self.path / "ca/ca.pem").exists():
-                cure = "restore the `ca` folder"
-                raise HoldfastError("the authority is missing", place=str(self.path), cure=cure)
-            credentials.initialise(cluster, self.path, tls=tls)
-        elif not all(credentials.seed_file(self.path, user).exists() for user in users(cluster)):
-            credentials.initialise(cluster, self.path, tls=False)  # for a newer version's services
+        tls = (self.path / OPERATOR / "ca.pem").exists()
+        known = key_list.places_in(self.path)
+        new = [one for one in self.admitted(cluster) if one not in known]
+        if new and tls and not (self.path / "ca/ca.pem").exists():
+            cure = "restore the `ca` folder"
+            raise HoldfastError("the authority is missing", place=str(self.path), cure=cure)
+        credentials.initialise(cluster, self.path, tls=tls and bool(new))
+
+    def admitted(self, cluster: ClusterFile) -> list[str]:
+        """The places of a cluster that are not shut out."""
+        shut_out = key_list.shut_out(self.path)
+        return [one for one in cluster.places() if one not in shut_out]
+
+    def remote(self, text: str, place: str) -> Remote:
+        """The machine of a place, by that cluster file, unless it must get no keys."""
+        address, listed = parsed(text).places()[place].address, pins.read(self.path)
+        if listed and listed.left.get(place) == address:
+            cure = "finish `holdfast witness replace`: run it again"
+            raise HoldfastError(f"is being moved away from {address}", place=place, cure=cure)
+        return Remote(place, address, self.settings().ssh_user)
 
     def bundle(self, text: str, place: str) -> Files:
-        """The bundle of a place, with that cluster file."""
-        settings, secrets = self.settings(), self._keys(place)
+        """The bundle of a place, with that cluster file. It lacks keys that were moved there."""
+        settings, secrets = self.settings(), self._common()
+        if (self.path / place).exists():
+            secrets |= self._keys(place)
         if place in settings.operators:
             secrets |= {f"{OPERATOR}/{name}": key for name, key in self._keys(OPERATOR).items()}
         if "notifier" in bundle.services(parsed(text), place):
@@ -104,8 +122,16 @@ class Home:
         if file.exists() and (before := file.read_bytes()) != as_bytes(text):
             write(self.path / f"{CLUSTER}.before", before)
         write(file, as_bytes(text))
-        for place in bundle.parsed(text).places():
+        self.write_bundles(text)
+
+    def write_bundles(self, text: str) -> None:
+        """Write the bundle of each place that is not shut out."""
+        for place in self.admitted(parsed(text)):
             bundle.save(self.path / f"{place}.tar.gz", self.bundle(text, place))
+
+    def _common(self) -> Files:
+        found = (self.path / name for name in (*key_list.LISTS, ROUTE_TOKEN, pins.SYSTEM_TOKEN))
+        return {one.name: as_text(one.read_bytes()) for one in found if one.exists()}
 
     def _keys(self, owner: str) -> Files:
         folder = self.path / owner
@@ -122,20 +148,36 @@ def locked(state: Path | None) -> Iterator[Home]:
     """The folder meant, for this command alone. Raises HoldfastError."""
     path = state_folder(state)
     try:
-        lock = credentials.seed_file(path, OPERATOR).open("rb")
+        credentials.seed_file(path, OPERATOR).open("rb").close()
     except OSError as error:
         problem = f"is not a folder made by `holdfast init`: {error.strerror}"
         cure = "give that with --state, or in HOLDFAST_HOME"
         raise HoldfastError(problem, place=str(path), cure=cure) from error
-    with lock:
-        try:
-            fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
-        except BlockingIOError:
-            problem = "another command is changing this cluster"
-            raise HoldfastError(
-                problem, place=str(path), cure="wait until it has finished"
-            ) from None
+    with exclusive(path):
         yield Home(path)
+
+
+@contextmanager
+def exclusive(keys: Path) -> Iterator[None]:
+    """Keep other commands from changing a key folder meanwhile. Raises HoldfastError."""
+    with ExitStack() as stack:
+        # Earlier versions lock the operator's key, which a rotation replaces.
+        for path in (keys, credentials.seed_file(keys, OPERATOR)):
+            try:
+                with suppress(FileNotFoundError):
+                    lock = os.open(path, os.O_RDONLY)
+                    stack.callback(os.close, lock)
+                    fcntl.flock(lock, fcntl.LOCK_EX | fcntl.LOCK_NB)
+            except BlockingIOError:
+                problem = "another command is changing this cluster"
+                cure = "wait until it has finished"
+                raise HoldfastError(problem, place=str(keys), cure=cure) from None
+            except OSError as error:
+                # NFS locks only what is open for writing, which a folder never is.
+                if error.errno != errno.EBADF:
+                    cure = "run this as the owner of the folder"
+                    raise HoldfastError(str(error), place=str(keys), cure=cure) from error
+        yield
 
 
 def create_home(
@@ -175,7 +217,7 @@ def create_home(
     credentials.initialise(cluster, out, tls=tls, renew=renew, names=names)
     home.keep_settings(settings)
     home.keep(text)
-    return list(cluster.places())
+    return home.admitted(cluster)
 
 
 def _cluster_text(home: Home, config: Path | None, layout: Layout) -> str:

@@ -11,6 +11,16 @@ import tempfile
 from pathlib import Path
 from typing import TypedDict
 
+from holdfast.console.deploy.key_steps import (
+    KEYS_STAMP,
+    certificates_here,
+    drop_operator_key,
+    has_keys,
+    note_keys,
+    reload_bus,
+    secrets_of,
+    uses_list,
+)
 from holdfast.console.deploy.machine import (
     BUS_USER,
     CLUSTER,
@@ -39,7 +49,6 @@ from holdfast.console.deploy.steps import (
     Manifest,
     judge_fencing,
     manifest_of,
-    renews_certificates,
     require_place,
     require_watchdog,
     unpack,
@@ -66,8 +75,7 @@ def inspect_machine(files: Files) -> Found:
     text = read_file(ETC / CLUSTER)
     if not Path("/run/systemd/system").is_dir():
         raise Failed("systemd does not run here", "make the bundles with `init --compose IMAGE`")
-    program = re.search(r"path=(\S+)/bin/python ", unit_property("failover_decider", "ExecStart"))
-    environment = program[1] if program else ""
+    environment = _environment()
     releases = {str(one.parent) for one in RELEASES.glob("*/complete")}
     broken = {one for one in {environment, *releases} - {""} if not holdfast_starts(one)}
     states = dict(unit_states())
@@ -82,7 +90,13 @@ def inspect_machine(files: Files) -> Found:
         releases=[Path(one).name for one in releases - broken],
         broken=sorted(broken),
         python=f"{sys.version_info.major}.{sys.version_info.minor}",
+        certificates=certificates_here(),
     )
+
+
+def _environment() -> str:
+    program = re.search(r"path=(\S+)/bin/python ", unit_property("failover_decider", "ExecStart"))
+    return program[1] if program else ""
 
 
 def install(package: Package, release: str, host: bool) -> None:
@@ -143,6 +157,8 @@ def check(files: Files, environment: str) -> list[str]:
     _check_machine(manifest, environment)
     with tempfile.TemporaryDirectory(dir="/run") as name:
         room = Path(name)
+        with contextlib.suppress(FileNotFoundError):  # the bundle lacks keys that were moved here
+            shutil.copytree(ETC / "secrets", room / "secrets")
         unpack(files, room)
         _configure_bus(room, manifest, environment)
         run(f"{environment}/bin/nats-server", "-t", "-c", room / "bus/nats.conf")
@@ -184,11 +200,29 @@ def _check_fencing(file: Path, environment: str) -> None:
 
 
 def refresh(files: Files) -> None:
-    """Give a running place what needs no restart, such as renewed certificates."""
-    renewed = renews_certificates(files)
+    """Give a running place the files of the bundle, and restart nothing."""
     unpack(files, ETC, pwd.getpwnam(BUS_USER).pw_gid)
-    if renewed:
-        run("systemctl", "reload", unit_name("bus"))
+
+
+def install_keys(files: Files) -> bool:
+    """Put the bundle's keys into effect. Returns whether the place's version uses the list."""
+    require_place(files)
+    manifest, environment = manifest_of(files), _environment()
+    if not environment:
+        raise Failed("Holdfast is not installed there", "run `holdfast deploy`")
+    if not has_keys(files, environment):
+        unpack(secrets_of(files), ETC, pwd.getpwnam(BUS_USER).pw_gid)
+        drop_operator_key(files)
+        _write_bus(manifest, environment)
+        run("sync", "--file-system", ETC)
+        if unit_property("bus", "ActiveState") == "active":
+            reload_bus(
+                manifest["bus_health"],
+                lambda: run("systemctl", "reload", unit_name("bus")),
+                f"journalctl --unit {unit_name('bus')}",
+            )
+        note_keys(files, environment)
+    return uses_list(ETC / "bus")
 
 
 def start(files: Files, environment: str, services: list[str]) -> None:
@@ -205,10 +239,8 @@ def start(files: Files, environment: str, services: list[str]) -> None:
         folder.chmod(0o750)
     ETC.chmod(ETC.stat().st_mode | 0o011)
     unpack(files, ETC, user.pw_gid)
-    _configure_bus(ETC, manifest, environment)
-    for file in (ETC / "bus").glob("*.conf"):
-        os.chown(file, 0, user.pw_gid)
-        file.chmod(0o640)
+    drop_operator_key(files)
+    _write_bus(manifest, environment)
     if not (ETC / "place.env").exists():
         write_file(ETC / "place.env", "\n".join([*_variables(manifest), ""]), 0o644)
     _install_units(files, environment)
@@ -230,6 +262,15 @@ def start(files: Files, environment: str, services: list[str]) -> None:
             cure=f"see `journalctl --unit {unit_name(one)}` there",
         )
         write_file(ETC / "started" / one, _stamp(manifest, environment), 0o644)
+        if one == "bus":
+            note_keys(files, environment)
+
+
+def _write_bus(manifest: Manifest, environment: str) -> None:
+    _configure_bus(ETC, manifest, environment)
+    for file in (ETC / "bus").glob("*.conf"):
+        os.chown(file, 0, pwd.getpwnam(BUS_USER).pw_gid)
+        file.chmod(0o640)
 
 
 def _install_units(files: Files, environment: str) -> None:
@@ -275,7 +316,7 @@ def leave(files: Files) -> None:
     for folder in (ETC / "secrets", ETC / "bus", ETC / "started"):
         with contextlib.suppress(FileNotFoundError):
             shutil.rmtree(folder)
-    for name in (CLUSTER, "place.env"):
+    for name in (CLUSTER, "place.env", KEYS_STAMP):
         (ETC / name).unlink(missing_ok=True)
     run("sync", "--file-system", "/etc", "/usr/local")
 

@@ -9,11 +9,19 @@ from collections.abc import Callable
 from dataclasses import dataclass
 from typing import ParamSpec, TypeVar
 
-from holdfast.console.deploy import containers, engine, installer, machine, project, steps
+from holdfast.console.deploy import (
+    containers,
+    engine,
+    installer,
+    key_steps,
+    machine,
+    project,
+    steps,
+)
 from holdfast.errors import HoldfastError
 
 WITHIN = machine.INSTALL_WITHIN + 3 * machine.STEP_WITHIN
-_MODULES = (machine, steps, installer, engine, project, containers)
+_MODULES = (machine, key_steps, steps, installer, engine, project, containers)
 """Each after those that it imports."""
 # An entry in sys.modules is found first, so a step never imports a Holdfast that is there.
 _SOURCE = f"""\

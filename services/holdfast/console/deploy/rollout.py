@@ -93,7 +93,7 @@ class Rollout:
 
     def remote(self, text: str, name: str) -> Remote:
         """The machine of a place, by that cluster file."""
-        return Remote(name, parsed(text).places()[name].address, self.home.settings().ssh_user)
+        return self.home.remote(text, name)
 
     def need_all(self) -> None:
         """Every place must run."""
@@ -269,6 +269,8 @@ class Rollout:
         for place in running:
             if not fixed(parsed(place.found["text"]), wanted):
                 await place.remote.run(self.steps.refresh, place.files)
+            if "bus" not in place.stale:
+                await place.remote.run(self.steps.install_keys, place.files)
         stale = [one for one in running if one.stale]
         if not stale:
             return

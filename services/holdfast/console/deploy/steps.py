@@ -16,15 +16,14 @@ from collections.abc import Callable, Iterable
 from pathlib import Path
 from typing import NotRequired, TypedDict
 
+from holdfast.console.deploy.key_steps import require_own_keys
 from holdfast.console.deploy.machine import (
     ASK_WITHIN,
-    ETC,
     MANIFEST,
     POLL,
     STEP_WITHIN,
     Failed,
     beat_since,
-    read_file,
     session,
     write_file,
 )
@@ -58,6 +57,7 @@ class Found(TypedDict):
     releases: list[str]
     broken: NotRequired[list[str]]
     python: NotRequired[str]
+    certificates: NotRequired[dict[str, str]]
 
 
 def manifest_of(files: Files) -> Manifest:
@@ -77,10 +77,7 @@ def require_place(files: Files) -> None:
         except OSError as error:
             problem = f"{address}, the address of {manifest['place']}, is not this machine's"
             raise Failed(problem, "correct the address, or take this machine's bundle") from error
-    for name in files:
-        if name.endswith(".nk") and read_file(ETC / name).strip() not in ("", files[name].strip()):
-            problem = f"{ETC / name} is another key: this is another place, or another cluster's"
-            raise Failed(problem, "use the folder of `holdfast init` that it was set up from")
+    require_own_keys(files, manifest["place"])
 
 
 def require_watchdog(manifest: Manifest) -> None:
@@ -99,11 +96,6 @@ def judge_fencing(output: str, state: Path, agent_cure: str) -> None:
             raise Failed(f"{one['key']}: {one['problem']}", one["cure"])
     for agent in report.get("unchecked", []):
         raise Failed(f"{agent} is missing", agent_cure)
-
-
-def renews_certificates(files: Files) -> bool:
-    """Whether the bundle has other certificates than the place."""
-    return any(read_file(ETC / name) != files[name] for name in files if name.endswith(".pem"))
 
 
 def unpack(files: Files, folder: Path, bus_group: int = 0) -> None:

@@ -8,8 +8,10 @@ import msgspec
 from holdfast.bus import relay
 from holdfast.bus.members import ASK, REMOVE, SYSTEM_USER
 from holdfast.config.model import ClusterFile
-from holdfast.console.provision.permissions import grant, users
+from holdfast.console.provision.permissions import PEOPLE, grant, users
 from holdfast.errors import HoldfastError
+from holdfast.keys.operators import OPERATOR
+from holdfast.keys.pins import Pins
 
 MAX_PAYLOAD = 512 * 1024
 ROUTES_FILE = "routes.conf"
@@ -38,14 +40,17 @@ def render(
     *,
     store: str,
     tls: TlsFiles | None = None,
+    pins: Pins | None = None,
 ) -> str:
     """The main file. It includes ROUTES_FILE, which lies beside it and holds a secret.
 
-    `public_keys` maps every user of `permissions.users` to its nkey. Raises HoldfastError when one
-    is missing, or when a path cannot be written in NATS' syntax.
+    `public_keys` maps every user of `permissions.users` to its nkey, and may name personal
+    operators and second keys (`USER+other`). Raises HoldfastError when one is missing, or when a
+    path cannot be written in NATS' syntax.
     """
     here = cluster.places()[place]
     lines = [
+        *([f"# list of keys: revision {pins.revision}"] if pins else []),
         f"server_name: {quote(place)}",
         f"host: {quote(listen_host(cluster, place))}",
         f"port: {here.bus.client_port}",
@@ -58,7 +63,7 @@ def render(
         'ping_interval: "5s"',
         "ping_max: 2",
         *(_jetstream(store) if place in cluster.cluster.all_voters() else []),
-        *_tls(tls, ""),
+        *_tls(tls, "", _client_pins(cluster, pins)),
         f"include {quote(ROUTES_FILE)}",
         "mappings {",
         *(f"  {quote(source)}: {quote(target)}" for source, target in relay.mappings().items()),
@@ -66,7 +71,7 @@ def render(
         "authorization {",
         "  timeout: 2",
         "  users: [",
-        *(line for user in users(cluster) for line in _user(user, public_keys)),
+        *(line for user, key in _keys(cluster, public_keys, pins) for line in _user(user, key)),
         "  ]",
         "}",
     ]
@@ -87,19 +92,29 @@ def _jetstream(store: str) -> list[str]:
 
 
 def render_routes(
-    cluster: ClusterFile, place: str, token: str, *, tls: TlsFiles | None = None
+    cluster: ClusterFile,
+    place: str,
+    token: str,
+    *,
+    tls: TlsFiles | None = None,
+    pins: Pins | None = None,
+    peers: Mapping[str, str] | None = None,
+    system: str | None = None,
 ) -> str:
     """The `cluster` section, for a file that few may read: whoever knows `token` is a server.
 
-    The token is needed beside TLS: clients hold certificates of the same CA. With it deciders also
-    remove places without a vote from JetStream (`holdfast.bus.members`).
+    Under TLS a server must also be in `pins`. `peers` has the tokens of places that demand another.
+    With `system`, or else the token, deciders remove places without a vote from JetStream
+    (`holdfast.bus.members`). A new password is what ends that user's open connections: at a reload
+    nats-server compares clients, unlike routes, with the pins that it had before.
     """
     here = cluster.places()[place]
     routes = []
     for name, other in cluster.places().items():
-        if name != place:
+        if name != place and name in _admitted(cluster, pins):
             address = _host(other.address_in(_route_network(cluster, place, name)))
-            url = f"nats-route://route:{token}@{address}:{other.bus.route_port}"
+            theirs = (peers or {}).get(name, token)
+            url = f"nats-route://route:{theirs}@{address}:{other.bus.route_port}"
             routes.append(f"    {quote(url)}")
     lines = [
         "cluster {",
@@ -109,7 +124,7 @@ def render_routes(
         "  no_advertise: true",
         *_ROUTE_PINGS[len(cluster.network_names()) > 1],
         f"  authorization {{ user: route, password: {quote(token)}, timeout: 2 }}",
-        *_tls(tls, "  "),
+        *_tls(tls, "  ", _route_pins(cluster, pins)),
         "  routes: [",
         *routes,
         "  ]",
@@ -117,7 +132,7 @@ def render_routes(
         "accounts {",
         "  $SYS {",
         "    users: [",
-        f"      {{ user: {SYSTEM_USER}, password: {quote(token)}, permissions: {{",
+        f"      {{ user: {SYSTEM_USER}, password: {quote(system or token)}, permissions: {{",
         f"        publish: {_subjects([ASK, REMOVE])}",
         f"        subscribe: {_subjects(['_INBOX.>'])}",
         "      } }",
@@ -158,19 +173,34 @@ def quote(text: str) -> str:
     return f'"{escaped}"'
 
 
-def _user(user: str, public_keys: Mapping[str, str]) -> list[str]:
-    if user not in public_keys:
-        if user.startswith("web@"):
-            return []  # keys of an earlier version: the bus must start without the page
-        raise HoldfastError(
-            "has no key", place=f"bus user {user}", cure="run `holdfast init` for this cluster file"
-        )
+def _keys(
+    cluster: ClusterFile, public_keys: Mapping[str, str], pins: Pins | None
+) -> list[tuple[str, str]]:
+    """Each user with each of its nkeys that count."""
+    admitted, revoked = ["", *_admitted(cluster, pins)], pins.revoked if pins else []
+    wanted = [user for user in users(cluster) if user.partition("@")[2] in admitted]
+    for user in wanted:
+        # Keys of an earlier version lack the page's, and the bus must start without it.
+        if user not in public_keys and not user.startswith("web@"):
+            cure = "run `holdfast init` for this cluster file"
+            raise HoldfastError("has no key", place=f"bus user {user}", cure=cure)
+    wanted += [one for one in public_keys if one.startswith(f"{OPERATOR}@") and "+" not in one]
+    found = {
+        key: user
+        for user in wanted
+        for name, key in public_keys.items()
+        if name.partition("+")[0] == user and key not in revoked
+    }
+    return [(user, key) for key, user in found.items()]
+
+
+def _user(user: str, key: str) -> list[str]:
     allowed = grant(user)
     answers = '        allow_responses: { max: 1, expires: "30s" }'
     return [
         f"    # {user}",
         "    {",
-        f"      nkey: {quote(public_keys[user])}",
+        f"      nkey: {quote(key)}",
         "      permissions {",
         f"        publish: {_subjects(allowed.publish)}",
         f"        subscribe: {_subjects(allowed.subscribe)}",
@@ -186,9 +216,33 @@ def _subjects(allowed: Iterable[str]) -> str:
     return f"{{ allow: [{quoted}] }}" if quoted else '{ deny: [">"] }'
 
 
-def _tls(tls: TlsFiles | None, indent: str) -> list[str]:
+def _admitted(cluster: ClusterFile, pins: Pins | None) -> list[str]:
+    return [one for one in cluster.places() if pins is None or one not in pins.shut_out]
+
+
+def _route_pins(cluster: ClusterFile, pins: Pins | None) -> list[str]:
+    """Empty, so that every certificate counts, while that of some place is not known."""
+    places = _admitted(cluster, pins)
+    if pins is None or any(one in pins.unlisted or one not in pins.server for one in places):
+        return []
+    return [pin for one in places for pin in pins.server[one]]
+
+
+def _client_pins(cluster: ClusterFile, pins: Pins | None) -> list[str]:
+    """Likewise. A client also needs an nkey, so a revoked place stays out without them."""
+    if pins is None:
+        return []
+    personal = [one for one in pins.client if one.startswith(f"{OPERATOR}@")]
+    holders = [*_admitted(cluster, pins), *PEOPLE, *personal]
+    if any(one in pins.unlisted or one not in pins.client for one in holders):
+        return []
+    return [pin for one in holders for pin in pins.client[one]]
+
+
+def _tls(tls: TlsFiles | None, indent: str, pinned: list[str]) -> list[str]:
     if tls is None:
         return []
+    listed = [f"{indent}    {quote(pin)}" for pin in pinned]
     return [
         f"{indent}tls {{",
         f"{indent}  ca_file: {quote(tls.ca)}",
@@ -196,6 +250,7 @@ def _tls(tls: TlsFiles | None, indent: str) -> list[str]:
         f"{indent}  key_file: {quote(tls.key)}",
         f"{indent}  verify: true",
         f"{indent}  timeout: 2",
+        *([f"{indent}  pinned_certs: [", *listed, f"{indent}  ]"] if pinned else []),
         f"{indent}}}",
     ]
 

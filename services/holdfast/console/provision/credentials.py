@@ -8,20 +8,24 @@ import secrets
 from collections.abc import Mapping
 from pathlib import Path
 
-import msgspec
 import nkeys  # type: ignore[import-untyped]
 
 from holdfast.bus.credentials import urls
 from holdfast.bus.members import ROUTE_TOKEN
 from holdfast.config.model import ClusterFile
-from holdfast.console.provision import certificates
-from holdfast.console.provision.bus_config import TlsFiles
+from holdfast.console.provision import certificates, key_list
+from holdfast.console.provision.bus_config import ROUTES_FILE, TlsFiles, render, render_routes
 from holdfast.console.provision.files import folder, write
+from holdfast.console.provision.operators import new_seed, reconcile
 from holdfast.console.provision.permissions import PEOPLE, users
 from holdfast.errors import HoldfastError
+from holdfast.keys import operators, pins, route_tokens
+from holdfast.keys.operators import OPERATOR
 from holdfast.parsing import text
 
-REGISTER = "public_keys.json"
+REGISTER = operators.REGISTER
+ROTATION = "rotation"
+"""This folder exists while `holdfast keys rotate` is unfinished."""
 READER, SERVERS = "reader", "servers"
 """Beside the key for programs of others: where all nats-servers are."""
 
@@ -46,33 +50,49 @@ def initialise(
     certificate. Raises HoldfastError when the
     folder cannot be written or holds something that is not ours.
     """
-    made = []
     folder(out)
-    register = _read_register(out / REGISTER)
-    for user in users(cluster):
-        path = seed_file(out, user)
-        if path.exists():
-            register[user] = public_key(path)
-        elif user not in register:
-            folder(path.parent)
-            write(path, _new_seed())
-            register[user] = public_key(path)
-            made.append(path)
+    fresh = not key_list.read_register(out)
+    shut_out = key_list.shut_out(out)
+    places = {name: one for name, one in cluster.places().items() if name not in shut_out}
+    made = _make_seeds(out, [u for u in users(cluster) if key_list.place_of(u) not in shut_out])
+    reconcile(out, fresh=fresh and seed_file(out, OPERATOR) in made)
     token = _route_token(out / ROUTE_TOKEN)
-    listed = msgspec.json.format(msgspec.json.encode(register, order="sorted"), indent=2)
-    write(out / REGISTER, listed, 0o644)
-    for place in cluster.places():
-        if (out / place).is_dir():
-            write(out / place / REGISTER, listed, 0o644)
-            write(out / place / ROUTE_TOKEN, token)
     if renew:
-        made += certificates.renew(cluster.places(), PEOPLE, out, names or {})
+        refuse_during_rotation(out)
+        made += certificates.renew(places, PEOPLE, out, names or {})
     elif tls:
-        made += certificates.issue_missing(cluster.places(), PEOPLE, out, names or {})
+        made += certificates.issue_missing(places, PEOPLE, out, names or {})
+    for path in (out / place / ROUTE_TOKEN for place in places if (out / place).is_dir()):
+        if not (path.exists() and _rotating(out)):
+            write(path, token)
+    if fresh and seed_file(out, OPERATOR) in made:
+        key_list.begin(out)
+    key_list.record(out)
     if (out / READER).is_dir():
         speaks_tls = (out / READER / "ca.pem").exists()
         write(out / READER / SERVERS, ",".join(urls(cluster, tls=speaks_tls)) + "\n", 0o644)
     return made
+
+
+def _make_seeds(out: Path, wanted: list[str]) -> list[Path]:
+    made, register = [], key_list.read_register(out)
+    for user in wanted:
+        path = seed_file(out, user)
+        if not path.exists() and user not in register:
+            folder(path.parent)
+            write(path, new_seed())
+            made.append(path)
+        if path.exists():
+            register[user] = public_key(path)
+    key_list.write_register(out, register)
+    return made
+
+
+def refuse_during_rotation(out: Path) -> None:
+    """Raises HoldfastError while keys are being replaced."""
+    if _rotating(out):
+        cure = "finish it first: `holdfast keys rotate`"
+        raise HoldfastError("a rotation of keys is unfinished", place=str(out), cure=cure)
 
 
 def public_key(seed: Path) -> str:
@@ -91,7 +111,7 @@ def public_key(seed: Path) -> str:
 
 def read_register(place_secrets: Path) -> dict[str, str]:
     """Public keys of all users, from a place's secrets folder. Raises HoldfastError."""
-    register = _read_register(place_secrets / REGISTER)
+    register = key_list.read_register(place_secrets)
     if not register:
         raise HoldfastError(
             "no public keys here",
@@ -103,15 +123,7 @@ def read_register(place_secrets: Path) -> dict[str, str]:
 
 def read_route_token(place_secrets: Path) -> str:
     """The secret shared by the nats-servers. Raises HoldfastError."""
-    path = place_secrets / ROUTE_TOKEN
-    try:
-        return text.key_in(path).decode()
-    except OSError as error:
-        raise HoldfastError(
-            f"cannot be read: {error.strerror}",
-            place=str(path),
-            cure="run `holdfast init` and copy the place's whole folder here",
-        ) from error
+    return route_tokens.read(place_secrets).own
 
 
 def server_tls(place_secrets: Path) -> TlsFiles | None:
@@ -124,24 +136,24 @@ def server_tls(place_secrets: Path) -> TlsFiles | None:
     return TlsFiles(ca=ca, certificate=certificate, key=key)
 
 
-def _new_seed() -> bytes:
-    return bytes(nkeys.encode_seed(secrets.token_bytes(32), nkeys.PREFIX_BYTE_USER))
+def bus_files(cluster: ClusterFile, place: str, place_secrets: Path, store: str) -> dict[str, str]:
+    """The configuration of a place's nats-server, by name of the file. Raises HoldfastError."""
+    keys = read_register(place_secrets)
+    active = operators.read(place_secrets).bus_users()
+    tls, listed = server_tls(place_secrets), pins.read(place_secrets)
+    tokens, system = route_tokens.read(place_secrets), pins.system_token(place_secrets)
+    routes = render_routes(
+        cluster, place, tokens.own, tls=tls, pins=listed, peers=tokens.peers, system=system
+    )
+    main = render(cluster, place, keys | active, store=store, tls=tls, pins=listed)
+    return {ROUTES_FILE: routes, "nats.conf": main}
+
+
+def _rotating(out: Path) -> bool:
+    return (out / ROTATION).is_dir() and ROTATION not in key_list.places_in(out)
 
 
 def _route_token(path: Path) -> str:
     if not path.exists():
         write(path, secrets.token_hex(32))
     return text.key_in(path).decode()
-
-
-def _read_register(path: Path) -> dict[str, str]:
-    try:
-        return msgspec.json.decode(text.key_in(path), type=dict[str, str])
-    except FileNotFoundError:
-        return {}
-    except (OSError, msgspec.DecodeError, text.TextError) as error:
-        raise HoldfastError(
-            f"not a readable register of public keys: {error}",
-            place=str(path),
-            cure="restore it, or delete it if every seed is still beside it",
-        ) from error

@@ -13,7 +13,6 @@ import msgspec
 from holdfast.clock import monotonic
 from holdfast.config.model import ClusterFile
 from holdfast.console.provision import credentials
-from holdfast.console.provision.bus_config import ROUTES_FILE, render, render_routes
 from holdfast.console.provision.files import folder, unwritable, write
 from holdfast.console.sandbox import web_pages
 from holdfast.console.sandbox.bus_health import report_heartbeats, restart_after_full_disk
@@ -54,6 +53,15 @@ class ServiceState(msgspec.Struct, frozen=True, kw_only=True):
     starts: int
     gave_up: bool = False
     reason: str = ""
+
+
+def configure_bus(cluster: ClusterFile, place: str, state: Path, secrets: Path) -> Path:
+    """Write the configuration of a place's nats-server; its main file. Raises HoldfastError."""
+    where = folder(state / "nats")
+    store = str((where / "jetstream").absolute())
+    for name, content in credentials.bus_files(cluster, place, secrets, store).items():
+        write(where / name, content)
+    return where / "nats.conf"
 
 
 class Host:
@@ -123,16 +131,8 @@ class Host:
             self._beats.close()
 
     def _prepare(self) -> list[Program]:
-        bus_folder = folder(self._state / "nats")
         folder(self._state / "log")
-        tls = credentials.server_tls(self._secrets)
-        keys = credentials.read_register(self._secrets)
-        token = credentials.read_route_token(self._secrets)
-        store = str((bus_folder / "jetstream").absolute())
-        config = bus_folder / "nats.conf"
-        write(config, render(self._cluster, self._place, keys, store=store, tls=tls))
-        routes = render_routes(self._cluster, self._place, token, tls=tls)
-        write(bus_folder / ROUTES_FILE, routes)
+        config = configure_bus(self._cluster, self._place, self._state, self._secrets)
         wanted = programs(
             self._cluster,
             self._place,

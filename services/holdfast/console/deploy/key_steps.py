@@ -1,0 +1,147 @@
+"""What both kinds of installation do with a bundle's keys. Sent over ssh: see `steps.py`."""
+
+import contextlib
+import hashlib
+import http.client
+import json
+import re
+import shutil
+import time
+from collections.abc import Callable
+from pathlib import Path
+from typing import Any
+
+from holdfast.console.deploy.machine import (
+    ASK_WITHIN,
+    ETC,
+    Failed,
+    as_bytes,
+    read_file,
+    write_file,
+)
+
+KEYS_STAMP = "keys.stamp"
+"""Names the keys that nats-server has loaded. Other keys need a reload, not a restart."""
+RELOAD_WITHIN, RELOAD_POLL = 60.0, 0.1
+_REGISTER, _PINS = "secrets/public_keys.json", "secrets/pins.json"
+_OPERATORS, _SEED = "secrets/operators.json", "secrets/failover_decider.nk"
+
+
+def secrets_of(files: dict[str, str]) -> dict[str, str]:
+    """The keys, certificates and lists of a bundle."""
+    return {name: text for name, text in files.items() if name.startswith("secrets/")}
+
+
+def certificates_here() -> dict[str, str]:
+    """The place's `server` and `client` certificates, where it has them."""
+    found = {kind: read_file(ETC / f"secrets/{kind}.pem") for kind in ("server", "client")}
+    return {kind: text for kind, text in found.items() if text}
+
+
+def require_own_keys(files: dict[str, str], place: str) -> None:
+    """Refuses keys of another place or cluster, and keys that are older than the machine's."""
+    if _SEED not in files and not (ETC / _SEED).exists():
+        problem = "its keys are neither there nor in the folder of `holdfast init`"
+        raise Failed(problem, "restore them from your copy, or with `holdfast restore`")
+    ours, theirs = _json(files.get(_PINS, "")), _json(read_file(ETC / _PINS))
+    known = {*_json(files.get(_REGISTER, "")).values(), *ours.get("revoked", [])}
+    same_cluster = not known.isdisjoint(_json(read_file(ETC / _REGISTER)).values())
+    if same_cluster:
+        _require_no_older(files, ours, theirs)
+    if same_cluster and _installed_place() == place:
+        return
+    for name in files:
+        if name.endswith(".nk") and read_file(ETC / name).strip() not in ("", files[name].strip()):
+            problem = f"{ETC / name} is another key: this is another place, or another cluster's"
+            raise Failed(problem, "use the folder of `holdfast init` that it was set up from")
+
+
+def _require_no_older(files: dict[str, str], ours: dict[str, Any], theirs: dict[str, Any]) -> None:
+    """An older copy of the folder can overtake by revisions, but never knows what was revoked."""
+    mine, there = _json(files.get(_OPERATORS, "")), _json(read_file(ETC / _OPERATORS))
+    if (
+        ours.get("revision", 0) < theirs.get("revision", 0)
+        or not set(theirs.get("revoked", [])) <= set(ours.get("revoked", []))
+        or not _retired(there) <= _retired(mine)
+    ):
+        raise Failed(
+            "it has a newer list of keys than this folder, which could bring revoked keys back",
+            "use the newest folder of `holdfast init`, or see `An older key folder` in docs/keys.md",
+        )
+
+
+def _retired(operators: dict[str, Any]) -> set[str]:
+    return {one["key"] for one in operators.get("operators", []) if one.get("retired")}
+
+
+def _installed_place() -> str:
+    variables = read_file(ETC / "place.env") + read_file(ETC / ".env")
+    found = re.search(r'(?m)^(?:HOLDFAST_)?PLACE="?([^"\s]+)', variables)
+    return found[1] if found else ""
+
+
+def _json(text: str) -> dict[str, Any]:
+    """A file that is missing or damaged counts as empty, so that a deployment can replace it."""
+    with contextlib.suppress(ValueError):
+        if isinstance(found := json.loads(text.removeprefix("\ufeff")), dict):
+            return found
+    return {}
+
+
+def drop_operator_key(files: dict[str, str]) -> None:
+    """Delete the shared operator's key on a place that is not to have it. A personal one stays."""
+    folder = ETC / "secrets/operator"
+    if "secrets/operator/operator.nk" not in files and not (folder / "user").exists():
+        shutil.rmtree(folder, ignore_errors=True)
+
+
+def has_keys(files: dict[str, str], environment: str) -> bool:
+    """Whether the bundle's keys are in place, and were loaded with that version."""
+    present = all(read_file(ETC / name) == text for name, text in secrets_of(files).items())
+    return present and read_file(ETC / KEYS_STAMP) == _stamp(files, environment)
+
+
+def note_keys(files: dict[str, str], environment: str) -> None:
+    """Note that nats-server has loaded the bundle's keys, or will when it starts."""
+    write_file(ETC / KEYS_STAMP, _stamp(files, environment), 0o600)
+
+
+def _stamp(files: dict[str, str], environment: str) -> str:
+    keys = json.dumps(secrets_of(files), sort_keys=True)
+    return f"{environment} {hashlib.sha256(as_bytes(keys)).hexdigest()}\n"
+
+
+def uses_list(bus_folder: Path) -> bool:
+    """Whether nats-server's configuration was written by a version that knows `pins.json`."""
+    return read_file(bus_folder / "nats.conf").startswith("# list of keys")
+
+
+def reload_bus(monitor: str, hang_up: Callable[[], object], log_command: str) -> None:
+    """Have nats-server load its configuration, and wait until it has. Raises Failed.
+
+    `monitor` is the address of its monitoring port, and `hang_up` sends it SIGHUP.
+    """
+    deadline = time.monotonic() + RELOAD_WITHIN
+
+    def loaded_other_than(before: str) -> str:
+        while (loaded := _loaded_at(monitor)) in ("", before):
+            if time.monotonic() > deadline:
+                problem = f"nats-server has not loaded the keys after {RELOAD_WITHIN:.0f} s"
+                raise Failed(problem, f"see `{log_command}`, and run the command again")
+            time.sleep(RELOAD_POLL)
+        return loaded
+
+    before = loaded_other_than("")
+    hang_up()
+    loaded_other_than(before)
+
+
+def _loaded_at(monitor: str) -> str:
+    link = http.client.HTTPConnection(monitor, timeout=ASK_WITHIN)
+    with (
+        contextlib.closing(link),
+        contextlib.suppress(OSError, ValueError, KeyError, http.client.HTTPException),
+    ):
+        link.request("GET", "/varz")
+        return str(json.load(link.getresponse())["config_load_time"])
+    return ""

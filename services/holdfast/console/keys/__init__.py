@@ -1,0 +1,1 @@
+"""Changes the keys of a running cluster."""

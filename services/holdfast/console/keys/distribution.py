@@ -1,0 +1,176 @@
+"""Brings the present state of the key folder to the places, and has their nats-servers load it.
+
+A command changes files in the key folder and calls `distribute`. Nothing is restarted. A place that
+could not be reached is named; repeating the call, or `holdfast deploy`, finishes the work.
+"""
+
+import asyncio
+import os
+import signal
+from collections.abc import Iterable, Iterator
+from contextlib import contextmanager
+from dataclasses import dataclass, field
+from functools import partial
+from pathlib import Path
+from typing import Literal
+
+from holdfast.client.connection import CLUSTER_FILE, Target, Which, read_local_state
+from holdfast.config.load import load
+from holdfast.config.model import ClusterFile
+from holdfast.console.deploy.drivers import driver_for
+from holdfast.console.deploy.home import Home, exclusive
+from holdfast.console.deploy.key_steps import reload_bus
+from holdfast.console.deploy.machine import CLUSTER, Failed
+from holdfast.console.deploy.remote import NoAnswer
+from holdfast.console.deploy.running import report
+from holdfast.console.provision import key_list
+from holdfast.console.provision.bus_config import monitor_host
+from holdfast.console.sandbox.host import configure_bus
+from holdfast.console.sandbox.local_cluster import LocalCluster
+from holdfast.console.sandbox.supervision import BUS
+from holdfast.errors import HoldfastError
+
+Setup = Literal["deployed", "local", "manual"]
+"""By `holdfast deploy`, under systemd or in containers; by `holdfast up`; or by the operator."""
+
+
+@dataclass(frozen=True)
+class KeyFolder:
+    """The key folder of `holdfast init` or `holdfast up`, and its cluster."""
+
+    path: Path
+    cluster: ClusterFile
+    setup: Setup
+
+    @property
+    def target(self) -> Target:
+        """For connecting to the cluster."""
+        return Target(cluster=self.cluster, secrets=self.path)
+
+    @property
+    def tls(self) -> bool:
+        """Whether the bus speaks TLS."""
+        return (self.path / "operator/ca.pem").exists()
+
+    def places(self) -> list[str]:
+        """Those that are not shut out. Raises HoldfastError."""
+        return Home(self.path).admitted(self.cluster)
+
+
+@dataclass
+class Outcome:
+    """Of a distribution."""
+
+    done: list[str] = field(default_factory=list)
+    """Places that have the keys: their nats-server has loaded them, or will when it starts."""
+    behind: dict[str, HoldfastError] = field(default_factory=dict)
+    """The other places, each with the cause and its cure."""
+    outdated: list[str] = field(default_factory=list)
+    """Those of `done` whose version knows neither pins nor personal operators."""
+
+    def report(self) -> int:
+        """Name the places that are behind. Returns the exit code: 1 if there are any."""
+        for place, error in self.behind.items():
+            report(f"{place} still has the old keys: {error.problem}", style="yellow")
+            report(f"cure: {error.cure}")
+        if self.outdated:
+            report(f"{', '.join(self.outdated)}: that version ignores the list", style="yellow")
+            report("cure: `holdfast upgrade`")
+        return 1 if self.behind or self.outdated else 0
+
+
+def find(which: Which) -> KeyFolder:
+    """The key folder that a command's options mean. Raises HoldfastError."""
+    target = which.find()
+    path = target.secrets.absolute()
+    if not (path / "route.token").exists() or (path / "failover_decider.nk").exists():
+        cure = "run this with the whole folder of `holdfast init`: give it with --state"
+        raise HoldfastError("is not the cluster's key folder", place=str(path), cure=cure)
+    if (path.parent / CLUSTER_FILE).exists():
+        if Path(read_local_state(path.parent).secrets).resolve() == path.resolve():
+            return KeyFolder(path, target.cluster, "local")
+    if (path / CLUSTER).exists():
+        return KeyFolder(path, load(path / CLUSTER), "deployed")
+    return KeyFolder(path, target.cluster, "manual")
+
+
+@contextmanager
+def opened(which: Which) -> Iterator[KeyFolder]:
+    """That folder, for this command alone. Raises HoldfastError."""
+    folder = find(which)
+    with exclusive(folder.path):
+        yield folder
+
+
+async def distribute(folder: KeyFolder, places: Iterable[str] | None = None) -> Outcome:
+    """Bring lists, seeds and certificates to these places, or to all, side by side.
+
+    Places that are shut out get nothing. A place refuses a folder that is older than its own list.
+    Raises HoldfastError only for a fault of the folder.
+    """
+    key_list.record(folder.path)
+    admitted = folder.places()
+    wanted = admitted if places is None else [one for one in places if one in admitted]
+    if folder.setup == "deployed":
+        Home(folder.path).write_bundles(Home(folder.path).text())
+    outcome, bring = Outcome(), _WAYS[folder.setup]
+
+    async def one(place: str) -> None:
+        try:
+            if not await bring(folder, place):
+                outcome.outdated.append(place)
+            outcome.done.append(place)
+        except HoldfastError as error:
+            outcome.behind[place] = error
+
+    await asyncio.gather(*map(one, wanted))
+    return outcome
+
+
+async def _over_ssh(folder: KeyFolder, place: str) -> bool:
+    home = Home(folder.path)
+    text, steps = home.text(), driver_for(home, None).steps
+    try:
+        return await home.remote(text, place).run(steps.install_keys, home.bundle(text, place))
+    except NoAnswer as error:
+        error.cure = (
+            f"when it is up, run `holdfast deploy`. Without ssh, copy {folder.path / place}.tar.gz "
+            "there and run `holdfast join` with it"
+        )
+        raise
+
+
+async def _on_this_machine(folder: KeyFolder, place: str) -> bool:
+    """The places of `holdfast up` read their folders in the key folder itself."""
+    local = LocalCluster.of(folder.path.parent).place(place)
+    bus = local.services().get(BUS) if await local.is_on() else None
+    if bus is None:
+        return True  # it writes its configuration when it starts
+    configure_bus(folder.cluster, place, local.state, folder.path / place)
+    if bus.pid:
+        described = folder.cluster.places()[place]
+        monitor = f"{monitor_host(described.address)}:{described.bus.monitor_port}"
+        hang_up = partial(os.kill, bus.pid, signal.SIGHUP)
+        log = f"tail {local.state / 'log/nats-server.log'}"
+        try:
+            await asyncio.to_thread(reload_bus, monitor, hang_up, log)
+        except ProcessLookupError:
+            pass  # its successor reads the new files
+        except Failed as error:
+            raise HoldfastError(error.args[0], place=place, cure=error.args[1]) from error
+    return True
+
+
+async def _by_hand(folder: KeyFolder, place: str) -> bool:
+    own = folder.path / place
+    lists = [one for one in (*key_list.LISTS, "system.token") if (folder.path / one).exists()]
+    what = f"the files of {own}" if own.is_dir() else f"{', '.join(lists)} of {folder.path}"
+    raise HoldfastError(
+        "it was not installed by `holdfast deploy`",
+        place=place,
+        cure=f"copy {what} to its secrets folder, run `holdfast bus-config` there as at its "
+        "installation, and then `systemctl reload holdfast-bus`",
+    )
+
+
+_WAYS = {"deployed": _over_ssh, "local": _on_this_machine, "manual": _by_hand}

@@ -1,0 +1,189 @@
+"""Changes `pins.json` in the folder of `holdfast init`, and copies the lists to its places' folders.
+
+Every function raises HoldfastError, and can be repeated.
+"""
+
+import hashlib
+from collections.abc import Callable, Collection, Iterable, Mapping
+from pathlib import Path
+
+import msgspec
+
+from holdfast.bus.members import ROUTE_TOKEN
+from holdfast.console.provision.files import write
+from holdfast.console.provision.permissions import PEOPLE
+from holdfast.errors import HoldfastError
+from holdfast.keys import operators, pins
+from holdfast.keys.operators import REGISTER
+from holdfast.keys.pins import SYSTEM_TOKEN, Pins, pin_of
+from holdfast.parsing import text
+from holdfast.structs import replace
+
+LISTS = (REGISTER, operators.FILE, pins.FILE)
+"""What every place gets a copy of. None of them holds a secret."""
+KINDS = ("server", "client")
+_COUNTED = (REGISTER, operators.FILE, ROUTE_TOKEN, SYSTEM_TOKEN, "ca/ca.pem")
+
+
+def read_register(folder: Path) -> dict[str, str]:
+    """Public keys by user of the bus; empty if the folder has no register."""
+    path = folder / REGISTER
+    try:
+        return msgspec.json.decode(text.key_in(path), type=dict[str, str])
+    except FileNotFoundError:
+        return {}
+    except (OSError, msgspec.DecodeError, text.TextError) as error:
+        raise HoldfastError(
+            f"not a readable register of public keys: {error}",
+            place=str(path),
+            cure="restore it, or delete it if every seed is still beside it",
+        ) from error
+
+
+def write_register(folder: Path, register: Mapping[str, str]) -> None:
+    """Replace the folder's register."""
+    _write_changed(folder / REGISTER, _formatted(register), 0o644)
+
+
+def place_of(user: str) -> str:
+    """The place of an entry of the register, such as `monitor@alpha+other`; empty for a person."""
+    service, _, place = user.partition("+")[0].partition("@")
+    return "" if service == operators.OPERATOR else place
+
+
+def places_in(folder: Path) -> list[str]:
+    """The places that have keys in the register."""
+    return sorted(set(map(place_of, read_register(folder))) - {""})
+
+
+def shut_out(folder: Path) -> list[str]:
+    """The places that were revoked or removed."""
+    listed = pins.read(folder)
+    return listed.shut_out if listed else []
+
+
+def begin(folder: Path, *, unlisted: Iterable[str] = ()) -> None:
+    """Give the folder a list, unless it has one. See `Pins.unlisted`."""
+    if pins.read(folder) is None:
+        record(folder, Pins(unlisted=sorted(unlisted)))
+
+
+def record(folder: Path, listed: Pins | None = None) -> None:
+    """Bring the list up to date with the folder's files, and the copies with the lists.
+
+    A certificate that lies in its holder's folder is added, unless its key was revoked. `listed`
+    takes the place of the stored list. A folder without a list gets none.
+    """
+    listed = listed or pins.read(folder)
+    places = [one for one in places_in(folder) if listed is None or one not in listed.shut_out]
+    if listed is not None:
+        people = {*PEOPLE, *operators.read(folder).bus_users()}
+        listed = _counted(folder, _with_certificates(folder, listed, places, people))
+        _write_changed(folder / pins.FILE, _formatted(listed), 0o644)
+        # So that the console refuses the nats-server of a revoked place.
+        _copy(folder, operators.OPERATOR, pins.FILE, 0o644)
+    for place in places:
+        _copy(folder, place, SYSTEM_TOKEN, 0o600)
+        for name in LISTS:
+            _copy(folder, place, name, 0o644)
+
+
+def set_pins(folder: Path, holder: str, kind: str, wanted: Iterable[str]) -> None:
+    """Let exactly these pins count as a holder's `server` or `client` certificate.
+
+    Those that counted before are revoked for good. Once one was, the holder is listed.
+    """
+    listed = _stored(folder)
+    own, wanted = getattr(listed, kind), sorted(set(wanted))
+    dropped = set(own.get(holder, [])) - set(wanted)
+    unlisted = [one for one in listed.unlisted if one != holder or not dropped]
+    listed = replace(listed, unlisted=unlisted, **{kind: own | {holder: wanted}})
+    record(folder, without(listed, dropped))
+
+
+def add_found(folder: Path, found: Mapping[str, Mapping[str, str]]) -> None:
+    """List the certificates that places really use: `found` has their text, by place and kind."""
+    listed = _stored(folder)
+    for place, certificates in found.items():
+        for kind, certificate in certificates.items():
+            listed = _with(listed, place, kind, _pin(certificate.encode(), f"{place}: {kind}.pem"))
+    record(folder, replace(listed, unlisted=[one for one in listed.unlisted if one not in found]))
+
+
+def withdraw(folder: Path, keys: Collection[str]) -> None:
+    """Revoke pins and public nkeys for good: no older copy of the folder brings them back."""
+    record(folder, without(_stored(folder), keys))
+
+
+def change(folder: Path, edit: Callable[[Pins], Pins]) -> None:
+    """Store what `edit` makes of the list."""
+    record(folder, edit(_stored(folder)))
+
+
+def _stored(folder: Path) -> Pins:
+    """A folder from before the list does not know which certificates are in use."""
+    begin(folder, unlisted=[*places_in(folder), *PEOPLE])
+    listed = pins.read(folder)
+    assert listed is not None
+    return listed
+
+
+def _with_certificates(folder: Path, listed: Pins, places: list[str], people: set[str]) -> Pins:
+    for holder in [*places, *people]:
+        for kind in KINDS:
+            for where in (folder / holder, folder / holder / operators.OPERATOR):
+                path = where / f"{kind}.pem"
+                if path.is_file() and (where.name == holder or holder in people):
+                    listed = _with(listed, holder, kind, _pin(path.read_bytes(), str(path)))
+    former = [one for one in listed.client if "@" in one and one not in people]
+    return without(listed, {pin for one in former for pin in listed.of(one)})
+
+
+def _with(listed: Pins, holder: str, kind: str, pin: str) -> Pins:
+    if pin in listed.revoked:
+        return listed
+    own = getattr(listed, kind)
+    return replace(listed, **{kind: own | {holder: sorted({*own.get(holder, []), pin})}})
+
+
+def without(listed: Pins, keys: Collection[str]) -> Pins:
+    """The list in which these pins and public nkeys are revoked. Pure."""
+
+    def left(held: dict[str, list[str]]) -> dict[str, list[str]]:
+        kept = {holder: [one for one in own if one not in keys] for holder, own in held.items()}
+        return {holder: own for holder, own in kept.items() if own}
+
+    revoked = sorted({*listed.revoked, *keys})
+    return replace(listed, server=left(listed.server), client=left(listed.client), revoked=revoked)
+
+
+def _counted(folder: Path, listed: Pins) -> Pins:
+    """The list with the next revision, if anything has changed."""
+    state = hashlib.sha256(_formatted(replace(listed, revision=0, digest="")))
+    for path in (folder / name for name in _COUNTED):
+        state.update(text.key_in(path) if path.exists() else b"")
+    if state.hexdigest() == listed.digest:
+        return listed
+    return replace(listed, revision=listed.revision + 1, digest=state.hexdigest())
+
+
+def _pin(certificate: bytes, place: str) -> str:
+    try:
+        return pin_of(certificate)
+    except ValueError as error:
+        cure = "restore it from your copy; or delete it, and run `holdfast init --renew`"
+        raise HoldfastError("is not a certificate", place=place, cure=cure) from error
+
+
+def _copy(folder: Path, holder: str, name: str, mode: int) -> None:
+    if (folder / holder).is_dir() and (folder / name).exists():
+        _write_changed(folder / holder / name, (folder / name).read_bytes(), mode)
+
+
+def _write_changed(path: Path, content: bytes, mode: int) -> None:
+    if not path.exists() or path.read_bytes() != content:
+        write(path, content, mode)
+
+
+def _formatted(value: object) -> bytes:
+    return msgspec.json.format(msgspec.json.encode(value, order="sorted"), indent=2)
