@@ -86,7 +86,7 @@ def test_a_new_place_joins(tmp_path: Path) -> None:
     credentials.initialise(msgspec.structs.replace(CLUSTER, nodes=gamma), tmp_path, tls=True)
     after = contents(tmp_path)
     changed = {Path(name).name for name, text in before.items() if after[name] != text}
-    assert changed == {credentials.REGISTER, credentials.SERVERS}
+    assert changed == {credentials.REGISTER, credentials.SERVERS, "pins.json"}
     servers = (tmp_path / "reader" / credentials.SERVERS).read_text().strip().split(",")
     assert len(servers) == len(CLUSTER.places()) + 1
     assert all(server.startswith("tls://") for server in servers)

@@ -13,7 +13,7 @@ from holdfast.client.terminal import Console
 from holdfast.config.load import in_order, load, read
 from holdfast.config.problem import ConfigError
 from holdfast.confirmation import OPERATOR
-from holdfast.console.config import validation
+from holdfast.console.config import copies, validation
 from holdfast.console.deploy.flags import AS_BEFORE, NO_LAYOUT, Deployment, Layout
 from holdfast.console.provision import credentials
 from holdfast.console.provision.bus_access import admit, closed_to, group_of, known_group
@@ -71,6 +71,7 @@ def init(
     if not (out / OPERATOR).exists():  # Compose runs this again at every start
         validation.refuse_claims(cluster, str(config))
     made = credentials.initialise(cluster, out, tls=tls, renew=renew, names=_names(san or []))
+    copies.note_seen(out, config.read_bytes())
     for path in made:
         console.print(Text(f"made {path}"))
     if renew:

@@ -53,8 +53,13 @@ def services(cluster: ClusterFile, place: str) -> list[str]:
     return ["bus", "failover_decider", *notifier, *host, *web]
 
 
-def make(text: str, place: str, secrets: Files, image: str | None) -> Files:
-    """With a Compose project if there is an `image`, else with systemd units."""
+def make(
+    text: str, place: str, secrets: Files, image: str | None, *, no_operator: bool = False
+) -> Files:
+    """With a Compose project if there is an `image`, else with systemd units.
+
+    `no_operator`: the place is to delete the operator's key that it was given.
+    """
     cluster = parsed(text)
     member, wanted = cluster.places()[place], services(cluster, place)
     supervision = _project(place, wanted, image) if image else _units()
@@ -70,6 +75,7 @@ def make(text: str, place: str, secrets: Files, image: str | None) -> Files:
         bus_health=f"{monitor_host(member.address)}:{member.bus.monitor_port}",
         image=image,
         stamp=digest(msgspec.json.encode([fixed, supervision], order="sorted")),
+        no_operator=no_operator,
     )
     keys = {f"secrets/{name}": content for name, content in secrets.items()}
     return {MANIFEST: msgspec.json.encode(manifest).decode(), CLUSTER: text, **keys, **supervision}

@@ -68,6 +68,8 @@ class Deployment:
     """The user for `holdfast deploy` over ssh: root, or one with sudo."""
     operator: tuple[str, ...] = ()
     """A place on which root may give commands to the cluster; may be repeated."""
+    no_operator: bool = False
+    """Take the operator's key from all places, at the next `holdfast deploy`."""
 
 
 NO_LAYOUT, AS_BEFORE = Layout(), Deployment()

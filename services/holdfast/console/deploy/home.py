@@ -16,6 +16,7 @@ from holdfast.channels.files import FOLDER as CHANNEL_FILES
 from holdfast.client.connection import Which, state_folder
 from holdfast.config.model import ClusterFile
 from holdfast.confirmation import OPERATOR
+from holdfast.console.config import copies
 from holdfast.console.config.validation import read_new, refuse_claims
 from holdfast.console.deploy import bundle
 from holdfast.console.deploy.bundle import parsed
@@ -27,7 +28,8 @@ from holdfast.console.deploy.steps import Files
 from holdfast.console.provision import credentials, key_list
 from holdfast.console.provision.files import write
 from holdfast.errors import HoldfastError
-from holdfast.keys import pins
+from holdfast.keys import operators, pins
+from holdfast.keys.operators import SHARED
 
 SETTINGS = "deployment.json"
 
@@ -40,6 +42,8 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     ssh_user: str = "root"
     operators: list[str] = []
     """The places that get the operator's key."""
+    former_operators: list[str] = []
+    """The places that were taken from that list, and delete the key."""
 
     def check(self, image_flag: str = "--compose") -> None:
         """Raises HoldfastError."""
@@ -114,7 +118,8 @@ class Home:
         if "notifier" in bundle.services(parsed(text), place):
             found = self._keys(CHANNEL_FILES) if (self.path / CHANNEL_FILES).exists() else {}
             secrets |= {f"{CHANNEL_FILES}/{name}": content for name, content in found.items()}
-        return bundle.make(text, place, secrets, settings.image)
+        former = place in settings.former_operators
+        return bundle.make(text, place, secrets, settings.image, no_operator=former)
 
     def keep(self, text: str) -> None:
         """Make this its cluster file, and write the bundles anew."""
@@ -206,10 +211,12 @@ def create_home(
     for place in {*deployment.operator, *names} - cluster.places().keys():
         cure = f"one of: {', '.join(cluster.places())}"
         raise HoldfastError("there is no such place", place=place, cure=cure)
+    chosen = _operators(out, deployment, before)
     settings = Settings(
         image=deployment.compose or before.image,
         ssh_user=deployment.ssh_user or before.ssh_user,
-        operators=list(deployment.operator) or before.operators,
+        operators=chosen,
+        former_operators=sorted({*before.former_operators, *before.operators} - {*chosen}),
     )
     settings.check()
     # A cluster that runs without TLS cannot get it one place at a time.
@@ -217,7 +224,20 @@ def create_home(
     credentials.initialise(cluster, out, tls=tls, renew=renew, names=names)
     home.keep_settings(settings)
     home.keep(text)
+    copies.note_seen(out, as_bytes(text))
     return home.admitted(cluster)
+
+
+def _operators(out: Path, deployment: Deployment, before: Settings) -> list[str]:
+    """The places that are to have the shared operator's key."""
+    if not deployment.operator:
+        return [] if deployment.no_operator else before.operators
+    if deployment.no_operator:
+        raise HoldfastError("contradicts --operator", place="--no-operator", cure="give one only")
+    if (out / operators.REGISTER).exists() and SHARED not in operators.read(out).names():
+        cure = "copy a person's folder of `holdfast operator add` to that place instead"
+        raise HoldfastError("the shared key was removed", place="--operator", cure=cure)
+    return list(deployment.operator)
 
 
 def _cluster_text(home: Home, config: Path | None, layout: Layout) -> str:

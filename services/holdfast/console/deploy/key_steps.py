@@ -14,6 +14,7 @@ from typing import Any
 from holdfast.console.deploy.machine import (
     ASK_WITHIN,
     ETC,
+    MANIFEST,
     Failed,
     as_bytes,
     read_file,
@@ -66,7 +67,7 @@ def _require_no_older(files: dict[str, str], ours: dict[str, Any], theirs: dict[
     ):
         raise Failed(
             "it has a newer list of keys than this folder, which could bring revoked keys back",
-            "use the newest folder of `holdfast init`, or see `An older key folder` in docs/keys.md",
+            "use the newest key folder, or see `An older key folder` in docs/keys.md",
         )
 
 
@@ -89,10 +90,14 @@ def _json(text: str) -> dict[str, Any]:
 
 
 def drop_operator_key(files: dict[str, str]) -> None:
-    """Delete the shared operator's key on a place that is not to have it. A personal one stays."""
+    """Delete the shared operator's key if the place is to lose it. A personal one stays."""
     folder = ETC / "secrets/operator"
-    if "secrets/operator/operator.nk" not in files and not (folder / "user").exists():
+    if _drops_operator(files) and not (folder / "user").exists():
         shutil.rmtree(folder, ignore_errors=True)
+
+
+def _drops_operator(files: dict[str, str]) -> bool:
+    return bool(_json(files[MANIFEST]).get("no_operator"))
 
 
 def has_keys(files: dict[str, str], environment: str) -> bool:
@@ -107,7 +112,7 @@ def note_keys(files: dict[str, str], environment: str) -> None:
 
 
 def _stamp(files: dict[str, str], environment: str) -> str:
-    keys = json.dumps(secrets_of(files), sort_keys=True)
+    keys = json.dumps([secrets_of(files), _drops_operator(files)], sort_keys=True)
     return f"{environment} {hashlib.sha256(as_bytes(keys)).hexdigest()}\n"
 
 

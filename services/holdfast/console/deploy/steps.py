@@ -43,6 +43,7 @@ class Manifest(TypedDict):
     bus_health: str
     image: str | None
     stamp: str
+    no_operator: NotRequired[bool]
 
 
 class Found(TypedDict):

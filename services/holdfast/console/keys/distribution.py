@@ -14,7 +14,7 @@ from functools import partial
 from pathlib import Path
 from typing import Literal
 
-from holdfast.client.connection import CLUSTER_FILE, Target, Which, read_local_state
+from holdfast.client.connection import CLUSTER_FILE, Target, Which
 from holdfast.config.load import load
 from holdfast.config.model import ClusterFile
 from holdfast.console.deploy.drivers import driver_for
@@ -86,9 +86,8 @@ def find(which: Which) -> KeyFolder:
     if not (path / "route.token").exists() or (path / "failover_decider.nk").exists():
         cure = "run this with the whole folder of `holdfast init`: give it with --state"
         raise HoldfastError("is not the cluster's key folder", place=str(path), cure=cure)
-    if (path.parent / CLUSTER_FILE).exists():
-        if Path(read_local_state(path.parent).secrets).resolve() == path.resolve():
-            return KeyFolder(path, target.cluster, "local")
+    if path.name == "secrets" and (path.parent / CLUSTER_FILE).exists():
+        return KeyFolder(path, target.cluster, "local")
     if (path / CLUSTER).exists():
         return KeyFolder(path, load(path / CLUSTER), "deployed")
     return KeyFolder(path, target.cluster, "manual")

@@ -5,7 +5,7 @@ from ipaddress import ip_address
 
 import msgspec
 
-from holdfast.bus import relay
+from holdfast.bus import elections, relay
 from holdfast.bus.members import ASK, REMOVE, SYSTEM_USER
 from holdfast.config.model import ClusterFile
 from holdfast.console.provision.permissions import PEOPLE, grant, users
@@ -115,6 +115,9 @@ def render_routes(
             address = _host(other.address_in(_route_network(cluster, place, name)))
             theirs = (peers or {}).get(name, token)
             url = f"nats-route://route:{theirs}@{address}:{other.bus.route_port}"
+            # A route that is closed with its old pin waits a second, unless its URL has changed.
+            if tls and pins and name in pins.server:
+                url += f"/{pins.server[name][0][:8]}"
             routes.append(f"    {quote(url)}")
     lines = [
         "cluster {",
@@ -133,7 +136,7 @@ def render_routes(
         "  $SYS {",
         "    users: [",
         f"      {{ user: {SYSTEM_USER}, password: {quote(system or token)}, permissions: {{",
-        f"        publish: {_subjects([ASK, REMOVE])}",
+        f"        publish: {_subjects([ASK, REMOVE, *elections.SUBJECTS])}",
         f"        subscribe: {_subjects(['_INBOX.>'])}",
         "      } }",
         "    ]",

@@ -18,14 +18,13 @@ from holdfast.console.provision.bus_config import ROUTES_FILE, TlsFiles, render,
 from holdfast.console.provision.files import folder, write
 from holdfast.console.provision.operators import new_seed, reconcile
 from holdfast.console.provision.permissions import PEOPLE, users
+from holdfast.console.provision.unfinished import rotating
 from holdfast.errors import HoldfastError
 from holdfast.keys import operators, pins, route_tokens
 from holdfast.keys.operators import OPERATOR
 from holdfast.parsing import text
 
 REGISTER = operators.REGISTER
-ROTATION = "rotation"
-"""This folder exists while `holdfast keys rotate` is unfinished."""
 READER, SERVERS = "reader", "servers"
 """Beside the key for programs of others: where all nats-servers are."""
 
@@ -58,12 +57,11 @@ def initialise(
     reconcile(out, fresh=fresh and seed_file(out, OPERATOR) in made)
     token = _route_token(out / ROUTE_TOKEN)
     if renew:
-        refuse_during_rotation(out)
         made += certificates.renew(places, PEOPLE, out, names or {})
     elif tls:
         made += certificates.issue_missing(places, PEOPLE, out, names or {})
     for path in (out / place / ROUTE_TOKEN for place in places if (out / place).is_dir()):
-        if not (path.exists() and _rotating(out)):
+        if not (path.exists() and rotating(out)):
             write(path, token)
     if fresh and seed_file(out, OPERATOR) in made:
         key_list.begin(out)
@@ -86,13 +84,6 @@ def _make_seeds(out: Path, wanted: list[str]) -> list[Path]:
             register[user] = public_key(path)
     key_list.write_register(out, register)
     return made
-
-
-def refuse_during_rotation(out: Path) -> None:
-    """Raises HoldfastError while keys are being replaced."""
-    if _rotating(out):
-        cure = "finish it first: `holdfast keys rotate`"
-        raise HoldfastError("a rotation of keys is unfinished", place=str(out), cure=cure)
 
 
 def public_key(seed: Path) -> str:
@@ -139,18 +130,16 @@ def server_tls(place_secrets: Path) -> TlsFiles | None:
 def bus_files(cluster: ClusterFile, place: str, place_secrets: Path, store: str) -> dict[str, str]:
     """The configuration of a place's nats-server, by name of the file. Raises HoldfastError."""
     keys = read_register(place_secrets)
-    active = operators.read(place_secrets).bus_users()
+    listed_operators = operators.read(place_secrets)
+    keys |= listed_operators.bus_users()
+    keys |= {f"{user}+{key}": key for user, key in listed_operators.bus_keys()}
     tls, listed = server_tls(place_secrets), pins.read(place_secrets)
     tokens, system = route_tokens.read(place_secrets), pins.system_token(place_secrets)
     routes = render_routes(
         cluster, place, tokens.own, tls=tls, pins=listed, peers=tokens.peers, system=system
     )
-    main = render(cluster, place, keys | active, store=store, tls=tls, pins=listed)
+    main = render(cluster, place, keys, store=store, tls=tls, pins=listed)
     return {ROUTES_FILE: routes, "nats.conf": main}
-
-
-def _rotating(out: Path) -> bool:
-    return (out / ROTATION).is_dir() and ROTATION not in key_list.places_in(out)
 
 
 def _route_token(path: Path) -> str:

@@ -1,4 +1,4 @@
-"""Changes `pins.json` in the folder of `holdfast init`, and copies the lists to its places' folders.
+"""Changes `pins.json` in the key folder, and copies the lists to its places' folders.
 
 Every function raises HoldfastError, and can be repeated.
 """
@@ -94,7 +94,7 @@ def set_pins(folder: Path, holder: str, kind: str, wanted: Iterable[str]) -> Non
     Those that counted before are revoked for good. Once one was, the holder is listed.
     """
     listed = _stored(folder)
-    own, wanted = getattr(listed, kind), sorted(set(wanted))
+    own, wanted = getattr(listed, kind), list(dict.fromkeys(wanted))
     dropped = set(own.get(holder, [])) - set(wanted)
     unlisted = [one for one in listed.unlisted if one != holder or not dropped]
     listed = replace(listed, unlisted=unlisted, **{kind: own | {holder: wanted}})
@@ -140,10 +140,10 @@ def _with_certificates(folder: Path, listed: Pins, places: list[str], people: se
 
 
 def _with(listed: Pins, holder: str, kind: str, pin: str) -> Pins:
-    if pin in listed.revoked:
-        return listed
     own = getattr(listed, kind)
-    return replace(listed, **{kind: own | {holder: sorted({*own.get(holder, []), pin})}})
+    if pin in listed.revoked or pin in own.get(holder, []):
+        return listed
+    return replace(listed, **{kind: own | {holder: [*own.get(holder, []), pin]}})
 
 
 def without(listed: Pins, keys: Collection[str]) -> Pins:

@@ -13,8 +13,9 @@ from holdfast.bus.bus import Bus
 from holdfast.client.connection import CLUSTER_FILE, LocalState, connect, read_local_state
 from holdfast.clock import monotonic
 from holdfast.config.load import load
+from holdfast.console.config import copies
 from holdfast.console.config.validation import refuse_claims
-from holdfast.console.provision import credentials
+from holdfast.console.provision import credentials, key_list
 from holdfast.console.provision.files import write
 from holdfast.console.sandbox import local_place, preflight, web_pages
 from holdfast.console.sandbox.bus_health import healthy
@@ -94,6 +95,7 @@ class LocalCluster:
             preflight.check_ports(self.cluster)
             preflight.find_nats_server()
             credentials.initialise(self.cluster, self.secrets, tls=False)
+            copies.note_seen(self.secrets, self.config.read_bytes())
             self.web_urls = web_pages.prepare(self.cluster, self.run_dir, wanted=self._web)
             local = LocalState(
                 config=str(self.config),
@@ -122,7 +124,8 @@ class LocalCluster:
     async def ready(self, timeout: float) -> None:
         """Wait until every nats-server is healthy, JetStream included. Raises LaunchError."""
         deadline = monotonic() + timeout
-        waiting = dict(self.cluster.places())
+        shut_out = key_list.shut_out(self.secrets)
+        waiting = {n: one for n, one in self.cluster.places().items() if n not in shut_out}
         while waiting:
             for name in [name for name, place in waiting.items() if await healthy(place)]:
                 del waiting[name]
