@@ -53,7 +53,7 @@ async def test_a_host_is_emptied_in_order_and_takes_groups_again(
     await cluster.status_where(lambda now: [*owners(now).values()] == ["alpha"] * 3, "all on alpha")
     began = wall_time()
     async with cluster.observed():
-        assert await drain("alpha", reason="new memory", which=which) == 1
+        assert await drain("alpha", reason="new memory", parallel=2, which=which) == 1
         said = capsys.readouterr().out
         assert "ledger runs on beta" in said
         assert "api runs on beta" in said

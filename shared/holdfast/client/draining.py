@@ -1,6 +1,7 @@
-"""Empties a host: keeps groups off it, and switches its groups over one after the other."""
+"""Empties a host: keeps groups off it, and switches its groups over."""
 
-from collections.abc import Mapping
+import asyncio
+from collections.abc import Awaitable, Callable, Mapping
 
 import msgspec
 from rich.text import Text
@@ -36,9 +37,20 @@ class Drained(msgspec.Struct, frozen=True, kw_only=True):
 
 
 async def empty(
-    bus: Bus, node: str, seconds: float, reason: str, *, operator: str, timeout: float, quiet: bool
+    bus: Bus,
+    node: str,
+    seconds: float,
+    reason: str,
+    *,
+    operator: str,
+    timeout: float,
+    quiet: bool,
+    parallel: int = 1,
 ) -> Drained:
-    """Drain a node for so many seconds; `timeout` is for each group. Raises HoldfastError."""
+    """Drain a node for so many seconds, `parallel` groups at a time. Raises HoldfastError.
+
+    `timeout` is for each group.
+    """
     await status_with(bus, node)
     why = reason or "it is drained"
     request = MaintenanceRequest(
@@ -53,13 +65,31 @@ async def empty(
     kept = await store_override(bus, request)
     if not kept["done"]:
         return Drained(node=node, empty=False, incident=None, problem=kept["reason"])
-    return await _emptied(bus, node, why, operator, timeout, kept["incident"], quiet=quiet)
+
+    async def move(group: GroupStatus) -> str | None:
+        if group.phase != "active":
+            return group.reason or f"it is {group.phase}"
+        if not quiet:
+            Console(highlight=False).print(Text(f"{group.group} is to leave {node}"))
+        wanted = GroupRequest(action="switchover", group=group.group, operator=operator, reason=why)
+        try:
+            return (await request_and_wait(bus, wanted, timeout, quiet=quiet, itself=False)).reason
+        except Unreachable:
+            return None
+
+    return await _emptied(bus, node, move, parallel, timeout, kept["incident"])
 
 
 async def _emptied(
-    bus: Bus, node: str, reason: str, who: str, timeout: float, incident: str, *, quiet: bool
+    bus: Bus,
+    node: str,
+    move: Callable[[GroupStatus], Awaitable[str | None]],
+    parallel: int,
+    timeout: float,
+    incident: str,
 ) -> Drained:
-    """Move what runs there, one group after the other."""
+    """Move what runs on a node. `move` returns what was said of a group, or None if no leader
+    answered."""
     tried: dict[str, frozenset[str]] = {}
     why: dict[str, str] = {}
     """What was said of each that was asked to leave."""
@@ -69,24 +99,14 @@ async def _emptied(
 
     for _ in range(MOST_STEPS):
         status = await status_where(bus, at_rest, timeout)
-        group = next_group(status, node, tried) if status is not None else None
-        if status is None or group is None:
+        groups = next_groups(status, node, tried)[:parallel] if status is not None else []
+        if status is None or not groups:
             break
         present = frozenset(one.group for one in groups_on(status, node))
-        tried[group.group] = present
         why = dict.fromkeys(present, "") | why
-        if group.phase != "active":
-            why[group.group] = group.reason or f"it is {group.phase}"
-            continue
-        if not quiet:
-            Console(highlight=False).print(Text(f"{group.group} is to leave {node}"))
-        wanted = GroupRequest(action="switchover", group=group.group, operator=who, reason=reason)
-        try:
-            outcome = await request_and_wait(bus, wanted, timeout, quiet=quiet, itself=False)
-        except Unreachable:
-            del tried[group.group]  # an election: look at it again, and ask again
-            continue
-        why[group.group] = outcome.reason
+        for group, said in zip(groups, await asyncio.gather(*map(move, groups)), strict=True):
+            if said is not None:  # else there was an election: look at it again, and ask again
+                tried[group.group], why[group.group] = present, said
 
     def arrived(status: StatusReply) -> bool:
         return not any(waiting(one) for one in status.groups if one.group in why)
@@ -101,10 +121,10 @@ def groups_on(status: StatusReply, node: str) -> list[GroupStatus]:
     return [one for one in status.groups if one.owner == node]
 
 
-def next_group(
+def next_groups(
     status: StatusReply, node: str, tried: Mapping[str, frozenset[str]]
-) -> GroupStatus | None:
-    """The next group to be moved; None: there is none that could be. Pure.
+) -> list[GroupStatus]:
+    """The groups that could be moved, in the order in which they are asked. Pure.
 
     `tried`: who was there when a group was asked to leave. If one of them has left since, it may
     have been in the way, and the group is asked again.
@@ -113,7 +133,7 @@ def next_group(
     names = frozenset(one.group for one in present)
     fresh = [one for one in present if one.group not in tried]
     again = [one for one in present if one.group in tried and tried[one.group] - names]
-    return next(iter([*fresh, *again]), None)
+    return [*fresh, *again]
 
 
 def outcome_of(status: StatusReply, node: str, incident: str, why: Mapping[str, str]) -> Drained:

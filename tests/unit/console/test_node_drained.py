@@ -4,7 +4,7 @@ from typing import Any
 
 import pytest
 
-from holdfast.client.draining import Drained, next_group, outcome_of
+from holdfast.client.draining import Drained, next_groups, outcome_of
 from holdfast.client.findings import findings
 from holdfast.events.ownership import FenceStarted
 from holdfast.failover_decider.status.reply import status
@@ -27,24 +27,26 @@ def seen(world: World) -> StatusReply:
     return status(state, world.now)
 
 
-def drained(world: World) -> Drained:
+def drained(world: World, parallel: int = 1) -> Drained:
     """What the command does, on virtual time."""
     assert isinstance(world.maintain("node", "alpha", drain=True), Begun)
     world.run(1.0)
     tried: dict[str, frozenset[str]] = {}
     why: dict[str, str] = {}
-    while (group := next_group(seen(world), "alpha", tried)) is not None:
+    while groups := next_groups(seen(world), "alpha", tried)[:parallel]:
         here = [one.group for one in seen(world).groups if one.owner == "alpha"]
-        tried[group.group] = frozenset(here)
-        reply = world.ask("switchover", group=group.group)
-        why[group.group] = reply.reason if isinstance(reply, Refused) else ""
+        for group in groups:
+            tried[group.group] = frozenset(here)
+            reply = world.ask("switchover", group=group.group)
+            why[group.group] = reply.reason if isinstance(reply, Refused) else ""
         world.run(6.0)
     return outcome_of(seen(world), "alpha", "", why)
 
 
-def test_everything_leaves_also_what_stays_with_another_group() -> None:
+@pytest.mark.parametrize("parallel", [1, 3])
+def test_everything_leaves_also_what_stays_with_another_group(parallel: int) -> None:
     world = running({"g0": {"together_with": ["g1"]}, "g1": {}, "g2": {}})
-    outcome = drained(world)
+    outcome = drained(world, parallel)
     assert outcome.moved == {"g0": "beta", "g1": "beta", "g2": "beta"}
     assert outcome.empty
     world.run(60.0)

@@ -11,8 +11,11 @@ from holdfast.client.draining import Drained, empty, status_with
 from holdfast.client.leader import store_override
 from holdfast.client.terminal import Console
 from holdfast.console.commands.maintenance import LONGEST, For
+from holdfast.errors import HoldfastError
 from holdfast.events.policies import Scope
 from holdfast.wire import MaintenanceRequest
+
+MOST_PARALLEL = 16
 
 
 async def drain(
@@ -22,6 +25,7 @@ async def drain(
     lasts: For = "2h",
     reason: Reason = "",
     timeout: Timeout = 120.0,
+    parallel: int = 1,
     json: bool = False,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
@@ -43,16 +47,24 @@ async def drain(
         Why; shown by `holdfast status` and on the record.
     timeout
         How long to wait for each group: seconds, or a duration such as 2m.
+    parallel
+        How many groups to move at a time, up to 16. The host is empty sooner, but groups that
+        stop and start together may each be down for longer.
     json
         Print the outcome as JSON: node, empty, incident, moved (by group, where to), left (by
         group, why), killed (stops that had to kill) and problem (why nothing was done).
     """
     seconds = duration(lasts, "--for", LONGEST)
+    if not 1 <= parallel <= MOST_PARALLEL:
+        cure = f"write a number from 1 to {MOST_PARALLEL}"
+        raise HoldfastError("out of range", place=f"--parallel {parallel}", cure=cure)
     bus = await which.connect()
     console = Console(highlight=False, soft_wrap=True)
     try:
         who = getpass.getuser()
-        drained = await empty(bus, node, seconds, reason, operator=who, timeout=timeout, quiet=json)
+        drained = await empty(
+            bus, node, seconds, reason, operator=who, timeout=timeout, quiet=json, parallel=parallel
+        )
     finally:
         await bus.close()
     if json:

@@ -1,0 +1,1 @@
+"""How times and costs grow with the number of groups and of hosts."""
