@@ -4,6 +4,7 @@ nats-py has no way to be given a transport, and what it keeps for a lost connect
 next one. Both are private and differ between its versions, so `check` looks at what came of it.
 """
 
+import secrets
 import sys
 import sysconfig
 from collections.abc import Awaitable, Callable
@@ -28,13 +29,23 @@ class UnsafeClient(HoldfastError):
     """This version of nats-py does not do what the safety of orders rests on."""
 
 
+class _Tokens:
+    """Names of inboxes that cannot be guessed from earlier ones, as those of nats-py can."""
+
+    def next(self) -> bytearray:
+        return bytearray(secrets.token_hex(11), "ascii")
+
+
 class FailFastClient(Client):
     """A client that delivers nothing late, nor keeps anybody waiting on a lost connection."""
 
     def __init__(self, local: str | None = None) -> None:
         """`local`: the address of this machine to connect from."""
         self._safe = AbortingTransport(self._drop_unsent, local)
+        self.stored_seed: Callable[[], str | None] = lambda: None
+        """The seed as its file has it now, which a rotation replaces; None if that is unknown."""
         super().__init__()
+        self._nuid = _Tokens()  # type: ignore[assignment]
 
     @property
     def _transport(self) -> AbortingTransport:
@@ -79,6 +90,16 @@ class FailFastClient(Client):
     def drop(self) -> None:
         """Reset the connection, with all that was not sent yet."""
         self._safe.close()
+
+    async def _select_next_server(self) -> None:
+        """nats-py calls this before each attempt to connect."""
+        seed = self.stored_seed()
+        if seed is not None and seed != self._nkeys_seed_str:
+            self._nkeys_seed_str = seed
+            self._setup_nkeys_seed_connect()
+            # The last server has only dropped the old key, and is the own place's as a rule.
+            self._server_pool.sort(key=lambda server: server is not self._current_server)
+        await super()._select_next_server()
 
     def _drop_unsent(self) -> None:
         self._pending.clear()

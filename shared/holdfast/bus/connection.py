@@ -63,6 +63,7 @@ class Connection:
         self.on_fault: Callable[[BaseException], None] = _log_fault
         """Called when a handler raised or the connection ended for good: the service must end."""
         self.client = FailFastClient(local)
+        self.client.stored_seed = self._stored_seed
         self._name, self._inbox, self._seed, self._tls = name, inbox, seed, tls
         self._server = ""
         self._last_error: Exception | None = None
@@ -130,6 +131,12 @@ class Connection:
     def last_error(self) -> Exception | None:
         """What went wrong last, while there is no connection."""
         return self._last_error
+
+    def _stored_seed(self) -> str | None:
+        try:
+            return read_seed(self._seed) if self._seed else None
+        except SeedError:
+            return None  # the key in memory may still be good
 
     def _complain(self) -> None:
         if expired(self._last_error):
