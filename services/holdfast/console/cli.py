@@ -66,6 +66,7 @@ _COMMANDS = {
         "holdfast.console.commands.deploy:upgrade",
         "Install another version, one place at a time.",
     ),
+    "keys": ("holdfast.console.commands.keys:app", "List, revoke and replace the cluster's keys."),
     "backup": (
         "holdfast.console.commands.backup:backup",
         "Back up the configuration, the keys and the record.",
