@@ -8,7 +8,7 @@ from pathlib import Path
 import nkeys  # type: ignore[import-untyped]
 from nacl.signing import SigningKey
 
-from holdfast.bus import relay
+from holdfast.bus import relay, reserved
 from holdfast.bus.bus import Bus
 from holdfast.console.provision.credentials import public_key
 from holdfast.console.provision.permissions import grant, inbox
@@ -21,14 +21,20 @@ def authorization(users: list[str], folder: Path) -> str:
         seed = nkeys.encode_seed(bytes(SigningKey.generate()), nkeys.PREFIX_BYTE_USER)
         (folder / f"{user}.nk").write_bytes(seed)
         public = public_key(folder / f"{user}.nk")
-        allowed = grant(user)
+        allowed = grant(user, users)
         publish = {"allow": allowed.publish} if allowed.publish else {"deny": [">"]}
+        if allowed.denied:
+            publish["deny"] = allowed.denied
         permissions = {"publish": publish, "subscribe": {"allow": allowed.subscribe}}
         if allowed.answers:
             permissions["allow_responses"] = True
         entries.append(json.dumps({"nkey": public, "permissions": permissions}))
     mappings = json.dumps(relay.mappings())
-    return f"mappings {mappings}\nauthorization {{ users: [{', '.join(entries)}] }}"
+    return (
+        f"mappings {mappings}\n"
+        f"accounts {{ $SYS {{ mappings {json.dumps(reserved.system_mappings())} }} }}\n"
+        f"authorization {{ users: [{', '.join(entries)}] }}"
+    )
 
 
 def bus_as(user, servers, folder):

@@ -18,8 +18,8 @@ from holdfast.bus.connection import MAX_UNSENT_BYTES, Connection
 from holdfast.bus.subjects import EVENT_STREAM, READER_CONSUMER, STATE_STREAM
 
 ASKED, PASSED = "ha.relay.asked.", "ha.relay.passed."
-INBOXES = ("_INBOX_reader_reader.", "_INBOX_operator_operator.")
-"""Where replies may go. The server's mappings apply to the operator, too."""
+INBOXES = ("_INBOX_reader_reader.", "_INBOX_operator_")
+"""How reply subjects must begin. The server's mappings apply to operators, too."""
 
 _CONSUMER = f"{EVENT_STREAM}.{READER_CONSUMER}"
 _GET = f"$JS.API.DIRECT.GET.{STATE_STREAM}"

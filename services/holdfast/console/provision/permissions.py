@@ -1,27 +1,41 @@
 """Who may publish and subscribe what: the table of docs/design/contracts.md, as data. Pure."""
 
+from collections.abc import Collection
+from fnmatch import fnmatchcase
+
 import msgspec
 
-from holdfast.bus import relay, subjects
+from holdfast.bus import relay, reserved, subjects
 from holdfast.config.model import ClusterFile
 
 WITNESS_SERVICES = ("failover_decider", "notifier", "web")
 NODE_SERVICES = ("monitor", "recovery", "storage_replication", *WITNESS_SERVICES)
 PEOPLE = ("operator", "reader")
+OPERATORS = ("operator", "operator@*")
 
 OWNERSHIP_STREAM = f"KV_{subjects.OWNERSHIP_BUCKET}"
 VOLUMES_STREAM = f"KV_{subjects.VOLUMES_BUCKET}"
 
 
 class Grant(msgspec.Struct, frozen=True, kw_only=True):
-    """What one user may do. `answers`: reply to requests it receives, and to nothing else.
+    """What one user may do.
 
     The server checks what is published after its mappings (`holdfast.bus.relay`).
     """
 
     publish: list[str] = []
     subscribe: list[str] = []
+    denied: list[str] = []
+    """Exceptions from `publish`."""
+    asked_by: list[str] = []
+    """Patterns of the users whose requests this one answers: `grant` adds their inboxes."""
+    relays_for: list[str] = []
+    """Likewise, for every subject of their inboxes."""
     answers: bool = False
+    """May publish to the reply subject of whatever it receives.
+
+    A user who can send itself a message can then publish anywhere, so only deciders have this.
+    """
 
 
 def users(cluster: ClusterFile) -> list[str]:
@@ -43,11 +57,27 @@ def inbox(user: str) -> str:
     return f"_INBOX_{service}_{place or service}"
 
 
-def grant(user: str) -> Grant:
-    """The permissions of one user of `users`."""
+def grant(user: str, everybody: Collection[str] = ()) -> Grant:
+    """The permissions of one user. `everybody`: all users of the bus, for answers to them."""
     service, _, place = user.partition("@")
     granted = _GRANTS[service](place)
-    return msgspec.structs.replace(granted, subscribe=[*granted.subscribe, f"{inbox(user)}.>"])
+    # Every service writes to a stream, and stops waiting for a leader that was replaced.
+    elections = [subjects.LEADER_ELECTED] if service in NODE_SERVICES else []
+
+    def inboxes(patterns: list[str]) -> list[str]:
+        return [inbox(one) for one in everybody if any(fnmatchcase(one, by) for by in patterns)]
+
+    return msgspec.structs.replace(
+        granted,
+        publish=[
+            *granted.publish,
+            # Replies have two tokens after the prefix. A watch of records has one.
+            *(f"{one}.*.*" for one in inboxes(granted.asked_by)),
+            *(f"{one}.>" for one in inboxes(granted.relays_for)),
+        ],
+        subscribe=[*granted.subscribe, *elections, f"{inbox(user)}.>"],
+        answers=granted.answers or (bool(granted.asked_by) and not everybody),
+    )
 
 
 def _monitor(node: str) -> Grant:
@@ -58,7 +88,7 @@ def _monitor(node: str) -> Grant:
             subjects.path_pulse("*", node, "*"),
             subjects.command(node, "monitor"),
         ],
-        answers=True,
+        asked_by=[f"recovery@{node}"],
     )
 
 
@@ -73,7 +103,7 @@ def _recovery(node: str) -> Grant:
             subjects.command(node, "storage_replication"),
         ],
         subscribe=[subjects.pulse(node), subjects.command(node, "recovery")],
-        answers=True,
+        asked_by=["failover_decider@*"],
     )
 
 
@@ -86,7 +116,7 @@ def _storage_replication(node: str) -> Grant:
         publish=[
             subjects.EVENTS,
             subjects.pulse(node),
-            f"$KV.{subjects.VOLUMES_BUCKET}.*",
+            *_write(f"$KV.{subjects.VOLUMES_BUCKET}.*"),
             f"$JS.API.CONSUMER.CREATE.{VOLUMES_STREAM}.>",
         ],
         subscribe=[
@@ -94,7 +124,7 @@ def _storage_replication(node: str) -> Grant:
             subjects.storage_admin(node),
             subjects.PULSES,
         ],
-        answers=True,
+        asked_by=[f"recovery@{node}", *OPERATORS],
     )
 
 
@@ -104,17 +134,16 @@ def _failover_decider(place: str) -> Grant:
             subjects.EVENTS,
             subjects.lease("*"),
             subjects.command("*", "recovery"),
-            f"$KV.{subjects.OWNERSHIP_BUCKET}.*",
+            *_write(f"$KV.{subjects.OWNERSHIP_BUCKET}.*"),
             f"$JS.API.CONSUMER.CREATE.{OWNERSHIP_STREAM}.>",
             *_administer(subjects.EVENT_STREAM),
             *_administer(OWNERSHIP_STREAM),
             *_administer(VOLUMES_STREAM),
             *_administer(subjects.STATE_STREAM),
             f"$JS.API.STREAM.MSG.GET.{subjects.STATE_STREAM}",
-            subjects.STATES,
+            *_write(subjects.STATES),
             f"$JS.API.CONSUMER.DURABLE.CREATE.{subjects.EVENT_STREAM}.{subjects.READER_CONSUMER}",
             *relay.REQUESTS,
-            *(f"{one}>" for one in relay.INBOXES),
             # `holdfast doctor` uses this key on a place that lacks the operator's.
             subjects.admin("inspect"),
             *_consume(subjects.EVENT_STREAM),
@@ -127,6 +156,7 @@ def _failover_decider(place: str) -> Grant:
             subjects.admin("inspect"),
             f"{relay.ASKED}>",
         ],
+        relays_for=["reader", *OPERATORS],
         answers=True,
     )
 
@@ -151,7 +181,7 @@ def _notifier(place: str) -> Grant:
             subjects.admin("notifier"),
             subjects.admin(f"notifier-{place}"),
         ],
-        answers=True,
+        asked_by=["web@*", *OPERATORS],
     )
 
 
@@ -167,8 +197,13 @@ def _web(place: str) -> Grant:
             f"$JS.API.STREAM.INFO.{stream}",
             *_consume(stream),
         ],
+        denied=[
+            f"$JS.API.CONSUMER.{call}.{stream}.{consumer}{rest}"
+            for consumer in (subjects.NOTIFIER_CONSUMER, subjects.READER_CONSUMER)
+            for call, rest in (("CREATE", ""), ("CREATE", ".>"), ("MSG.NEXT", ""))
+        ],
         subscribe=[subjects.admin(f"web-{place}")],
-        answers=True,
+        asked_by=[*OPERATORS],
     )
 
 
@@ -194,6 +229,10 @@ def _reader(_: str) -> Grant:
         publish=[relay.ASKED + one for one in relay.REQUESTS],
         subscribe=[subjects.EVENTS, subjects.STATES],
     )
+
+
+def _write(records: str) -> list[str]:
+    return [records, reserved.subject(records)]
 
 
 def _lead(stream: str) -> list[str]:
