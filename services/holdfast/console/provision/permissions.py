@@ -65,7 +65,8 @@ def grant(user: str, everybody: Collection[str] = ()) -> Grant:
     elections = [subjects.LEADER_ELECTED] if service in NODE_SERVICES else []
 
     def inboxes(patterns: list[str]) -> list[str]:
-        return [inbox(one) for one in everybody if any(fnmatchcase(one, by) for by in patterns)]
+        found = (one for one in everybody if any(fnmatchcase(one, by) for by in patterns))
+        return sorted(set(map(inbox, found)))
 
     return msgspec.structs.replace(
         granted,
