@@ -36,7 +36,7 @@ from holdfast.console.provision.operators import SIGNER
 from holdfast.console.provision.permissions import PEOPLE
 from holdfast.errors import HoldfastError
 from holdfast.history.event_log import extent, read_stream
-from holdfast.keys import operators
+from holdfast.keys import operators, pins
 from holdfast.wire import StatusReply
 
 AUTHORITY = "ca"
@@ -123,6 +123,7 @@ async def _saved(bus: Bus, where: Target, file: Path, event_log: Path) -> Manife
 def _keys(cluster: ClusterFile, secrets: Path) -> dict[str, bytes]:
     """What `holdfast init` made and the channels' files, and nothing else. Raises HoldfastError."""
     found = [secrets / name for name in (REGISTER, ROUTE_TOKEN, operators.FILE, SIGNER)]
+    found += [secrets / pins.FILE, secrets / pins.SYSTEM_TOKEN]
     for owner in (*cluster.places(), *PEOPLE, AUTHORITY):
         found += sorted((secrets / owner).glob("[!.]*"))
     of_channels = sorted((secrets / channel_files.FOLDER).glob("*"))
@@ -198,7 +199,9 @@ def restore(file: Path, /, *, out: Path, place: str | None = None) -> int:
     for name, content in wanted.items():
         path = out / name
         folder(path.parent)
-        write(path, content, READABLE if path.name in (REGISTER, operators.FILE) else 0o600)
+        write(
+            path, content, READABLE if path.name in (REGISTER, operators.FILE, pins.FILE) else 0o600
+        )
     if event_log is not None:
         with replacing(event_log) as written:
             for piece in event_log_of(file):

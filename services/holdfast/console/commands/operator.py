@@ -1,0 +1,154 @@
+"""`holdfast operator add`, `list`, `remove`: a key of their own for each person."""
+
+import asyncio
+import os
+from pathlib import Path
+
+import msgspec
+from rich.text import Text
+
+from holdfast.client import arguments
+from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which, read_local_state
+from holdfast.client.tables import Table
+from holdfast.client.terminal import Console
+from holdfast.console.config import retired, verified
+from holdfast.console.deploy.machine import CLUSTER
+from holdfast.console.deploy.running import report
+from holdfast.console.keys import distribution, people
+from holdfast.console.keys.distribution import KeyFolder
+from holdfast.console.provision.operators import SIGNER
+from holdfast.errors import HoldfastError
+from holdfast.keys.operators import OPERATOR, Operator, Operators
+
+ASK_WITHIN = 15.0
+
+
+async def add(name: str, /, *, which: Which = DEFAULT_CLUSTER) -> int:
+    """Give a person a key of their own, under whose name all their requests are recorded.
+
+    It makes a folder that is all they need, and tells every place. Nothing is restarted. For a name
+    that has a key already, it only tells the places again.
+    Exit code 0: every place knows the key; 1: the places that it names do not yet.
+
+    Parameters
+    ----------
+    name
+        Up to 32 letters, digits, `_` and `-`.
+    """
+    with distribution.opened(which) as folder:
+        own, made = people.add(folder, name, _cluster_file(folder, which))
+        code = (await distribution.distribute(folder)).report()
+    if not made:
+        report(f"{name} is an operator already; `holdfast keys rotate` replaces a key")
+        return code
+    report(f"{name} is an operator", style="green")
+    report(f"give {name} the folder {own}, as carefully as a root password")
+    report("they name it with --state, or in HOLDFAST_HOME")
+    return code
+
+
+def _cluster_file(folder: KeyFolder, which: Which) -> Path:
+    if folder.setup == "deployed":
+        return folder.path / CLUSTER
+    if folder.setup == "local":
+        return Path(read_local_state(folder.path.parent).config)
+    return which.config or Path(os.environ.get("HOLDFAST_CONFIG") or folder.path / CLUSTER)
+
+
+async def remove(name: str, /, *, use: str = "", which: Which = DEFAULT_CLUSTER) -> int:
+    """Retire a person's key, or the shared one: it signs nothing new, and cannot enter the bus.
+
+    What it signed before still verifies. Nothing is restarted. The last operator cannot be removed.
+    Exit code 0: done on every place; 1: not yet, and it says what is left. It can be run again.
+
+    Parameters
+    ----------
+    name
+        As in `holdfast operator list`. `shared` is the key of `holdfast init`; its copies on places
+        are deleted, and unsigned requests are refused from then on.
+    use
+        If the folder of `holdfast init` signs as NAME: the operator as whom it signs from now on.
+        Default: the only other one.
+    """
+    with distribution.opened(which) as folder:
+        if heir := people.remove(folder, name, use):
+            report(f"{folder.path} has a new key, and signs as {heir} from now on")
+        outcome = await distribution.distribute(folder)
+        try:
+            if await retired.settle(folder.target):
+                outcome = await distribution.distribute(folder)
+        except HoldfastError as error:
+            outcome.report()
+            report(f"{error.place}: {error.problem}", style="yellow")
+            report(
+                f"the key of {name} is retired, but what it has signed is not known yet: when the "
+                "cluster answers, run this command again"
+            )
+            return 1
+    code = outcome.report()
+    report(f"the key of {name} is retired", style="yellow" if code else "green")
+    return code
+
+
+async def list_(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
+    """List the operators' keys, active and retired.
+
+    Parameters
+    ----------
+    json
+        Print them as JSON: unsigned_requests (whether they count), and operators with name, key,
+        user, state, added_at and retired_at of each.
+    """
+    listed = await _newest(which.find())
+    console = Console(highlight=False)
+    if json:
+        entries = [
+            {"name": one.name, "key": one.key, "user": one.user, "state": _state(one)}
+            | {"added_at": one.added_at, "retired_at": one.retired_at}
+            for one in listed.operators
+        ]
+        found = {"unsigned_requests": listed.unsigned, "operators": entries}
+        console.out(msgspec.json.encode(found).decode())
+    else:
+        _show(listed, console)
+    return 0
+
+
+async def _newest(where: Target) -> Operators:
+    """Only the folder of `holdfast init` has the newest list by itself."""
+    if not (where.secrets / SIGNER).exists():
+        try:
+            async with asyncio.timeout(ASK_WITHIN):
+                bus = await where.connect()
+                try:
+                    return await verified.current_operators(bus, where.secrets)
+                finally:
+                    await bus.close()
+        except (TimeoutError, HoldfastError):
+            note = "the cluster does not answer to this key, so the list may be outdated"
+            Console(stderr=True, soft_wrap=True).print(Text(note, "yellow"))
+    return verified.known_operators(where.secrets)
+
+
+def _state(one: Operator) -> str:
+    if not one.retired:
+        return "active"
+    return "retiring" if one.configurations is None else "retired"
+
+
+def _show(listed: Operators, console: Console) -> None:
+    table = Table("name", "state", "since", "key", "folder", box=None, padding=(0, 2, 0, 0))
+    for one in sorted(listed.operators, key=lambda one: (one.retired, one.name)):
+        at = one.retired_at if one.retired else one.added_at
+        folder = "of init" if one.user == OPERATOR else one.user
+        since = arguments.local_time(at) if at else ""
+        table.add_row(Text(one.name), _state(one), since, Text(one.key[:12]), Text(folder))
+    console.print(table)
+    notes = [
+        f"{name} is not fully retired: `holdfast operator remove {name}`"
+        for name in dict.fromkeys(o.name for o in listed.operators if _state(o) == "retiring")
+    ]
+    if listed.unsigned:
+        notes.append("unsigned requests count until `holdfast operator remove shared`")
+    for note in notes:
+        console.print(Text(note, "yellow"))
