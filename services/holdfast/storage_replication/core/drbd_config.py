@@ -40,6 +40,8 @@ def render(resource: str, config: DrbdVolume, hosts: list[Host], *, nine: bool) 
         f"    protocol {config.protocol};",
         # A lost peer is noticed within five seconds: about as long as a lease lasts.
         "    timeout 30; connect-int 3; ping-int 3; ping-timeout 20;",
+        # Each attempt to connect would pause for `ping-timeout`, and crossed attempts need several.
+        "    socket-check-timeout 5;",
         *([f"    {fencing}"] if nine else []),
         "}",
     ]

@@ -24,7 +24,10 @@ from holdfast.wire.volumes import (
 )
 
 WITHIN = 20.0
-"""Seconds for the records, for the peer to connect, or for a disk to be read."""
+"""Seconds for the records, or for a disk to be read."""
+CONNECTS_WITHIN = 40.0
+"""Seconds, of the 60 for which the command waits. A failed handshake alone takes DRBD nine, and the
+peer's upkeep may take ten to connect again."""
 ASK_AGAIN = 0.25
 
 
@@ -98,11 +101,15 @@ async def _create(member: Member, cause: Cause) -> str:
 
 async def _first_sync(member: Member) -> None:
     """Make this copy the source, but only if the peer says that it has no content either."""
-    deadline = clock.monotonic() + WITHIN
-    while not (await member.refresh()).connected:
+    deadline = clock.monotonic() + CONNECTS_WITHIN
+    while not (status := await member.refresh()).connected:
         if clock.monotonic() > deadline:
-            problem = f"DRBD does not reach {member.peer}"
-            raise _refused(member, problem, "open its port between the two nodes")
+            problem = f"DRBD does not reach {member.peer}, and is {status.connection}"
+            cure = "open its port between the two nodes, see `dmesg` on both, and try again"
+            raise _refused(member, problem, cure)
+        if status.connection == "StandAlone":
+            # DRBD gives up after some failed handshakes, and upkeep waits for this request.
+            await member.resource.connect()
         await asyncio.sleep(ASK_AGAIN)
     if member.status.peer_disk == "Inconsistent":
         await member.resource.promote(force=True)
