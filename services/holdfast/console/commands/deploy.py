@@ -138,7 +138,7 @@ def _require_one_file(rollout: Rollout) -> None:
 def join(bundle: Path, /) -> int:
     """Install a place's bundle on this machine and start its services, also at every boot.
 
-    It needs root, and restarts no running service. Under systemd the services run from the Python
+    It needs root, and restarts no running service: those take the bundle's keys. Under systemd the services run from the Python
     environment of this command.
 
     Parameters
@@ -161,6 +161,7 @@ def join(bundle: Path, /) -> int:
                     "`holdfast deploy` and `holdfast upgrade` change a cluster safely",
                 )
             steps.start(files, environment, [one for one in services if one != machine.WORKLOADS])
+            steps.install_keys(files)
     except machine.Failed as error:
         problem, cure = error.args
         raise HoldfastError(problem, place=str(bundle), cure=cure) from error

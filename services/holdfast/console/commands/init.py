@@ -11,11 +11,12 @@ from rich.text import Text
 from holdfast.bus.certificates import CURE, ending
 from holdfast.client.terminal import Console
 from holdfast.config.load import in_order, load, read
+from holdfast.config.model import ClusterFile
 from holdfast.config.problem import ConfigError
 from holdfast.confirmation import OPERATOR
 from holdfast.console.config import copies, validation
 from holdfast.console.deploy.flags import AS_BEFORE, NO_LAYOUT, Deployment, Layout
-from holdfast.console.provision import credentials
+from holdfast.console.provision import credentials, key_list
 from holdfast.console.provision.bus_access import admit, closed_to, group_of, known_group
 from holdfast.console.provision.files import folder, write
 from holdfast.console.provision.permissions import PEOPLE
@@ -65,6 +66,7 @@ def init(
         for place in places:
             console.print(Text(f"made {out / place}.tar.gz"))
             warn_of_ends(out / place)
+        _name_shut_out(console, out, load(out / "cluster.toml"))
         console.print("Next: `holdfast deploy`, or `holdfast join BUNDLE` on each place")
         return 0
     cluster = load(config, new=True)
@@ -74,6 +76,7 @@ def init(
     copies.note_seen(out, config.read_bytes())
     for path in made:
         console.print(Text(f"made {path}"))
+    _name_shut_out(console, out, cluster)
     if renew:
         console.print(
             Text(
@@ -87,6 +90,12 @@ def init(
     for name in (*cluster.places(), *PEOPLE, "ca"):
         warn_of_ends(out / name)
     return 0
+
+
+def _name_shut_out(console: Console, out: Path, cluster: ClusterFile) -> None:
+    for place in key_list.shut_out(out):
+        if place in cluster.places():
+            console.print(Text(f"{place} is shut out: `holdfast keys admit {place}` gives it keys"))
 
 
 def bus_config(

@@ -1,5 +1,132 @@
 """`holdfast keys`: list the keys of a cluster, shut a place out, and admit it again."""
 
+import sys
+from pathlib import Path
+
+import msgspec
 from cyclopts import App
 
+from holdfast.bus.certificates import held
+from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.tables import Table
+from holdfast.client.terminal import Console
+from holdfast.console.keys import revocation
+from holdfast.console.keys.distribution import KeyFolder, find, opened
+from holdfast.console.provision import key_list
+from holdfast.keys import operators, pins
+
 app = App(name="keys", help="List, revoke and replace the cluster's keys.")
+
+
+class Holder(msgspec.Struct, frozen=True, kw_only=True):
+    """A place or a person. The fields are keys of `--json`."""
+
+    name: str
+    kind: str
+    """`host`, `witness`, `person`, or `removed` for a place that has left the cluster."""
+    shut_out: bool
+    listed: bool
+    """Whether only the certificates in `pins` count for it."""
+    keys: list[str]
+    pins: list[str]
+    expires: str | None
+    """When the first of its certificates in the key folder does."""
+
+
+@app.command(name="list")
+def list_(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
+    """Show whose keys count, by the key folder. `holdfast doctor` shows if a place is behind.
+
+    Parameters
+    ----------
+    json
+        For programs: with the public keys and the pins in full.
+    """
+    folder = find(which)
+    listed = pins.read(folder.path)
+    holders, revision = _holders(folder, listed), listed.revision if listed else 0
+    if json:
+        found = {"revision": revision, "tls": folder.tls, "holders": holders}
+        sys.stdout.write(f"{msgspec.json.encode(found).decode()}\n")
+        return 0
+    table = Table("NAME", "KIND", "KEYS", "EXPIRES", "CERTIFICATES", box=None, pad_edge=False)
+    for one in holders:
+        expires = (one.expires or "-")[:10]
+        table.add_row(one.name, one.kind, str(len(one.keys)), expires, _certificates(folder, one))
+    console = Console(highlight=False, markup=False)
+    console.print(table)
+    console.print(f"revision {revision}" if listed else "no list yet: `holdfast upgrade` makes it")
+    for place in listed.shut_out if listed else ():
+        for gap in revocation.remaining_access(folder, place):
+            console.print(gap, style="yellow")
+    return 0
+
+
+def _holders(folder: KeyFolder, listed: pins.Pins | None) -> list[Holder]:
+    register, people = key_list.read_register(folder.path), operators.read(folder.path).bus_keys()
+    people += [("reader", key) for user, key in register.items() if user.split("+")[0] == "reader"]
+    keys = [*((key_list.place_of(user), key) for user, key in register.items()), *people]
+    kinds = dict.fromkeys(folder.cluster.nodes, "host")
+    kinds |= dict.fromkeys(folder.cluster.witnesses, "witness")
+    kinds |= {one: "removed" for one in key_list.places_in(folder.path) if one not in kinds}
+    kinds |= {name: "person" for name, _ in people}
+    found = []
+    for name, kind in kinds.items():
+        shut_out = listed is not None and name in listed.shut_out
+        where = folder.path / name
+        ends = [one.ends for one in (*held(where), *held(where / operators.OPERATOR))]
+        found.append(
+            Holder(
+                name=name,
+                kind=kind,
+                shut_out=shut_out,
+                listed=listed is not None and name not in listed.unlisted,
+                keys=[key for holder, key in keys if holder == name and not shut_out],
+                pins=listed.of(name) if listed else [],
+                expires=min(ends).isoformat() if ends and not shut_out else None,
+            )
+        )
+    return found
+
+
+def _certificates(folder: KeyFolder, holder: Holder) -> str:
+    if holder.shut_out:
+        return "revoked"
+    if not folder.tls:
+        return "none: the bus has no TLS"
+    return " ".join(one[:12] for one in holder.pins) if holder.listed else "any of the authority"
+
+
+@app.command
+async def revoke(place: str, /, *, force: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
+    """Make a place's keys and certificates useless, without contacting it. Nothing is restarted.
+
+    Exit code 1 means that it can still get in somewhere: the output says where, and the cure.
+    It can be run again at any time.
+
+    Parameters
+    ----------
+    place
+        The host or witness.
+    force
+        Also if it runs groups, or if the majority needs its vote.
+    """
+    with opened(which) as folder:
+        return await revocation.revoke(folder, place, force=force)
+
+
+@app.command
+async def admit(
+    place: str, package: Path | None = None, /, *, which: Which = DEFAULT_CLUSTER
+) -> int:
+    """Give a revoked place new keys, and restart it. Whoever answers at its address gets them.
+
+    Parameters
+    ----------
+    place
+        The host or witness, repaired or on a new machine.
+    package
+        For a machine without Holdfast: the wheel, or folder of wheels, of the cluster's version.
+    """
+    with opened(which) as folder:
+        return await revocation.admit(folder, place, package)

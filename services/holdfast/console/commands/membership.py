@@ -16,7 +16,9 @@ from holdfast.console.deploy.preflight import heard, owned
 from holdfast.console.deploy.remote import NoAnswer
 from holdfast.console.deploy.rollout import USUAL, Options, Rollout, begin
 from holdfast.console.deploy.running import AGAIN, report
-from holdfast.console.provision import certificates
+from holdfast.console.keys import revocation
+from holdfast.console.keys.distribution import KeyFolder, distribute
+from holdfast.console.provision import key_list, shutting_out
 from holdfast.errors import HoldfastError
 from holdfast.lease.reconfiguration import AGREED
 from holdfast.wire import StatusReply
@@ -44,8 +46,9 @@ async def add_node(
     """
     name, address = cluster_file.pair(node, "NODE")
     async with begin(options, f"node add {name}", package) as rollout:
-        rollout.text = cluster_file.with_node(await rollout.in_use(), name, address, fencing)
-        await _add(rollout, name)
+        in_use = await rollout.in_use()
+        rollout.text = cluster_file.with_node(in_use, name, address, fencing)
+        await _add(rollout, in_use, name)
     report(f"To let a group run on {name}, add it to the group's `nodes`: holdfast config edit")
     return 0
 
@@ -70,13 +73,18 @@ async def add_witness(
             cure = "choose another name, or move it with `holdfast witness replace`"
             raise HoldfastError("the cluster has such a witness", place=name, cure=cure)
         rollout.text = cluster_file.with_witness_at(in_use, name, address)
-        await _add(rollout, name)
+        await _add(rollout, in_use, name)
     return 0
 
 
-async def _add(rollout: Rollout, name: str) -> None:
+async def _add(rollout: Rollout, in_use: str, name: str) -> None:
+    if name not in parsed(in_use).places():
+        # Also after an earlier attempt, which may have had another machine.
+        shutting_out.give_new_keys(rollout.home.path, parsed(rollout.text), name)
+        shutting_out.note_move(rollout.home.path, name, None)
+    elif name in key_list.shut_out(rollout.home.path):
+        raise HoldfastError("is shut out", place=name, cure=f"`holdfast keys admit {name}`")
     await rollout.survey()
-    _certify(rollout, name)  # an earlier attempt may have had another address
     await rollout.prepare()
     await rollout.permit()
     await rollout.change()
@@ -84,7 +92,7 @@ async def _add(rollout: Rollout, name: str) -> None:
 
 
 async def remove_node(node: str, /, *, gone: bool = False, options: Options = USUAL) -> int:
-    """Remove an empty place without a vote: stop its services and delete its keys, not its data.
+    """Remove an empty place without a vote: stop its services and revoke its keys. Its data stays.
 
     Parameters
     ----------
@@ -108,6 +116,8 @@ async def remove_node(node: str, /, *, gone: bool = False, options: Options = US
         await rollout.survey()
         await rollout.prepare()
         await rollout.permit()
+        # A machine that is shut out is not contacted: it may be in other hands.
+        gone = gone or node in key_list.shut_out(rollout.home.path)
         if node in parsed(in_use).places():
             await _require_reached(rollout, in_use, node, gone=gone)
             await cluster.settled()
@@ -115,17 +125,20 @@ async def remove_node(node: str, /, *, gone: bool = False, options: Options = US
                 await cluster.begin_maintenance(node, UNFENCED_FOR)
             await _require_empty(rollout, node)
             await _retire(rollout, in_use, node, options, gone=gone)
+        rollout.home.take_operator_key(node, exposed=gone)
+        shutting_out.forget(rollout.home.path, node)
+        await _tell_others(rollout, node)
         await rollout.change()
         await cluster.release(node)
         await rollout.finish()
-        (rollout.home.path / f"{node}.tar.gz").unlink(missing_ok=True)
+        _tell_what_remains(rollout, in_use, node, gone=gone)
     return 0
 
 
 async def replace_witness(
     witness: str, package: Path | None = None, /, *, gone: bool = False, options: Options = USUAL
 ) -> int:
-    """Move a witness to a new machine, under the same name. Groups keep running.
+    """Move a witness to a new machine, under the same name and with new keys. Groups keep running.
 
     Parameters
     ----------
@@ -143,27 +156,59 @@ async def replace_witness(
             cure = "keep the old witness's name, or use `witness add` and `holdfast voters set`"
             raise HoldfastError("is no witness", place=name, cure=cure)
         rollout.text = cluster_file.with_witness_at(in_use, name, address)
-        await rollout.survey()
-        _certify(rollout, name)
+        folder, old = rollout.home.path, parsed(in_use).witnesses[name].address
+        # An earlier attempt may have retired the old machine; one that is shut out is left alone.
+        left = key_list.stored(folder).left.get(name)
+        gone = gone or left == old or name in key_list.shut_out(folder)
+        if left == address:
+            shutting_out.note_move(folder, name, None)
+        await rollout.survey(also=name)
+        new = next(one for one in rollout.places if one.name == name)
+        if not new.runs:
+            shutting_out.require_new_keys_possible(folder)
+        elif name in key_list.shut_out(folder):
+            cure = f"if that machine is repaired, run `holdfast keys admit {name}`"
+            raise HoldfastError(f"is shut out, and runs on {address}", place=name, cure=cure)
         await rollout.prepare()
         await rollout.permit()
-        new = next(one for one in rollout.places if one.name == name)
-        if not new.runs and address != parsed(in_use).witnesses[name].address:
-            await _require_reached(rollout, in_use, name, gone=gone)
-            cluster.absent.add(name)
-            await cluster.settled()
-            await cluster.move_leader_off(name, parsed(rollout.text))
-            await _retire(rollout, in_use, name, options, gone=gone)
-            cluster.absent.remove(name)
+        if not new.runs:
+            if address != old:
+                await _require_reached(rollout, in_use, name, gone=gone)
+                cluster.absent.add(name)
+                await cluster.settled()
+                await cluster.move_leader_off(name, parsed(rollout.text))
+                await _retire(rollout, in_use, name, options, gone=gone)
+                shutting_out.note_move(folder, name, old)
+            cluster.absent.discard(name)
+            if gone:
+                rollout.home.take_operator_key(name, exposed=True)
+            shutting_out.give_new_keys(folder, parsed(rollout.text), name)
+            await _tell_others(rollout, name)
         await rollout.change()
         await rollout.finish()
+        shutting_out.note_move(folder, name, None)
+        _tell_what_remains(rollout, in_use, name, gone=gone)
     return 0
 
 
-def _certify(rollout: Rollout, name: str) -> None:
-    """A certificate that names the place's new address."""
-    if (rollout.home.path / name / "ca.pem").exists():
-        certificates.renew({name: parsed(rollout.text).places()[name]}, (), rollout.home.path, {})
+def _key_folder(rollout: Rollout) -> KeyFolder:
+    return KeyFolder(rollout.home.path, parsed(rollout.text), "deployed")
+
+
+async def _tell_others(rollout: Rollout, name: str) -> None:
+    """At once: the restarts take minutes, and may fail."""
+    others = [one.name for one in rollout.places if one.name != name and one.runs]
+    for error in (await distribute(_key_folder(rollout), others)).behind.values():
+        raise error
+    rollout.renew_bundles()
+
+
+def _tell_what_remains(rollout: Rollout, text: str, name: str, *, gone: bool) -> None:
+    """Of a machine that has not deleted its files."""
+    if gone:
+        revocation.tell_known_secrets(parsed(text), name)
+        for gap in revocation.remaining_access(_key_folder(rollout), name):
+            report(gap, style="yellow")
 
 
 async def _require_empty(rollout: Rollout, node: str) -> None:
@@ -176,7 +221,8 @@ async def _require_reached(rollout: Rollout, text: str, name: str, *, gone: bool
     """The machine must answer over ssh; or, if it is said to be gone, be silent in the cluster."""
     if gone:
         if heard(await (await rollout.cluster()).status(), parsed(text), name):
-            raise HoldfastError("is still heard", place=name, cure="leave --gone out")
+            cure = f"leave --gone out; or, if it is in other hands, `holdfast keys revoke {name}`"
+            raise HoldfastError("is still heard", place=name, cure=cure)
         return
     try:
         await rollout.remote(text, name).run(

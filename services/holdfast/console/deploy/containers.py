@@ -28,6 +28,7 @@ from holdfast.console.deploy.engine import (
 from holdfast.console.deploy.key_steps import (
     KEYS_STAMP,
     certificates_here,
+    delete_cluster_files,
     drop_operator_key,
     has_keys,
     note_keys,
@@ -247,7 +248,9 @@ def leave(files: Files) -> None:
     require_place(files)
     if name := variables().get("COMPOSE_PROJECT_NAME"):
         compose("down", "--remove-orphans")
-        run("docker", "volume", "rm", "--force", f"{name}_config")
+        run("docker", "volume", "rm", "--force", f"{name}_config", f"{name}_bus")
+    delete_cluster_files(state_folder())
+    shutil.rmtree(CACHE, ignore_errors=True)
     remove_command()
     for folder in (ETC / "secrets", NOTES):
         with contextlib.suppress(FileNotFoundError):

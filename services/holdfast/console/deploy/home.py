@@ -11,6 +11,7 @@ from pathlib import Path
 
 import msgspec
 
+from holdfast import structs
 from holdfast.bus.members import ROUTE_TOKEN
 from holdfast.channels.files import FOLDER as CHANNEL_FILES
 from holdfast.client.connection import Which, state_folder
@@ -44,6 +45,8 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     """The places that get the operator's key."""
     former_operators: list[str] = []
     """The places that were taken from that list, and delete the key."""
+    exposed: dict[str, str] = {}
+    """By place, the operator's public key whose seed it had when it was shut out."""
 
     def check(self, image_flag: str = "--compose") -> None:
         """Raises HoldfastError."""
@@ -85,15 +88,38 @@ class Home:
         """Replace the folder's settings."""
         write(self.path / SETTINGS, msgspec.json.encode(settings))
 
+    def take_operator_key(self, place: str, *, exposed: bool) -> None:
+        """Give a place the operator's key no more. `exposed`: its machine has not deleted it."""
+        before = self.settings()
+        if place in before.operators:
+            key = key_list.read_register(self.path)[OPERATOR]
+            changed = structs.replace(
+                before,
+                operators=[one for one in before.operators if one != place],
+                former_operators=sorted({*before.former_operators, place}),
+                exposed=before.exposed | ({place: key} if exposed else {}),
+            )
+            self.keep_settings(changed)
+
+    def knows_operator_key(self, place: str) -> bool:
+        """Whether a machine that was shut out has an operator's key that still counts."""
+        key = self.settings().exposed.get(place)
+        return key is not None and operators.read(self.path).active(key) is not None
+
     def make_keys(self, cluster: ClusterFile) -> None:
         """For places that have none yet. The authority may be offline otherwise."""
         tls = (self.path / OPERATOR / "ca.pem").exists()
         known = key_list.places_in(self.path)
+        # An interruption may have left a new place with seeds only.
+        known = [one for one in known if not (tls and self._lacks_certificates(one))]
         new = [one for one in self.admitted(cluster) if one not in known]
         if new and tls and not (self.path / "ca/ca.pem").exists():
             cure = "restore the `ca` folder"
             raise HoldfastError("the authority is missing", place=str(self.path), cure=cure)
         credentials.initialise(cluster, self.path, tls=tls and bool(new))
+
+    def _lacks_certificates(self, place: str) -> bool:
+        return (self.path / place).is_dir() and not (self.path / place / "client.pem").exists()
 
     def admitted(self, cluster: ClusterFile) -> list[str]:
         """The places of a cluster that are not shut out."""
@@ -158,6 +184,7 @@ def locked(state: Path | None) -> Iterator[Home]:
         problem = f"is not a folder made by `holdfast init`: {error.strerror}"
         cure = "give that with --state, or in HOLDFAST_HOME"
         raise HoldfastError(problem, place=str(path), cure=cure) from error
+    _refuse_personal(path)
     with exclusive(path):
         yield Home(path)
 
@@ -185,6 +212,12 @@ def exclusive(keys: Path) -> Iterator[None]:
         yield
 
 
+def _refuse_personal(path: Path) -> None:
+    if operators.own_user(path) != OPERATOR:
+        cure = "this command needs the folder of `holdfast init`"
+        raise HoldfastError("is a personal folder", place=str(path), cure=cure)
+
+
 def create_home(
     out: Path,
     config: Path | None,
@@ -198,6 +231,7 @@ def create_home(
 
     Raises HoldfastError, for bad flags before anything is written.
     """
+    _refuse_personal(out)
     home = Home(out)
     text, before = _cluster_text(home, config, layout), home.settings()
     cluster = parsed(text)
@@ -217,6 +251,7 @@ def create_home(
         ssh_user=deployment.ssh_user or before.ssh_user,
         operators=chosen,
         former_operators=sorted({*before.former_operators, *before.operators} - {*chosen}),
+        exposed=before.exposed,
     )
     settings.check()
     # A cluster that runs without TLS cannot get it one place at a time.

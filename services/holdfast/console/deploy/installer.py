@@ -14,6 +14,7 @@ from typing import TypedDict
 from holdfast.console.deploy.key_steps import (
     KEYS_STAMP,
     certificates_here,
+    delete_cluster_files,
     drop_operator_key,
     has_keys,
     note_keys,
@@ -301,7 +302,7 @@ def ready(files: Files, only: list[str] | None = None) -> None:
 
 
 def leave(files: Files) -> None:
-    """Stop the services for good, and delete units and keys. Data and software stay."""
+    """Stop the services for good, and delete units, keys and cluster file. Data stays."""
     inspect_machine(files)
     if unit_property("failover_decider", "ExecStart"):
         run("systemctl", "disable", "--now", *map(unit_name, SERVICES))
@@ -313,12 +314,14 @@ def leave(files: Files) -> None:
     for file in [*UNITS.glob("holdfast*.service"), NEEDRESTART]:
         file.unlink(missing_ok=True)
     run("systemctl", "daemon-reload")
-    for folder in (ETC / "secrets", ETC / "bus", ETC / "started"):
+    delete_cluster_files(STATE)
+    # The store of a voter's nats-server holds the configurations that were applied.
+    for folder in (*STORE.glob("*"), ETC / "secrets", ETC / "bus", ETC / "started"):
         with contextlib.suppress(FileNotFoundError):
             shutil.rmtree(folder)
     for name in (CLUSTER, "place.env", KEYS_STAMP):
         (ETC / name).unlink(missing_ok=True)
-    run("sync", "--file-system", "/etc", "/usr/local")
+    run("sync", "--file-system", "/etc", "/usr/local", "/var/lib")
 
 
 def _stamp(manifest: Manifest, environment: str) -> str:

@@ -25,6 +25,13 @@ KEYS_STAMP = "keys.stamp"
 """Names the keys that nats-server has loaded. Other keys need a reload, not a restart."""
 RELOAD_WITHIN, RELOAD_POLL = 60.0, 0.1
 _REGISTER, _PINS = "secrets/public_keys.json", "secrets/pins.json"
+_COPIES = (
+    "*.json*",
+    "*/cluster.toml*",
+    "*/configuration.json*",
+    "recovery/groups",
+    "failover_decider/inputs",
+)
 _OPERATORS, _SEED = "secrets/operators.json", "secrets/failover_decider.nk"
 
 
@@ -98,6 +105,16 @@ def drop_operator_key(files: dict[str, str]) -> None:
 
 def _drops_operator(files: dict[str, str]) -> bool:
     return bool(_json(files[MANIFEST]).get("no_operator"))
+
+
+def delete_cluster_files(state: Path) -> None:
+    """Delete what the services keep of the cluster file, which may hold passwords."""
+    for pattern in _COPIES:
+        for path in state.glob(pattern):
+            if path.is_dir():
+                shutil.rmtree(path)
+            else:
+                path.unlink()
 
 
 def has_keys(files: dict[str, str], environment: str) -> bool:

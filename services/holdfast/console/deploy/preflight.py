@@ -85,6 +85,20 @@ def in_maintenance(status: StatusReply, absent: Collection[str] = ()) -> Iterato
             yield Problem(key=mark.name, problem=f"is in maintenance: {mark.reason}", cure=cure)
 
 
+def majority_at_risk(
+    cluster: ClusterFile, restarted: Collection[str], shut_out: Collection[str]
+) -> Iterator[Problem]:
+    """Voters that cannot be restarted, because one that is shut out gives no vote meanwhile."""
+    for voters in cluster.cluster.voter_lists():
+        away = [one for one in voters if one in shut_out]
+        if away and (len(voters) - len(away) - 1) * 2 <= len(voters):
+            problem = f"its restart would cost the majority while {away[0]} is shut out"
+            cure = f"first `holdfast keys admit {away[0]}`, or `holdfast witness replace`"
+            yield from (
+                Problem(key=n, problem=problem, cure=cure) for n in voters if n in restarted
+            )
+
+
 def watchdog_risk(groups: str, services: Collection[str], *, has_watchdog: bool) -> str:
     """Why a host's `groups` might not outlive a restart of these services; empty: no such risk."""
     if has_watchdog and "recovery" in services:

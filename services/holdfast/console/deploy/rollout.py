@@ -19,8 +19,9 @@ from holdfast.client import configurations
 from holdfast.client.arguments import Timeout
 from holdfast.config import ClusterFile
 from holdfast.config.live import fixed
-from holdfast.console.config import copies
-from holdfast.console.deploy import machine
+from holdfast.console.config import copies, retired
+from holdfast.console.config.verified import trusted
+from holdfast.console.deploy import key_rollout, machine
 from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.drivers import Place, driver_for
 from holdfast.console.deploy.home import Home, locked
@@ -29,12 +30,14 @@ from holdfast.console.deploy.preflight import (
     heard,
     in_maintenance,
     lost_copies,
+    majority_at_risk,
     owned,
     watchdog_risk,
 )
 from holdfast.console.deploy.remote import NoAnswer, Remote
 from holdfast.console.deploy.running import AGAIN, Running, report
 from holdfast.console.progress import Progress
+from holdfast.console.provision import key_list
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import group_entity, volume_entity
 from holdfast.wire import StatusReply
@@ -89,6 +92,7 @@ class Rollout:
             bus = await where.connect()
             self._stack.push_async_callback(bus.close)
             self._running = Running(bus, where, self._reason, self._options.timeout)
+            self._running.absent |= set(key_list.shut_out(self.home.path))
         return self._running
 
     def remote(self, text: str, name: str) -> Remote:
@@ -103,32 +107,64 @@ class Rollout:
                 raise HoldfastError("Holdfast does not run there", place=place.name, cure=cure)
 
     async def in_use(self) -> str:
-        """The cluster file in use, which may have groups that the folder's lacks."""
+        """The cluster file in use, which may have groups that the folder's lacks. Verified."""
         cluster = await self.cluster()
-        status = await cluster.status()
-        if not status.configuration:
+        status, verifier = await cluster.status(), cluster.verifier()
+        if not status.configuration and status.leader in self.home.admitted(parsed(self.text)):
             with suppress(NoAnswer):  # the folder may still name a replaced witness
                 leader = await self._inspect(status.leader)
                 # Such a version is also too old to tell its configuration.
                 if not await self._extend_leases([leader]):
-                    return leader.found["text"]
-        known = await configurations.fetch(cluster.bus)
+                    return await self._leaders_file(leader)
+        known = await verifier.examine()
         self._applied = known.number
         self._fallen_back = bool(known.latest) and not all(
             [known.number, *(one.configuration for one in status.nodes if one.state == "alive")]
         )
-        if known.history and not known.number:
-            known = _not_fallen_back(
-                known, await configurations.fetch(cluster.bus, known.history[0].number)
-            )
-        return machine.as_text(known.text)
+        if not known.number:
+            base = parsed(self.text)
+            if known.history:
+                last = trusted(
+                    await verifier.examine(max(known.history[0].number, verifier.newest))
+                )
+                known, base = _not_fallen_back(known, last), last.cluster()
+            if known.doubt and await self._hosts_agree(base, known.cluster()):
+                copies.note_seen(self.home.path, known.text)
+                known = await verifier.examine()
+        return machine.as_text(trusted(known).text)
 
-    async def survey(self) -> None:
-        """Look at the machine of every place."""
+    async def _leaders_file(self, leader: Place) -> str:
+        text: str = leader.found["text"]
+        if not await self._hosts_agree(parsed(self.text), parsed(text)):
+            problem = "has a cluster file that neither the hosts nor this folder have"
+            cure = f"put the file that you want into {self.home.path}, and on every place"
+            raise HoldfastError(problem, place=leader.name, cure=cure)
+        return text
+
+    async def _hosts_agree(self, base: ClusterFile, unsigned: ClusterFile) -> bool:
+        """Whether the hosts' own files, read over ssh, have what `unsigned` changes in `base`."""
+        if base == unsigned:
+            return True
+        hosts, files = parsed(self.text).nodes, []
+        for name in hosts.keys() & self.home.admitted(parsed(self.text)):
+            with suppress(NoAnswer):
+                if text := (await self._inspect(name)).found["text"]:
+                    files.append(parsed(text))
+        return len(files) * 2 > len(hosts) and copies.agreed(base, unsigned, files)
+
+    async def survey(self, *, also: str = "") -> None:
+        """Look at the machine of every place. Of those that are shut out, only at `also`."""
         wanted = parsed(self.text)
         self.home.settings().check()
         self.home.make_keys(wanted)
-        self.places = await _all(map(self._inspect, wanted.places()))
+        names = [one for one in wanted.places() if one in (also, *self.home.admitted(wanted))]
+        self.places = await _all(map(self._inspect, names))
+        key_rollout.list_certificates(self.home, self.places)
+
+    def renew_bundles(self) -> None:
+        """After a change of keys since `prepare`."""
+        for place in self.places:
+            place.files = self.home.bundle(self.text, place.name)
 
     async def _inspect(self, name: str) -> Place:
         remote, files = self.remote(self.text, name), self.home.bundle(self.text, name)
@@ -145,6 +181,8 @@ class Rollout:
             if machine.WORKLOADS in place.stale and not (upgrade and self._options.move):
                 place.stale.remove(machine.WORKLOADS)
 
+        # A command that is resumed meets this text on some places, and nobody has signed it.
+        copies.note_seen(self.home.path, machine.as_bytes(self.text))
         await self._on_each("preparing", one, self.places)
 
     async def start(self, places: Iterable[Place]) -> None:
@@ -182,6 +220,9 @@ class Rollout:
         status = await cluster.status()
         restarted = [one.name for one in self.places if one.runs and one.stale]
         for found in in_maintenance(status, cluster.absent) if restarted else ():
+            raise HoldfastError(found.problem, place=found.key, cure=found.cure)
+        away = wanted.places().keys() - {one.name for one in self.places}
+        for found in majority_at_risk(wanted, restarted, away):
             raise HoldfastError(found.problem, place=found.key, cure=found.cure)
         if not self._options.move:
             for place in self.places:
@@ -221,6 +262,9 @@ class Rollout:
         cluster, wanted = await self.cluster(), parsed(self.text)
         missing = [one for one in self.places if not one.runs]
         await self._refuse_duplicates(missing)
+        # The copy of a place that is shut out stays behind.
+        degraded = {volume_entity(volume) for volume, _ in lost_copies(wanted, cluster.absent)}
+        cluster.ignored |= degraded
         if self._fallen_back:
             cluster.ignored |= {name for one in self.places for name in _lacking(one, wanted)}
         # Voters first: a restart must leave a majority. Other hosts last, when all know them.
@@ -233,7 +277,7 @@ class Rollout:
         blank = [one.name for one in missing if not one.found["environment"]]
         repaired = [one.name for one in missing if one.found.get("broken")]
         lost = lost_copies(wanted, set(blank) - set(repaired))
-        cluster.ignored = {volume_entity(volume) for volume, _ in lost}
+        cluster.ignored = degraded | {volume_entity(volume) for volume, _ in lost}
         for volume, node in lost:
             members = f"holdfast volume members %s {volume} {node}"
             report(
@@ -244,6 +288,8 @@ class Rollout:
 
     async def finish(self, *, store: bool = True) -> None:
         """See that all is healthy, and bring the folder up to date."""
+        key_rollout.shut_out_former_places(self.home, parsed(self.text))
+        outdated = await self._install_keys()
         await self._on_each(
             "waiting for", lambda one: one.remote.run(self.steps.ready, one.files), self.places
         )
@@ -252,9 +298,19 @@ class Rollout:
         await cluster.settled()
         if store and self._applied is not None:
             await cluster.store_configuration(self.text)
+        if not outdated and await retired.settle(self.home.which.find()):
+            await self._install_keys()
+        key_rollout.warn_of_versions(self.home, outdated)
         self.home.keep(self.text)
         copies.note(self.home.path, machine.as_bytes(self.text))
         report(f"done: {', '.join(one.name for one in self.places)} run", style="green")
+
+    async def _install_keys(self) -> list[str]:
+        """Returns the places whose version ignores the list of keys."""
+        key_list.record(self.home.path)
+        self.renew_bundles()
+        used = await _all(one.remote.run(self.steps.install_keys, one.files) for one in self.places)
+        return [one.name for one, uses in zip(self.places, used, strict=True) if not uses]
 
     async def _refuse_duplicates(self, missing: list[Place]) -> None:
         status = await (await self.cluster()).status()

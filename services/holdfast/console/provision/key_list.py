@@ -93,7 +93,7 @@ def set_pins(folder: Path, holder: str, kind: str, wanted: Iterable[str]) -> Non
 
     Those that counted before are revoked for good. Once one was, the holder is listed.
     """
-    listed = _stored(folder)
+    listed = stored(folder)
     own, wanted = getattr(listed, kind), list(dict.fromkeys(wanted))
     dropped = set(own.get(holder, [])) - set(wanted)
     unlisted = [one for one in listed.unlisted if one != holder or not dropped]
@@ -103,25 +103,33 @@ def set_pins(folder: Path, holder: str, kind: str, wanted: Iterable[str]) -> Non
 
 def add_found(folder: Path, found: Mapping[str, Mapping[str, str]]) -> None:
     """List the certificates that places really use: `found` has their text, by place and kind."""
-    listed = _stored(folder)
+    listed = stored(folder)
     for place, certificates in found.items():
         for kind, certificate in certificates.items():
             listed = _with(listed, place, kind, _pin(certificate.encode(), f"{place}: {kind}.pem"))
     record(folder, replace(listed, unlisted=[one for one in listed.unlisted if one not in found]))
 
 
+def trust_folders(folder: Path, places: Iterable[str]) -> list[str]:
+    """List these places with the certificates in their folders. Returns those that have none."""
+    unlisted = [one for one in places if one in stored(folder).unlisted]
+    here = [one for one in unlisted if all((folder / one / f"{k}.pem").exists() for k in KINDS)]
+    add_found(folder, {one: {} for one in here})
+    return [one for one in unlisted if one not in here]
+
+
 def withdraw(folder: Path, keys: Collection[str]) -> None:
     """Revoke pins and public nkeys for good: no older copy of the folder brings them back."""
-    record(folder, without(_stored(folder), keys))
+    record(folder, without(stored(folder), keys))
 
 
 def change(folder: Path, edit: Callable[[Pins], Pins]) -> None:
     """Store what `edit` makes of the list."""
-    record(folder, edit(_stored(folder)))
+    record(folder, edit(stored(folder)))
 
 
-def _stored(folder: Path) -> Pins:
-    """A folder from before the list does not know which certificates are in use."""
+def stored(folder: Path) -> Pins:
+    """The folder's list. One that is begun now does not know which certificates are in use."""
     begin(folder, unlisted=[*places_in(folder), *PEOPLE])
     listed = pins.read(folder)
     assert listed is not None

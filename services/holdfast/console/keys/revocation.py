@@ -1,0 +1,136 @@
+"""Shuts a place out of a running cluster, and lets it in again. Both raise HoldfastError."""
+
+import contextlib
+from pathlib import Path
+
+from holdfast.client.leader import status_where
+from holdfast.config.model import ClusterFile
+from holdfast.console.config.verified import Verifier, trusted
+from holdfast.console.deploy.drivers import Place, driver_for
+from holdfast.console.deploy.home import Home
+from holdfast.console.deploy.machine import SERVICES
+from holdfast.console.deploy.running import report
+from holdfast.console.keys import consequences
+from holdfast.console.keys.distribution import KeyFolder, distribute
+from holdfast.console.provision import key_list, shutting_out
+from holdfast.console.sandbox.local_cluster import LocalCluster
+from holdfast.errors import HoldfastError
+from holdfast.wire import StatusReply
+
+LEADER_WITHIN = 15.0
+
+
+async def revoke(folder: KeyFolder, place: str, *, force: bool) -> int:
+    """The place is not contacted. Returns the exit code: 1 while it can still get in."""
+    if place not in {*folder.cluster.places(), *key_list.places_in(folder.path)}:
+        cure = f"one of: {', '.join(folder.cluster.places())}"
+        raise HoldfastError("there is no such place", place=place, cure=cure)
+    cluster, status = await _ask(folder)
+    shut_out = key_list.shut_out(folder.path)
+    if not force and place not in shut_out:
+        for found in consequences.objections(cluster, status, place, shut_out):
+            raise HoldfastError(found.problem, place=found.key, cure=found.cure)
+    if folder.setup == "deployed":
+        Home(folder.path).take_operator_key(place, exposed=True)
+    shutting_out.shut_out(folder.path, place)
+    unknown = key_list.trust_folders(folder.path, folder.places()) if folder.tls else []
+    outcome = await distribute(folder)
+    if outcome.done:
+        report(f"{', '.join(outcome.done)}: the keys of {place} are refused")
+    for sentence in consequences.effects(cluster, status, place):
+        report(sentence)
+    tell_known_secrets(cluster, place)
+    gaps = remaining_access(folder, place)
+    for name in unknown:
+        gaps.append(
+            f"Routes are not limited to listed places, since the certificates of {name} are not "
+            f"known. Copy its server.pem and client.pem to {folder.path / name}, and run this again."
+        )
+    for gap in gaps:
+        report(gap, style="yellow")
+    return max(outcome.report(), bool(gaps))
+
+
+def tell_known_secrets(cluster: ClusterFile, place: str) -> None:
+    """Name what the operator should change if the machine is in other hands."""
+    if known := consequences.known_secrets(cluster, place):
+        report(f"{place} still knows these. If it is in other hands, change what can be changed:")
+        for one in known:
+            report(f"  {one}")
+
+
+def remaining_access(folder: KeyFolder, place: str) -> list[str]:
+    """The ways in that a place has although it is shut out, as sentences."""
+    gaps = [] if folder.tls else [consequences.WITHOUT_TLS.format(place=place)]
+    if Home(folder.path).knows_operator_key(place):
+        gaps.append(
+            f"{place} has the operator's key, which runs commands as root on every host. Replace "
+            "it now: `holdfast keys rotate operator`."
+        )
+    return gaps
+
+
+async def _ask(folder: KeyFolder) -> tuple[ClusterFile, StatusReply | None]:
+    """The configuration in use and the leader's view. A revocation must work without both."""
+    cluster, status = folder.cluster, None
+    with contextlib.suppress(HoldfastError):
+        bus = await folder.target.connect()
+        try:
+            if status := await status_where(bus, lambda _: True, LEADER_WITHIN):
+                cluster = trusted(await Verifier(bus, folder.target).examine()).cluster()
+        finally:
+            await bus.close()
+    if status is None:
+        report("no leader answers: it is not known which voters and groups run", style="yellow")
+    return cluster, status
+
+
+async def admit(folder: KeyFolder, place: str, package: Path | None) -> int:
+    """New keys for a place that is shut out, and a restart with them. Returns the exit code."""
+    if place not in folder.cluster.places():
+        cure = f"one of: {', '.join(folder.cluster.places())}; or `holdfast node add`"
+        raise HoldfastError("there is no such place", place=place, cure=cure)
+    if place in folder.places():
+        cure = (
+            "`holdfast keys rotate` replaces its keys, and `holdfast deploy` finishes an admission"
+        )
+        raise HoldfastError("is not shut out", place=place, cure=cure)
+    shutting_out.require_new_keys_possible(folder.path)
+    others = folder.places()
+    if folder.setup == "deployed":
+        return await _admit_over_ssh(folder, place, package, others)
+    local = LocalCluster.of(folder.path.parent).place(place) if folder.setup == "local" else None
+    if local:
+        await local.kill()
+    shutting_out.give_new_keys(folder.path, folder.cluster, place)
+    outcome = await distribute(folder, others)
+    if local:
+        await local.start()
+        local.close()
+        report(f"{place} runs with new keys", style="green")
+    else:
+        report(f"{place} has new keys. Copy {folder.path / place} to its secrets folder, run")
+        report("`holdfast bus-config` there, and restart its nats-server and all its services.")
+    return outcome.report()
+
+
+async def _admit_over_ssh(
+    folder: KeyFolder, place: str, package: Path | None, others: list[str]
+) -> int:
+    home = Home(folder.path)
+    text, driver = home.text(), driver_for(home, package)
+    remote, steps = home.remote(text, place), driver.steps
+    machine = Place(
+        place, remote, await remote.run(steps.inspect_machine, home.bundle(text, place))
+    )
+    environment = await driver.provide(machine, upgrade=False, host=place in folder.cluster.nodes)
+    stale = await remote.run(steps.check, home.bundle(text, place), environment)
+    shutting_out.give_new_keys(folder.path, folder.cluster, place)
+    outcome = await distribute(folder, others)
+    report(f"{place}: starting with new keys")
+    files = home.bundle(text, place)
+    services = [one for one in SERVICES if one in {*stale, *machine.found["running"]}]
+    await remote.run(steps.start, files, environment, services)
+    await remote.run(steps.ready, files)
+    report(f"{place} runs with new keys", style="green")
+    return outcome.report()
