@@ -138,8 +138,8 @@ def _require_one_file(rollout: Rollout) -> None:
 def join(bundle: Path, /) -> int:
     """Install a place's bundle on this machine and start its services, also at every boot.
 
-    It needs root, and restarts no running service: those take the bundle's keys. Under systemd the services run from the Python
-    environment of this command.
+    It needs root, and restarts no running service; a place that runs takes the bundle's keys. Under
+    systemd the services run from the Python environment of this command.
 
     Parameters
     ----------

@@ -17,7 +17,7 @@ from holdfast.console.deploy.remote import NoAnswer
 from holdfast.console.deploy.rollout import USUAL, Options, Rollout, begin
 from holdfast.console.deploy.running import AGAIN, report
 from holdfast.console.keys import revocation
-from holdfast.console.keys.distribution import KeyFolder, distribute
+from holdfast.console.keys.distribution import KeyFolder
 from holdfast.console.provision import key_list, shutting_out
 from holdfast.errors import HoldfastError
 from holdfast.lease.reconfiguration import AGREED
@@ -191,23 +191,17 @@ async def replace_witness(
     return 0
 
 
-def _key_folder(rollout: Rollout) -> KeyFolder:
-    return KeyFolder(rollout.home.path, parsed(rollout.text), "deployed")
-
-
 async def _tell_others(rollout: Rollout, name: str) -> None:
     """At once: the restarts take minutes, and may fail."""
-    others = [one.name for one in rollout.places if one.name != name and one.runs]
-    for error in (await distribute(_key_folder(rollout), others)).behind.values():
-        raise error
-    rollout.renew_bundles()
+    await rollout.install_keys([one for one in rollout.places if one.name != name and one.runs])
 
 
 def _tell_what_remains(rollout: Rollout, text: str, name: str, *, gone: bool) -> None:
     """Of a machine that has not deleted its files."""
     if gone:
         revocation.tell_known_secrets(parsed(text), name)
-        for gap in revocation.remaining_access(_key_folder(rollout), name):
+        folder = KeyFolder(rollout.home.path, parsed(rollout.text), "deployed")
+        for gap in revocation.remaining_access(folder, name):
             report(gap, style="yellow")
 
 

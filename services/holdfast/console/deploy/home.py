@@ -24,7 +24,7 @@ from holdfast.console.deploy.bundle import parsed
 from holdfast.console.deploy.cluster_file import new_cluster
 from holdfast.console.deploy.flags import NO_LAYOUT, NO_MAILING, Deployment, Layout
 from holdfast.console.deploy.machine import CLUSTER, as_bytes, as_text
-from holdfast.console.deploy.remote import Remote
+from holdfast.console.deploy.remote import NoAnswer, Remote
 from holdfast.console.deploy.steps import Files
 from holdfast.console.provision import credentials, key_list
 from holdfast.console.provision.files import write
@@ -131,14 +131,14 @@ class Home:
         address, listed = parsed(text).places()[place].address, pins.read(self.path)
         if listed and listed.left.get(place) == address:
             cure = "finish `holdfast witness replace`: run it again"
-            raise HoldfastError(f"is being moved away from {address}", place=place, cure=cure)
+            raise NoAnswer(f"is being moved away from {address}", place=place, cure=cure)
         return Remote(place, address, self.settings().ssh_user)
 
     def bundle(self, text: str, place: str) -> Files:
         """The bundle of a place, with that cluster file. It lacks keys that were moved there."""
-        settings, secrets = self.settings(), self._common()
-        if (self.path / place).exists():
-            secrets |= self._keys(place)
+        own = self._keys(place) if (self.path / place).exists() else {}
+        lists = self._files(*key_list.LISTS, pins.SYSTEM_TOKEN)
+        settings, secrets = self.settings(), self._files(ROUTE_TOKEN) | own | lists
         if place in settings.operators:
             secrets |= {f"{OPERATOR}/{name}": key for name, key in self._keys(OPERATOR).items()}
         if "notifier" in bundle.services(parsed(text), place):
@@ -160,8 +160,8 @@ class Home:
         for place in self.admitted(parsed(text)):
             bundle.save(self.path / f"{place}.tar.gz", self.bundle(text, place))
 
-    def _common(self) -> Files:
-        found = (self.path / name for name in (*key_list.LISTS, ROUTE_TOKEN, pins.SYSTEM_TOKEN))
+    def _files(self, *names: str) -> Files:
+        found = (self.path / name for name in names)
         return {one.name: as_text(one.read_bytes()) for one in found if one.exists()}
 
     def _keys(self, owner: str) -> Files:

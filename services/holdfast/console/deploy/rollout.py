@@ -161,11 +161,6 @@ class Rollout:
         self.places = await _all(map(self._inspect, names))
         key_rollout.list_certificates(self.home, self.places)
 
-    def renew_bundles(self) -> None:
-        """After a change of keys since `prepare`."""
-        for place in self.places:
-            place.files = self.home.bundle(self.text, place.name)
-
     async def _inspect(self, name: str) -> Place:
         remote, files = self.remote(self.text, name), self.home.bundle(self.text, name)
         return Place(name, remote, await remote.run(self.steps.inspect_machine, files))
@@ -289,7 +284,7 @@ class Rollout:
     async def finish(self, *, store: bool = True) -> None:
         """See that all is healthy, and bring the folder up to date."""
         key_rollout.shut_out_former_places(self.home, parsed(self.text))
-        outdated = await self._install_keys()
+        outdated = await self.install_keys(self.places)
         await self._on_each(
             "waiting for", lambda one: one.remote.run(self.steps.ready, one.files), self.places
         )
@@ -299,18 +294,19 @@ class Rollout:
         if store and self._applied is not None:
             await cluster.store_configuration(self.text)
         if not outdated and await retired.settle(self.home.which.find()):
-            await self._install_keys()
+            await self.install_keys(self.places)
         key_rollout.warn_of_versions(self.home, outdated)
         self.home.keep(self.text)
         copies.note(self.home.path, machine.as_bytes(self.text))
         report(f"done: {', '.join(one.name for one in self.places)} run", style="green")
 
-    async def _install_keys(self) -> list[str]:
-        """Returns the places whose version ignores the list of keys."""
+    async def install_keys(self, places: list[Place]) -> list[str]:
+        """After a change in the key folder. Returns those whose version ignores the list."""
         key_list.record(self.home.path)
-        self.renew_bundles()
-        used = await _all(one.remote.run(self.steps.install_keys, one.files) for one in self.places)
-        return [one.name for one, uses in zip(self.places, used, strict=True) if not uses]
+        for place in self.places:
+            place.files = self.home.bundle(self.text, place.name)
+        used = await _all(one.remote.run(self.steps.install_keys, one.files) for one in places)
+        return [one.name for one, uses in zip(places, used, strict=True) if not uses]
 
     async def _refuse_duplicates(self, missing: list[Place]) -> None:
         status = await (await self.cluster()).status()

@@ -44,7 +44,7 @@ async def revoke(folder: KeyFolder, place: str, *, force: bool) -> int:
     for name in unknown:
         gaps.append(
             f"Routes are not limited to listed places, since the certificates of {name} are not "
-            f"known. Copy its server.pem and client.pem to {folder.path / name}, and run this again."
+            f"known. Copy its server.pem and client.pem to {folder.path / name}, and repeat this."
         )
     for gap in gaps:
         report(gap, style="yellow")

@@ -5,7 +5,7 @@ from ipaddress import ip_address
 
 import msgspec
 
-from holdfast.bus import elections, relay
+from holdfast.bus import elections, relay, reserved
 from holdfast.bus.members import ASK, REMOVE, SYSTEM_USER
 from holdfast.config.model import ClusterFile
 from holdfast.console.provision.permissions import PEOPLE, grant, users
@@ -49,6 +49,7 @@ def render(
     path cannot be written in NATS' syntax.
     """
     here = cluster.places()[place]
+    keys = _keys(cluster, public_keys, pins)
     lines = [
         *([f"# list of keys: revision {pins.revision}"] if pins else []),
         f"server_name: {quote(place)}",
@@ -71,7 +72,7 @@ def render(
         "authorization {",
         "  timeout: 2",
         "  users: [",
-        *(line for user, key in _keys(cluster, public_keys, pins) for line in _user(user, key)),
+        *(line for user, key in keys for line in _user(user, key, [one for one, _ in keys])),
         "  ]",
         "}",
     ]
@@ -140,6 +141,9 @@ def render_routes(
         f"        subscribe: {_subjects(['_INBOX.>'])}",
         "      } }",
         "    ]",
+        "    mappings {",
+        *(f"      {quote(call)}: {quote(to)}" for call, to in reserved.system_mappings().items()),
+        "    }",
         "  }",
         "}",
     ]
@@ -197,15 +201,15 @@ def _keys(
     return [(user, key) for key, user in found.items()]
 
 
-def _user(user: str, key: str) -> list[str]:
-    allowed = grant(user)
+def _user(user: str, key: str, everybody: list[str]) -> list[str]:
+    allowed = grant(user, everybody)
     answers = '        allow_responses: { max: 1, expires: "30s" }'
     return [
         f"    # {user}",
         "    {",
         f"      nkey: {quote(key)}",
         "      permissions {",
-        f"        publish: {_subjects(allowed.publish)}",
+        f"        publish: {_subjects(allowed.publish, allowed.denied)}",
         f"        subscribe: {_subjects(allowed.subscribe)}",
         *([answers] if allowed.answers else []),
         "      }",
@@ -213,9 +217,11 @@ def _user(user: str, key: str) -> list[str]:
     ]
 
 
-def _subjects(allowed: Iterable[str]) -> str:
+def _subjects(allowed: Iterable[str], denied: Iterable[str] = ()) -> str:
     """An empty list of allowed subjects would allow everything."""
     quoted = ", ".join(quote(subject) for subject in allowed)
+    if exceptions := ", ".join(quote(subject) for subject in denied):
+        return f"{{ allow: [{quoted}], deny: [{exceptions}] }}"
     return f"{{ allow: [{quoted}] }}" if quoted else '{ deny: [">"] }'
 
 

@@ -137,13 +137,14 @@ def stored(folder: Path) -> Pins:
 
 
 def _with_certificates(folder: Path, listed: Pins, places: list[str], people: set[str]) -> Pins:
-    for holder in [*places, *people]:
+    for holder in [*places, *sorted(people), *sorted(one.name for one in folder.glob("nbd@*"))]:
         for kind in KINDS:
             for where in (folder / holder, folder / holder / operators.OPERATOR):
                 path = where / f"{kind}.pem"
                 if path.is_file() and (where.name == holder or holder in people):
                     listed = _with(listed, holder, kind, _pin(path.read_bytes(), str(path)))
-    former = [one for one in listed.client if "@" in one and one not in people]
+    personal = [one for one in listed.client if one.startswith(f"{operators.OPERATOR}@")]
+    former = [one for one in personal if one not in people]
     return without(listed, {pin for one in former for pin in listed.of(one)})
 
 
