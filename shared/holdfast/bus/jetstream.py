@@ -10,15 +10,19 @@ import msgspec
 
 from holdfast.bus.bus import Bus
 from holdfast.bus.errors import BadReply, Conflict, StoreRefused
+from holdfast.bus.subjects import stream_of
 
 _WRONG_REVISION = (10071, 10164)
+_READS = ("STREAM.INFO.", "STREAM.MSG.GET.")
+"""Calls that a stream's leader answers. Others may themselves cause an election."""
 
 
 async def publish(
     bus: Bus, subject: str, payload: bytes, *, headers: dict[str, str], timeout: float
 ) -> int:
     """Store one message; returns its sequence in the stream. Raises a BusError."""
-    answer = await bus.call(subject, payload, headers=headers, timeout=timeout)
+    async with bus.leader_changes.same_leader(stream_of(subject)):
+        answer = await bus.call(subject, payload, headers=headers, timeout=timeout)
     reply = _checked(subject, answer.data)
     sequence = reply.get("seq")
     if not isinstance(sequence, int) or "stream" not in reply:
@@ -54,9 +58,11 @@ async def compare_and_set(
 async def api(bus: Bus, call: str, request: dict[str, Any], *, timeout: float) -> dict[str, Any]:
     """One call of the JetStream API, `$JS.API.<call>`. Raises a BusError."""
     subject = f"$JS.API.{call}"
-    answer = await bus.call(
-        subject, msgspec.json.encode(request) if request else b"", timeout=timeout
-    )
+    stream = call.rpartition(".")[2] if call.startswith(_READS) else ""
+    async with bus.leader_changes.same_leader(stream):
+        answer = await bus.call(
+            subject, msgspec.json.encode(request) if request else b"", timeout=timeout
+        )
     return _checked(subject, answer.data)
 
 

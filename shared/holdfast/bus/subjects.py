@@ -32,6 +32,13 @@ def state(entity: str) -> str:
     return f"ha.state.{kind}.{name}"
 
 
+def stream_of(subject: str) -> str:
+    """The stream that stores an event, a state or the key of a bucket."""
+    if "$KV." in subject:
+        return f"KV_{subject.partition('$KV.')[2].partition('.')[0]}"
+    return STATE_STREAM if "ha.state." in subject else EVENT_STREAM
+
+
 def pulse(node: str) -> str:
     """Heartbeats of one node, from its monitor and from its recovery service."""
     return f"ha.pulse.{node}"
