@@ -4,12 +4,14 @@ A refusal by the server (StoreRefused: nothing happened) is told apart from sile
 it may have happened).
 """
 
+import contextlib
 from typing import Any
 
 import msgspec
 
+from holdfast.bus import reserved
 from holdfast.bus.bus import Bus
-from holdfast.bus.errors import BadReply, Conflict, StoreRefused
+from holdfast.bus.errors import BadReply, BusUnavailable, Conflict, StoreRefused
 from holdfast.bus.subjects import stream_of
 
 _WRONG_REVISION = (10071, 10164)
@@ -37,14 +39,13 @@ async def compare_and_set(
 
     Raises Conflict, StoreRefused or BusUnavailable (not written), or BusTimeout: it may have been.
     """
+    headers = {"Nats-Expected-Last-Subject-Sequence": str(revision)}
     try:
-        return await publish(
-            bus,
-            subject,
-            payload,
-            headers={"Nats-Expected-Last-Subject-Sequence": str(revision)},
-            timeout=timeout,
-        )
+        # Our own server says at once that nobody listens, as is so if the stream is reserved.
+        with contextlib.suppress(BusUnavailable):
+            return await publish(bus, subject, payload, headers=headers, timeout=timeout)
+        other = reserved.subject(subject)
+        return await publish(bus, other, payload, headers=headers, timeout=timeout)
     except StoreRefused as error:
         if error.code not in _WRONG_REVISION:
             raise

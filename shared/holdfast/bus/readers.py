@@ -8,10 +8,13 @@ not know it yet changes nothing. Readers fetch them with one direct get; no deci
 """
 
 import base64
+import contextlib
 
-from holdfast.bus import jetstream, subjects
+import nats.errors
+
+from holdfast.bus import jetstream, reserved, subjects
 from holdfast.bus.bus import Bus
-from holdfast.bus.errors import StoreRefused
+from holdfast.bus.errors import BusUnavailable, StoreRefused
 from holdfast.bus.streams import CALL_TIMEOUT, ensure_states
 from holdfast.bus.subjects import EVENT_STREAM, READER_CONSUMER
 from holdfast.events import CONTENT_TYPE
@@ -22,9 +25,12 @@ TIMEOUT = 2.0
 _NOTHING_THERE = 10037
 
 
-async def ensure(bus: Bus, voters: int) -> None:
-    """Make the stream of last values and the consumer, if they are missing. Raises a BusError."""
-    await ensure_states(bus, voters)
+async def ensure(bus: Bus, voters: int, *, reserve: bool = False) -> None:
+    """Make the stream of last values and the consumer, if they are missing. Raises a BusError.
+
+    `reserve`: see `holdfast.bus.reserved`.
+    """
+    await ensure_states(bus, voters, reserve=reserve)
     config = {
         "durable_name": READER_CONSUMER,
         "description": "for programs that connect as reader",
@@ -56,15 +62,18 @@ async def read_last_value(bus: Bus, entity: str) -> tuple[bytes | None, int]:
     return base64.b64decode(message.get("data", "")), int(message["seq"])
 
 
-async def write_last_value(bus: Bus, entity: str, value: bytes, revision: int) -> int:
+async def write_last_value(
+    bus: Bus, entity: str, value: bytes, revision: int, *, reserve: bool = False
+) -> int:
     """Put a value in the place of the one at `revision`; the new revision. Raises a BusError."""
-    return await jetstream.publish(
-        bus,
-        subjects.state(entity),
-        value,
-        headers={
-            "Nats-Expected-Last-Subject-Sequence": str(revision),
-            "Content-Type": CONTENT_TYPE,
-        },
-        timeout=TIMEOUT,
-    )
+    plain, content = subjects.state(entity), {"Content-Type": CONTENT_TYPE}
+    headers = {"Nats-Expected-Last-Subject-Sequence": str(revision), **content}
+    if reserve:
+        with contextlib.suppress(BusUnavailable):  # the stream is not reserved yet
+            written = await jetstream.publish(
+                bus, reserved.subject(plain), value, headers=headers, timeout=TIMEOUT
+            )
+            with contextlib.suppress(nats.errors.Error):  # subscribers may miss a message
+                await bus.client.publish(plain, value, headers=content)
+            return written
+    return await jetstream.publish(bus, plain, value, headers=headers, timeout=TIMEOUT)

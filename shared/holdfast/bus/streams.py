@@ -5,7 +5,7 @@ import contextlib
 import logging
 from typing import Any
 
-from holdfast.bus import jetstream
+from holdfast.bus import jetstream, reserved
 from holdfast.bus.bus import Bus
 from holdfast.bus.errors import BusError, StoreRefused
 from holdfast.bus.subjects import (
@@ -107,25 +107,33 @@ def state_settings(replicas: int) -> dict[str, Any]:
     }
 
 
-async def ensure_states(bus: Bus, voters: int) -> None:
+async def ensure_states(bus: Bus, voters: int, *, reserve: bool = False) -> None:
     """Create the stream of last values, or correct it. Once; raises a BusError."""
-    await _ensure(bus, state_settings(replicas(voters)), "")
+    settings = state_settings(replicas(voters))
+    await _ensure(bus, reserved.settings(settings) if reserve else settings, "")
 
 
 async def ensure_streams(
-    bus: Bus, voters: int, *, known: dict[str, str] | None = None, timeout: float = 60.0
+    bus: Bus,
+    voters: int,
+    *,
+    known: dict[str, str] | None = None,
+    reserve: bool = False,
+    timeout: float = 60.0,
 ) -> dict[str, str]:
     """Create the streams, or bring them back to what they must be. Idempotent.
 
     `voters`: how many places have a vote, and so JetStream (`holdfast.bus.members`).
     `known`: when each bucket was made, by its stream, as somebody remembers; none is made in the
     place of one of these. Returns the same of those that are there now.
+    `reserve`: keep replies out of the buckets (`holdfast.bus.reserved`).
     Tries again while the cluster is still forming, for `timeout` seconds; then raises the last
     BusError. Raises BucketsLost.
     """
     made = {}
-    for settings in stream_settings(replicas(voters)):
-        name = settings["name"]
+    for plain in stream_settings(replicas(voters)):
+        name = plain["name"]
+        settings = reserved.settings(plain) if reserve and name != EVENT_STREAM else plain
         remembered = (known or {}).get(name, "")
         deadline = asyncio.get_running_loop().time() + timeout
         while True:

@@ -12,6 +12,7 @@ from pathlib import Path
 
 import msgspec
 
+from holdfast.bus import readers, reserved
 from holdfast.bus.bus import Bus, BusError, BusUnavailable
 from holdfast.bus.members import leave_to_voters
 from holdfast.bus.streams import BucketsLost, bucket_times, ensure_streams
@@ -56,14 +57,22 @@ class BucketMemory:
 class Buckets:
     """`others` asks the other deciders for what they remember; of `voters` in all."""
 
-    def __init__(self, bus: Bus, memory: BucketMemory, others: AskOthers, voters: int) -> None:
+    def __init__(
+        self,
+        bus: Bus,
+        memory: BucketMemory,
+        others: AskOthers,
+        voters: int,
+        reserve: Callable[[], bool] = lambda: False,
+    ) -> None:
+        self._reserve = reserve
         self._bus, self._memory, self._others, self._voters = bus, memory, others, voters
 
     async def ensure(self) -> None:
         """Make what is not there yet, as whoever leads. Raises BucketsLost, BusError,
         VoterStoreError."""
         known = await self._known()
-        made = await ensure_streams(self._bus, self._voters, known=known)
+        made = await ensure_streams(self._bus, self._voters, known=known, reserve=self._reserve())
         self._memory.store(made)
 
     async def remember(self) -> None:
@@ -92,6 +101,23 @@ class Buckets:
             known = {**one.buckets, **known}
         self._memory.store(known)
         return known
+
+
+async def reserve_when_due(runtime: Runtime, buckets: Buckets, leads: Callable[[], bool]) -> None:
+    """Reserve the streams of an upgraded cluster without waiting for the next change of leader."""
+    if reserved.in_use(runtime.secrets):
+        return
+    while True:
+        await asyncio.sleep(POLL_INTERVAL)
+        if not (leads() and reserved.in_use(runtime.secrets)):
+            continue
+        try:
+            await buckets.ensure()
+            await readers.ensure(runtime.bus, len(runtime.cluster.cluster.voters), reserve=True)
+        except (BusError, BucketsLost, VoterStoreError) as error:
+            _log.warning("replies can still be stored as records: %s", error)
+        else:
+            return
 
 
 async def keep_to_voters(runtime: Runtime, buckets: Buckets, leads: Callable[[], bool]) -> None:

@@ -12,7 +12,7 @@ from collections.abc import Callable, Iterable
 from typing import TYPE_CHECKING
 
 from holdfast import clock, ids
-from holdfast.bus import readers
+from holdfast.bus import readers, reserved
 from holdfast.bus.bus import BusError
 from holdfast.bus.errors import Conflict
 from holdfast.clock import monotonic
@@ -157,7 +157,9 @@ class StatusPublisher:
         while self._state().leading:
             try:
                 if not self._ensured:
-                    await readers.ensure(self._rt.bus, len(self._rt.cluster.cluster.voters))
+                    voters = len(self._rt.cluster.cluster.voters)
+                    reserve = reserved.in_use(self._rt.secrets)
+                    await readers.ensure(self._rt.bus, voters, reserve=reserve)
                     self._ensured = True
                 raw, self._revisions[name] = await readers.read_last_value(self._rt.bus, name)
             except BusError as error:
@@ -182,8 +184,9 @@ class StatusPublisher:
             try:
                 if name not in self._revisions:
                     _, self._revisions[name] = await readers.read_last_value(self._rt.bus, name)
+                reserve = reserved.in_use(self._rt.secrets)
                 written = await readers.write_last_value(
-                    self._rt.bus, name, value, self._revisions[name]
+                    self._rt.bus, name, value, self._revisions[name], reserve=reserve
                 )
             except Conflict:
                 self._revisions.pop(name, None)
