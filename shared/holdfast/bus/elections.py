@@ -86,8 +86,13 @@ class Progress:
         """The highest term of each group that has no leader, and since when."""
         self._calls: dict[str, int] = {}
 
+    @property
+    def called(self) -> bool:
+        """Whether any group was called."""
+        return bool(self._calls)
+
     def waits(self, members: Collection[Member]) -> bool:
-        """Whether a group of the lost server lacks a leader, or has too few answers to tell."""
+        """Whether a group of the lost server is led by that server, or by nobody."""
         if not self._id(members) or any(one.state == "LEADER" for one in members):
             return False
         return _newest(members).leader in ("", self._id(members))
@@ -118,27 +123,28 @@ def _newest(members: Collection[Member]) -> Member:
     return max(members, key=lambda one: (one.term, bool(one.leader)))
 
 
-async def replace_leader(client: Client, lost: str, silent: Callable[[], bool]) -> None:
+async def replace_leader(client: Client, lost: str, silent: Callable[[], bool]) -> bool:
     """Have others elected wherever the server `lost` leads, while `silent` holds of its place.
 
     `client` is connected to the system account. Returns when all is led by others, when that server
-    answers, or after GIVE_UP_AFTER. Raises the errors of nats-py.
+    answers, or after GIVE_UP_AFTER: whether any election was called. Raises the errors of nats-py.
     """
     progress, deadline = Progress(lost), clock.monotonic() + GIVE_UP_AFTER
     while clock.monotonic() < deadline:
         versions, groups = await survey(client)
-        if lost in versions or not silent():
-            return
+        led = bool(groups) and not any(map(progress.waits, groups.values()))
+        if led or lost in versions or not silent():
+            break
         if unknown := [one for one in versions.values() if not one.startswith(KNOWN_VERSIONS)]:
             _log.warning("no early election is called with nats-server %s", unknown[0])
-            return
-        if groups and not any(map(progress.waits, groups.values())):
-            return
+            break
         for group, members in groups.items():
             if (call := progress.call(group, members, clock.monotonic())) is not None:
                 _log.info("%s is silent: calling an election in the Raft group %s", lost, group)
                 await request_votes(client, call)
-    _log.warning("%s is silent, and the other nats-servers have not elected all leaders", lost)
+    else:
+        _log.warning("%s is silent, and the other nats-servers have not elected all leaders", lost)
+    return progress.called
 
 
 async def survey(client: Client) -> tuple[dict[str, str], dict[str, list[Member]]]:
