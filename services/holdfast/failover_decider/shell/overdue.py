@@ -25,16 +25,10 @@ _log = logging.getLogger("holdfast.decider")
 
 
 class Overdue:
-    """`state` gives the core's newest state. `tick` is called when a suspicion is due."""
+    """`state` gives the core's newest state."""
 
-    def __init__(
-        self,
-        runtime: Runtime,
-        state: Callable[[], State],
-        fences: FenceRuns,
-        tick: Callable[[], None],
-    ) -> None:
-        self._rt, self._state, self._fences, self._tick = runtime, state, fences, tick
+    def __init__(self, runtime: Runtime, state: Callable[[], State], fences: FenceRuns) -> None:
+        self._rt, self._state, self._fences = runtime, state, fences
         self._handled: dict[str, tuple[float, bool]] = {}
         """The last silence of each place: when it was overdue, and whether it was proven off."""
         self._electing: dict[str, asyncio.Task[None]] = {}
@@ -43,16 +37,13 @@ class Overdue:
         """Sleep until the next place is overdue, for ever."""
         pulse = self._rt.timing.pulse_every
         while True:
-            now, state = clock.monotonic(), self._state()
-            times = [*early.overdue_at(state).values(), *early.suspected_at(state)]
-            until = min([now + early.MISSED * pulse, *(at for at in times if at > now)])
+            now = clock.monotonic()
+            coming = [at for at in early.overdue_at(self._state()).values() if at > now]
+            until = min([now + early.MISSED * pulse, *coming])
             await asyncio.sleep(until - now)
             if clock.monotonic() > until + pulse:
                 await asyncio.sleep(pulse)  # this process stood still: pulses may wait to be read
-            woke = clock.monotonic()
-            if any(now < at <= woke for at in early.suspected_at(self._state())):
-                self._tick()
-            self._prepare(woke)
+            self._prepare(clock.monotonic())
 
     def _prepare(self, now: float) -> None:
         """Once for each silence, and again with a proof: a server may run until it is fenced."""

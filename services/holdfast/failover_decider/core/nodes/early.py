@@ -49,11 +49,6 @@ def overdue_at(state: State) -> dict[str, float]:
     return due
 
 
-def suspected_at(state: State) -> list[float]:
-    """When the nodes will have been silent for the suspicion time."""
-    return [view.heard + state.timing.suspect_after for view in state.nodes.values()]
-
-
 def question(state: State, view: NodeView, last: Question | None, now: float) -> Question | None:
     """The question about a node that is overdue; None if it is not for this decider to ask now.
 
