@@ -98,6 +98,8 @@ MEANINGS: dict[str, dict[str, str]] = {
         "may accept a loss",
         "on_full": "async only, when a member exceeds `max_lag`: resync it later (`bitmap`), "
         "or let writes wait for it (`hold`)",
+        "nbd_clients": "who may use `nbd_port` besides the members: names of "
+        "[certificates](volumes.md#clients-on-other-machines), such as `nbd@backup` or a place",
         "member_timeout": "silence after which a member is taken out; default the "
         "longest stall that [the profile](tuning.md#profiles) tolerates",
     },
