@@ -49,3 +49,13 @@ def test_since_when_a_group_is_active_survives_a_change_of_leader() -> None:
 def test_only_a_uuid7_tells_a_time() -> None:
     for wrong in ("", "nonsense", "b8a1f4f0-6c5e-4d0a-9d4c-0c9c5a4f4e1d", "f" * 12 + "7" * 20):
         assert moment(wrong) is None
+
+
+def test_what_a_lost_voter_said_last_is_not_shown():
+    world = World(cluster())
+    world.run(15.0)
+    world.kill("alpha")
+    world.run(20.0)
+    leader = world.deciders[world.leader()]
+    said = replace(leader, notices={"alpha": "outdated", "beta": "current"})
+    assert status(said, world.now).notices == {"beta": "current"}

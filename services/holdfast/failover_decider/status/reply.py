@@ -39,7 +39,7 @@ def status(state: State, now: float) -> StatusReply:
         leader=state.place,
         leader_term=state.leadership.term,
         silent_voters=sorted(state.silent_voters),
-        notices=state.notices,
+        notices=_notices(state),
         paths=_paths(state),
         nodes=[_node(state, view, now) for view in state.nodes.values()],
         groups=[_group(state, view, now) for view in state.groups.values()],
@@ -258,3 +258,9 @@ def _held_by(state: State, view: GroupView, now: float) -> str:
     last = f"last it failed on {intent.failure}" if intent and intent.failure else ""
     reasons = [choice.nobody()[:500], retry.outlook(state, view, now), last]
     return "; ".join(filter(None, reasons))[:1000]
+
+
+def _notices(state: State) -> dict[str, str]:
+    """What a voter said last is outdated once it is silent, which is reported by itself."""
+    silent = {*state.silent_voters, *(n for n, view in state.nodes.items() if view.suspicion)}
+    return {voter: notice for voter, notice in state.notices.items() if voter not in silent}
