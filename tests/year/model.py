@@ -40,6 +40,7 @@ class Model:
     profile: str = "standard"
     fence_timeout: int = 20
     telemetry: bool = False
+    shared_key: bool = True
     away: str = ""
     """The place that is off, within a step."""
     drained: str = ""

@@ -167,7 +167,7 @@ def add_group(site: Site, app: str) -> None:
 
 
 @step(
-    6,
+    4,
     lambda model: each(app=model.apps),
     lambda model, app: _changed(model, app, max_moves=model.apps[app].max_moves + 1),
 )

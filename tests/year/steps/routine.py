@@ -18,7 +18,7 @@ from tests.year.steps.changes import fence_flag, prepare_for_database
 from tests.year.table import each, step, when
 
 
-@step(10, lambda model: each(group=model.running), released=True)
+@step(7, lambda model: each(group=model.running), released=True)
 def switchover(site: Site, group: str) -> None:
     site.disturbs(groups=[group])
     was = site.owner(group)
@@ -57,7 +57,7 @@ def drain(site: Site, host: str, rebooted: bool) -> None:
     site.desk.run(f"holdfast node ready {host}")
 
 
-@step(5, lambda model: each(scope=("cluster", "network", *model.hosts, *model.running)))
+@step(3, lambda model: each(scope=("cluster", "network", *model.hosts, *model.running)))
 def maintenance(site: Site, scope: str) -> None:
     flag = f"--node {scope}" if scope in site.model.hosts else f"--group {scope}"
     flag = {"cluster": "", "network": "--network"}.get(scope, flag)
@@ -224,6 +224,6 @@ def reinstall_package(site: Site, host: str) -> None:
     site.machines[host].run(f"dpkg -i {site.folder}/nginx.deb", within=WITHIN)
 
 
-@step(5, lambda model: each(place=model.places))
+@step(4, lambda model: each(place=model.places))
 def restart_network(site: Site, place: str) -> None:
     site.machines[place].run("systemctl restart systemd-networkd && networkctl reconfigure eth0")
