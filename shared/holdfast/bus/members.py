@@ -22,7 +22,7 @@ from holdfast.bus.credentials import tls_context
 from holdfast.bus.errors import BusUnavailable
 from holdfast.config.model import ClusterFile
 from holdfast.errors import HoldfastError
-from holdfast.keys import route_tokens
+from holdfast.keys import pins, route_tokens
 
 SYSTEM_USER = "system"
 ROUTE_TOKEN = route_tokens.FILE
@@ -92,10 +92,18 @@ async def system_account(servers: list[str], secrets: Path) -> AsyncIterator[Cli
 
 
 async def _connect(servers: list[str], secrets: Path) -> Client:
+    """Servers of earlier versions know no password but the route token."""
     try:
-        token = route_tokens.read(secrets).own
+        token, password = route_tokens.read(secrets).own, pins.system_token(secrets)
     except HoldfastError as error:
         raise _unavailable(error) from error
+    if password is not None:
+        with suppress(BusUnavailable):
+            return await _connect_with(password, servers, secrets)
+    return await _connect_with(token, servers, secrets)
+
+
+async def _connect_with(password: str, servers: list[str], secrets: Path) -> Client:
     client = Client()
     try:
         async with asyncio.timeout(CONNECT_WITHIN):
@@ -103,7 +111,7 @@ async def _connect(servers: list[str], secrets: Path) -> Client:
                 servers,
                 name="holdfast members",
                 user=SYSTEM_USER,
-                password=token,
+                password=password,
                 tls=tls_context(secrets),
                 allow_reconnect=False,
                 connect_timeout=1,

@@ -3,6 +3,7 @@
 The authority's key stays in `<out>/ca`; no place gets it.
 """
 
+import secrets
 from collections.abc import Iterable, Mapping
 from datetime import UTC, datetime, timedelta
 from ipaddress import ip_address
@@ -57,6 +58,38 @@ def issue_client(out: Path, where: Path, name: str) -> None:
     _sign(signer, where, "client", name)
 
 
+def issue_replacements(
+    out: Path,
+    new: Path,
+    places: Mapping[str, Node | Witness],
+    people: Iterable[str],
+    *,
+    authority: bool,
+) -> bytes:
+    """Fill the holders' folders in `new` with new keys, under the names that they have in `out`.
+
+    `authority`: a new one in `<new>/ca` signs them. Returns the certificates of the authorities
+    that are to be trusted meanwhile. Raises HoldfastError.
+    """
+    signer = _authority(new, []) if authority else _existing_authority(out)
+    for place, described in places.items():
+        hosts = [*_hosts(place, described, {}), *_names_in(out / place / "server.pem")]
+        _sign(signer, new / place, "server", place, hosts)
+    for holder in (*places, *people):
+        _sign(signer, new / holder, "client", holder)
+    # From a place's folder: a lost authority can be replaced, too.
+    old = [(out / place / "ca.pem") for place in list(places)[:1]] if authority else []
+    return b"".join([*(_public(_certificate(one)) for one in old), _public(signer[0])])
+
+
+def _certificate(path: Path) -> x509.Certificate:
+    try:
+        return x509.load_pem_x509_certificate(path.read_bytes())
+    except (OSError, ValueError) as error:
+        cure = "restore it from your copy, or from the place"
+        raise HoldfastError(f"is not a certificate: {error}", place=str(path), cure=cure) from error
+
+
 def _missing(where: Path, kind: str) -> bool:
     """Whether a folder that was not moved to its place lacks one."""
     return where.is_dir() and not (where / f"{kind}.pem").exists()
@@ -88,7 +121,7 @@ def renew(
     made: list[Path] = []
     signer = _authority(out, made)
     if signer[0].not_valid_after_utc < datetime.now(UTC) + timedelta(days=LEAF_DAYS):
-        signer = _certify(signer[1], certificate_file), signer[1]
+        signer = _certify(signer[1], certificate_file, signer[0].subject), signer[1]
         made.append(certificate_file)
     for place, described in places.items():
         where = folder(out / place)
@@ -98,6 +131,7 @@ def renew(
             _sign(signer, where, "client", place),
         ]
     made += [_sign(signer, folder(out / one), "client", one) for one in people]
+    made += [_sign(signer, where, "client", where.name) for where in sorted(out.glob("nbd@*"))]
     personal = sorted(out.glob("operator@*/operator"))
     return made + [_sign(signer, where, "client", where.parent.name) for where in personal]
 
@@ -131,7 +165,7 @@ def _authority(out: Path, made: list[Path]) -> Signer:
         folder(out / "ca")
         key = ec.generate_private_key(ec.SECP256R1())
         write(key_file, _pem(key))
-        _certify(key, certificate_file)
+        _certify(key, certificate_file, _new_name())
         made.append(certificate_file)
     return _existing_authority(out)
 
@@ -151,9 +185,16 @@ def _existing_authority(out: Path) -> Signer:
     return certificate, private
 
 
-def _certify(key: ec.EllipticCurvePrivateKey, certificate_file: Path) -> x509.Certificate:
+def _new_name() -> x509.Name:
+    """Two authorities are trusted during a rotation, and TLS libraries find them by name."""
+    name = f"Holdfast cluster CA {secrets.token_hex(4)}"
+    return x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, name)])
+
+
+def _certify(
+    key: ec.EllipticCurvePrivateKey, certificate_file: Path, subject: x509.Name
+) -> x509.Certificate:
     """The authority's word about its own key."""
-    subject = x509.Name([x509.NameAttribute(NameOID.COMMON_NAME, "Holdfast cluster CA")])
     builder = (
         _builder(subject, subject, key, datetime.now(UTC) + timedelta(days=CA_DAYS))
         .add_extension(x509.BasicConstraints(ca=True, path_length=0), critical=True)

@@ -1,0 +1,1 @@
+"""Replaces keys, the route token and the authority in a cluster that keeps running."""

@@ -1,0 +1,135 @@
+"""Carries out the steps of a rotation, and watches the cluster between them."""
+
+from collections.abc import AsyncIterator
+from contextlib import asynccontextmanager
+
+from holdfast.client.leader import status_where
+from holdfast.clock import monotonic
+from holdfast.console.config import retired
+from holdfast.console.deploy.preflight import disturbed
+from holdfast.console.deploy.running import AGAIN, Running
+from holdfast.console.keys.distribution import KeyFolder, distribute
+from holdfast.console.keys.rotation import plan, record
+from holdfast.console.keys.rotation.changes import Changes
+from holdfast.console.keys.rotation.plan import Phase, Rotation, Step
+from holdfast.errors import HoldfastError
+from holdfast.events.policies import Scope
+from holdfast.structs import replace
+from holdfast.timing import PROFILES
+from holdfast.wire import StatusReply
+
+REASON = "keys rotate"
+ROUTE_RETRY = 1.1
+"""Seconds after which nats-server dials a route again if the first attempt has failed."""
+ANNOUNCED_FOR = 60.0
+"""Seconds. An announcement that an interrupted command leaves behind ends by itself."""
+
+
+class Run:
+    """One command's work on a rotation. Every method raises HoldfastError."""
+
+    def __init__(self, folder: KeyFolder, rotation: Rotation, timeout: float) -> None:
+        """`timeout` is in seconds, for each wait."""
+        self.rotation, self._folder, self._timeout = rotation, folder, timeout
+        self._timing = PROFILES[folder.cluster.cluster.profile]
+        self.absent = {*rotation.places, *folder.cluster.places()} - set(folder.places())
+
+    def remaining(self) -> list[Step]:
+        """The steps that are not done."""
+        return plan.remaining(self.rotation, self.absent)
+
+    async def take(self, step: Step, *, copied: bool = False) -> None:
+        """Take the next step. `copied`: the operator has brought its files to the place."""
+        if step.phase is Phase.HAND_OUT:
+            self._prepare(step)
+        else:
+            async with self._cluster() as cluster:
+                await self._change_cluster(cluster, step, copied=copied)
+        self._store(replace(self.rotation, done=[*self.rotation.done, step]))
+
+    async def _change_cluster(self, cluster: Running, step: Step, *, copied: bool) -> None:
+        reconnects = plan.reconnects(self.rotation, step)
+        # A step that was begun may be the very cure for a place that is not heard.
+        begun = self.rotation.prepared == step
+        before = await (cluster.status() if begun else self._well(cluster, None, 0.0))
+        async with self._leases_kept(cluster, before, needed=reconnects and not copied):
+            self._prepare(step)
+            if step.phase is Phase.RETIRE:
+                await retired.settle(self._folder.target)
+            if not copied:
+                await self._distribute(step)
+            # A single good status may rest on a lease or a vote from before the step.
+            after = await self._well(cluster, before, self._timing.ttl if reconnects else 0.0)
+        if groups := disturbed(before, after):
+            cure = "see `holdfast incidents` for the cause, and run this command again to go on"
+            problem = f"moved or restarted while the keys of {step.place or 'operators'} changed"
+            raise HoldfastError(problem, place=", ".join(groups), cure=cure)
+
+    def _prepare(self, step: Step) -> None:
+        Changes(self._folder.path, self.rotation, self.absent).make(step)
+        self._store(replace(self.rotation, prepared=step))
+
+    def _store(self, rotation: Rotation) -> None:
+        self.rotation = record.store(self._folder.path, rotation)
+
+    async def _distribute(self, step: Step) -> None:
+        outcome = await distribute(self._folder, [step.place] if step.place else None)
+        if outcome.outdated:
+            problem = "its version cannot take new keys while it runs"
+            cure = "run `holdfast upgrade`, and this command again"
+            raise HoldfastError(problem, place=", ".join(outcome.outdated), cure=cure)
+        if outcome.behind:
+            raise PlacesBehind(outcome.behind)
+
+    async def _well(
+        self, cluster: Running, before: StatusReply | None, steady: float
+    ) -> StatusReply:
+        """The status, once there has been no setback for `steady` seconds."""
+        since, wrong = monotonic(), ["no decider answers"]
+
+        def well(status: StatusReply) -> bool:
+            nonlocal since, wrong
+            if found := plan.setbacks(before or status, status, self.absent):
+                since, wrong = monotonic(), found
+            return not found and monotonic() - since >= steady
+
+        status = await status_where(cluster.bus, well, self._timeout + steady)
+        if status is None:
+            problem = f"is not ready for the next step: {'; '.join(wrong)}"
+            cure = f"{AGAIN}. A place that is lost for good needs `holdfast keys revoke`"
+            raise HoldfastError(problem, place=self._folder.cluster.cluster.name, cure=cure)
+        return status
+
+    @asynccontextmanager
+    async def _leases_kept(
+        self, cluster: Running, status: StatusReply, *, needed: bool
+    ) -> AsyncIterator[None]:
+        """Announce work on the network where a route's second attempt could cost a lease."""
+        of_others = any(
+            (mark.kind, mark.scope) == ("maintenance", Scope.CLUSTER) and mark.reason != REASON
+            for mark in status.marks
+        )
+        announces = needed and not of_others and self._timing.stall < 2 * ROUTE_RETRY
+        if announces:
+            await cluster.begin_maintenance(None, ANNOUNCED_FOR)
+        yield
+        if announces:
+            await cluster.release(None)
+
+    @asynccontextmanager
+    async def _cluster(self) -> AsyncIterator[Running]:
+        """A connection for each step, since the operator's own key may have changed."""
+        bus = await self._folder.target.connect()
+        try:
+            yield Running(bus, self._folder.target, REASON, self._timeout)
+        finally:
+            await bus.close()
+
+
+class PlacesBehind(HoldfastError):
+    """A step has not reached its places; `causes` has the cause of each."""
+
+    def __init__(self, causes: dict[str, HoldfastError]) -> None:
+        cure = "run this command again"
+        super().__init__("the keys did not get there", place=", ".join(causes), cure=cure)
+        self.causes = causes
