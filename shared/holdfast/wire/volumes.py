@@ -103,6 +103,9 @@ class VolumePulse(msgspec.Struct, frozen=True, kw_only=True):
     """Of a primary: why the volume, or its file system, lacks the configured size."""
     never_member: bool = False
     """The configuration names this copy, and the record never has."""
+    earlier_tls: bool = False
+    """Its data path is of an earlier version: it keeps its certificates, and accepts any other of
+    the same authority. It is replaced once it is a replica."""
 
 
 def split_brain(volume: str) -> str:
