@@ -8,6 +8,7 @@ from holdfast import ids
 from holdfast.bus import subjects
 from holdfast.client.leader import ask_with_retries
 from holdfast.wire import Begun, Refused, ScheduleRequest
+from tests.support.buses import ungated
 
 BUSY = Refused(reason="another change is being stored", transient=True)
 FINAL = Refused(reason="there is no such group")
@@ -25,6 +26,6 @@ async def test_a_refusal_that(nats_server, make_bus, replies, timeout, outcome):
     async def answer(_):
         return next(coming)
 
-    await bus.serve(subjects.admin("decider"), ScheduleRequest, answer)
+    await bus.serve(subjects.admin("decider"), ScheduleRequest, answer, ungated)
     request = ScheduleRequest(group="web", at=None, target=None, operator="ann")
     assert await ask_with_retries(bus, request, timeout) == outcome

@@ -8,10 +8,13 @@ import subprocess
 import sys
 from functools import partial
 from pathlib import Path
+from types import SimpleNamespace
 
 from holdfast.bus import subjects
+from holdfast.bus.decoding import Rejects
 from holdfast.config.load import load
 from holdfast.console.provision import credentials
+from holdfast.keys.requests import Gate
 from holdfast.web.core.attempts import PER_NAME_AND_ADDRESS
 from holdfast.wire import AdminRequest, GroupRequest, Refused
 from tests.support.cluster import eventually
@@ -98,7 +101,9 @@ async def test_beyond_loopback_there_is_tls_and_a_sign_in_that_holds_on_both_pla
         web_service(first, "beta", nats_server) as beta,
         web_service(second, "witness", nats_server) as witness,
     ):
-        await witness.bus.serve(subjects.admin("decider"), AdminRequest, decide)
+        secrets, rejects = tmp_path / "secrets/alpha", Rejects(print)
+        gate = Gate(SimpleNamespace(cluster=load(first), secrets=secrets, rejects=rejects))
+        await witness.bus.serve(subjects.admin("decider"), AdminRequest, decide, gate)
         await beta.says("cannot be used for TLS")
         secure = partial(call, ca=issue(tls))
         here, there = (await beta.says()).url, (await witness.says()).url
@@ -119,7 +124,7 @@ async def test_beyond_loopback_there_is_tls_and_a_sign_in_that_holds_on_both_pla
             return bool(asked)
 
         await eventually(arrives, "the decider is asked")
-        assert asked[0].operator == "ann.lee (web)"
+        assert asked[0].operator == "ann.lee via web@witness"
 
         guess = partial(secure, here, "/api/session", {"name": "bob", "password": "a guess"})
         answers = await asyncio.gather(*(guess() for _ in range(PER_NAME_AND_ADDRESS + 2)))

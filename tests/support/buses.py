@@ -39,6 +39,11 @@ async def make_bus() -> AsyncIterator[MakeBus]:
         await bus.close()
 
 
+async def ungated(_subject, _headers, _body, request, handler):
+    """In place of a gate, for a test that answers as a service of an earlier version does."""
+    return await handler(request)
+
+
 @contextmanager
 def patient() -> Iterator[None]:
     """For calls that a decider repeats and a test makes once: a slow disk does not fail them.

@@ -8,11 +8,17 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
 
+import msgspec
+
 from holdfast import clock, ids
 from holdfast.bus import subjects
 from holdfast.bus.streams import ensure_streams
+from holdfast.console.provision.credentials import public_key
 from holdfast.events import ChainHead, Draft, EventData, encode_envelope, event_name, seal
 from holdfast.events.incidents import IncidentOpened, IncidentResolved
+from holdfast.keys import operators
+from holdfast.keys.operators import Operator, Operators
+from holdfast.keys.requests import Signer
 from tests.support.cluster_file import write_cluster_file
 from tests.support.nats import MakeServers
 from tests.support.users import authorization, bus_as
@@ -35,6 +41,7 @@ class Notifiers:
         self.config = write_cluster_file(folder, [self.server], extra=GROUP + settings)
         self.folder = folder
         self.operator = bus_as("operator", [self.server], folder)
+        self.operator.signer = Signer("test", folder / "operator.nk")
         self.leader = bus_as("failover_decider@alpha", [self.server], folder)
         self.processes: dict[str, asyncio.subprocess.Process] = {}
         self._head = ChainHead()
@@ -43,6 +50,8 @@ class Notifiers:
         secrets = self.folder / f"secrets-{place}"
         secrets.mkdir(exist_ok=True)
         shutil.copy(self.folder / f"notifier@{place}.nk", secrets / "notifier.nk")
+        ana = Operator(name="ana", key=public_key(self.folder / "operator.nk"))
+        (secrets / operators.FILE).write_bytes(msgspec.json.encode(Operators(operators=[ana])))
         environment = {
             "HOLDFAST_CONFIG": str(self.config),
             "HOLDFAST_PLACE": place,

@@ -48,7 +48,7 @@ async def test_switchover_drain_and_acknowledge(tmp_path: Path) -> None:
         await browser.picture("switchover")
         command = "holdfast switchover ledger --to beta"
         await act(browser, "ledger moves from alpha to beta", command, "ledger runs on beta")
-        await cluster.seen("operator_request", operator=OPERATOR)
+        await cluster.seen("operator_request", operator=f"{OPERATOR}alpha")
 
         await browser.shows(cell("alpha", "ready"))
         await browser.click('thead [data-place="beta"] button')
@@ -75,7 +75,7 @@ async def test_switchover_drain_and_acknowledge(tmp_path: Path) -> None:
         await act(browser, "The reminders pause", "--for 2h --reason 'on it'", "paused")
         await browser.shows(".trouble", f"Acknowledged by {OPERATOR}")
         troubles = (await open_troubles(cluster.operator, 30)).troubles
-        assert OPERATOR in [one.acknowledged.operator for one in troubles if one.acknowledged]
+        assert any(OPERATOR in one.acknowledged.operator for one in troubles if one.acknowledged)
 
         await browser.click('thead [data-place="beta"] button')
         command = "holdfast maintenance off --node beta"
@@ -97,7 +97,7 @@ async def test_switchover_drain_and_acknowledge(tmp_path: Path) -> None:
             reply = await bus.request(
                 subjects.admin("decider"), signed, Begun | Refused, timeout=30
             )
-            assert "not the operator's" in reply.reason
+            assert "only ask for what the page offers" in reply.reason
             with pytest.raises(BusError):
                 await bus.request(
                     subjects.storage_admin("beta"), StatusRequest(), Refused, timeout=1

@@ -18,7 +18,7 @@ places = ["alpha", "witness"]
 [telemetry]
 trace_url = "http://127.0.0.1:16686/trace/{trace_id}"
 """
-OPERATOR = f"{getpass.getuser()} (web)"
+OPERATOR = f"{getpass.getuser()} (shared key) via web@"
 
 
 def with_page(folder: Path) -> RunningCluster:
@@ -113,7 +113,7 @@ async def test_the_page_goes_on_from_another_place_and_explains_the_failover(
         await act(browser, "No group starts or moves", command, "in force")
         status = await cluster.status_where(lambda one: bool(one.marks), "the maintenance")
         assert [(one.operator, one.reason) for one in status.marks] == [
-            (OPERATOR, "Ann's <b>check</b>")
+            (f"{OPERATOR}witness", "Ann's <b>check</b>")
         ]
         await browser.shows("#attention", "Ann's <b>check</b>")
 

@@ -25,6 +25,7 @@ from holdfast.structs import replace
 from holdfast.wire import AdminRequest, StatusRequest
 from holdfast.wire.observations import ObservationsReply, Observed
 from holdfast.wire.volumes import Comparing, MemberPulse, VolumePulse, VolumeStatus
+from tests.support.buses import ungated
 from tests.support.decider_world import World
 from tests.support.nats import NatsServer, free_ports
 from tests.support.signals import signal
@@ -118,7 +119,7 @@ async def test_the_largest_cluster_is_readable_and_its_text_stays_text(
         web_service(config, HOSTS[0], nats_server) as web,
         chromium(tmp_path / "profile", trusted) as browser,
     ):
-        await web.bus.serve(subjects.admin("decider"), AdminRequest, answer)
+        await web.bus.serve(subjects.admin("decider"), AdminRequest, answer, ungated)
         await browser.open((await web.says()).url)
         await browser.type("[name=name]", "ann")
         await browser.type("[name=password]", "not the password" + Keys.ENTER)

@@ -13,6 +13,7 @@ from holdfast.config.volumes import DrbdVolume, SharedVolume
 from holdfast.errors import HoldfastError
 from holdfast.events import EventData
 from holdfast.events.fields import volume_entity
+from holdfast.keys.requests import Gate
 from holdfast.kinds.filesystem.section import mounting
 from holdfast.local.stopping import end
 from holdfast.service import Runtime
@@ -90,7 +91,8 @@ class Storage:
         self._run(self._pulses(), "pulses")
         try:
             await rt.bus.serve(self._subject, VolumeOrder | NodeLease, self._ordered)
-            await rt.bus.serve(subjects.storage_admin(rt.place), VolumeRequest, self._asked)
+            admin = subjects.storage_admin(rt.place)
+            await rt.bus.serve(admin, VolumeRequest, self._asked, Gate(rt))
             await self._keep(list(self._replicated.agents))
             rt.reconfigured = self._reconfigured
             self._reconfigured()

@@ -7,12 +7,13 @@ further.
 """
 
 import asyncio
+import copy
 import logging
 import ssl
-from collections.abc import Awaitable, Callable, Sequence
+from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 from types import UnionType
-from typing import Any, TypeVar, overload
+from typing import Any, Protocol, Self, TypeVar, overload
 
 import msgspec
 import nats.errors
@@ -23,17 +24,32 @@ from holdfast.bus.decoding import Bad, decode
 from holdfast.bus.errors import BadReply, BusError, BusTimeout, BusUnavailable, MessageTooLarge
 from holdfast.bus.leader_changes import LeaderChanges
 from holdfast.wire import MAX_MESSAGE_BYTES
+from holdfast.wire.changes import changes
+from holdfast.wire.message import Challenge
 
 __all__ = ["BadReply", "Bus", "BusError", "BusTimeout", "BusUnavailable", "MessageTooLarge"]
 
 T = TypeVar("T")
 Reject = Callable[[str, str, str], None]
+Handler = Callable[[T], Awaitable[msgspec.Struct | None]]
+Gate = Callable[
+    [str, Mapping[str, str], bytes, Any, Handler[Any]], Awaitable[msgspec.Struct | None]
+]
+"""Stands before a handler: subject, headers, body, the decoded request, and that handler."""
 
 MAX_CONCURRENT = 64
 FLUSH_TIMEOUT = 10
 MAX_QUEUED_MESSAGES = 4096
 MAX_QUEUED_BYTES = 16 * 1024 * 1024
 _log = logging.getLogger("holdfast.bus")
+_challenge_decoder = msgspec.json.Decoder(Challenge)
+
+
+class Signer(Protocol):
+    """See `holdfast.keys.requests`."""
+
+    def headers(self, subject: str, body: bytes, challenge: str) -> dict[str, str]:
+        """For a request; without a challenge, they ask for one."""
 
 
 class Bus(Connection):
@@ -53,7 +69,15 @@ class Bus(Connection):
         self.reject: Reject = _log_reject
         """Where bad messages go: subject, kind, reason."""
         self.leader_changes = LeaderChanges(self)
+        self.signer: Signer | None = None
+        """Signs every request that changes something."""
         self._handlers: set[asyncio.Task[None]] = set()
+
+    def signing_with(self, signer: Signer | None) -> Self:
+        """The same connection, for requests with another signer."""
+        other = copy.copy(self)
+        other.signer = signer
+        return other
 
     async def publish(self, subject: str, message: msgspec.Struct) -> None:
         """Send without an answer. Raises BusUnavailable at once when not connected."""
@@ -76,12 +100,28 @@ class Bus(Connection):
         self, subject: str, message: msgspec.Struct, reply: Any, *, timeout: float
     ) -> Any:
         """Ask and wait `timeout` seconds. Raises BusUnavailable, BusTimeout or BadReply."""
-        answer = await self.call(subject, self._encode(subject, message), timeout=timeout)
+        payload = self._encode(subject, message)
+        if self.signer is not None and changes(subject, message):
+            answer = await self._call_signed(self.signer, subject, payload, timeout)
+        else:
+            answer = await self.call(subject, payload, timeout=timeout)
         decoded = decode(answer.data, msgspec.json.Decoder(reply))
         if isinstance(decoded, Bad):
             self.reject(subject, decoded.kind, decoded.reason)
             raise BadReply(decoded.reason, place=subject, cure="run one version on every place")
         return decoded
+
+    async def _call_signed(
+        self, signer: Signer, subject: str, payload: bytes, timeout: float
+    ) -> Msg:
+        """Signs one challenge at most: whoever got two signatures could have it done twice."""
+        headers = signer.headers(subject, payload, "")
+        answer = await self.call(subject, payload, timeout=timeout, headers=headers)
+        challenge = decode(answer.data, _challenge_decoder)
+        if isinstance(challenge, Bad):
+            return answer  # of a service of an earlier version, which has acted
+        headers = signer.headers(subject, payload, challenge.challenge)
+        return await self.call(subject, payload, timeout=timeout, headers=headers)
 
     def _encode(self, subject: str, message: msgspec.Struct) -> bytes:
         payload = msgspec.json.encode(message)
@@ -118,15 +158,23 @@ class Bus(Connection):
         self,
         subject: str,
         kind: type[T] | UnionType,
-        handler: Callable[[T], Awaitable[msgspec.Struct | None]],
+        handler: Handler[T],
+        gate: Gate | None = None,
     ) -> None:
-        """Answer every request of `subject`; up to MAX_CONCURRENT at a time. None: no reply."""
+        """Answer every request of `subject`; up to MAX_CONCURRENT at a time. None: no reply.
+
+        Operators' requests that change something are served only behind a `gate`.
+        """
         decoder: msgspec.json.Decoder[Any] = msgspec.json.Decoder(kind)
         slots = asyncio.Semaphore(MAX_CONCURRENT)
 
         async def answer(message: Msg, request: T) -> None:
             try:
-                reply = await handler(request)
+                if gate is None:
+                    reply = await handler(request)
+                else:
+                    headers = message.headers or {}
+                    reply = await gate(message.subject, headers, message.data, request, handler)
                 if reply is not None and message.reply:
                     await self.publish(message.reply, reply)
             except BusUnavailable:
@@ -155,6 +203,11 @@ class Bus(Connection):
         )
 
     def _accept(self, message: Msg, decoder: msgspec.json.Decoder[T]) -> T | None:
+        # An answer would go there with the rights of this service. And a consumer, which can be
+        # made to deliver stored text to any subject, sets a reply subject of its own.
+        if message.reply and not message.reply.startswith("_INBOX"):
+            self.reject(message.subject, "forged", "its reply subject is no inbox")
+            return None
         decoded = decode(message.data, decoder)
         if isinstance(decoded, Bad):
             self.reject(message.subject, decoded.kind, decoded.reason)

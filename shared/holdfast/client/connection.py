@@ -20,6 +20,8 @@ from holdfast.config.load import load
 from holdfast.config.model import ClusterFile
 from holdfast.config.problem import ConfigError
 from holdfast.errors import HoldfastError
+from holdfast.keys import operators
+from holdfast.keys.requests import Signer
 
 CLUSTER_FILE = "cluster.json"
 CONNECT_TIMEOUT = 5.0
@@ -62,7 +64,8 @@ class Unreachable(HoldfastError):
 async def connect(
     cluster: ClusterFile, secrets: Path, user: str, *, timeout: float, keys: Path | None = None
 ) -> Bus:
-    """Connected as `operator`, `reader` or `<service>@<place>`; `secrets` is init's folder.
+    """Connected as `operator`, `operator@<name>`, `reader` or `<service>@<place>`, and signing
+    with that user's key. `secrets` is init's folder.
 
     `keys`: the user's folder, if it is not in there. `timeout` in seconds. Raises Unreachable.
     """
@@ -70,6 +73,7 @@ async def connect(
     folder = place or service
     keys = keys or secrets / folder
     bus = bus_of(cluster, folder, service, keys)
+    bus.signer = Signer(cluster.cluster.name, keys / f"{service}.nk")
     try:
         async with asyncio.timeout(timeout):
             await bus.connect()
@@ -109,14 +113,15 @@ def _raise_if_expired(bus: Bus, keys: Path, error: TimeoutError) -> None:
 
 
 class Target(msgspec.Struct, frozen=True, kw_only=True):
-    """A cluster file and the folder of `holdfast init` that holds `operator/operator.nk`."""
+    """A cluster file and the folder with `operator/operator.nk`: that of `init`, or a person's."""
 
     cluster: ClusterFile
     secrets: Path
 
     async def connect(self) -> Bus:
         """The bus as the operator. Raises HoldfastError."""
-        return await connect(self.cluster, self.secrets, "operator", timeout=CONNECT_TIMEOUT)
+        user, keys = operators.own_user(self.secrets), self.secrets / operators.OPERATOR
+        return await connect(self.cluster, self.secrets, user, timeout=CONNECT_TIMEOUT, keys=keys)
 
 
 def state_folder(state: Path | None) -> Path:

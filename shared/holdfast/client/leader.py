@@ -131,8 +131,9 @@ async def _request_lead(bus: Bus, request: LeadRequest) -> None:
         )
     except BusError as error:
         raise Unreachable(error.problem, place=error.place, cure=error.cure) from error
-    if isinstance(reply, Refused):
-        raise HoldfastError(reply.reason, place=request.place, cure="name a voter of the cluster")
+    if isinstance(reply, Refused) and not reply.transient:
+        cure = "name a voter of the cluster, and use an operator's key"
+        raise HoldfastError(reply.reason, place=request.place, cure=cure)
 
 
 async def store_override(bus: Bus, request: MaintenanceRequest | ClearRequest) -> dict[str, Any]:

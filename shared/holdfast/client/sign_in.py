@@ -1,7 +1,7 @@
 """Passwords of the web page, and the signed tokens that stand for a sign-in.
 
 A token is signed with a key of the bus, whose public half every place has. So a sign-in holds on
-each place without shared state. A web service signs sessions; the operator's key signs links, which
+each place without shared state. A web service signs sessions; an operator's key signs links, which
 a web service exchanges for a session.
 """
 
@@ -10,17 +10,22 @@ import hashlib
 import hmac
 import secrets
 import unicodedata
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 from pathlib import Path
 
 import msgspec
+from msgspec import UNSET, UnsetType
 
 from holdfast.config.model import ClusterFile
 from holdfast.config.web import Right, Web
-from holdfast.confirmation import OPERATOR, fits, signed_with
+from holdfast.confirmation import fits, signed_with
+from holdfast.events.signatures import WebGrant
+from holdfast.keys.operators import Operators
+from holdfast.keys.proofs import grant_text
+from holdfast.structs import replace
 
 SESSION_LASTS, LINK_LASTS = 12 * 3600.0, 600.0
-LONGEST_TOKEN, LONGEST_PASSWORD = 1024, 1024
+LONGEST_TOKEN, LONGEST_PASSWORD = 2048, 1024
 _COST = "scrypt$15$8$3"
 """32 MiB, and about a quarter of a second."""
 NOBODY = f"{_COST}${'0' * 32}${'0' * 64}"
@@ -34,9 +39,11 @@ class Claim(msgspec.Struct, frozen=True, kw_only=True):
     until: float
     """Unix time."""
     signer: str
-    """A user of the bus: `operator`, or `web@<place>`."""
+    """A user of the bus: an operator's, or `web@<place>`."""
     basis: str
     """A digest of the password's hash, or of the operator's key: changing that ends the sign-in."""
+    grant: WebGrant | UnsetType = UNSET
+    """Of a link and its session: shows the receivers of requests that an operator allowed them."""
 
 
 class Person(msgspec.Struct, frozen=True, kw_only=True):
@@ -44,6 +51,9 @@ class Person(msgspec.Struct, frozen=True, kw_only=True):
 
     name: str
     may: Right
+    grant: WebGrant | UnsetType = UNSET
+    signed: bool = True
+    """False after a link of an earlier version, which has no grant to sign requests with."""
 
 
 def hashed(password: str) -> str:
@@ -79,30 +89,53 @@ def token(claim: Claim, cluster: str, seed: Path) -> str:
     return f"{body}.{base64.b64decode(signature).hex()}"
 
 
-def claim_of(
-    text: str, cluster: ClusterFile, keys: Mapping[str, str], now: float, *, link: bool = False
-) -> Claim | None:
-    """The claim of a session's token, or a link's, if that counts at the Unix time `now`.
+def link(cluster: str, seed: Path, *, user: str, login: str, now: float) -> str:
+    """The token of a link, by the operator whose bus user is `user`. Raises HoldfastError."""
+    grant = WebGrant(login=login[:64], until=int(now + LINK_LASTS + SESSION_LASTS), key="")
+    key, signature = signed_with(seed, lambda key: grant_text(cluster, replace(grant, key=key)))
+    claim = Claim(
+        name=grant.login,
+        until=now + LINK_LASTS,
+        signer=user,
+        basis=basis_of(key),
+        grant=replace(grant, key=key, signature=signature),
+    )
+    return token(claim, cluster, seed)
 
-    `keys`: the public keys of the bus, by user.
-    """
+
+def session_signers(cluster: ClusterFile, register: Mapping[str, str]) -> list[tuple[str, str]]:
+    """The web services with their keys. During `keys rotate`, a second one is USER+other."""
+    users = {f"web@{place}" for place in cluster.places()}
+    named = ((name.partition("+")[0], key) for name, key in register.items())
+    return [(user, key) for user, key in named if user in users]
+
+
+def link_signers(listed: Operators) -> list[tuple[str, str]]:
+    """The operators' bus users with their active keys."""
+    return [(one.user, one.key) for one in listed.operators if not one.retired]
+
+
+def claim_of(
+    text: str, cluster: str, signers: Iterable[tuple[str, str]], now: float
+) -> Claim | None:
+    """The claim of a token, if one of `signers` made it and it counts at the Unix time `now`."""
     body, _, signature = text[:LONGEST_TOKEN].partition(".")
     try:
         claim = msgspec.json.decode(base64.urlsafe_b64decode(body + "=="), type=Claim)
         signature = base64.b64encode(bytes.fromhex(signature)).decode()
     except (ValueError, RecursionError):
         return None
-    signers = [OPERATOR] if link else [f"web@{place}" for place in cluster.places()]
-    if claim.signer not in signers or claim.signer not in keys or not now < claim.until:
-        return None
-    signed = _signed(cluster.cluster.name, body)
-    return claim if fits(signed, key=keys[claim.signer], signature=signature) else None
+    keys = [key for user, key in signers if user == claim.signer]
+    signed = any(fits(_signed(cluster, body), key=key, signature=signature) for key in keys)
+    return claim if signed and now < claim.until else None
 
 
-def person_of(claim: Claim, cluster: ClusterFile, keys: Mapping[str, str]) -> Person | None:
-    """None if the password or key behind the claim has changed since, or the user is gone."""
-    if OPERATOR in keys and claim.basis == basis_of(keys[OPERATOR]):
-        return Person(name=claim.name, may="act")
+def person_of(claim: Claim, cluster: ClusterFile, listed: Operators) -> Person | None:
+    """None if the password behind the claim has changed, its key is retired, or the user gone."""
+    for _, key in link_signers(listed):
+        if claim.basis == basis_of(key) and (claim.grant is UNSET or claim.grant.key == key):
+            name = listed.name_for(key, claim.name)
+            return Person(name=name, may="act", grant=claim.grant, signed=claim.grant is not UNSET)
     user = (cluster.web or Web()).users.get(claim.name)
     if user is None or claim.basis != basis_of(user.password):
         return None

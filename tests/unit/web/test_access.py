@@ -18,6 +18,7 @@ from holdfast.console.provision.bus_config import render
 from holdfast.console.sandbox import web_pages
 from holdfast.errors import HoldfastError
 from holdfast.failover_decider.inputs.codec import without_options
+from holdfast.keys import operators
 from holdfast.structs import replace
 from holdfast.web.core import attempts
 from holdfast.web.core.attempts import Attempt
@@ -96,14 +97,15 @@ def test_a_token_counts_only_from_its_signer_until_its_end_and_the_next_password
 ) -> None:
     file = with_web(users=ANN)
     credentials.initialise(file, tmp_path, tls=False)
-    keys = credentials.read_register(tmp_path)
+    keys, listed = credentials.read_register(tmp_path), operators.read(tmp_path)
     claim = Claim(name="ann", until=100.0, signer="web@beta", basis=sign_in.basis_of(NOBODY))
 
     def counts(
         claim: Claim, by: str, *, name: str = "w", now: float = 99.0, link: bool = False
     ) -> bool:
         token = sign_in.token(claim, name, credentials.seed_file(tmp_path, by))
-        return sign_in.claim_of(token, file, keys, now, link=link) == claim
+        signers = sign_in.link_signers(listed) if link else sign_in.session_signers(file, keys)
+        return sign_in.claim_of(token, "w", signers, now) == claim
 
     assert counts(claim, "web@beta")
     assert not counts(claim, "web@beta", now=100.0)
@@ -114,18 +116,28 @@ def test_a_token_counts_only_from_its_signer_until_its_end_and_the_next_password
     assert not counts(replace(claim, signer="operator"), "operator")
     assert counts(replace(claim, signer="operator"), "operator", link=True)
 
-    assert sign_in.person_of(claim, file, keys) == Person(name="ann", may="act")
+    assert sign_in.person_of(claim, file, listed) == Person(name="ann", may="act")
     demoted = with_web(users={"ann": WebUser(password=NOBODY)})
-    assert sign_in.person_of(claim, demoted, keys) == Person(name="ann", may="look")
+    assert sign_in.person_of(claim, demoted, listed) == Person(name="ann", may="look")
     changed = with_web(users={"ann": WebUser(password=NOBODY[:-1] + "1")})
-    assert sign_in.person_of(claim, changed, keys) is None
-    assert sign_in.person_of(claim, cluster(), keys) is None
+    assert sign_in.person_of(claim, changed, listed) is None
+    assert sign_in.person_of(claim, cluster(), listed) is None
+
+    seed = credentials.seed_file(tmp_path, "operator")
+    link = sign_in.link("w", seed, user="operator", login="bob", now=0.0)
+    linked = sign_in.claim_of(link, "w", sign_in.link_signers(listed), 1.0)
+    assert sign_in.person_of(linked, file, listed).name == "bob (shared key)"
+    borrowed = replace(linked, grant=replace(linked.grant, key=keys["web@beta"]))
+    assert sign_in.person_of(borrowed, file, listed) is None
+    retired = replace(listed, operators=[replace(one, retired=True) for one in listed.operators])
+    assert sign_in.person_of(linked, file, retired) is None
+    assert sign_in.claim_of(link, "w", sign_in.link_signers(retired), 1.0) is None
 
 
 @settings(max_examples=100)
 @given(st.text(max_size=60) | st.from_regex(r"[\w-]{0,40}\.[0-9a-f]{0,8}", fullmatch=True))
 def test_no_text_is_a_token(text: str) -> None:
-    assert sign_in.claim_of(text, cluster(), {}, 0.0) is None
+    assert sign_in.claim_of(text, "w", [], 0.0) is None
 
 
 def test_guessing_from_one_address_does_not_lock_a_person_out() -> None:

@@ -15,9 +15,9 @@ from holdfast.client import sign_in as tokens
 from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which
 from holdfast.client.terminal import Console
 from holdfast.config.web import USER_NAME
-from holdfast.confirmation import OPERATOR
-from holdfast.console.provision.credentials import public_key, seed_file
+from holdfast.console.provision.credentials import seed_file
 from holdfast.errors import HoldfastError
+from holdfast.keys.operators import OPERATOR, own_user
 from holdfast.wire.web import PageReply, PageRequest
 
 ASK_TIMEOUT = 5.0
@@ -38,7 +38,7 @@ async def web(*, sign_in: bool = False, json: bool = False, which: Which = DEFAU
     ----------
     sign_in
         Print links that sign you in, with the right to act. Whoever opens one within ten minutes
-        is signed in under your login name.
+        is signed in under the name of your key.
     json
         Print a list of {place, url, problem}.
     """
@@ -115,11 +115,10 @@ async def _ask(bus: Bus, place: str) -> PageReply:
 
 
 def _link(where: Target) -> str:
-    seed = seed_file(where.secrets, OPERATOR)
-    claim = tokens.Claim(
-        name=getpass.getuser()[:64],
-        until=time.time() + tokens.LINK_LASTS,
-        signer=OPERATOR,
-        basis=tokens.basis_of(public_key(seed)),
+    return tokens.link(
+        where.cluster.cluster.name,
+        seed_file(where.secrets, OPERATOR),
+        user=own_user(where.secrets),
+        login=getpass.getuser(),
+        now=time.time(),
     )
-    return tokens.token(claim, where.cluster.cluster.name, seed)

@@ -23,7 +23,7 @@ from holdfast.config import ClusterFile
 from holdfast.confirmation import ConfirmationError, verify
 from holdfast.diagnosis import explanatory
 from holdfast.errors import HoldfastError
-from holdfast.events.fields import Health
+from holdfast.events.fields import Health, service_entity
 from holdfast.failover_decider.core.messages import (
     FenceAsked,
     GroupAsked,
@@ -40,6 +40,7 @@ from holdfast.failover_decider.shell.voter import Voter
 from holdfast.failover_decider.status.reply import status
 from holdfast.failover_decider.status.standbys import standbys
 from holdfast.fence_agents.check import check_devices
+from holdfast.keys.requests import Gate
 from holdfast.kinds.adoptable import stays_behind
 from holdfast.ownership import Phase
 from holdfast.service import Runtime
@@ -65,6 +66,7 @@ from holdfast.wire import (
     TryReply,
     TryRequest,
 )
+from holdfast.wire.changes import request_event
 from holdfast.wire.configurations import (
     AppliedReply,
     ApplyRequest,
@@ -178,6 +180,8 @@ async def answer_place(rt: Runtime, request: PlaceRequest) -> PlaceReply:
         if request.check is not None:
             new = await asyncio.to_thread(rt.home.judged, request.check)
             problems += await _unusable(rt.cluster, new, rt.place)
+        if request.restart:
+            rt.emit(request_event(request), entity=service_entity(rt.place, rt.service))
         if instances := [services[name].instance for name in request.restart if name in services]:
             await asyncio.to_thread(restarts.request, rt.home.state, instances)
     except HoldfastError as error:
@@ -234,20 +238,26 @@ class Admin:
         self._run_preflight, self._configurations = preflight, configurations
         self._numbers = itertools.count(1)
 
+    async def serve(self) -> None:
+        """Begin to listen."""
+        gate = Gate(self._rt, self._addressed)
+        await self._rt.bus.serve(subjects.admin("decider"), AdminRequest, self.asked, gate)
+
+    def _addressed(self, request: AdminRequest) -> bool:
+        if isinstance(request, SnapshotRequest | PlaceRequest):
+            return request.place == self._rt.place
+        return self._state().leading
+
     async def asked(self, request: AdminRequest) -> Reply | None:
         """The reply; None where another decider is to answer."""
-        if isinstance(request, SnapshotRequest):
-            if request.place != self._rt.place:
-                return None  # the decider meant answers
-            now = clock.monotonic()
-            return pack(Snapshot(state=self._state(), voter=self._voter.state, now=now))
-        if isinstance(request, PlaceRequest):
-            return (
-                await answer_place(self._rt, request) if request.place == self._rt.place else None
-            )
-        if not self._state().leading:
-            return None  # whoever leads answers
+        if not self._addressed(request):
+            return None
         match request:
+            case SnapshotRequest():
+                now = clock.monotonic()
+                return pack(Snapshot(state=self._state(), voter=self._voter.state, now=now))
+            case PlaceRequest():
+                return await answer_place(self._rt, request)
             case StatusRequest(observations_of=str(node)):
                 return await observations(self._rt.bus, node)
             case StatusRequest(standbys=True):

@@ -14,13 +14,14 @@ from holdfast.channels.base import Channel, NoticeChannel, SendFailed
 from holdfast.events import Draft, Envelope
 from holdfast.events.fields import service_entity
 from holdfast.events.notices import IncidentAcknowledged
-from holdfast.events.system import OperatorRequest
+from holdfast.keys.requests import Gate
 from holdfast.notifier.core import own_notices, schedule
 from holdfast.notifier.core.troubles import time_of
 from holdfast.notifier.shell.record import Record
 from holdfast.outbox.spool import SpoolError
 from holdfast.service import Runtime
 from holdfast.wire import MAX_MESSAGE_BYTES, Refused
+from holdfast.wire.changes import request_event
 from holdfast.wire.notifier import (
     Acknowledgement,
     AcknowledgeRequest,
@@ -53,13 +54,13 @@ class Requests:
 
     async def serve(self) -> None:
         """Begin to listen."""
-        bus = self._rt.bus
-        await bus.serve(subjects.admin("notifier"), TroublesRequest | AcknowledgeRequest, self._ask)
-        await bus.serve(subjects.notifier_admin(self._rt.place), ChannelTestRequest, self._test)
+        rt, kinds = self._rt, TroublesRequest | AcknowledgeRequest
+        gate = Gate(rt, lambda request: request.place == rt.place)
+        await rt.bus.serve(subjects.admin("notifier"), kinds, self._ask, gate)
+        own = subjects.notifier_admin(rt.place)
+        await rt.bus.serve(own, ChannelTestRequest, self._test, Gate(rt))
 
     async def _ask(self, request: TroublesRequest | AcknowledgeRequest) -> msgspec.Struct | None:
-        if isinstance(request, AcknowledgeRequest) and request.place != self._rt.place:
-            return None
         try:
             async with asyncio.timeout(WITHIN):
                 await self._record.catch_up()
@@ -90,7 +91,9 @@ class Requests:
             reason=request.reason,
             until=time_of(time.time() + request.seconds),
         )
-        data = IncidentAcknowledged(key=trouble.key, **msgspec.structs.asdict(given))
+        data = IncidentAcknowledged(
+            key=trouble.key, proof=request.proof, **msgspec.structs.asdict(given)
+        )
         try:
             self._rt.emit(data, entity=trouble.entity, incident=trouble.incident, cause=trouble.key)
         except SpoolError as error:
@@ -118,10 +121,7 @@ class Requests:
 
     async def _send_test(self, opened: Opened, request: ChannelTestRequest) -> str:
         """Once, and past the channel's queue. A channel for events gets the request's event."""
-        rt, arguments = self._rt, {"channel": request.channel}
-        asked = OperatorRequest(
-            operator=request.operator, request="notify test", arguments=arguments
-        )
+        rt, asked = self._rt, request_event(request)
         entity = service_entity(rt.place, rt.service)
         envelope = rt.outbox.emit(Draft(id=ids.uuid7(), data=asked, entity=entity))
         if isinstance(opened.channel, NoticeChannel):

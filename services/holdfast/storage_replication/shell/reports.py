@@ -15,7 +15,8 @@ from holdfast.probes import ProbeName
 from holdfast.storage_replication.core.signals import Observation, Signals
 from holdfast.volumes import VolumeRecord
 from holdfast.wire import SignalSummary
-from holdfast.wire.volumes import ChangeMember, ResolveSplit, VerifyVolume, VolumeRequest
+from holdfast.wire.changes import request_event
+from holdfast.wire.volumes import VolumeRequest
 
 _log = logging.getLogger("holdfast.storage")
 
@@ -118,24 +119,16 @@ class Reports:
         """A look at the copy here."""
         return self.observe(Observation(volume=volume, epoch=epoch), problem)
 
-    def asked(self, volume: str, operator: str, request: str, **arguments: str) -> Cause:
+    def asked(self, volume: str, operator: str, request: str) -> Cause:
         """An operator's request: what follows has it as its cause."""
-        data = OperatorRequest(
-            operator=operator, request=request, arguments={"volume": volume, **arguments}
-        )
+        data = OperatorRequest(operator=operator, request=request, arguments={"volume": volume})
         event = self.publish(volume, data, None)
         return Cause(event, event)
 
     def request_received(self, request: VolumeRequest) -> Cause:
         """Publish an operator's request for a volume, as `asked` does."""
-        name, about = str(request.__struct_config__.tag), {}
-        if isinstance(request, ChangeMember):
-            name = f"{request.action}_member"
-        if isinstance(request, ChangeMember | VerifyVolume):
-            about = {"member": request.member}
-        elif isinstance(request, ResolveSplit):
-            about = {"discard": request.discard}
-        return self.asked(request.volume, request.operator, name, **about)
+        event = self.publish(request.volume, request_event(request), None)
+        return Cause(event, event)
 
     def publish(self, volume: str, data: EventData, cause: Cause | None) -> str:
         """Record an event; its id."""

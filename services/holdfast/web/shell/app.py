@@ -22,6 +22,8 @@ from starlette.types import Message, Receive, Scope, Send
 from holdfast.client.sign_in import Person
 from holdfast.client.web_sites import sites
 from holdfast.errors import HoldfastError
+from holdfast.keys.proofs import STATED_BY_WEB, marked
+from holdfast.keys.requests import Signer
 from holdfast.service import Runtime
 from holdfast.web.core import actions, incidents, origins
 from holdfast.web.core.actions import Action
@@ -122,7 +124,7 @@ class Application:
                 "cluster": cluster,
                 "place": place,
                 "urls": urls,
-                "person": person,
+                "person": person and {"name": person.name, "may": person.may},
                 "passwords": self._sessions.required,
                 "version": self._version,
             }
@@ -169,11 +171,16 @@ class Application:
             raise HTTPException(503, f"{MOST_ACTIONS} actions are under way here. Wait for one.")
         _log.info("%s runs: %s", person.name, actions.command(action))
         # A task of its own: a drain goes on when the browser leaves, or the listener changes.
-        work = carry_out(self._rt.bus, self._rt.cluster, action, f"{person.name} (web)")
-        task = asyncio.create_task(work)
+        task = asyncio.create_task(self._carry_out(action, person))
         self._acting.add(task)
         task.add_done_callback(self._acting.discard)
         return _json(await asyncio.shield(task))
+
+    async def _carry_out(self, action: Action, person: Person) -> Result:
+        rt = self._rt
+        signer = Signer(rt.cluster.cluster.name, rt.secrets / "web.nk", person.grant)
+        bus = rt.bus.signing_with(signer if person.signed else None)
+        return await carry_out(bus, rt.cluster, action, marked(person.name, STATED_BY_WEB))
 
     @contextlib.asynccontextmanager
     async def _turn(self) -> AsyncIterator[None]:

@@ -13,8 +13,9 @@ from holdfast.client import sign_in
 from holdfast.client.sign_in import Claim, Person
 from holdfast.clock import monotonic
 from holdfast.config.web import Web
-from holdfast.confirmation import REGISTER
+from holdfast.keys import operators
 from holdfast.service import Runtime
+from holdfast.structs import replace
 from holdfast.web.core import attempts
 from holdfast.web.core.attempts import Attempt
 
@@ -51,26 +52,29 @@ class Sessions:
         scheme, _, token = authorization.partition(" ")
         if scheme.lower() != "bearer":
             return None
-        cluster, keys = self._rt.cluster, self._keys()
-        claim = sign_in.claim_of(token, cluster, keys, time.time())
-        return sign_in.person_of(claim, cluster, keys) if claim else None
+        cluster, (register, listed) = self._rt.cluster, self._keys()
+        signers = sign_in.session_signers(cluster, register)
+        claim = sign_in.claim_of(token, cluster.cluster.name, signers, time.time())
+        return sign_in.person_of(claim, cluster, listed) if claim else None
 
     async def begin(self, given: Credentials, address: str) -> str:
         """The token of a new session. Raises HTTPException, HoldfastError."""
-        name, basis = self._linked(given.link) if given.link else await self._known(given, address)
-        _log.info("%r signed in from %s", name, address)
+        claim = self._linked(given.link) if given.link else await self._known(given, address)
+        _log.info("%r signed in from %s", claim.name, address)
         until, signer = time.time() + sign_in.SESSION_LASTS, f"web@{self._rt.place}"
-        claim = Claim(name=name, until=until, signer=signer, basis=basis)
+        claim = replace(claim, until=until, signer=signer)
         return sign_in.token(claim, self._rt.cluster.cluster.name, self._rt.secrets / "web.nk")
 
-    def _linked(self, link: str) -> tuple[str, str]:
-        claim = sign_in.claim_of(link, self._rt.cluster, self._keys(), time.time(), link=True)
-        if claim is None:
+    def _linked(self, link: str) -> Claim:
+        signers = sign_in.link_signers(self._keys()[1])
+        claim = sign_in.claim_of(link, self._rt.cluster.cluster.name, signers, time.time())
+        own = [sign_in.basis_of(key) for user, key in signers if claim and user == claim.signer]
+        if claim is None or claim.basis not in own:  # else one operator could pass for another
             cure = "`holdfast web --sign-in` prints a new one"
             raise HTTPException(401, f"This link has expired, or is not of this cluster: {cure}.")
-        return claim.name, claim.basis
+        return claim
 
-    async def _known(self, given: Credentials, address: str) -> tuple[str, str]:
+    async def _known(self, given: Credentials, address: str) -> Claim:
         attempt = Attempt(at=monotonic(), name=given.name, address=address)
         if self._waiting >= MOST_WAITING or not attempts.allowed(self._attempts, attempt):
             wait = f"Wait {attempts.WINDOW / 60:.0f} minutes"
@@ -91,13 +95,13 @@ class Sessions:
             _log.warning("a sign-in of %s from %s failed", who, address)
             raise HTTPException(401, "The name or the password is wrong.")
         self._attempts = [one for one in self._attempts if one is not attempt]
-        return given.name, sign_in.basis_of(stored)
+        return Claim(name=given.name, until=0.0, signer="", basis=sign_in.basis_of(stored))
 
-    def _keys(self) -> dict[str, str]:
+    def _keys(self) -> tuple[dict[str, str], operators.Operators]:
         """Read each time, so that a key that was replaced ends its sessions at once."""
         try:
-            raw = (self._rt.secrets / REGISTER).read_bytes()
-            return msgspec.json.decode(raw, type=dict[str, str])
-        except (OSError, msgspec.DecodeError) as error:
-            _log.error("nobody can sign in: %s cannot be read: %s", REGISTER, error)
-            return {}
+            raw = (self._rt.secrets / operators.REGISTER).read_bytes()
+            return msgspec.json.decode(raw, type=dict[str, str]), operators.read(self._rt.secrets)
+        except (OSError, msgspec.DecodeError, operators.OperatorsUnreadable) as error:
+            _log.error("nobody can sign in: the public keys cannot be read: %s", error)
+            return {}, operators.Operators()

@@ -1,0 +1,120 @@
+"""Which requests on `ha.admin.*` change something, and how the record describes each. Pure.
+
+A request counts as a change unless it is listed here as a question. So a new type needs a
+signature (`holdfast.keys.requests`) without anybody thinking of it.
+"""
+
+from typing import assert_never
+
+import msgspec
+
+from holdfast.events.system import OperatorRequest
+from holdfast.overrides import utc
+from holdfast.wire.configurations import PlaceRequest
+from holdfast.wire.notifier import ChannelTestRequest
+from holdfast.wire.requests import (
+    ClearRequest,
+    GroupRequest,
+    LeadRequest,
+    MaintenanceRequest,
+    ScheduleRequest,
+)
+from holdfast.wire.volumes import ChangeMember, ResolveSplit, VerifyVolume, VolumeRequest
+
+ADMIN = "ha.admin."
+QUESTIONS = frozenset(
+    {
+        "clock",
+        "configuration",
+        "excerpt",
+        "facts",
+        "page",
+        "snapshot",
+        "status",
+        "survey_request",
+        "troubles",
+        "try",
+    }
+)
+"""The tags of the requests that change nothing."""
+
+Described = (
+    LeadRequest
+    | GroupRequest
+    | ScheduleRequest
+    | MaintenanceRequest
+    | ClearRequest
+    | PlaceRequest
+    | ChannelTestRequest
+    | VolumeRequest
+)
+"""The changes whose event `request_event` makes."""
+
+
+def may_change(subject: str, kind: type[msgspec.Struct]) -> bool:
+    """Whether some requests of this type need a signature on this subject."""
+    return subject.startswith(ADMIN) and kind.__struct_config__.tag not in QUESTIONS
+
+
+def changes(subject: str, request: msgspec.Struct) -> bool:
+    """Whether this request needs a signature."""
+    if isinstance(request, PlaceRequest):
+        return request != PlaceRequest(place=request.place, check=request.check)
+    return may_change(subject, type(request))
+
+
+def request_event(request: Described) -> OperatorRequest:
+    """The event that records a request. `audit verify` compares old events with this, too."""
+    name, arguments = _described(request)
+    return OperatorRequest(
+        operator=request.operator, request=name, arguments=arguments, proof=request.proof
+    )
+
+
+def _described(request: Described) -> tuple[str, dict[str, str]]:
+    match request:
+        case LeadRequest():
+            return "lead", {"place": request.place}
+        case GroupRequest():
+            return request.action, _given(target=request.target, reason=request.reason)
+        case ScheduleRequest():
+            at = None if request.at is None else utc(request.at)
+            name = "switchover" if at else "switchover cancel"
+            return name, _given(at=at, target=request.target, reason=request.reason)
+        case MaintenanceRequest():
+            return f"maintenance {request.action}", _maintenance(request)
+        case ClearRequest():
+            return "clear", {"scope": request.scope, "name": request.name}
+        case PlaceRequest():
+            return "restart", {"place": request.place, "services": ",".join(request.restart)}
+        case ChannelTestRequest():
+            return "notify test", {"channel": request.channel}
+        case _ if isinstance(request, VolumeRequest):
+            return _volume(request)
+        case _:
+            assert_never(request)
+
+
+def _given(**arguments: str | None) -> dict[str, str]:
+    return {name: value for name, value in arguments.items() if value}
+
+
+def _maintenance(request: MaintenanceRequest) -> dict[str, str]:
+    given = {"scope": str(request.scope), "name": request.name}
+    if request.action == "on":
+        given |= {"for": f"{request.seconds:.0f} s"} if request.seconds else {}
+        given |= {"network": "yes"} if request.network else {}
+        given |= {"reason": request.reason}
+        given |= {"drain": "yes"} if request.drain else {}
+    return given
+
+
+def _volume(request: VolumeRequest) -> tuple[str, dict[str, str]]:
+    name, about = str(request.__struct_config__.tag), {"volume": request.volume}
+    if isinstance(request, ChangeMember):
+        name = f"{request.action}_member"
+    if isinstance(request, ChangeMember | VerifyVolume):
+        about["member"] = request.member
+    elif isinstance(request, ResolveSplit):
+        about["discard"] = request.discard
+    return name, about
