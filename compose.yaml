@@ -44,7 +44,17 @@ x-nats: &nats
   depends_on:
     setup: {condition: service_completed_successfully}
   healthcheck: &bus-health
-    test: ["CMD", "wget", "-q", "-O", "-", "http://127.0.0.1:8222/healthz"]
+    # It also reloads the server when `admin` has left the file `reload`, and tells what was loaded.
+    test:
+      - CMD-SHELL
+      - |
+        cd /bus/*/
+        if [ -e reload ]; then
+          rm reload && kill -HUP 1 && sleep 1
+          wget -q -O loaded.new http://127.0.0.1:8222/varz
+          mv loaded.new loaded
+        fi
+        wget -q -O - http://127.0.0.1:8222/healthz
     interval: 2s
     timeout: 3s
     retries: 15
@@ -132,7 +142,7 @@ services:
         cp /secrets/reader/* /var/lib/holdfast
     network_mode: none
     restart: "no"
-    volumes:
+    volumes: &volumes-keys
       - ./docs/examples/compose.toml:/etc/holdfast/cluster.toml:ro
       - keys:/secrets
       - alpha-secrets:/secrets/alpha
@@ -143,6 +153,19 @@ services:
       - alpha-bus:/bus/alpha
       - beta-bus:/bus/beta
       - witness-bus:/bus/witness
+
+  # Commands that change keys: `docker compose run --rm admin keys revoke beta`.
+  admin:
+    <<: *holdfast
+    profiles: [admin]
+    entrypoint: ["holdfast"]
+    command: ["keys", "list"]
+    restart: "no"
+    environment:
+      HOLDFAST_CONFIG: /etc/holdfast/cluster.toml
+      HOLDFAST_SECRETS: /secrets
+      HOLDFAST_BUS_FOLDERS: /bus
+    volumes: *volumes-keys
 
   # Copies the reader's key and certificates to ./reader, for the owner of this project's files alone.
   # Only root can give files to another user. It sees no other key, has no network, and ends.
@@ -413,7 +436,7 @@ networks:
       com.docker.network.bridge.enable_ip_masquerade: "false"
 
 volumes:
-  keys: # the certificate authority and the register of public keys; only `setup` mounts it
+  keys: # the certificate authority and the register of public keys; for `setup` and `admin`
   alpha-secrets:
   beta-secrets:
   witness-secrets:

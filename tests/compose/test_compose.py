@@ -140,9 +140,9 @@ def test_secrets_are_in_no_image_argument_log_or_event(
     python = ["--network", "none", "--entrypoint", "python", image, "-c", LIST_SECRETS]
     held = json.loads(docker("run", "--rm", "--volumes-from", setup, *python))
     secrets = [_secret_part(text) for text in held.values()]
-    # Seeds of 6 services on each of 2 hosts, 3 at the witness and 2 people; a token per place and
-    # its origin; keys of the CA, 3 servers and 5 clients.
-    assert len([name for name in held if name.endswith(".nk")]) == 17
+    # Seeds of 6 services on each of 2 hosts, 3 at the witness, 2 people and the list of operators;
+    # a token per place and its origin; keys of the CA, 3 servers and 5 clients.
+    assert len([name for name in held if name.endswith(".nk")]) == 18
     assert len([name for name in held if name.endswith(".token")]) == 4
     assert len([name for name in held if name.endswith(".key")]) == 9
     assert docker("run", "--rm", "--entrypoint", "find", image, "/secrets", "-type", "f") == ""

@@ -4,6 +4,8 @@ A decider makes the plan from its own file, so no request can point it at a path
 """
 
 from collections.abc import Collection, Iterator
+from contextlib import suppress
+from ipaddress import ip_address
 
 from holdfast.config.model import Bus, ClusterFile
 from holdfast.config.volume_check import address_of
@@ -29,7 +31,17 @@ def plan(cluster: ClusterFile, place: str, state: str = "", blank: Collection[st
         watchdog=node.watchdog.device if node and node.watchdog else "",
         programs=sorted({device.agent for device in devices}),
         files=sorted({device.secret_file for device in devices if device.secret_file}),
+        monitor="" if place in blank else _monitor(cluster, place),
     )
+
+
+def _monitor(cluster: ClusterFile, place: str) -> str:
+    """On loopback: the place's own address if that is one."""
+    member, host = cluster.places()[place], "127.0.0.1"
+    with suppress(ValueError):
+        if ip_address(member.address).is_loopback:
+            host = f"[{member.address}]" if ":" in member.address else member.address
+    return f"{host}:{member.bus.monitor_port}"
 
 
 def bus_ports(place: str, address: str, bus: Bus) -> list[Endpoint]:

@@ -9,6 +9,7 @@ import contextlib
 import errno
 import fcntl
 import hashlib
+import http.client
 import importlib.metadata
 import importlib.util
 import json
@@ -36,6 +37,8 @@ GATHER_WITHIN, CONNECT_WITHIN, LIFETIME = 15.0, 5.0, 180
 """Seconds. A decider may reply to a request for 30 s."""
 SYNCS, SYNC_FOR = 9, 4.0
 STATE, STORE = "/var/lib/holdfast", "/var/lib/holdfast-bus"
+KEYS_TAG = "keys:"
+"""A nats-server has this tag, followed by the revision of the list of keys that it has loaded."""
 _TAIL_BYTES, _LARGEST_SEGMENT = 4 << 20, 16_000
 _IP_MTU, _IPV6_MTU = 14, 24
 _OURS = re.compile(r"holdfast|nats-server")
@@ -67,6 +70,8 @@ class Plan:
     watchdog: str = ""
     programs: list[str] = field(default_factory=list)
     files: list[str] = field(default_factory=list)
+    monitor: str = ""
+    """Address and port at which the place's nats-server is monitored."""
 
 
 @dataclass(frozen=True)
@@ -130,6 +135,8 @@ class Facts:
     watchdog: Watchdog | None = None
     security: Security | None = None
     reached: list[Endpoint] = field(default_factory=list)
+    keys: int | None = None
+    """The revision of the list of keys that nats-server has loaded; 0: none."""
 
 
 def gather(plan: Plan, root: Path = Path("/"), within: float = GATHER_WITHIN) -> Facts:
@@ -141,6 +148,7 @@ def gather(plan: Plan, root: Path = Path("/"), within: float = GATHER_WITHIN) ->
         "units": partial(units, root),
         "watchdog": partial(watchdog, plan.watchdog, root),
         "security": partial(security, root),
+        "keys": partial(loaded_keys, plan.monitor),
     }
     work |= {index: partial(reach, one) for index, one in enumerate(plan.connect)}
 
@@ -176,6 +184,21 @@ def system(plan: Plan, root: Path) -> System:
             *(one for one in plan.files if not os.access(one, os.R_OK)),
         ],
     )
+
+
+def loaded_keys(monitor: str) -> int | None:
+    """See `Facts.keys`. None if nats-server does not answer."""
+    if not monitor:
+        return None
+    link = http.client.HTTPConnection(monitor, timeout=CONNECT_WITHIN)
+    with (
+        contextlib.closing(link),
+        contextlib.suppress(OSError, ValueError, http.client.HTTPException),
+    ):
+        link.request("GET", "/varz")
+        tags = json.load(link.getresponse()).get("tags", [])
+        return max([0, *(int(one[len(KEYS_TAG) :]) for one in tags if one.startswith(KEYS_TAG))])
+    return None
 
 
 def _holdfast_version() -> str:

@@ -135,7 +135,7 @@ def _stamp(files: dict[str, str], environment: str) -> str:
 
 def uses_list(bus_folder: Path) -> bool:
     """Whether nats-server's configuration was written by a version that knows `pins.json`."""
-    return read_file(bus_folder / "nats.conf").startswith("# list of keys")
+    return 'server_tags: ["keys:' in read_file(bus_folder / "nats.conf")
 
 
 def reload_bus(monitor: str, hang_up: Callable[[], object], log_command: str) -> None:

@@ -28,6 +28,7 @@ CHECKS: dict[str, Check] = {
     "config": cluster_checks.configuration,
     "install": _each(machine_checks.install),
     "versions": network_checks.versions,
+    "keys": cluster_checks.keys,
     "clocks": network_checks.clocks,
     "ports": _each(network_checks.ports),
     "mtu": _each(network_checks.mtu),

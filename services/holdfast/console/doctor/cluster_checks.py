@@ -27,10 +27,31 @@ def places(evidence: Evidence) -> Iterator[Verdict]:
     if evidence.leaderless:
         yield Verdict("fail", evidence.leaderless.problem, evidence.leaderless.cure)
     for name, one in evidence.unexamined.items():
-        yield Verdict("skip" if one.older else "fail", one.problem, one.cure, name)
+        if evidence.keys and name in evidence.keys.shut_out:
+            cure = f"`holdfast keys admit {name}` when it is repaired; or remove or replace it"
+            yield Verdict("fail", "it is shut out", cure, name)
+        else:
+            yield Verdict("skip" if one.older else "fail", one.problem, one.cure, name)
     for name in evidence.examined:
         if name not in evidence.unexamined:
             yield Verdict("pass", "examined", place=name)
+
+
+def keys(evidence: Evidence) -> Iterator[Verdict]:
+    """A nats-server that has loaded an older list of keys still accepts what was revoked since."""
+    found = {name: one.facts.keys for name, one in evidence.examined.items()}
+    loaded = {name: revision for name, revision in found.items() if revision is not None}
+    newest = max([evidence.keys.revision if evidence.keys else 0, *loaded.values()])
+    if not (loaded and newest):
+        yield Verdict("skip", "no nats-server shows a list of keys")
+        return
+    for name, revision in loaded.items():
+        if revision < newest:
+            text = f"its list of keys is behind: it has revision {revision}, not {newest}"
+            cure = "`holdfast deploy`; in a manual setup, copy its keys and run `bus-config` anew"
+            yield Verdict("fail", text, cure, name)
+        else:
+            yield Verdict("pass", "its list of keys is the newest", place=name)
 
 
 def configuration(evidence: Evidence) -> Iterator[Verdict]:

@@ -19,6 +19,7 @@ from holdfast.events import decode_data, decode_envelope
 from holdfast.events.hands import GroupStarted
 from holdfast.history import channels
 from holdfast.history.feed import replay
+from holdfast.keys import pins
 from holdfast.local import gatherer
 from holdfast.wire import (
     Refused,
@@ -76,6 +77,7 @@ async def collect(access: Access, asker: Asker | HoldfastError) -> Evidence:
         unexamined=unexamined,
         running=running,
         leaderless=leaderless,
+        keys=pins.Current(access.secrets).get(),
     )
 
 

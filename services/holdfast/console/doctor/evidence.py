@@ -7,6 +7,7 @@ import msgspec
 from holdfast.client.findings import Finding
 from holdfast.config import ClusterFile
 from holdfast.console.config.validation import Judged
+from holdfast.keys.pins import Pins
 from holdfast.local.facts import Endpoint, Facts
 from holdfast.wire import StatusReply, Tried
 from holdfast.wire.inspections import DeviceProblem
@@ -74,5 +75,7 @@ class Evidence(msgspec.Struct, frozen=True, kw_only=True):
     running: Running | None = None
     leaderless: Unexamined | None = None
     """Why the cluster did not answer; None if it did, or was not asked."""
+    keys: Pins | None = None
+    """The list of keys that this machine has."""
     for_containers: bool = False
     """The machines were reached over ssh, and `holdfast init` made bundles for Compose."""

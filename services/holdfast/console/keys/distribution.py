@@ -5,33 +5,44 @@ could not be reached is named; repeating the call, or `holdfast deploy`, finishe
 """
 
 import asyncio
+import json
 import os
 import signal
 from collections.abc import Iterable, Iterator
-from contextlib import contextmanager
+from contextlib import contextmanager, suppress
 from dataclasses import dataclass, field
+from datetime import UTC, datetime
 from functools import partial
 from pathlib import Path
 from typing import Literal
 
 from holdfast.client.connection import CLUSTER_FILE, Target, Which
+from holdfast.clock import monotonic
 from holdfast.config.load import load
 from holdfast.config.model import ClusterFile
 from holdfast.console.deploy.drivers import driver_for
 from holdfast.console.deploy.home import Home, exclusive
-from holdfast.console.deploy.key_steps import reload_bus
+from holdfast.console.deploy.key_steps import RELOAD_POLL, reload_bus
 from holdfast.console.deploy.machine import CLUSTER, Failed
 from holdfast.console.deploy.remote import NoAnswer
 from holdfast.console.deploy.running import report
 from holdfast.console.provision import key_list
 from holdfast.console.provision.bus_config import monitor_host
+from holdfast.console.provision.credentials import bus_files
+from holdfast.console.provision.files import write
 from holdfast.console.sandbox.host import configure_bus
 from holdfast.console.sandbox.local_cluster import LocalCluster
 from holdfast.console.sandbox.supervision import BUS
 from holdfast.errors import HoldfastError
+from holdfast.keys import route_tokens
+from holdfast.keys.pins import SYSTEM_TOKEN
 
-Setup = Literal["deployed", "local", "manual"]
-"""By `holdfast deploy`, under systemd or in containers; by `holdfast up`; or by the operator."""
+Setup = Literal["deployed", "local", "compose", "manual"]
+"""By `holdfast deploy`, under systemd or in containers; by `holdfast up`; by the project's
+compose.yaml; or by the operator."""
+BUS_FOLDERS = "HOLDFAST_BUS_FOLDERS"
+"""In compose.yaml: where the folders of all nats-servers are mounted."""
+ANSWER_WITHIN = 30.0
 
 
 @dataclass(frozen=True)
@@ -83,11 +94,13 @@ def find(which: Which) -> KeyFolder:
     """The key folder that a command's options mean. Raises HoldfastError."""
     target = which.find()
     path = target.secrets.absolute()
-    if not (path / "route.token").exists() or (path / "failover_decider.nk").exists():
+    if not (path / route_tokens.FILE).exists() or (path / "failover_decider.nk").exists():
         cure = "run this with the whole folder of `holdfast init`: give it with --state"
         raise HoldfastError("is not the cluster's key folder", place=str(path), cure=cure)
     if path.name == "secrets" and (path.parent / CLUSTER_FILE).exists():
         return KeyFolder(path, target.cluster, "local")
+    if os.environ.get(BUS_FOLDERS):
+        return KeyFolder(path, target.cluster, "compose")
     if (path / CLUSTER).exists():
         return KeyFolder(path, load(path / CLUSTER), "deployed")
     return KeyFolder(path, target.cluster, "manual")
@@ -160,9 +173,33 @@ async def _on_this_machine(folder: KeyFolder, place: str) -> bool:
     return True
 
 
+async def _in_compose(folder: KeyFolder, place: str) -> bool:
+    """No container may signal another. So the health check of each nats-server looks for the file
+    `reload`, sends the signal, and leaves the server's report in `loaded`."""
+    bus = Path(os.environ[BUS_FOLDERS], place)
+    store = str(bus / "jetstream")
+    for name, text in bus_files(folder.cluster, place, folder.path / place, store).items():
+        write(bus / name, text)
+    written, deadline = datetime.now(UTC), monotonic() + ANSWER_WITHIN
+    write(bus / "reload", "")
+    while monotonic() < deadline:
+        with suppress(OSError, ValueError, KeyError):
+            loaded = json.loads((bus / "loaded").read_bytes())["config_load_time"]
+            (bus / "loaded").unlink()
+            if datetime.fromisoformat(loaded) > written:
+                return True
+            write(bus / "reload", "")
+        await asyncio.sleep(RELOAD_POLL)
+    raise HoldfastError(
+        f"its nats-server has not loaded them after {ANSWER_WITHIN:.0f} s",
+        place=place,
+        cure=f"a stopped one does when it starts; else see `docker compose logs nats-{place}`",
+    )
+
+
 async def _by_hand(folder: KeyFolder, place: str) -> bool:
     own = folder.path / place
-    lists = [one for one in (*key_list.LISTS, "system.token") if (folder.path / one).exists()]
+    lists = [one for one in (*key_list.LISTS, SYSTEM_TOKEN) if (folder.path / one).exists()]
     what = f"the files of {own}" if own.is_dir() else f"{', '.join(lists)} of {folder.path}"
     raise HoldfastError(
         "it was not installed by `holdfast deploy`",
@@ -172,4 +209,9 @@ async def _by_hand(folder: KeyFolder, place: str) -> bool:
     )
 
 
-_WAYS = {"deployed": _over_ssh, "local": _on_this_machine, "manual": _by_hand}
+_WAYS = {
+    "deployed": _over_ssh,
+    "local": _on_this_machine,
+    "compose": _in_compose,
+    "manual": _by_hand,
+}

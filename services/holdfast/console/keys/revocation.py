@@ -103,11 +103,13 @@ async def admit(folder: KeyFolder, place: str, package: Path | None) -> int:
     if local:
         await local.kill()
     shutting_out.give_new_keys(folder.path, folder.cluster, place)
-    outcome = await distribute(folder, others)
+    outcome = await distribute(folder, others if folder.setup == "manual" else None)
     if local:
         await local.start()
         local.close()
         report(f"{place} runs with new keys", style="green")
+    elif folder.setup == "compose":
+        report(f"{place} has new keys. Restart its containers: `docker compose restart ...`")
     else:
         report(f"{place} has new keys. Copy {folder.path / place} to its secrets folder, run")
         report("`holdfast bus-config` there, and restart its nats-server and all its services.")

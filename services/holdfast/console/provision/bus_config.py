@@ -12,6 +12,7 @@ from holdfast.console.provision.permissions import PEOPLE, grant, users
 from holdfast.errors import HoldfastError
 from holdfast.keys.operators import OPERATOR
 from holdfast.keys.pins import Pins
+from holdfast.local.facts import KEYS_TAG
 
 MAX_PAYLOAD = 512 * 1024
 ROUTES_FILE = "routes.conf"
@@ -51,8 +52,9 @@ def render(
     here = cluster.places()[place]
     keys = _keys(cluster, public_keys, pins)
     lines = [
-        *([f"# list of keys: revision {pins.revision}"] if pins else []),
         f"server_name: {quote(place)}",
+        # The monitoring port shows it, so `holdfast doctor` learns which list was really loaded.
+        *([f'server_tags: ["{KEYS_TAG}{pins.revision}"]'] if pins else []),
         f"host: {quote(listen_host(cluster, place))}",
         f"port: {here.bus.client_port}",
         f"http: {quote(f'{monitor_host(here.address)}:{here.bus.monitor_port}')}",
