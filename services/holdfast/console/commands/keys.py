@@ -10,12 +10,14 @@ from holdfast.bus.certificates import held
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.client.tables import Table
 from holdfast.client.terminal import Console
+from holdfast.console.commands.keys_rotate import rotate
 from holdfast.console.keys import revocation
 from holdfast.console.keys.distribution import KeyFolder, find, opened
 from holdfast.console.provision import key_list
 from holdfast.keys import operators, pins
 
 app = App(name="keys", help="List, revoke and replace the cluster's keys.")
+app.command(rotate)
 
 
 class Holder(msgspec.Struct, frozen=True, kw_only=True):
