@@ -8,17 +8,18 @@ It is the last line; before it, the groups were told to stop in order.
 import logging
 import signal
 import threading
+import time
 from collections.abc import Callable, Collection
 from dataclasses import replace
 
 from holdfast import clock
 from holdfast.local import proctable
+from holdfast.local.alarm import Alarm
 from holdfast.local.cgroup import Cgroup
 from holdfast.workloads import processes
 from holdfast.workloads.processes import Process, Workload
 
-# Waiting does not count the time a machine was suspended, so it never waits long.
-LONGEST_WAIT = 0.1
+KILL_AGAIN = 0.1
 _log = logging.getLogger("holdfast.recovery")
 
 
@@ -26,7 +27,8 @@ class DeadMan:
     """Holds what must not outlive the lease. All methods may be called from any thread."""
 
     def __init__(self) -> None:
-        self._changed = threading.Condition()
+        self._lock = threading.Lock()
+        self._alarm: Alarm | None = None
         self._kill_at = 0.0
         self._held: dict[str, Workload] = {}
         self._killed: set[str] = set()
@@ -35,38 +37,44 @@ class DeadMan:
         self._thread = threading.Thread(target=self._run, name="dead-man", daemon=True)
 
     def start(self) -> None:
-        """Begin to watch."""
+        """Begin to watch. Raises OSError."""
+        with self._lock:
+            self._alarm = Alarm()
         self._thread.start()
 
     def close(self) -> None:
         """Stop watching, kill nothing: an orderly end of the service leaves workloads alone."""
-        with self._changed:
+        with self._lock:
             self._ending = True
-            self._changed.notify()
+            self._set_alarm()
         if self._thread.is_alive():
             self._thread.join()
+        with self._lock:
+            alarm, self._alarm = self._alarm, None
+        if alarm is not None:
+            alarm.close()
 
     def arm(self, kill_at: float) -> None:
         """Everything held dies at `kill_at`, in monotonic seconds; in the past: now."""
-        with self._changed:
+        with self._lock:
             self._kill_at = kill_at
-            self._changed.notify()
+            self._set_alarm()
 
     def due_at(self) -> float:
         """When its time comes, in monotonic seconds: whatever began then would only be killed."""
-        with self._changed:
+        with self._lock:
             return self._kill_at
 
     def hold(self, token: str, leader: Process | None, cgroup: Cgroup | None = None) -> None:
         """A workload lives: it is killed with the lease, at once if that is over."""
-        with self._changed:
+        with self._lock:
             self._held[token] = Workload(leader, token, cgroup=cgroup)
             self._killed.discard(token)
-            self._changed.notify()
+            self._set_alarm()
 
     def drop(self, token: str) -> bool:
         """The workload is surely gone. Returns whether it was this that killed it."""
-        with self._changed:
+        with self._lock:
             self._held.pop(token, None)
             killed = token in self._killed
             self._killed.discard(token)
@@ -74,42 +82,48 @@ class DeadMan:
 
     def cut_off(self, name: str, sever: Callable[[], None]) -> None:
         """Something lives that is no process of ours: it is cut off with the lease."""
-        with self._changed:
+        with self._lock:
             self._cuts[name] = sever
-            self._changed.notify()
+            self._set_alarm()
 
     def let_go(self, name: str) -> None:
         """It is surely gone."""
-        with self._changed:
+        with self._lock:
             self._cuts.pop(name, None)
 
     def held(self, token: str) -> Workload | None:
         """The workload of a token, if it is held."""
-        with self._changed:
+        with self._lock:
             return self._held.get(token)
 
     def all_held(self) -> dict[str, Workload]:
         """All workloads that are held, by token."""
-        with self._changed:
+        with self._lock:
             return dict(self._held)
 
     def know(self, token: str, kin: frozenset[Process]) -> None:
         """Whom a workload was seen to consist of, if it is held still."""
-        with self._changed:
+        with self._lock:
             if (workload := self._held.get(token)) is not None:
                 self._held[token] = replace(workload, kin=kin)
 
+    def _set_alarm(self) -> None:
+        """Under the lock, after every change: the thread sleeps until it has something to do."""
+        if self._alarm is not None:
+            holds = bool(self._held or self._cuts)
+            self._alarm.set(0.0 if self._ending else self._kill_at if holds else None)
+
     def _run(self) -> None:
+        alarm = self._alarm
+        assert alarm is not None
         while True:
-            with self._changed:
+            with self._lock:
+                self._set_alarm()
+            alarm.wait()
+            with self._lock:
                 if self._ending:
                     return
-                left = self._kill_at - clock.monotonic()
-                if not self._held and not self._cuts:
-                    self._changed.wait()
-                    continue
-                if left > 0:
-                    self._changed.wait(min(left, LONGEST_WAIT))
+                if clock.monotonic() < self._kill_at or not (self._held or self._cuts):
                     continue
                 doomed, cuts = dict(self._held), dict(self._cuts)
             # First what cannot hang: reading the environment of one that hangs may.
@@ -123,13 +137,10 @@ class DeadMan:
                     sever()
                 except Exception:
                     _log.exception("%s cannot be cut off; trying again", name)
-            with self._changed:
-                # What was forked while we looked is found the next time round.
-                if not self._ending:
-                    self._changed.wait(LONGEST_WAIT)
+            time.sleep(KILL_AGAIN)  # what was forked while we looked is found the next time round
 
     def _kill(self, token: str, workload: Workload, present: Collection[Process]) -> None:
-        with self._changed:
+        with self._lock:
             if present and token in self._held:
                 # Noted before the deed, because whoever sees the death may ask at once.
                 self._killed.add(token)
