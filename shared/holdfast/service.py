@@ -29,6 +29,7 @@ from holdfast.events.system import (
     ServiceStopped,
     SpoolSetAside,
 )
+from holdfast.local import ticks
 from holdfast.local.arguments import Settings, arguments, log_to_stderr
 from holdfast.local.heartbeat import ADDRESS, Heartbeat
 from holdfast.local.image import OUTLIVED
@@ -316,4 +317,4 @@ async def _keep_alive_file(rt: Runtime) -> None:
     while True:
         if rt.bus.connected:
             (rt.state / ALIVE).touch()
-        await asyncio.sleep(ALIVE_EVERY)
+        await asyncio.sleep(ticks.until(ALIVE_EVERY))

@@ -3,6 +3,8 @@
 Exit codes: 0 it is as it should be, 1 it is not, 2 the command could not do its work.
 """
 
+import atexit
+import gc
 import logging
 import sys
 from typing import Literal
@@ -11,6 +13,8 @@ from cyclopts import App, CycloptsError, Parameter
 
 from holdfast.errors import HoldfastError
 
+COLLECT_AFTER = 100_000
+"""New objects between two runs of the garbage collector."""
 _COMMANDS = {
     "demo": (
         "holdfast.console.commands.demo:demo",
@@ -305,6 +309,9 @@ def _register(app: App, commands: dict[str, tuple[str, str]]) -> None:
 
 def main() -> None:
     """Entry point; ends the process with the command's exit code."""
+    # Most of a command's time is imports, whose objects stay: collecting them is wasted.
+    gc.set_threshold(COLLECT_AFTER)
+    atexit.register(gc.freeze)
     # What the bus logs of its tries is for services; a command says its error itself, once.
     # The same goes for the libraries below it, which would write to the terminal otherwise.
     logging.getLogger().addHandler(logging.NullHandler())

@@ -32,7 +32,7 @@ from holdfast.failover_decider.core.rules.planned import open_windows, stopped_b
 from holdfast.failover_decider.core.state import initial
 from holdfast.failover_decider.inputs.codec import without_options
 from holdfast.failover_decider.inputs.recorder import Recorder, inputs_signal
-from holdfast.failover_decider.shell import publisher
+from holdfast.failover_decider.shell import pace, publisher
 from holdfast.failover_decider.shell.admin import Admin
 from holdfast.failover_decider.shell.buckets import BucketMemory, Buckets, keep_to_voters
 from holdfast.failover_decider.shell.configurations import Configurations
@@ -43,6 +43,7 @@ from holdfast.failover_decider.shell.inspections import Inspections
 from holdfast.failover_decider.shell.publisher import StatusPublisher
 from holdfast.failover_decider.shell.voter import Voter
 from holdfast.lease import electorate
+from holdfast.local import ticks
 from holdfast.outbox.spool import SpoolError
 from holdfast.overrides import Overrides
 from holdfast.probes import ProbeName
@@ -54,7 +55,6 @@ from holdfast.wire import (
 )
 from holdfast.wire.inspections import Inspection
 
-TICK = 0.1
 RECORD_AGAIN = 2.0
 POLL_FILE_EVERY = 1.0
 MEGABYTE = 1024 * 1024
@@ -171,7 +171,7 @@ class Decider:
             self.feed(Tick())
             self._fences.end_overtaken()
             self._try_to_record()
-            await asyncio.sleep(TICK)
+            await asyncio.sleep(pace.pause(self._state, clock.monotonic()))
 
     async def _watch_cluster_file(self) -> None:
         """On a witness nobody else says what is wrong with it; on hosts their monitor does."""
@@ -183,7 +183,7 @@ class Decider:
             problem = problem or self._configurations.rejected
             self._voter.notice = problem[:1000]
             await self._voter.allow(PROFILES[rt.cluster.cluster.profile].ttl)
-            await asyncio.sleep(POLL_FILE_EVERY)
+            await asyncio.sleep(ticks.until(POLL_FILE_EVERY))
 
     def _feed_wall_time(self) -> None:
         """The only use of wall time: failback windows, and scheduled switchovers."""

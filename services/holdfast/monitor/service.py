@@ -11,7 +11,7 @@ from holdfast.errors import HoldfastError
 from holdfast.events import Draft
 from holdfast.events.fields import resource_entity
 from holdfast.ids import uuid7
-from holdfast.local import machine
+from holdfast.local import machine, ticks
 from holdfast.monitor.core import signals
 from holdfast.monitor.core.observation import Observation
 from holdfast.monitor.core.overview import overview
@@ -89,8 +89,10 @@ class Monitor:
             while not rt.stopping.is_set():
                 self._spool()
                 await self._pulse()
-                await asyncio.sleep(MIN_PULSE_GAP)
-                await self._next_pulse()
+                sent = clock.monotonic()
+                await ticks.wait(self._changed, rt.timing.pulse_every)
+                if (early := sent + MIN_PULSE_GAP - clock.monotonic()) > 0:
+                    await asyncio.sleep(early)
         finally:
             await self._supervisor.stop()
 
@@ -165,22 +167,6 @@ class Monitor:
             uptime=clock.uptime(),
         )
         await self._rt.paths.beat(pulse, within=self._rt.timing.pulse_every)
-
-    async def _next_pulse(self) -> None:
-        """Wait until a pulse is due, something changed, or it is time to stop."""
-        waiting = [
-            asyncio.create_task(self._changed.wait()),
-            asyncio.create_task(self._rt.stopping.wait()),
-        ]
-        try:
-            await asyncio.wait(
-                waiting,
-                timeout=self._rt.timing.pulse_every,
-                return_when=asyncio.FIRST_COMPLETED,
-            )
-        finally:
-            for task in waiting:
-                task.cancel()
 
     # --- messages in ---------------------------------------------------------------------------
 

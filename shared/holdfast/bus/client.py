@@ -4,6 +4,7 @@ nats-py has no way to be given a transport, and what it keeps for a lost connect
 next one. Both are private and differ between its versions, so `check` looks at what came of it.
 """
 
+import asyncio
 import secrets
 import sys
 import sysconfig
@@ -17,8 +18,10 @@ from nats.aio.client import Client
 from nats.aio.msg import Msg
 from nats.protocol import command
 
+from holdfast import clock
 from holdfast.bus.transport import AbortingTransport
 from holdfast.errors import HoldfastError
+from holdfast.local import ticks
 from holdfast.local.stopping import cancellable
 
 TESTED = Path(sysconfig.get_path("data")) / "share/holdfast/constraints.txt"
@@ -100,6 +103,22 @@ class FailFastClient(Client):
             # The last server has only dropped the old key, and is the own place's as a rule.
             self._server_pool.sort(key=lambda server: server is not self._current_server)
         await super()._select_next_server()
+
+    async def _ping_interval(self) -> None:
+        """As nats-py's, but on the shared tick for as long as pings are answered."""
+        interval, sent = self.options["ping_interval"], 0.0
+        while True:
+            await asyncio.sleep(ticks.until(interval))
+            if self._pings_outstanding:
+                await asyncio.sleep(sent + interval - clock.monotonic())
+            if not self.is_connected:
+                continue
+            sent = clock.monotonic()
+            self._pings_outstanding += 1
+            if self._pings_outstanding > self.options["max_outstanding_pings"]:
+                await self._process_op_err(nats.errors.StaleConnectionError())
+                return
+            await self._send_ping()
 
     def _drop_unsent(self) -> None:
         self._pending.clear()

@@ -98,7 +98,7 @@ class Paths:
             if path.bus is not None:
                 subject = subjects.path_pulse(self._place, path.place, path.network)
                 sends.append(self._send(path.bus, subject, pulse, within))
-        await asyncio.gather(*sends)
+        await (asyncio.gather(*sends) if self._paths else sends[0])
 
     async def subscribe_pulses(
         self, handler: Callable[[MonitorPulse | RecoveryPulse], None]

@@ -6,6 +6,7 @@ a time-out; a stale order could then be carried out. Measured: see docs/design/c
 """
 
 import asyncio
+import contextlib
 import socket
 import ssl
 import struct
@@ -17,6 +18,7 @@ from nats.aio.transport import Transport
 USER_TIMEOUT_MS = 3000
 """How long sent bytes may stay unacknowledged before the kernel drops the connection."""
 
+READ_BYTES = 32 * 1024
 _LINGER_RESET = struct.pack("ii", 1, 0)
 
 
@@ -52,6 +54,9 @@ class AbortingTransport(Transport):
                 uri.hostname, uri.port, limit=buffer_size, local_addr=self._local
             )
         self._bare = self._writer
+        # asyncio allocates this much for every read: its 256 KiB would be mapped anew each time.
+        with contextlib.suppress(AttributeError):
+            self._writer.transport.max_size = READ_BYTES  # type: ignore[attr-defined]
         sock = self._writer.get_extra_info("socket")
         sock.setsockopt(socket.IPPROTO_TCP, socket.TCP_USER_TIMEOUT, USER_TIMEOUT_MS)
         sock.setsockopt(socket.SOL_SOCKET, socket.SO_LINGER, _LINGER_RESET)

@@ -16,6 +16,7 @@ import threading
 import time
 
 from holdfast.clock import monotonic, wall_time
+from holdfast.local import ticks
 
 POLL_INTERVAL = 0.5
 OWN_STALL = 2.0
@@ -60,14 +61,14 @@ class Heartbeat:
 
     def _tick(self, loop: asyncio.AbstractEventLoop) -> None:
         self._ticks += 1
-        loop.call_later(POLL_INTERVAL, self._tick, loop)
+        loop.call_later(ticks.until(POLL_INTERVAL), self._tick, loop)
 
     def _run(self) -> None:
         judge = Standstill(self._limit)
         self._notify(READY)
         while not judge.poll(self._ticks, monotonic()):
             self._notify(BEAT)
-            time.sleep(POLL_INTERVAL)
+            time.sleep(ticks.until(POLL_INTERVAL))
         self._end()
 
     def _notify(self, what: bytes) -> None:

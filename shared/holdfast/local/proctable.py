@@ -1,6 +1,8 @@
 """The process table, read from /proc. `arguments` and `environment` hang with a hung process."""
 
+import contextlib
 import os
+from collections.abc import Iterable
 from dataclasses import dataclass
 
 
@@ -78,6 +80,36 @@ def pids() -> list[int]:
 def table() -> Table:
     """All live processes of this machine."""
     return {pid: found for pid in pids() if (found := read(pid)) is not None}
+
+
+def family(roots: Iterable[int]) -> Table:
+    """These processes and their descendants, without a look at any other.
+
+    All processes, on a kernel that does not list children (CONFIG_PROC_CHILDREN).
+    """
+    if not os.path.exists("/proc/thread-self/children"):
+        return table()
+    found: Table = {}
+    waiting = list(roots)
+    while waiting:
+        pid = waiting.pop()
+        if pid not in found and (one := read(pid)) is not None:
+            found[pid] = one
+            waiting += _children(pid)
+    return found
+
+
+def _children(pid: int) -> list[int]:
+    """The kernel lists a child under the thread that made it."""
+    found: list[int] = []
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        for thread in os.listdir(f"/proc/{pid}/task"):
+            with (
+                contextlib.suppress(FileNotFoundError, ProcessLookupError),
+                open(f"/proc/{pid}/task/{thread}/children", "rb", buffering=0) as file,
+            ):
+                found += map(int, file.read().split())
+    return found
 
 
 def name(pid: int) -> str:

@@ -16,6 +16,7 @@ from holdfast.clock import monotonic
 from holdfast.config.model import Node, Witness
 from holdfast.console.provision.bus_config import monitor_host
 from holdfast.http_client import Address, Answer, NoAnswer, exchange
+from holdfast.local import ticks
 
 TIMEOUT = 2.0
 ASK_EVERY = 1.0
@@ -76,7 +77,7 @@ async def report_heartbeats(place: Node | Witness, heard: Callable[[], None]) ->
     while True:
         if await answers(place):
             heard()
-        await asyncio.sleep(ASK_EVERY)
+        await asyncio.sleep(ticks.until(ASK_EVERY))
 
 
 async def restart_after_full_disk(
@@ -85,7 +86,7 @@ async def restart_after_full_disk(
     """Look after one server until cancelled; `restart` is given the reason."""
     last, well = -AT_MOST_EVERY, 0
     while True:
-        await asyncio.sleep(POLL_INTERVAL)
+        await asyncio.sleep(ticks.until(POLL_INTERVAL))
         asked = pid()
         problem = await complaint(place)
         if not problem:

@@ -17,6 +17,7 @@ from holdfast.failover_decider.core import decide
 from holdfast.failover_decider.core.messages import Effect, Input
 from holdfast.failover_decider.core.state import State
 from holdfast.failover_decider.inputs.files import InputFiles, RecordedStep
+from holdfast.local import ticks
 from holdfast.probes import ProbeName
 
 WRITE_EVERY = 1.0
@@ -72,7 +73,7 @@ class Recorder:
     async def run(self) -> None:
         """Write what was noted, for ever."""
         while True:
-            await asyncio.sleep(WRITE_EVERY)
+            await asyncio.sleep(ticks.until(WRITE_EVERY))
             await self.write()
 
     async def close(self) -> None:

@@ -2,15 +2,17 @@
 
 Once a parent has died, nothing shows whose its children were. A control group makes that harmless,
 but not every machine lets recovery create one, and systemd-logind moves what `su` starts into a
-group of its own. So a thread polls the ancestry of processes.
+group of its own. So a thread polls the ancestry of processes. It reads the whole process table only
+for a workload without a control group.
 """
 
+import functools
 import logging
 import threading
 from pathlib import Path
 
 from holdfast import clock
-from holdfast.local import cgroup, proctable
+from holdfast.local import cgroup, proctable, ticks
 from holdfast.local.proctable import Table
 from holdfast.workloads import log_keeping, processes
 from holdfast.workloads.deadman import DeadMan
@@ -48,21 +50,27 @@ class AncestryTracker:
                 log_keeping.ensure(self._logs)
             except Exception:
                 _log.exception("the workloads' processes cannot be followed; trying again")
-            pause = max(EVERY, (clock.monotonic() - began) / SHARE)
+            pause = max(ticks.until(EVERY), (clock.monotonic() - began) / SHARE)
 
     def poll(self) -> None:
         """Once."""
-        held = {token: one for token, one in self._dead_man.all_held().items() if _may_stray(one)}
-        table = proctable.table() if held else {}
-        for token, workload in held.items():
+        everything = functools.cache(proctable.table)
+        for token, workload in self._dead_man.all_held().items():
+            if workload.cgroup is None or not workload.cgroup.populated():
+                table = everything()
+            elif _LOGINS.exists():
+                table = proctable.family(_known(workload))
+            else:
+                continue
             found = processes.related(workload, table)
             _gather(workload, found, table)
             self._dead_man.know(token, frozenset(found))
 
 
-def _may_stray(workload: Workload) -> bool:
-    group = workload.cgroup
-    return group is None or not group.populated() or _LOGINS.exists()
+def _known(workload: Workload) -> set[int]:
+    """Whoever has left the control group is one of these, or descends from one."""
+    seen = {one.pid for one in (workload.leader, *workload.kin) if one is not None}
+    return seen.union(*(group.pids() for group in workload.cgroups))
 
 
 def _gather(workload: Workload, found: set[Process], table: Table) -> None:

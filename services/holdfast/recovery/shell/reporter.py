@@ -20,7 +20,7 @@ from holdfast.events import Draft, Health, Layer
 from holdfast.events.fields import group_entity, node_entity
 from holdfast.events.health import HealthSignal
 from holdfast.ids import uuid7
-from holdfast.local import machine
+from holdfast.local import machine, ticks
 from holdfast.probes import ProbeName
 from holdfast.recovery.shell.groups.actor import Actor
 from holdfast.recovery.shell.lease.holder import LeaseHolder
@@ -184,8 +184,10 @@ class Reporter:
             self._watchdog_signals.see(self._watchdog.report())
             self._readiness_signals.see({n: one.readiness for n, one in self.actors.items()})
             await self._rt.paths.beat(self._pulse(), within=self._rt.timing.pulse_every)
-            await asyncio.sleep(MIN_PULSE_GAP)
-            await _set_within(self.changed, self._rt.timing.pulse_every)
+            sent = clock.monotonic()
+            await ticks.wait(self.changed, self._rt.timing.pulse_every)
+            if (early := sent + MIN_PULSE_GAP - clock.monotonic()) > 0:
+                await asyncio.sleep(early)
 
     async def run_watch(self) -> None:
         """Tell the monitor what runs until cancelled: every WATCH_EVERY, at once on a change."""
@@ -205,7 +207,7 @@ class Reporter:
                 _log.debug("the monitor did not answer: %s", error.problem)
             self._monitored = groups
             self._watch_ended.set()
-            await _set_within(self._watch_changed, WATCH_EVERY)
+            await ticks.wait(self._watch_changed, WATCH_EVERY)
 
     async def run_lease(self) -> None:
         """Tell the storage service the end of the lease until cancelled, with each renewal.
@@ -216,7 +218,7 @@ class Reporter:
         while True:
             volumes = copied(self._rt.cluster).values()
             if not any(self._rt.place in volume.members for volume in volumes):
-                await asyncio.sleep(POLL_INTERVAL)
+                await asyncio.sleep(ticks.until(POLL_INTERVAL))
                 continue
             lease = NodeLease(
                 node=self._rt.place,
@@ -265,10 +267,3 @@ class Reporter:
         if watched != self._watched:
             self._watched = watched
             self._watch_changed.set()
-
-
-async def _set_within(event: asyncio.Event, timeout: float) -> None:
-    """Return when the event is set, or after `timeout` seconds."""
-    with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(timeout):
-            await event.wait()

@@ -9,7 +9,7 @@ import msgspec
 
 from holdfast.errors import HoldfastError
 from holdfast.events.fields import Health, Layer, node_entity
-from holdfast.local import machine
+from holdfast.local import machine, ticks
 from holdfast.monitor.core.observation import Observation, Subject
 
 Report = Callable[[Observation], None]
@@ -157,4 +157,4 @@ class SamplingProbe:
             report(self.subject.seen(state, reason, sample.measurements, hold=hold))
             if self._idle is not None and not self._exceeded:
                 await self._idle(sample)
-            await asyncio.sleep(self._interval)
+            await asyncio.sleep(ticks.until(self._interval))

@@ -10,12 +10,13 @@ from pathlib import Path
 from holdfast.applied.cluster_file import Watched
 from holdfast.applied.stored import Home
 from holdfast.events.fields import Health, Layer, node_entity
+from holdfast.local import ticks
 from holdfast.local.threads import SharedCall
 from holdfast.monitor.core.observation import Subject
 from holdfast.monitor.shell.probes.base import Report
 from holdfast.probes import ProbeName
 
-POLL_INTERVAL = 1.0
+POLL_INTERVAL = 2.0
 DEADLINE = 3.0
 
 
@@ -37,4 +38,4 @@ class ClusterFileProbe:
             problem = await self._problem(DEADLINE)
             state = Health.DEGRADED if problem else Health.OK
             report(self.subject.seen(state, problem or "it is well"))
-            await asyncio.sleep(POLL_INTERVAL)
+            await asyncio.sleep(ticks.until(POLL_INTERVAL))

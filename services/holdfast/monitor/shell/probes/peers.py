@@ -10,6 +10,7 @@ from collections.abc import Callable, Iterable, Mapping
 
 from holdfast import clock
 from holdfast.events.fields import Health, Layer, node_entity
+from holdfast.local import ticks
 from holdfast.monitor.core.observation import Observation, Subject
 from holdfast.monitor.shell.probes.base import Report
 from holdfast.probes import ProbeName
@@ -42,7 +43,7 @@ class PeersProbe:
         while True:
             for observation in self._silence.poll(clock.monotonic(), self._connected()):
                 report(observation)
-            await asyncio.sleep(self._every)
+            await asyncio.sleep(ticks.until(self._every))
 
 
 class Silence:
@@ -105,7 +106,7 @@ class PathsProbe:
         while True:
             for observation in self._lost.poll(self._up(), clock.monotonic()):
                 report(observation)
-            await asyncio.sleep(self._every)
+            await asyncio.sleep(ticks.until(self._every))
 
 
 class LostPaths:

@@ -16,6 +16,7 @@ from holdfast.bus.bus import BusError
 from holdfast.bus.paths import Paths
 from holdfast.lease import HolderState, node_lease
 from holdfast.lease.quorum import members
+from holdfast.local import ticks
 from holdfast.local.stopping import end
 from holdfast.recovery.shell.journal import Journal, JournalError, StoredLease
 from holdfast.recovery.shell.maintenance import Maintenance
@@ -139,7 +140,7 @@ class LeaseHolder:
                 self._poll(now)
                 self._ask_all(now)
                 # Timers stand still while the machine is suspended: the next look is not theirs.
-                await asyncio.sleep(self._timing.renew_every)
+                await asyncio.sleep(ticks.until(self._timing.renew_every))
         finally:
             if self._alarm is not None:
                 self._alarm.cancel()
@@ -213,8 +214,9 @@ class LeaseHolder:
             self._reject(subjects.lease(voter), f"a vote of {vote.voter}")
             return
         now = clock.monotonic()
-        self._holder = self._holder.on_vote(vote, now)
-        self._poll(now)
+        before, self._holder = self._holder, self._holder.on_vote(vote, now)
+        if (self.valid_until, self.term) != (before.valid_until, before.term):
+            self._poll(now)
         self.voted(voter, now)
 
     def _poll(self, now: float) -> None:
