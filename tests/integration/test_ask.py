@@ -1,13 +1,18 @@
-"""A command repeats a request whose refusal passes by itself, and no other."""
+"""A command repeats a request whose refusal passes by itself, and no other; each is signed once."""
 
+import contextlib
 import itertools
 
 import pytest
 
 from holdfast import ids
 from holdfast.bus import subjects
+from holdfast.bus.bus import BadReply
 from holdfast.client.leader import ask_with_retries
+from holdfast.console.provision.operators import new_seed
+from holdfast.keys.requests import HEADER, Signer
 from holdfast.wire import Begun, Refused, ScheduleRequest
+from holdfast.wire.message import Challenge
 from tests.support.buses import ungated
 
 BUSY = Refused(reason="another change is being stored", transient=True)
@@ -29,3 +34,20 @@ async def test_a_refusal_that(nats_server, make_bus, replies, timeout, outcome):
     await bus.serve(subjects.admin("decider"), ScheduleRequest, answer, ungated)
     request = ScheduleRequest(group="web", at=None, target=None, operator="ann")
     assert await ask_with_retries(bus, request, timeout) == outcome
+
+
+@pytest.mark.parametrize("earlier", [True, False], ids=["acts at once", "only challenges"])
+async def test_no_second_signature_goes_to_a_service_that(nats_server, make_bus, tmp_path, earlier):
+    bus, signatures = await make_bus([nats_server]), []
+    (tmp_path / "seed").write_bytes(new_seed())
+    bus.signer = Signer("test", tmp_path / "seed")
+
+    async def gate(_subject, headers, *_):
+        signatures.append("signature" in headers[HEADER])
+        return BEGUN if earlier else Challenge(challenge=ids.uuid7())
+
+    await bus.serve(subjects.admin("decider"), ScheduleRequest, print, gate)
+    request = ScheduleRequest(group="web", at=None, target=None, operator="ann")
+    with contextlib.nullcontext() if earlier else pytest.raises(BadReply):
+        assert await bus.request(subjects.admin("decider"), request, Begun, timeout=60) == BEGUN
+    assert signatures == ([False] if earlier else [False, True])

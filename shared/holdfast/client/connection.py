@@ -64,11 +64,13 @@ class Unreachable(HoldfastError):
 async def connect(
     cluster: ClusterFile, secrets: Path, user: str, *, timeout: float, keys: Path | None = None
 ) -> Bus:
-    """Connected as `operator`, `operator@<name>`, `reader` or `<service>@<place>`, and signing
-    with that user's key. `secrets` is init's folder.
+    """Connected as `operator`, `reader` or `<service>@<place>`, and signing with that user's key.
+    `secrets` is init's folder, or a person's, whose own bus user then stands for `operator`.
 
     `keys`: the user's folder, if it is not in there. `timeout` in seconds. Raises Unreachable.
     """
+    if user == operators.OPERATOR:
+        user, keys = operators.own_user(secrets), keys or secrets / user
     service, _, place = user.partition("@")
     folder = place or service
     keys = keys or secrets / folder
@@ -120,8 +122,7 @@ class Target(msgspec.Struct, frozen=True, kw_only=True):
 
     async def connect(self) -> Bus:
         """The bus as the operator. Raises HoldfastError."""
-        user, keys = operators.own_user(self.secrets), self.secrets / operators.OPERATOR
-        return await connect(self.cluster, self.secrets, user, timeout=CONNECT_TIMEOUT, keys=keys)
+        return await connect(self.cluster, self.secrets, "operator", timeout=CONNECT_TIMEOUT)
 
 
 def state_folder(state: Path | None) -> Path:
