@@ -8,7 +8,7 @@ from typing import Any
 
 from holdfast import clock
 from holdfast.applied.cluster_file import Watched
-from holdfast.bus import relay, subjects
+from holdfast.bus import relay, reserved, subjects
 from holdfast.bus.credentials import bus_of
 from holdfast.bus.store import OwnershipStore
 from holdfast.events import Health, Layer
@@ -34,7 +34,12 @@ from holdfast.failover_decider.inputs.codec import without_options
 from holdfast.failover_decider.inputs.recorder import Recorder, inputs_signal
 from holdfast.failover_decider.shell import pace, publisher
 from holdfast.failover_decider.shell.admin import Admin
-from holdfast.failover_decider.shell.buckets import BucketMemory, Buckets, keep_to_voters
+from holdfast.failover_decider.shell.buckets import (
+    BucketMemory,
+    Buckets,
+    keep_to_voters,
+    reserve_when_due,
+)
 from holdfast.failover_decider.shell.configurations import Configurations
 from holdfast.failover_decider.shell.duplicate_voter import DuplicateDetector
 from holdfast.failover_decider.shell.effects import Effects
@@ -49,10 +54,7 @@ from holdfast.overrides import Overrides
 from holdfast.probes import ProbeName
 from holdfast.service import Runtime
 from holdfast.timing import PROFILES
-from holdfast.wire import (
-    AdminRequest,
-    Pulse,
-)
+from holdfast.wire import Pulse
 from holdfast.wire.inspections import Inspection
 
 RECORD_AGAIN = 2.0
@@ -110,7 +112,13 @@ class Decider:
             ),
         )
         voters = len(runtime.cluster.cluster.voters)
-        self._buckets = Buckets(runtime.bus, memory, self._voter.ask_others, voters)
+        self._buckets = Buckets(
+            runtime.bus,
+            memory,
+            self._voter.ask_others,
+            voters,
+            lambda: reserved.in_use(runtime.secrets),
+        )
         self._effects = Effects(
             runtime, self._store, self._fences, self._buckets, lambda: self._state, self.feed
         )
@@ -141,7 +149,7 @@ class Decider:
             _log.info("this place has no vote: it never leads, and only receives configurations")
         self._rt.paths.start(self._rt.spawn)
         await self._rt.paths.subscribe_pulses(self._on_pulse)
-        await bus.serve(subjects.admin("decider"), AdminRequest, self._admin.asked)
+        await self._admin.serve()
         inspections = Inspections(self._rt, self._admin)
         await bus.serve(subjects.admin("inspect"), Inspection, inspections.asked)
         self._rt.spawn(inspections.forget(), "inspections")
@@ -154,6 +162,7 @@ class Decider:
         rt.spawn(relay.keep(lambda: bus_of(rt.cluster, rt.place, rt.service, rt.secrets)), "relay")
         self._rt.spawn(self._watch_cluster_file(), "cluster file")
         self._rt.spawn(self._configurations.keep(), "configurations")
+        rt.spawn(reserve_when_due(rt, self._buckets, lambda: self._state.leading), "reserve")
         keeping = keep_to_voters(self._rt, self._buckets, lambda: self._state.leading)
         self._rt.spawn(keeping, "keepers of the streams")
         self._rt.spawn(

@@ -105,7 +105,11 @@ class AbortingTransport(Transport):
 
     async def readline(self) -> bytes:
         """One line, as the handshake has them."""
-        return await self._open_reader().readline()
+        line = await self._open_reader().readline()
+        if not line:
+            # nats-py would take the end for a success. It follows a certificate that is not pinned.
+            raise ConnectionError("the server closed the connection during the handshake")
+        return line
 
     def at_eof(self) -> bool:
         """Whether the server closed the connection, or there is none."""
