@@ -123,6 +123,7 @@ class RenewedContext(ssl.SSLContext):
             self._logged = now
             self._log_expiry()
         self._tried = now
+        self._current.sslobject_class = self.sslobject_class
         return self._current
 
     def _load(self) -> None:

@@ -3,6 +3,7 @@
 import ssl
 from pathlib import Path
 
+from holdfast.bus import revoked_servers
 from holdfast.bus.bus import Bus
 from holdfast.bus.certificates import RenewedContext
 from holdfast.config import ClusterFile
@@ -90,7 +91,9 @@ def tls_context(secrets: Path) -> ssl.SSLContext | None:
     _readable(secrets / "ca.pem", "the certificate of the cluster's authority")
     _readable(secrets / "client.pem", "the client certificate")
     _readable(secrets / "client.key", "the client certificate's key")
-    return RenewedContext.of(secrets)
+    context = RenewedContext.of(secrets)
+    context.sslobject_class = revoked_servers.refusing(secrets)
+    return context
 
 
 def _host(address: str) -> str:
