@@ -8,7 +8,6 @@ import random
 
 from holdfast.events.fields import service_entity
 from holdfast.events.ownership import LeaderElected, LeaderLost
-from holdfast.events.system import OperatorRequest
 from holdfast.failover_decider.core.messages import AskVoters, FenceDone, LeaderSeen, PrepareStreams
 from holdfast.failover_decider.core.nodes import duplicates
 from holdfast.failover_decider.core.nodes.silence import explains_silence, leaves
@@ -17,6 +16,7 @@ from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import Phase
 from holdfast.structs import replace
 from holdfast.wire import FencedOff, LeadRequest, Vote
+from holdfast.wire.changes import request_event
 
 STAND_APART = 0.4
 """Seconds between two candidates' attempts."""
@@ -170,12 +170,7 @@ def on_lead_asked(step: Step, request: LeadRequest) -> None:
     state = step.state
     if not state.leading or request.place == state.place:
         return
-    asked = step.emit(
-        OperatorRequest(
-            operator=request.operator, request="lead", arguments={"place": request.place}
-        ),
-        service_entity(state.place, "failover_decider"),
-    )
+    asked = step.emit(request_event(request), service_entity(state.place, "failover_decider"))
     step_down(step, f"handed over to {request.place}", asked)
     leadership, release = step.state.leadership.release(successor=request.place)
     step.do(AskVoters(release))

@@ -7,7 +7,6 @@ quarantine, but not before what groups require of each other, nor before a missi
 
 from holdfast.events.fields import group_entity
 from holdfast.events.ownership import MoveKind
-from holdfast.events.system import OperatorRequest
 from holdfast.failover_decider.core.messages import Answer, GroupAsked
 from holdfast.failover_decider.core.moves.preflight import unstoppable
 from holdfast.failover_decider.core.moves.writing import carry_out
@@ -27,6 +26,7 @@ from holdfast.ownership import Phase, Precaution
 from holdfast.rules import Rule
 from holdfast.structs import replace
 from holdfast.wire import Begun, GroupRequest, Refused
+from holdfast.wire.changes import request_event
 
 _RULES = {
     "start": Rule.OPERATOR_START,
@@ -49,14 +49,7 @@ def on_group_asked(step: Step, asked: GroupAsked) -> None:
         text = f"there is no group {request.group} in the cluster file"
         step.do(Answer(asked.number, Refused(reason=text)))
         return
-    root = step.emit(
-        OperatorRequest(
-            operator=request.operator,
-            request=request.action,
-            arguments=_given(request),
-        ),
-        group_entity(request.group),
-    )
+    root = step.emit(request_event(request), group_entity(request.group))
     if (starting := _starts_already(view, request)) is not None:
         step.do(Answer(asked.number, starting))
         return
@@ -67,11 +60,6 @@ def on_group_asked(step: Step, asked: GroupAsked) -> None:
             step.do(Answer(asked.number, Begun(incident=root.incident, target=verdict.target)))
         case Refusal():
             step.do(Answer(asked.number, Refused(reason=verdict.reason)))
-
-
-def _given(request: GroupRequest) -> dict[str, str]:
-    given = {"target": request.target or "", "reason": request.reason}
-    return {name: value for name, value in given.items() if value}
 
 
 def _starts_already(view: GroupView, request: GroupRequest) -> Begun | None:

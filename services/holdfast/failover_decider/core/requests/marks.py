@@ -6,7 +6,6 @@ The reply says that the change is being stored. It counts once it is stored, whi
 import msgspec
 
 from holdfast.events.policies import Scope
-from holdfast.events.system import OperatorRequest
 from holdfast.failover_decider.core import overrides
 from holdfast.failover_decider.core.messages import Answer, OverrideAsked
 from holdfast.failover_decider.core.moves import orders
@@ -20,6 +19,7 @@ from holdfast.overrides import Mark
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.structs import replace
 from holdfast.wire import Begun, ClearRequest, MaintenanceRequest, Refused
+from holdfast.wire.changes import request_event
 from holdfast.wire.leases import LONGEST_WORK
 
 
@@ -31,7 +31,7 @@ def on_override_asked(step: Step, asked: OverrideAsked) -> None:
     if reason is not None:
         step.do(Answer(asked.number, Refused(reason=reason, transient=early is not None)))
         return
-    root = step.emit(_request_event(request), overrides.entity(Scope(request.scope), request.name))
+    root = step.emit(request_event(request), overrides.entity(Scope(request.scope), request.name))
     match request:
         case MaintenanceRequest():
             _maintain(step, request, root)
@@ -106,19 +106,6 @@ def _names(state: State, scope: Scope) -> set[str]:
         Scope.NODE: set(state.nodes),
         Scope.GROUP: set(state.groups),
     }[scope]
-
-
-def _request_event(request: MaintenanceRequest | ClearRequest) -> OperatorRequest:
-    given = {"scope": str(request.scope), "name": request.name}
-    if isinstance(request, ClearRequest):
-        return OperatorRequest(operator=request.operator, request="clear", arguments=given)
-    if request.action == "on":
-        given |= {"for": f"{request.seconds:.0f} s"} if request.seconds else {}
-        given |= {"network": "yes"} if request.network else {}
-        given |= {"reason": request.reason}
-        given |= {"drain": "yes"} if request.drain else {}
-    name = f"maintenance {request.action}"
-    return OperatorRequest(operator=request.operator, request=name, arguments=given)
 
 
 def _maintain(step: Step, request: MaintenanceRequest, root: Cause) -> None:

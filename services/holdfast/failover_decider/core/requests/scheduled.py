@@ -8,7 +8,6 @@ own record holds the move.
 
 from holdfast.events.fields import group_entity
 from holdfast.events.ownership import DecisionRefused
-from holdfast.events.system import OperatorRequest
 from holdfast.failover_decider.core import overrides
 from holdfast.failover_decider.core.messages import Answer, ScheduleAsked
 from holdfast.failover_decider.core.moves.preflight import asked_first
@@ -23,6 +22,7 @@ from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.rules import Rule
 from holdfast.structs import replace
 from holdfast.wire import Begun, GroupRequest, Refused, ScheduleRequest
+from holdfast.wire.changes import request_event
 
 GRACE = 600.0
 """Seconds by which it may begin late: what was meant for the night must not happen at noon."""
@@ -40,7 +40,7 @@ def on_asked(step: Step, asked: ScheduleAsked) -> None:
     if reason := _impossible(step, request, known, asked.wall):
         step.do(Answer(asked.number, Refused(reason=reason)))
         return
-    root = step.emit(_request_event(request), group_entity(request.group))
+    root = step.emit(request_event(request), group_entity(request.group))
     if request.at is None:
         assert known is not None, "it was looked for"
         why = ": ".join(filter(None, [f"{request.operator} called it off", request.reason]))
@@ -155,16 +155,6 @@ def _impossible(step: Step, request: ScheduleRequest, known: Switchover | None, 
     if known is None and len(state.overrides.stored.switchovers) >= MAX_SWITCHOVERS:
         return f"{MAX_SWITCHOVERS} switchovers are scheduled already: cancel one"
     return ""
-
-
-def _request_event(request: ScheduleRequest) -> OperatorRequest:
-    at = None if request.at is None else utc(request.at)
-    given = {"at": at, "target": request.target, "reason": request.reason}
-    return OperatorRequest(
-        operator=request.operator,
-        request="switchover" if at else "switchover cancel",
-        arguments={name: value for name, value in given.items() if value},
-    )
 
 
 def _decided(state: State, one: Switchover) -> bool:
