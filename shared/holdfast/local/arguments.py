@@ -8,6 +8,8 @@ from pathlib import Path
 
 import msgspec
 
+from holdfast.local.printing import visible
+
 
 class Settings(msgspec.Struct, frozen=True, kw_only=True):
     """Where a service runs, from its flags or environment."""
@@ -58,8 +60,8 @@ def log_level() -> int:
 
 
 class OneLine(logging.Formatter):
-    """One line per record, tracebacks included."""
+    """One line per record, tracebacks included, without control characters."""
 
     def format(self, record: logging.LogRecord) -> str:
         """The record on one line."""
-        return super().format(record).replace("\n", " | ")
+        return visible(super().format(record)).replace("\n", " | ")

@@ -20,6 +20,7 @@ from holdfast.events import Envelope, MalformedEvent, decode_envelope
 from holdfast.events.audit import group_of
 from holdfast.events.sentences import describe
 from holdfast.history.feed import TRY_AGAIN, Live, replay
+from holdfast.local.printing import write_exact
 from holdfast.parsing.times import shown
 
 DEFAULT_SINCE = timedelta(minutes=15)
@@ -131,7 +132,7 @@ class _Printer:
 
     def _print(self, raw: bytes, envelope: Envelope) -> None:
         if self._json:
-            self._console.out(raw.decode())
+            write_exact(raw + b"\n")  # its hash is of these very bytes
             return
         name = envelope.type.split(".")[1]
         line = Text(f"{_time(envelope)} ", style="dim")
