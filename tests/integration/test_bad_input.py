@@ -14,6 +14,7 @@ from nats.aio.client import Client
 from nats.aio.msg import Msg
 from rich.console import Console
 
+from holdfast.bus import reserved
 from holdfast.bus.bus import Bus
 from holdfast.bus.subjects import EVENTS, OWNERSHIP_BUCKET
 from holdfast.client.decider_programs import read_snapshots
@@ -180,7 +181,7 @@ async def test_a_spoiled_record_is_put_right_and_moves_nothing(
         record = {"group": "ledger", "epoch": now.epoch, "owner": now.owner, "boot": now.boot}
         raw = spoil({**record, "phase": "active"})
         async with connected(cluster, "failover_decider@witness") as bus:
-            await bus.jetstream().publish(key, raw)
+            await bus.jetstream().publish(reserved.subject(key), raw)
         for decider in ("alpha", "beta", "witness"):
             await cluster.seen_where(
                 lambda seen, decider=decider: (  # type: ignore[misc]

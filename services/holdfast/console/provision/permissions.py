@@ -77,7 +77,6 @@ def grant(user: str, everybody: Collection[str] = ()) -> Grant:
             *(f"{one}.>" for one in inboxes(granted.relays_for)),
         ],
         subscribe=[*granted.subscribe, *elections, f"{inbox(user)}.>"],
-        answers=granted.answers or (bool(granted.asked_by) and not everybody),
     )
 
 
