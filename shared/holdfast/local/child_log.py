@@ -6,6 +6,8 @@ import stat
 from pathlib import Path
 from typing import BinaryIO
 
+from holdfast.local.files import private
+
 MAX_BYTES = 1024 * 1024
 KILLED = "killed:"
 """How the last line of a stop command begins that had to kill."""
@@ -15,7 +17,7 @@ def open_log(log: Path) -> BinaryIO:
     """Append to it; one that has grown beyond MAX_BYTES is kept beside it once. Raises OSError."""
     if log.exists() and log.stat().st_size > MAX_BYTES:
         log.replace(log.with_suffix(".log.1"))
-    return log.open("ab")
+    return open(log, "ab", opener=private)
 
 
 class Bounded(logging.StreamHandler):  # type: ignore[type-arg]

@@ -11,7 +11,7 @@ import errno
 import os
 from pathlib import Path
 
-from holdfast.local.files import replace_atomically, sync_folder
+from holdfast.local.files import PRIVATE, replace_atomically, sync_folder
 
 LEAST = 16 * 1024
 _EXCHANGE = 2
@@ -42,7 +42,7 @@ def keep(fd: int, size: int) -> bool:
 
 def _write_over(path: Path, content: bytes, *, sync: bool) -> int:
     """The file's size, which never shrinks: what is cut off would be room for others."""
-    fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o666)
+    fd = os.open(path, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, PRIVATE)
     with open(fd, "wb") as file:
         size = max(os.fstat(fd).st_size, -(-len(content) // LEAST) * LEAST)
         file.write(content.ljust(size))

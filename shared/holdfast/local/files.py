@@ -6,15 +6,38 @@ from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import BinaryIO
 
+PRIVATE = 0o600
+"""The mode of a new file unless its writer names another: most of them can hold a secret."""
 
-def replace_durably(path: Path, content: bytes, *, mode: int = 0o666) -> None:
+
+def private(path: str, flags: int) -> int:
+    """An `opener` for `open` that makes a new file with the mode PRIVATE."""
+    return os.open(path, flags, PRIVATE)
+
+
+def make_private(folder: Path, depth: int = 0) -> None:
+    """Close the files in a folder, and `depth` levels below it, to other users.
+
+    Earlier versions left them readable. Links are not followed, and what fails stays as it is.
+    """
+    with suppress(OSError), os.scandir(folder) as entries:
+        for entry in entries:
+            with suppress(OSError):
+                if entry.is_file(follow_symlinks=False):
+                    if (mode := entry.stat().st_mode) & 0o077:
+                        Path(entry).chmod(mode & 0o700)
+                elif depth and entry.is_dir(follow_symlinks=False):
+                    make_private(Path(entry), depth - 1)
+
+
+def replace_durably(path: Path, content: bytes, *, mode: int = PRIVATE) -> None:
     """Replace a file; when this returns it survives a power loss. Raises OSError."""
     replace_atomically(path, content, sync=True, mode=mode)
     sync_folder(path.parent)
 
 
 def replace_atomically(
-    path: Path, content: bytes, *, sync: bool = False, mode: int = 0o666
+    path: Path, content: bytes, *, sync: bool = False, mode: int = PRIVATE
 ) -> None:
     """Replace a file; without `sync` it survives our death, not the machine's. Raises OSError."""
     with replacing(path, sync=sync, mode=mode) as file:
@@ -23,7 +46,7 @@ def replace_atomically(
 
 @contextmanager
 def replacing(
-    path: Path, *, sync: bool = False, mode: int = 0o666, temporary: Path | None = None
+    path: Path, *, sync: bool = False, mode: int = PRIVATE, temporary: Path | None = None
 ) -> Iterator[BinaryIO]:
     """A new file that replaces `path` when the block ends without an error. Raises OSError.
 

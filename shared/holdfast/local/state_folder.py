@@ -1,4 +1,4 @@
-"""A service's state folder: writable, and used by one process at a time."""
+"""A service's state folder: writable, private, and used by one process at a time."""
 
 import fcntl
 import os
@@ -6,6 +6,7 @@ from pathlib import Path
 from types import TracebackType
 
 from holdfast.errors import HoldfastError
+from holdfast.local.files import PRIVATE, make_private
 
 LOCK = "lock"
 ALIVE = "alive"
@@ -36,7 +37,7 @@ class StateFolder:
         try:
             self.path.mkdir(parents=True, exist_ok=True)
             # The descriptor is not inherited, so workloads that outlive us do not hold the lock.
-            self._lock = os.open(self.path / LOCK, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o640)
+            self._lock = os.open(self.path / LOCK, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, PRIVATE)
         except OSError as error:
             raise StateFolderUnusable(
                 f"cannot be used: {error.strerror}",
@@ -44,6 +45,7 @@ class StateFolder:
                 cure="create it on a writable file system and give it to this service's user",
             ) from error
         self._take(self._lock)
+        make_private(self.path, depth=2)
         return self
 
     def __exit__(

@@ -54,7 +54,7 @@ def _begins(log: int) -> int:
 
 def _keep(log: int, size: int, beside: Path) -> None:
     """The last of it, over what was kept before, so that a full disk has room for it."""
-    kept = os.open(beside, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o640)
+    kept = os.open(beside, os.O_WRONLY | os.O_CREAT | os.O_CLOEXEC, 0o600)
     try:
         at = size - KEPT
         at += os.pread(log, _LONGEST_LINE, at).find(b"\n") + 1
@@ -89,7 +89,7 @@ def _writes(logs: Path) -> int:
 
 def main(logs: Path) -> None:
     """Keep them, alone, until nobody needs it."""
-    lock = os.open(logs / LOCK, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o640)
+    lock = os.open(logs / LOCK, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
     fcntl.flock(lock, fcntl.LOCK_EX)
     poll = select.poll()
     try:

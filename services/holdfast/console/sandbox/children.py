@@ -14,6 +14,7 @@ from collections.abc import Mapping, Sequence
 from pathlib import Path
 
 from holdfast.local import proctable
+from holdfast.local.files import make_private, private
 
 _PR_SET_CHILD_SUBREAPER = 36
 MAX_LOG_BYTES = 4 * 1024 * 1024
@@ -52,7 +53,8 @@ class Children:
     def spawn(self, argv: Sequence[str], environment: Mapping[str, str], log: Path) -> Child:
         """Start a program in this session, its output appended to `log`. Raises OSError."""
         bound(log)
-        with log.open("ab") as output:
+        make_private(log.parent)
+        with open(log, "ab", opener=private) as output:
             process = subprocess.Popen(
                 argv, stdin=subprocess.DEVNULL, stdout=output, stderr=output, env=dict(environment)
             )
@@ -99,7 +101,8 @@ def bound(log: Path) -> None:
         if log.stat().st_size > MAX_LOG_BYTES:
             with log.open("r+b") as file:
                 file.seek(-MAX_LOG_BYTES, os.SEEK_END)
-                log.with_suffix(".log.1").write_bytes(file.read(MAX_LOG_BYTES))
+                with open(log.with_suffix(".log.1"), "wb", opener=private) as kept:
+                    kept.write(file.read(MAX_LOG_BYTES))
                 file.truncate(0)
     except FileNotFoundError:
         return

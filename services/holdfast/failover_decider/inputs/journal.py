@@ -14,6 +14,7 @@ from typing import Any
 import msgspec
 
 from holdfast.errors import HoldfastError
+from holdfast.local.files import private
 
 MAGIC = b"HOLDFAST INPUTS 1\n"
 SUFFIX = ".inputs"
@@ -71,7 +72,7 @@ class SegmentWriter:
     def __init__(self, path: Path, head: Head) -> None:
         self.size = 0
         self._packer = zlib.compressobj()
-        self._file = path.open("xb")
+        self._file = open(path, "xb", opener=private)  # noqa: SIM115
         path.chmod(0o640)
         self._file.write(MAGIC)
         self._put(b"H", head)

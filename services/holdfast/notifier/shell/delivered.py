@@ -4,7 +4,7 @@ import os
 from pathlib import Path
 
 from holdfast.errors import HoldfastError
-from holdfast.local.files import replace_durably
+from holdfast.local.files import private, replace_durably
 
 ID_LENGTH = 36
 REMEMBERED = 10_000
@@ -45,7 +45,7 @@ class Delivered:
             if self._lines >= 2 * self._limit:
                 self._rewrite()
                 return
-            with self._path.open("ab") as file:
+            with open(self._path, "ab", opener=private) as file:
                 file.write(event.encode("ascii") + b"\n")
                 file.flush()
                 os.fsync(file.fileno())

@@ -87,7 +87,7 @@ def _write(file: Path, text: str) -> bool:
         if file.read_text("utf-8") == text:
             return False
     file.parent.mkdir(parents=True, exist_ok=True)
-    replace_atomically(file, text.encode())
+    replace_atomically(file, text.encode(), mode=0o644)
     return True
 
 

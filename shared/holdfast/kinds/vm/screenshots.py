@@ -43,4 +43,5 @@ def _keep(partial: Path) -> Path:
     for old in earlier[: 1 - KEPT]:
         with contextlib.suppress(OSError):
             old.unlink()
+    partial.chmod(0o600)
     return partial.replace(path)

@@ -43,7 +43,7 @@ class DirectoryDriver:
             if problem := refusal(known, wanted):
                 raise VolumeProblem(problem)
             if known != wanted:
-                replace_durably(self._path / MARK, msgspec.json.encode(wanted))
+                replace_durably(self._path / MARK, msgspec.json.encode(wanted), mode=0o644)
 
     def release(self) -> None:
         """Nothing is held here; the mark stays, because epochs only rise."""

@@ -13,6 +13,7 @@ from holdfast.clock import monotonic
 from holdfast.kinds.volume.attaching.attachments import AttachError, Attachment
 from holdfast.kinds.volume.attaching.in_use import in_use, users
 from holdfast.local import block_device, pidfds, proctable
+from holdfast.local.files import private
 
 WITHIN = 20.0
 """Seconds to begin, and to end: what was written is written out then."""
@@ -39,7 +40,7 @@ def attach(attachment: Attachment) -> Attachment:
     path = Path(attachment.path)
     path.touch(mode=0o600)
     log = _log(path)
-    with log.open("wb") as output, block_device.inherit_io_flusher():
+    with open(log, "wb", opener=private) as output, block_device.inherit_io_flusher():
         process = subprocess.Popen(
             ["nbdfuse", str(path), attachment.uri],
             stdin=subprocess.DEVNULL,
