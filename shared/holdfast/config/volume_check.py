@@ -6,6 +6,7 @@ from collections.abc import Iterator
 from holdfast.config.model import ClusterFile, VolumeResource
 from holdfast.config.problem import Problem, did_you_mean
 from holdfast.config.volumes import (
+    NBD_CLIENT,
     NFS_RECOVERY,
     CopiedVolume,
     DirectoryVolume,
@@ -26,6 +27,8 @@ _SET_BY = {
 }
 """Mount options that follow from a key."""
 _NUMBERED = re.compile(r"/dev/(sd|vd|xvd|nvme|dm-|md\d|loop|mmcblk)")
+_HOLDER = re.compile(rf"reader|operator|({NBD_CLIENT}|operator@)[\w.-]+", re.ASCII)
+"""The names of the certificates that belong to no place."""
 
 
 def driver_problems(cluster: ClusterFile) -> Iterator[Problem]:
@@ -175,6 +178,20 @@ def problems(cluster: ClusterFile) -> Iterator[Problem]:
     yield from driver_problems(cluster)
     yield from _groups(cluster)
     yield from _mounted(cluster)
+    yield from _clients(cluster)
+
+
+def _clients(cluster: ClusterFile) -> Iterator[Problem]:
+    """Entries of `nbd_clients` that no certificate of the cluster can bear."""
+    for name, volume in replicated(cluster).items():
+        for client in volume.nbd_clients or []:
+            if client not in cluster.places() and not _HOLDER.fullmatch(client):
+                yield Problem(
+                    key=f"volumes.{name}.nbd_clients",
+                    problem=f"{client!r} is no place, and no other certificate has such a name",
+                    cure=f'write "{NBD_CLIENT}NAME", and make its certificate with '
+                    "`holdfast volume clients add NAME`",
+                )
 
 
 def _disks(cluster: ClusterFile) -> Iterator[Problem]:

@@ -2,7 +2,7 @@
 
 from typing import Annotated, ClassVar, Literal
 
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from holdfast.events.fields import Name
 from holdfast.parsing import sizes
@@ -84,6 +84,11 @@ class NasVolume(Section, frozen=True, kw_only=True, tag_field="driver", tag="nas
         return 8 * self.request_timeout
 
 
+NBD_CLIENT = "nbd@"
+"""How the names of the certificates of `holdfast volume clients add` begin."""
+CertificateName = Annotated[str, Meta(min_length=1, max_length=64)]
+
+
 class MaxLag(Section, frozen=True, kw_only=True):
     """`max_lag = {...}` of an async volume: the most that a failover may lose."""
 
@@ -111,6 +116,7 @@ class ReplicatedVolume(Section, frozen=True, kw_only=True, tag_field="driver", t
     max_lag: MaxLag | None = None
     on_full: Literal["bitmap", "hold"] = "bitmap"
     member_timeout: Annotated[float, Meta(ge=0.5, le=60, extra_json_schema=DURATION)] | None = None
+    nbd_clients: Annotated[list[CertificateName], Meta(max_length=64)] | UnsetType = UNSET
 
     @property
     def allowed_loss(self) -> str:

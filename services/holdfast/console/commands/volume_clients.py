@@ -1,0 +1,60 @@
+"""`holdfast volume clients`: certificates for programs that open a volume over TCP."""
+
+from typing import Literal
+
+import msgspec
+
+from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.terminal import Console
+from holdfast.console.deploy.running import report
+from holdfast.console.keys import distribution
+from holdfast.console.provision import nbd_clients
+from holdfast.errors import HoldfastError
+
+
+async def clients(
+    action: Literal["add", "remove", "list"],
+    name: str = "",
+    /,
+    *,
+    json: bool = False,
+    which: Which = DEFAULT_CLUSTER,
+) -> int:
+    """Make, revoke or list the certificates of NBD clients on other machines.
+
+    A certificate opens the volumes that have `nbd@NAME` in `nbd_clients`, and nothing else. Nothing
+    is restarted. `remove` also ends the client's open connections.
+    Exit code 0: done on every place; 1: not on the places that it names. It can be run again.
+
+    Parameters
+    ----------
+    action
+        What to do.
+    name
+        For `add` and `remove`: up to 32 letters, digits, `_` and `-`.
+    json
+        For `list`: print a JSON object with the key clients.
+    """
+    if action == "list":
+        found = nbd_clients.listed(distribution.find(which).path)
+        text = "\n".join(found) or "there are none: `holdfast volume clients add NAME` makes one"
+        Console(highlight=False).out(
+            msgspec.json.encode({"clients": found}).decode() if json else text
+        )
+        return 0
+    if not name:
+        cure = f"`holdfast volume clients {action} NAME`"
+        raise HoldfastError("needs the client's name", place=action, cure=cure)
+    client = nbd_clients.holder(name)
+    with distribution.opened(which) as folder:
+        change = nbd_clients.add if action == "add" else nbd_clients.remove
+        changed = change(folder.path, client)
+        code = (await distribution.distribute(folder)).report()
+    if action == "remove":
+        report(f"{client} is revoked" if changed else f"{client} has no certificate")
+    elif changed:
+        report(f"{client} has a certificate: copy {folder.path / client} to its machine")
+        report(f'then add "{client}" to `nbd_clients` of its volumes, with `holdfast config edit`')
+    else:
+        report(f"{client} has a certificate already; to replace it, remove it first")
+    return code

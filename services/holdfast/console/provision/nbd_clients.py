@@ -1,0 +1,90 @@
+"""Certificates for the NBD clients of replicated volumes, in the key folder.
+
+Each function that changes the folder raises HoldfastError, and can be repeated.
+"""
+
+import re
+import shutil
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+
+from holdfast.config.model import ClusterFile
+from holdfast.config.volume_check import replicated
+from holdfast.config.volumes import NBD_CLIENT
+from holdfast.console.provision import certificates, key_list
+from holdfast.console.provision.files import unwritable
+from holdfast.errors import HoldfastError
+from holdfast.keys import pins
+from holdfast.wire.volumes import VolumeStatus
+
+_NAME = re.compile(r"[A-Za-z0-9][A-Za-z0-9_-]{0,31}")
+
+
+def holder(name: str) -> str:
+    """The name in a client's certificate, which is also that of its folder."""
+    name = name.removeprefix(NBD_CLIENT)
+    if not _NAME.fullmatch(name):
+        cure = "use up to 32 letters, digits, `_` and `-`, and begin with a letter or digit"
+        raise HoldfastError("is not a name for a client", place=repr(name), cure=cure)
+    return NBD_CLIENT + name
+
+
+def listed(keys: Path) -> list[str]:
+    """The clients whose certificates count."""
+    found = pins.read(keys)
+    return sorted(one for one in (found.client if found else ()) if one.startswith(NBD_CLIENT))
+
+
+def add(keys: Path, client: str) -> bool:
+    """Make and list the certificate of a `holder`. False: it has one already."""
+    if client in listed(keys):
+        return False
+    if not (keys / "ca/ca.key").exists():
+        raise HoldfastError(
+            "has no authority for certificates",
+            place=str(keys),
+            cure="restore the `ca` folder. A cluster without TLS serves NBD on loopback only, "
+            "and asks for no certificate",
+        )
+    certificates.refuse_during_rotation(keys)
+    certificates.issue_client(keys, keys / client, client)
+    pin = pins.pin_of((keys / client / "client.pem").read_bytes())
+    key_list.set_pins(keys, client, "client", [pin])
+    return True
+
+
+def remove(keys: Path, client: str) -> bool:
+    """Revoke the certificate of a `holder` for good, and delete its folder. False: it has none."""
+    known = client in listed(keys)
+    if known:
+        certificates.refuse_during_rotation(keys)
+        key_list.set_pins(keys, client, "client", [])
+    try:
+        shutil.rmtree(keys / client)
+    except FileNotFoundError:
+        pass
+    except OSError as error:
+        raise unwritable(keys / client, error) from error
+    return known
+
+
+def unnamed(cluster: ClusterFile) -> Iterator[str]:
+    """A warning for each volume that earlier versions served to any certificate. Pure."""
+    for name, volume in replicated(cluster).items():
+        if not volume.nbd_clients and any(one.nbd_port for one in volume.members.values()):
+            yield (
+                f"only its members may open the volume {name} over TCP, from the next move of its "
+                "group. Before that, name every other client in `nbd_clients`: see `Clients on "
+                "other machines` in docs/volumes.md"
+            )
+
+
+def unguarded(copies: Iterable[VolumeStatus]) -> Iterator[str]:
+    """A warning for each volume that a data path of an earlier version serves. Pure."""
+    for one in copies:
+        if one.heard and one.pulse.earlier_tls and one.pulse.role == "primary":
+            yield (
+                f"the data path of the volume {one.pulse.volume} on {one.node} is of an earlier "
+                "version, and accepts revoked certificates until its group moves: "
+                "`holdfast switchover GROUP`"
+            )
