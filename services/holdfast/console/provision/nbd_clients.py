@@ -5,8 +5,10 @@ Each function that changes the folder raises HoldfastError, and can be repeated.
 
 import re
 import shutil
-from collections.abc import Iterable, Iterator
+from collections.abc import Collection, Iterator
 from pathlib import Path
+
+from msgspec import UNSET
 
 from holdfast.config.model import ClusterFile
 from holdfast.config.volume_check import replicated
@@ -71,18 +73,21 @@ def remove(keys: Path, client: str) -> bool:
 def unnamed(cluster: ClusterFile) -> Iterator[str]:
     """A warning for each volume that earlier versions served to any certificate. Pure."""
     for name, volume in replicated(cluster).items():
-        if not volume.nbd_clients and any(one.nbd_port for one in volume.members.values()):
+        if volume.nbd_clients is UNSET and any(one.nbd_port for one in volume.members.values()):
             yield (
-                f"only its members may open the volume {name} over TCP, from the next move of its "
-                "group. Before that, name every other client in `nbd_clients`: see `Clients on "
-                "other machines` in docs/volumes.md"
+                f"the volume {name} has no `nbd_clients`: once its group has moved after the "
+                "upgrade, only its members may open it over TCP. Name the other clients before "
+                "that, or set `nbd_clients = []`: see `Clients on other machines` in "
+                "docs/volumes.md"
             )
 
 
-def unguarded(copies: Iterable[VolumeStatus]) -> Iterator[str]:
-    """A warning for each volume that a data path of an earlier version serves. Pure."""
+def unguarded(copies: Collection[VolumeStatus]) -> Iterator[str]:
+    """A warning for each data path of an earlier version that is not replaced by itself. Pure."""
+    served = {one.pulse.volume for one in copies if one.heard and one.pulse.role == "primary"}
     for one in copies:
-        if one.heard and one.pulse.earlier_tls and one.pulse.role == "primary":
+        follows = one.pulse.role != "primary" and one.pulse.volume in served
+        if one.heard and one.pulse.earlier_tls and not follows:
             yield (
                 f"the data path of the volume {one.pulse.volume} on {one.node} is of an earlier "
                 "version, and accepts revoked certificates until its group moves: "
