@@ -39,7 +39,7 @@ class Cursor:
 
     def __init__(self, path: Path) -> None:
         """Open or create it. Raises OSError."""
-        self._file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o640)
+        self._file = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         self._writes = 0
         self.head = ChainHead()
         self.known = False
@@ -194,7 +194,7 @@ class Spool:
 
     def _open(self, path: Path) -> int:
         try:
-            return os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o640)
+            return os.open(path, os.O_WRONLY | os.O_CREAT | os.O_APPEND | os.O_CLOEXEC, 0o600)
         except OSError as error:
             raise unusable(self.folder, error) from error
 
