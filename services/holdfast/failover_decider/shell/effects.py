@@ -6,6 +6,7 @@ import logging
 from collections.abc import Callable, Coroutine
 from typing import Any, assert_never
 
+from holdfast import clock
 from holdfast.bus import subjects
 from holdfast.bus.bus import BusError, BusTimeout
 from holdfast.bus.errors import Conflict
@@ -34,6 +35,7 @@ from holdfast.failover_decider.core.messages import (
     WriteDone,
     WriteOverrides,
 )
+from holdfast.failover_decider.core.nodes import early
 from holdfast.failover_decider.core.state import State
 from holdfast.failover_decider.shell.buckets import Buckets
 from holdfast.failover_decider.shell.fence_runs import FenceRuns
@@ -213,7 +215,11 @@ class Effects:
         return False
 
     async def _move_stream_leaders(self, away_from: frozenset[str]) -> None:
+        """Nor to a silent place: JetStream calls a lost replica current for seconds, and a stream
+        that is handed to it has no leader until the others elect by themselves."""
+        now = clock.monotonic()
+        silent = {place for place, at in early.overdue_at(self._state()).items() if at <= now}
         try:
-            await move_stream_leaders(self._rt.bus, set(away_from))
+            await move_stream_leaders(self._rt.bus, {*away_from, *silent})
         except BusError as error:
             _log.warning("stream leaders stay where they are: %s", error)
