@@ -18,6 +18,7 @@ from holdfast.console.deploy.restarts import planned, restart_all
 from holdfast.console.deploy.rollout import USUAL, Options, Rollout, begin
 from holdfast.console.deploy.running import report
 from holdfast.console.deploy.steps import manifest_of
+from holdfast.console.provision import nbd_clients
 from holdfast.errors import HoldfastError
 
 
@@ -68,10 +69,14 @@ async def upgrade(package: Path, /, *, options: Options = USUAL) -> int:
         _require_one_file(rollout)
         rollout.need_all()
         await rollout.prepare(upgrade=True)
+        for warning in nbd_clients.unnamed(parsed(rollout.text)):
+            report(warning, style="yellow")
         await rollout.permit()
         await rollout.change()
         rollout.driver.upgraded()
         await rollout.finish(store=False)
+        for warning in nbd_clients.unguarded((await (await rollout.cluster()).status()).volumes):
+            report(warning, style="yellow")
     return 0
 
 
