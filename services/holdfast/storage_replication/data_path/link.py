@@ -153,6 +153,11 @@ class LinkConnection(asyncio.BufferedProtocol):
             self._transport.write(b"".join(output))
 
     @property
+    def transport(self) -> asyncio.Transport:
+        """The open connection, with TLS if there is any."""
+        return self._transport
+
+    @property
     def certified(self) -> str | None:
         """The common name in the other side's certificate; None: there is no TLS."""
         tls = self._transport.get_extra_info("ssl_object")

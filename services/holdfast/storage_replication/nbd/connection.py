@@ -3,7 +3,7 @@
 import asyncio
 import logging
 import ssl
-from collections.abc import Sequence
+from collections.abc import Callable, Sequence
 from typing import Protocol, cast
 
 from holdfast.nbd_protocol import greeting
@@ -19,6 +19,9 @@ NEGOTIATION_DEADLINE = 10.0
 HIGH_WATER = 1024 * 1024
 """Bytes that a client has not taken, above which nothing more of it is parsed."""
 LIVENESS = Liveness(idle=30, every=10, tries=3, unsent=60)
+
+Admits = Callable[[asyncio.Transport], bool]
+"""Whether a client may stay whose certificate TLS has verified."""
 
 _log = logging.getLogger("holdfast.nbd")
 
@@ -39,8 +42,14 @@ class Connection(asyncio.BufferedProtocol):
     """A client. All that it can do wrong ends with this connection."""
 
     def __init__(
-        self, export: Export, volume: Volume, host: Host, tls: ssl.SSLContext | None
+        self,
+        export: Export,
+        volume: Volume,
+        host: Host,
+        tls: ssl.SSLContext | None,
+        admits: Admits | None = None,
     ) -> None:
+        self._admits = admits
         self._export, self._volume, self._host, self._tls = export, volume, host, tls
         self._negotiation = Negotiation(export, Tls.REQUIRED if tls else Tls.NOT_OFFERED)
         self._session: Session | None = None
@@ -209,6 +218,10 @@ class Connection(asyncio.BufferedProtocol):
             self._over()
             return
         self._transport = upgraded
+        if self._admits is not None and not self._admits(upgraded):
+            upgraded.abort()
+            self._over()
+            return
         upgraded.set_write_buffer_limits(high=HIGH_WATER)
         self._negotiation.tls_started()
 

@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from holdfast.errors import HoldfastError
 from holdfast.local import unix_path
 from holdfast.storage_replication.interfaces import Volume
-from holdfast.storage_replication.nbd.connection import Connection
+from holdfast.storage_replication.nbd.connection import Admits, Connection
 from holdfast.storage_replication.nbd.options import Export
 
 MAX_CONNECTIONS = 64
@@ -98,16 +98,22 @@ class Server:
         room = self._room()
         loop = asyncio.get_running_loop()
         server = await loop.create_unix_server(
-            lambda: self._client(room, None), sock=sock, backlog=BACKLOG
+            lambda: Connection(self._export, self._volume, room, None), sock=sock, backlog=BACKLOG
         )
         self._listening.append(server)
 
-    async def listen_tcp(self, host: str, port: int, tls: ssl.SSLContext | None) -> int:
+    async def listen_tcp(
+        self, host: str, port: int, tls: ssl.SSLContext | None, admits: Admits | None = None
+    ) -> int:
         """Take clients at an address, with TLS if given; the port. Raises CannotListen."""
         loop, room = asyncio.get_running_loop(), self._room()
         try:
             server = await loop.create_server(
-                lambda: self._client(room, tls), host, port, backlog=BACKLOG, reuse_address=True
+                lambda: Connection(self._export, self._volume, room, tls, admits),
+                host,
+                port,
+                backlog=BACKLOG,
+                reuse_address=True,
             )
         except OSError as error:
             raise CannotListen(
@@ -160,9 +166,6 @@ class Server:
     def _emptied(self) -> None:
         if not self.connections:
             self._none_left.set()
-
-    def _client(self, room: ConnectionSlots, tls: ssl.SSLContext | None) -> Connection:
-        return Connection(self._export, self._volume, room, tls)
 
 
 def unix_socket(path: Path) -> socket.socket:

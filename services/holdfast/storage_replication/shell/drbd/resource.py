@@ -192,11 +192,11 @@ class Resource:
             before = path.read_bytes() if path.exists() else b""
             if before == text:
                 return
-            replace_durably(path, text)
+            replace_durably(path, text, mode=0o644)
             try:
                 await self._run("drbdadm", "sh-nop")
             except DrbdFailed:
-                replace_durably(path, before)
+                replace_durably(path, before, mode=0o644)
                 raise
         except OSError as error:
             raise self._failed(
