@@ -12,6 +12,7 @@ import pytest
 
 from holdfast.bus.credentials import tls_context
 from holdfast.bus.members import SYSTEM_USER
+from holdfast.console.deploy.preflight import heard
 from holdfast.console.provision import credentials
 from holdfast.console.sandbox.demo.processes import run
 from tests.support.cluster import HOSTS, RunningCluster, eventually
@@ -97,7 +98,7 @@ async def test_a_revoked_host_is_shut_out_while_the_group_runs_and_comes_back(cl
     await refused(cluster, owner, keys / owner, **as_system)
     await refused(cluster, owner, old, **as_owner)
     await refused(cluster, other, keys / owner, **as_owner)
-    await cluster.status_where(lambda now: now.silent_voters == [other], "it gives no vote")
+    await cluster.status_where(lambda now: not heard(now, cluster.local.cluster, other), "silent")
     assert "keys admit" in await holdfast(cluster, "keys", "revoke", "witness", code=2)
     listed = json.loads(await holdfast(cluster, "keys", "list", "--json"))["holders"]
     assert [one["name"] for one in listed if one["shut_out"]] == [other]

@@ -210,7 +210,7 @@ def status(*, silent: tuple[str, ...] = (), owner: str = "alpha") -> StatusReply
         leader_term=1,
         nodes=nodes,
         groups=[shop],
-        silent_voters=list(silent),
+        silent_voters=[one for one in silent if one in CLUSTER.witnesses],
     )
 
 
@@ -222,6 +222,7 @@ def status(*, silent: tuple[str, ...] = (), owner: str = "alpha") -> StatusReply
         (None, "alpha", [], None),
         (status(), "alpha", [], "holdfast node drain alpha"),
         (status(silent=("witness",)), "beta", [], "start witness"),
+        (status(silent=("beta",)), "witness", [], "start beta"),
         (None, "beta", ["witness"], "holdfast keys admit witness"),
     ],
 )

@@ -173,11 +173,7 @@ async def replace_witness(
         await rollout.permit()
         if not new.runs:
             if address != old:
-                await _require_reached(rollout, in_use, name, gone=gone)
-                cluster.absent.add(name)
-                await cluster.settled()
-                await cluster.move_leader_off(name, parsed(rollout.text))
-                await _retire(rollout, in_use, name, options, gone=gone)
+                await _retire_witness(rollout, in_use, name, options, gone=gone)
                 shutting_out.note_move(folder, name, old)
             cluster.absent.discard(name)
             if gone:
@@ -189,6 +185,17 @@ async def replace_witness(
         shutting_out.note_move(folder, name, None)
         _tell_what_remains(rollout, in_use, name, gone=gone)
     return 0
+
+
+async def _retire_witness(
+    rollout: Rollout, text: str, name: str, options: Options, *, gone: bool
+) -> None:
+    cluster = await rollout.cluster()
+    await _require_reached(rollout, text, name, gone=gone)
+    cluster.absent.add(name)
+    await cluster.settled()
+    await cluster.move_leader_off(name, parsed(rollout.text))
+    await _retire(rollout, text, name, options, gone=gone)
 
 
 async def _tell_others(rollout: Rollout, name: str) -> None:

@@ -24,11 +24,14 @@ def objections(
     cluster: ClusterFile, status: StatusReply | None, place: str, shut_out: Collection[str]
 ) -> Iterator[Problem]:
     """Why the revocation would stop groups. `status` is None if no leader answers."""
-    silent = status.silent_voters if status else []
+    silent = [one for one in cluster.places() if status and not heard(status, cluster, one)]
+    # A new leader may not have heard it yet.
+    unseen = [one.node for one in status.nodes if one.state == "unseen"] if status else []
+    votes = place not in silent or place in unseen
     for voters in cluster.cluster.voter_lists():
         others = [one for one in voters if one != place]
         away = [one for one in others if one in shut_out or one in silent]
-        if place in voters and place not in silent and (len(others) - len(away)) * 2 <= len(voters):
+        if place in voters and votes and (len(others) - len(away)) * 2 <= len(voters):
             steps = [f"`holdfast keys admit {n}`" if n in shut_out else f"start {n}" for n in away]
             yield Problem(
                 key=place,

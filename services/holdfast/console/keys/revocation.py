@@ -12,7 +12,7 @@ from holdfast.console.deploy.machine import SERVICES
 from holdfast.console.deploy.running import report
 from holdfast.console.keys import consequences
 from holdfast.console.keys.distribution import KeyFolder, distribute
-from holdfast.console.provision import key_list, shutting_out
+from holdfast.console.provision import key_list, nbd_clients, shutting_out
 from holdfast.console.sandbox.local_cluster import LocalCluster
 from holdfast.errors import HoldfastError
 from holdfast.wire import StatusReply
@@ -41,6 +41,7 @@ async def revoke(folder: KeyFolder, place: str, *, force: bool) -> int:
         report(sentence)
     tell_known_secrets(cluster, place)
     gaps = remaining_access(folder, place)
+    gaps += nbd_clients.unguarded(status.volumes if status else [])
     for name in unknown:
         gaps.append(
             f"Routes are not limited to listed places, since the certificates of {name} are not "
