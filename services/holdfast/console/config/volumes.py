@@ -159,6 +159,9 @@ def _settings(name: str, before: ReplicatedVolume, after: ReplicatedVolume) -> I
     for key in _AT_GROUP_START:
         if getattr(before, key) != getattr(after, key):
             yield f"changes `{key}` of the volume {name} at the next start of its group"
+    had, has = before.nbd_clients or [], after.nbd_clients or []
+    yield from (f"lets {one} read and write the volume {name}" for one in has if one not in had)
+    yield from (f"cuts {one} off from the volume {name}" for one in had if one not in has)
     for node, member in after.members.items():
         was = before.members.get(node)
         if was is None:
