@@ -15,6 +15,7 @@ from holdfast.applied.signed import unpack
 from holdfast.applied.stored import Home
 from holdfast.config.live import differing, layout, needing_restart, read_at_start
 from holdfast.errors import HoldfastError
+from holdfast.local import ticks
 from holdfast.wire.configurations import Loaded
 
 POLL_INTERVAL = 0.5
@@ -51,7 +52,8 @@ class ConfigFollower:
         state = self._home.state
         try:
             while True:
-                await self.once(take)
+                if self._home.version() != self._seen:  # a thread costs far more than this look
+                    await self.once(take)
                 loaded = msgspec.structs.replace(self._loaded, number=self._considered)
                 if loaded != self._published:
                     with contextlib.suppress(OSError):  # a full disk is reported by the decider
@@ -60,7 +62,7 @@ class ConfigFollower:
                 if loaded.pending and restarts.requested(state, loaded.instance):
                     _log.warning("restarting for %s", ", ".join(loaded.pending))
                     return
-                await asyncio.sleep(POLL_INTERVAL)
+                await asyncio.sleep(ticks.until(POLL_INTERVAL))
         finally:
             restarts.withdraw(state, self._service)
 

@@ -23,7 +23,7 @@ _SILENT = 10.0
 
 def publish(state: Path, service: str, loaded: Loaded) -> None:
     """Raises OSError."""
-    replace_atomically(state / f"{service}{_REPORT}", msgspec.json.encode(loaded))
+    replace_atomically(state / f"{service}{_REPORT}", msgspec.json.encode(loaded), mode=0o644)
 
 
 def withdraw(state: Path, service: str) -> None:
@@ -53,7 +53,7 @@ def _alive(file: Path) -> bool:
 
 def request(state: Path, instances: Collection[str]) -> None:
     """Ask these instances of services to restart. Raises OSError."""
-    replace_atomically(state / REQUESTS, msgspec.json.encode(list(instances)))
+    replace_atomically(state / REQUESTS, msgspec.json.encode(list(instances)), mode=0o644)
 
 
 def requested(state: Path, instance: str) -> bool:

@@ -1,7 +1,6 @@
 """`holdfast config show`, `diff`, `history`: what is in use, and what was before."""
 
 import difflib
-import sys
 from pathlib import Path
 
 import msgspec
@@ -14,6 +13,7 @@ from holdfast.client.terminal import Console
 from holdfast.console.config import copies
 from holdfast.console.config.validation import read_new
 from holdfast.console.config.verified import Verifier, trusted
+from holdfast.local.printing import write_exact
 from holdfast.wire.configurations import Applied
 
 
@@ -30,8 +30,7 @@ async def show(
         Print it even if no operator has signed it and it differs from your own file.
     """
     found = await fetch_revision(which, number, unverified=unverified)
-    sys.stdout.buffer.write(found.text)
-    sys.stdout.flush()
+    write_exact(found.text)
     if found.doubt:
         Console(stderr=True, soft_wrap=True).print(Text(f"{found.name} {found.doubt}", "yellow"))
     else:
