@@ -132,6 +132,12 @@ async def test_a_retired_key_signs_nothing_new_and_what_it_signed_still_verifies
     before, workload = processes(cluster), await cluster.workload()
     bob, ann = await person(cluster, "bob", tmp_path), await person(cluster, "ann", tmp_path)
     hers = await comments(cluster, ann, "by ann")
+    mark = ("maintenance", "on", "--for", "10m", "--reason", "work"), ("maintenance", "off")
+    for words in mark:
+        command = [*cluster.holdfast(*words)[:-1], str(ann.state)]
+        assert (await run(command, timeout=120))[0] == 0
+    asked = await cluster.seen("operator_request", operator="ann", request="maintenance off")
+    assert asked.data["proof"]["signer"] == "ann"
     assert "# by ann" in await printed(show(which=bob), capsys), "bob learns her key"
     connected = await ann.connect()
     try:
@@ -160,14 +166,15 @@ async def test_a_retired_key_signs_nothing_new_and_what_it_signed_still_verifies
         now=datetime.now(UTC),
     )
     subject = subjects.admin("decider")
-    assert isinstance(
-        await cluster.operator.request(subject, fence, Begun | Refused, timeout=30.0), Refused
-    )
+    answer = await cluster.operator.request(subject, fence, Begun | Refused, timeout=30.0)
+    assert isinstance(answer, Refused)
+    assert "key" in answer.reason
 
     since = wall_time()
     await store(cluster, newer)
     await store(cluster, signed(own, now, hers.number, unwanted, "ann"))
-    rejected = await cluster.seen("message_rejected", since=since, kind="forged")
+    bucket = f"$KV.{subjects.OWNERSHIP_BUCKET}"
+    rejected = await cluster.seen("message_rejected", since=since, message_subject=bucket)
     assert "retired key of ann" in rejected.data["reason"]
     assert (await comments(cluster, keys(cluster), "later")).number == newer.number
     assert await rollback(hers.number, yes=True, which=bob) == 0

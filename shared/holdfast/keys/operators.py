@@ -44,6 +44,11 @@ class Operator(msgspec.Struct, frozen=True, kw_only=True):
     endorsement: str = ""
     """This key's signature of `Operators.signer`, by which its holder recognises a later list."""
 
+    @property
+    def personal(self) -> bool:
+        """Whether it is neither the shared key nor a former one of an earlier version."""
+        return self.name != SHARED and not self.name.startswith(f"{OPERATOR}-")
+
 
 class Operators(msgspec.Struct, frozen=True, kw_only=True):
     """The content of `operators.json`."""
@@ -84,7 +89,7 @@ class Operators(msgspec.Struct, frozen=True, kw_only=True):
         With the shared key, the login that its holder states comes first, as a hint.
         """
         found = self.find(key)
-        if found is not None and _personal(found):
+        if found is not None and found.personal:
             return found.name
         mark = " (shared key)"
         return (stated.removesuffix(mark) or OPERATOR)[: 100 - len(mark)] + mark
@@ -92,9 +97,9 @@ class Operators(msgspec.Struct, frozen=True, kw_only=True):
     def may_state(self, key: str, stated: str) -> bool:
         """Whether `key` may sign a text that names its author: a person's name is theirs alone."""
         found = self.find(key)
-        if found is not None and _personal(found):
+        if found is not None and found.personal:
             return stated == found.name
-        return not any(one.name == stated for one in self.operators if _personal(one))
+        return not any(one.name == stated for one in self.operators if one.personal)
 
     def admits(self, key: str, number: int, digest: str) -> bool:
         """Whether a configuration counts that `key` has signed."""
@@ -102,10 +107,6 @@ class Operators(msgspec.Struct, frozen=True, kw_only=True):
         if found is None:
             return False
         return found.configurations is None or found.configurations.get(number) == digest
-
-
-def _personal(operator: Operator) -> bool:
-    return operator.name != SHARED and not operator.name.startswith(f"{OPERATOR}-")
 
 
 def personal_user(name: str) -> str:

@@ -200,7 +200,7 @@ class Verifier:
             self._requested = list(filter(None, found))
         return self._requested
 
-    async def _recorded(self, name: str, within: float) -> list[EventData]:
+    async def _recorded(self, name: str, within: float) -> list[EventData | None]:
         """The events of one type, as far as they can be read in time."""
         found = []
         with contextlib.suppress(TimeoutError, HoldfastError):

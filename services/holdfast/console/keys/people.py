@@ -11,6 +11,7 @@ from holdfast.console.provision import certificates, credentials, key_list
 from holdfast.console.provision import operators as listing
 from holdfast.console.provision.files import folder as make_folder
 from holdfast.console.provision.files import unwritable, write
+from holdfast.console.provision.unfinished import refuse_during_rotation
 from holdfast.errors import HoldfastError
 from holdfast.keys import operators
 from holdfast.keys.operators import OPERATOR, SHARED, USER_FILE, Operators, personal_user
@@ -31,7 +32,7 @@ def add(folder: KeyFolder, name: str, cluster_file: Path) -> tuple[Path, bool]:
     _check_name(name, listed)
     if user in listed.bus_users():
         return own, False
-    certificates.refuse_during_rotation(folder.path)
+    refuse_during_rotation(folder.path)
     try:
         text = cluster_file.read_bytes()
     except OSError as error:
@@ -62,7 +63,7 @@ def remove(folder: KeyFolder, name: str, heir: str) -> str:
         cure = f"one of: {', '.join(listed.names())}"
         raise HoldfastError("there is no such operator", place=name, cure=cure)
     heir = _heir(listed, name, heir)
-    certificates.refuse_during_rotation(folder.path)
+    refuse_during_rotation(folder.path)
     if heir:
         _need_authority(folder)
     listing.reconcile(folder.path)
