@@ -88,6 +88,7 @@ async def rotate(
         if how.plan:
             return 0
         if begun is None:
+            await run.permit()
             if not (how.yes or confirmed(Console(), "Replace them?")):
                 report("nothing was changed; in a script, give --yes")
                 return 1

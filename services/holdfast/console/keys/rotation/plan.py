@@ -9,6 +9,7 @@ from enum import StrEnum
 
 import msgspec
 
+from holdfast.console.provision.credentials import READER
 from holdfast.keys.operators import OPERATOR
 from holdfast.keys.route_tokens import RouteTokens
 from holdfast.wire import StatusReply
@@ -102,6 +103,16 @@ def reconnects(rotation: Rotation, step: Step) -> bool:
     """Whether the step may close routes or the connections of services."""
     of_places = rotation.scope.token or len(rotation.people()) < len(rotation.scope.holders)
     return of_places and step.phase in (Phase.USE, Phase.DROP)
+
+
+def earlier_data_paths(rotation: Rotation, status: StatusReply) -> list[str]:
+    """The data paths that would keep replaced certificates, since an earlier version runs them."""
+    unaffected = {*rotation.operators(), READER}
+    return [
+        f"{one.pulse.volume} on {one.node}"
+        for one in status.volumes
+        if one.heard and one.pulse.earlier_tls and not unaffected >= set(rotation.scope.holders)
+    ]
 
 
 def setbacks(before: StatusReply, now: StatusReply, absent: Collection[str] = ()) -> list[str]:

@@ -38,6 +38,17 @@ class Run:
         """The steps that are not done."""
         return plan.remaining(self.rotation, self.absent)
 
+    async def permit(self) -> None:
+        """Refuse before the first change what would be refused halfway."""
+        async with self._cluster() as cluster:
+            status = await self._well(cluster, None, 0.0)
+        if found := plan.earlier_data_paths(self.rotation, status):
+            raise HoldfastError(
+                "the data path dates from before the upgrade, and cannot take new certificates",
+                place=", ".join(found),
+                cure="switch the volume's group over with `holdfast switchover`, which restarts it",
+            )
+
     async def take(self, step: Step, *, copied: bool = False) -> None:
         """Take the next step. `copied`: the operator has brought its files to the place."""
         if step.phase is Phase.HAND_OUT:
