@@ -187,9 +187,23 @@ def test_a_resync_keeps_p99_within_twice_its_usual() -> None:
     for _ in range(100):
         rate = adjust(rate, Measured([], []), rate.speed)
     assert rate.speed == CEILING
+    speeds = []
     for _ in range(100):
         rate = adjust(rate, Measured([1.0], []), rate.speed)
-    assert rate.speed == FLOOR
+        speeds.append(rate.speed)
+    assert min(speeds) == FLOOR
+
+
+@pytest.mark.parametrize("seed", range(5))
+def test_a_resync_is_not_starved_by_latency_that_it_does_not_cause(seed: int) -> None:
+    """The machine has become busy: each second, the p99 is 2 to 30 times its usual."""
+    random = Random(seed)
+    rate, done = learn(Rate(), Measured([0.001], [0.01]), True), 0.0
+    for _ in range(120):
+        seen = Measured([0.001 * random.uniform(2, 30)], [0.01 * random.uniform(2, 30)])
+        rate = adjust(rate, seen, rate.speed)
+        done += rate.speed
+    assert done > 1 << 30
 
 
 def test_what_is_usual_is_learned_with_all_members() -> None:

@@ -86,6 +86,11 @@ def adjust(rate: Rate, seen: Measured, done: float) -> Rate:
     # Not seen before the resync: what it costs cannot be told from the disk's own pace.
     rate = replace(rate, plain=_known(rate.plain, plain), durable=_known(rate.durable, durable))
     slower = max(_times(plain, rate.plain), _times(durable, rate.durable))
+    if slower > TOLERATED and rate.speed <= FLOOR:
+        # So slow a resync is not the cause: the machine or the clients' load has changed.
+        return replace(
+            rate, plain=_raised(rate.plain, plain), durable=_raised(rate.durable, durable)
+        )
     if slower > TOLERATED:
         return replace(rate, speed=max(FLOOR, rate.speed * _SLOWER))
     if slower < _COMFORTABLE and rate.speed <= _AHEAD * done:
@@ -95,6 +100,10 @@ def adjust(rate: Rate, seen: Measured, done: float) -> Rate:
 
 def _known(usual: Usual, now: float | None) -> Usual:
     return Usual(now) if usual.seconds is None else usual
+
+
+def _raised(usual: Usual, now: float | None) -> Usual:
+    return replace(usual, seconds=now) if _times(now, usual) > 1 else usual
 
 
 def _times(now: float | None, usual: Usual) -> float:
