@@ -123,6 +123,10 @@ class Link(Protocol):
         """
         ...
 
+    def hold(self, frame: bytes, payload: bytes | memoryview) -> None:
+        """As `send`, but the frame may wait for the next one that is sent."""
+        ...
+
     def close(self) -> None:
         """No more frames either way."""
         ...

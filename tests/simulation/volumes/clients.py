@@ -28,12 +28,18 @@ class Client:
 
     With some seeds it has no patience: it connects anew, leaving a request under way, and may send
     another one for the same place. What it left must not overwrite that.
+
+    With some seeds it mostly flushes after each write, as a database does, so that the primary
+    begins flushes early. With others, half of its writes have FUA, so that they share flushes.
     """
 
     def __init__(self, world: "World", seed: int) -> None:
         self.world = world
         self._impatient = Random(f"{seed} impatient")
         self._patience = self._impatient.random() > 0.3
+        habit = Random(f"{seed} habit").random()
+        self._rhythm, self._fua = habit < 0.25, 0.5 if habit > 0.8 else 0.1
+        self._unflushed = False
         self.open: dict[Request, None] = {}
         self.busy = True
         self._writes = 0
@@ -65,7 +71,7 @@ class Client:
         kind = random.random()
         if kind < 0.25:
             machine.guard(lambda: self._read(machine, first, last))
-        elif kind < 0.35:
+        elif kind < 0.35 or (self._rhythm and self._unflushed and kind < 0.9):
             machine.guard(lambda: self._flush(machine))
         elif self.world.history.free(first, last):
             machine.guard(lambda: self._write(machine, first, last))
@@ -85,7 +91,8 @@ class Client:
         random = world.loop.random
         self._writes += 1
         write = self._writes
-        zero, fua = random.random() < 0.1, random.random() < 0.1
+        zero, fua = random.random() < 0.1, random.random() < self._fua
+        self._unflushed = True
         label = 0 if zero else write
         request = Request(machine, world.history.issue(write, label, first, last))
         self.open[request] = None
@@ -108,10 +115,13 @@ class Client:
                     world.count("acknowledged by a former primary")
             self._end(request, not error, fua)
 
+        before = primary.stream.written
         if zero:
             primary.zero(offset, length, True, fua, done)
         else:
             primary.write(offset, memoryview(content(label) * (last - first + 1)), fua, done)
+            if not fua and primary.stream.flushing > primary.stream.written > before:
+                world.count("early flush")
 
     def _end(self, request: Request, acknowledged: bool, durable: bool) -> None:
         del self.open[request]
@@ -142,7 +152,7 @@ class Client:
         assert isinstance(primary, Primary)
         request = Request(machine, [])
         self.open[request] = None
-        floors = world.history.floors()
+        floors, self._unflushed = world.history.floors(), False
 
         def done(error: int) -> None:
             if request not in self.open:
@@ -153,3 +163,5 @@ class Client:
                 world.history.flushed(floors)
 
         primary.flush(done)
+        if primary.stream.written > primary.stream.flushing > primary.stream.synced:
+            world.count("flush behind another")

@@ -7,7 +7,7 @@ from holdfast.storage_replication.disk.member import MemberDisk, create, open_me
 from holdfast.storage_replication.disk.superblock import Geometry
 from holdfast.storage_replication.engine.changes import Growth
 from holdfast.storage_replication.engine.fallback import FallbackRefused, GoingBack
-from holdfast.storage_replication.engine.frames import Frame
+from holdfast.storage_replication.engine.frames import Frame, Kind, parse
 from holdfast.storage_replication.engine.ports import Event, Ports, Settings, TimeSlices
 from holdfast.storage_replication.engine.primary import Primary
 from holdfast.storage_replication.engine.promotion import Promotion, promote
@@ -220,7 +220,10 @@ class Machine:
 
         def take() -> None:
             replica.frame_received(end, frame, payload)
-            replica.acknowledge()
+            if parse(end.buffer.data) is None:  # as a link: after the frames that came together
+                replica.acknowledge()
+            if frame.kind is Kind.FLUSH and frame.flags:
+                self.world.count("sole answer")
             self.world.replica_took(self)
 
         self.guard(take)

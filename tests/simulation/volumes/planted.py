@@ -22,10 +22,11 @@ from holdfast.storage_replication.engine.primary import Primary
 from holdfast.storage_replication.engine.promotion import Promotion
 from holdfast.storage_replication.engine.replies import UnacknowledgedWrites
 from holdfast.storage_replication.engine.resync import Resync
-from holdfast.storage_replication.engine.stream import Stream
+from holdfast.storage_replication.engine.stream import AT_ONCE, Stream
 from holdfast.volumes import VolumeRecord
 from tests.simulation.volumes import machine
 from tests.simulation.volumes.disks import SimStore
+from tests.simulation.volumes.wires import End
 
 Bug = Callable[[], Any]
 
@@ -38,6 +39,40 @@ def acknowledged_before_the_replica_has_it() -> Any:
 def flush_of_the_primary_alone() -> Any:
     """A flush waits for the own disk only."""
     return patch.object(CountedMembers, "flushed", lambda self: self._stream.synced)
+
+
+def flush_shares_one_that_began_before_the_write() -> Any:
+    """A sync is running anyway, and the client waits for that one."""
+    real = Stream.flush
+    return patch.object(
+        Stream, "flush", lambda self: self.flushing if self._syncing() else real(self)
+    )
+
+
+def early_flush_before_the_own_write() -> Any:
+    """The own disk begins its sync when the members are told, before it has the write."""
+    real = Stream.write_and_flush
+
+    def write_and_flush(self: Any, offset: int, data: Any, now: float, fua: bool) -> int:
+        if self._syncing():
+            return real(self, offset, data, now, fua)
+        self._awaited = seq = self._send_write(offset, data, now, AT_ONCE)
+        self.barrier()
+        return int(self._apply(offset, data, seq))
+
+    return patch.object(Stream, "write_and_flush", write_and_flush)
+
+
+def flush_overtakes_a_held_write() -> Any:
+    """A link sends what is urgent first."""
+    real = End.send
+
+    def send(self: Any, frame: bytes, payload: Any = b"", *, at_once: bool = False) -> None:
+        held, self._held = self._held, []
+        for one in (frame + bytes(payload), *held):
+            real(self, one)
+
+    return patch.object(End, "send", send)
 
 
 def dirty_map_not_durable() -> Any:
@@ -256,6 +291,9 @@ def overtakes_an_older_write() -> Any:
 BUGS: tuple[Bug, ...] = (
     acknowledged_before_the_replica_has_it,
     flush_of_the_primary_alone,
+    flush_shares_one_that_began_before_the_write,
+    early_flush_before_the_own_write,
+    flush_overtakes_a_held_write,
     dirty_map_not_durable,
     activity_cleared_without_a_flush_on_all,
     activity_cleared_while_frozen,
@@ -281,9 +319,10 @@ BUGS: tuple[Bug, ...] = (
 )
 
 FOUND_AT: dict[str, tuple[int, ...]] = {
-    "data_before_the_activity_log": (1288,),
-    "suspects_forgotten": (3275,),
-    "activity_cleared_without_a_flush_on_followers": (19,),
-    "known_of_an_earlier_record": (336,),
+    "data_before_the_activity_log": (501,),
+    "suspects_forgotten": (535,),
+    "activity_cleared_without_a_flush_on_followers": (57,),
+    "known_of_an_earlier_record": (1385,),
+    "overtakes_an_older_write": (632,),
 }
 """Seeds that found a bug before; they only make the search short."""

@@ -21,6 +21,7 @@ class End:
         self.other: End
         self.other_name = ""
         self.outbound: deque[bytes] = deque()
+        self._held: list[bytes] = []
         self.open = True
         self.ready = 0.0
 
@@ -34,11 +35,16 @@ class End:
         if not self.alive:
             return
         self.power.step()
-        self.outbound.append(frame + bytes(payload))
+        frames, self._held = [*self._held, frame + bytes(payload)], []
+        self.outbound.append(b"".join(frames))
         loop = self.wire.loop
         delay = loop.random.choice((0.0002, 0.0005, 0.001, 0.005))
         self.ready = max(self.ready, loop.now + delay)
         loop.at(self.ready - loop.now, self._deliver)
+
+    def hold(self, frame: bytes, payload: bytes | memoryview) -> None:
+        """For as long as a link may: until the next frame is sent."""
+        self._held.append(frame + bytes(payload))
 
     def close(self) -> None:
         if self.open:

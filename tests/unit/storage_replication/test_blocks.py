@@ -14,6 +14,7 @@ import pytest
 from holdfast.storage_replication.blocks import rawfile
 from holdfast.storage_replication.blocks.plain import Plain
 from holdfast.storage_replication.blocks.rawfile import BackingError, BackingInUse, RawFile
+from holdfast.storage_replication.blocks.threads import Flusher
 from tests.support.loop_device import loop_device
 
 MIB = 1024 * 1024
@@ -215,12 +216,13 @@ async def test_a_start_sees_the_disk_and_not_what_an_earlier_run_left_in_the_cac
 
 
 class SlowDisk:
-    """fdatasync that ends when told, with an error if told."""
+    """fdatasync that ends when told, with an error if told. It needs the thread."""
 
     def __init__(self, monkeypatch: pytest.MonkeyPatch) -> None:
         self.may_end = threading.Semaphore(0)
         self.error = 0
         monkeypatch.setattr(os, "fdatasync", self._sync)
+        monkeypatch.setattr(Flusher, "prefer_ring", lambda _: None)
 
     def _sync(self, _: int) -> None:
         assert self.may_end.acquire(timeout=DEADLINE)

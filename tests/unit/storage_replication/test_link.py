@@ -88,6 +88,26 @@ async def test_who_takes_it_may_be_sent_any_amount() -> None:
             await ends.ended.wait()
 
 
+async def test_held_frames_leave_before_the_next_one_unless_they_are_large() -> None:
+    ends, link, _, theirs = await linked(MIB)
+    theirs.setblocking(False)
+    with theirs:
+        link.hold(b"1", b"a")
+        link.hold(b"2", b"b")
+        await asyncio.sleep(0)
+        with pytest.raises(BlockingIOError):
+            theirs.recv(100)
+        link.send(b"3")
+        await asyncio.sleep(0)
+        assert theirs.recv(100) == b"1a2b3"
+        link.hold(b"4", b"d")
+        link.hold(b"5", WRITE)
+        await asyncio.sleep(0)
+        assert theirs.recv(3) == b"4d5"
+        link.close()
+        await asyncio.wait_for(ends.ended.wait(), 30)
+
+
 def test_a_member_that_counts_is_bounded_by_the_window_before() -> None:
     """Else a slow member would lose its link where writes should only wait."""
     assert Settings().window + MAX_PAYLOAD < LIMIT

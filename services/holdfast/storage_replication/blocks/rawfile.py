@@ -126,6 +126,7 @@ class RawFile:
             os.close(self._fd)
             raise BackingError("it is empty", place=str(path), cure=f"truncate -s SIZE {path}")
         self._flusher = Flusher(self._fd, str(path))
+        self._flusher.prefer_ring()
         self._direct = Direct(self._fd)
         self._clearing = Workers("zeroing", 1)
         self._can_peek = True
@@ -245,6 +246,8 @@ class RawFile:
         self._flusher.close()
         self._clearing.close()
         self._direct.close()
+        # io_uring may hold the file for a moment after its last flush, and with it the lock.
+        fcntl.flock(self._fd, fcntl.LOCK_UN)
         os.close(self._fd)
 
     def _clear(self, offset: int, end: int) -> None:

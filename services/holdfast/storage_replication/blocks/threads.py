@@ -14,10 +14,14 @@ from collections.abc import Callable
 from queue import SimpleQueue
 from typing import Any
 
+from holdfast.storage_replication.blocks.ring import Ring
 from holdfast.storage_replication.interfaces import Done
 
 Work = Callable[[], Any]
 Ended = Callable[[Any, OSError | None], None]
+_NOT_CARRIED_OUT = (errno.ECANCELED, errno.EINTR, 512)
+"""Results of io_uring that say nothing about the disk: no worker could be started, or a signal
+came. 512 is the kernel's ERESTARTSYS."""
 _log = logging.getLogger("holdfast.volume")
 
 
@@ -71,12 +75,20 @@ class Flusher:
         """Within a running event loop. `path` is for messages."""
         self._fd, self._path = fd, path
         self._workers = Workers("fdatasync", 1)
+        self._ring: Ring | None = None
         self._waiting: list[Done] = []
         self._running: list[Done] = []
         self.failed = 0
         """The errno of the failure after which nothing can be trusted; 0: none."""
         self.rounds = 0
         """How often fdatasync was called."""
+
+    def prefer_ring(self) -> None:
+        """Use io_uring where it is allowed. `close` must then be called in the event loop."""
+        try:
+            self._ring = Ring(self._fd, self._ring_ended)
+        except OSError as error:
+            self._without_ring(error)
 
     def sync(self, done: Done) -> None:
         """Durable when done: what was written before this call."""
@@ -99,11 +111,36 @@ class Flusher:
     def close(self) -> None:
         """After the last `done`."""
         self._workers.close()
+        self._close_ring()
 
     def _start(self) -> None:
         self._running, self._waiting = self._waiting, []
         self.rounds += 1
+        if self._ring is not None:
+            try:
+                self._ring.start()
+                return
+            except OSError as error:
+                self._without_ring(error)
+        self._start_in_thread()
+
+    def _start_in_thread(self) -> None:
         self._workers.run(lambda: os.fdatasync(self._fd), self._ended)
+
+    def _ring_ended(self, number: int) -> None:
+        if number in _NOT_CARRIED_OUT:
+            self._start_in_thread()
+        else:
+            self._ended(None, OSError(number, os.strerror(number)) if number else None)
+
+    def _without_ring(self, error: OSError) -> None:
+        _log.info("%s: flushes use a thread, not io_uring: %s", self._path, error.strerror)
+        self._close_ring()
+
+    def _close_ring(self) -> None:
+        ring, self._ring = self._ring, None
+        if ring is not None:
+            ring.close()
 
     def _ended(self, _: object, error: OSError | None) -> None:
         if error is not None:

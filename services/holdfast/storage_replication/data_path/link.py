@@ -23,6 +23,8 @@ from holdfast.storage_replication.sockets import JOIN_UP_TO, Liveness, ReceiveBu
 BUFFER = MAX_PAYLOAD + (256 << 10)
 LIMIT = 96 << 20
 """Bytes that the other side has not taken; more ends the connection. Above `Settings.window`."""
+MOST_HELD = 32 << 10
+"""Bytes. More leave at once, so that the member works on them while the primary takes the next."""
 LIVENESS = Liveness(idle=2, every=1, tries=5, unsent=10)
 _log = logging.getLogger("holdfast.links")
 
@@ -58,8 +60,8 @@ class LinkConnection(asyncio.BufferedProtocol):
         self._output: list[bytes] = []
         self._unsent = 0
         """Bytes in `_output`."""
-        self._receiving = False
-        """`_flush` comes when what has arrived is dealt with."""
+        self._due = False
+        """`_flush` comes in this turn of the loop, or when what has arrived is dealt with."""
         self._loop = asyncio.get_running_loop()
         self.closed = False
 
@@ -82,7 +84,7 @@ class LinkConnection(asyncio.BufferedProtocol):
 
     def _take(self) -> None:
         buffer = self._buffer
-        self._receiving = True
+        self._due = True
         try:
             while not self.closed and (found := parse(buffer.data)) is not None:
                 frame, payload = found
@@ -98,8 +100,7 @@ class LinkConnection(asyncio.BufferedProtocol):
             self.close()
         if not self.closed:
             self._ends.batch_over(self)
-        self._receiving = False
-        self._flush()
+        self._end_turn()
 
     def _go_on(self) -> None:
         if not self.closed:
@@ -121,19 +122,18 @@ class LinkConnection(asyncio.BufferedProtocol):
         self, frame: bytes, payload: bytes | memoryview = b"", *, at_once: bool = False
     ) -> None:
         """As `Link.send`. What is not taken is bounded: above the limit, the connection ends."""
-        if self.closed:
-            return
-        if not (at_once or self._output or self._receiving):
+        self._add(frame, payload)
+        if at_once:
+            self._flush()
+        elif not self._due:
             # What one turn of the loop brings leaves in one system call.
-            self._loop.call_soon(self._flush)
-        self._output.append(frame)
-        if payload:
-            self._output.append(bytes(payload))  # its memory is its owner's
-        self._unsent += len(frame) + len(payload)
-        if self._transport.get_write_buffer_size() + self._unsent > self._limit:
-            _log.warning("a member reads too slowly: its connection is closed")
-            self.close()
-        elif at_once:
+            self._due = True
+            self._loop.call_soon(self._end_turn)
+
+    def hold(self, frame: bytes, payload: bytes | memoryview) -> None:
+        """As `Link.hold`."""
+        self._add(frame, payload)
+        if self._unsent > MOST_HELD:
             self._flush()
 
     def close(self) -> None:
@@ -141,6 +141,21 @@ class LinkConnection(asyncio.BufferedProtocol):
         if not self.closed:
             self.closed = True
             self._transport.abort()
+
+    def _add(self, frame: bytes, payload: bytes | memoryview) -> None:
+        if self.closed:
+            return
+        self._output.append(frame)
+        if payload:
+            self._output.append(bytes(payload))  # its memory is its owner's
+        self._unsent += len(frame) + len(payload)
+        if self._transport.get_write_buffer_size() + self._unsent > self._limit:
+            _log.warning("a member reads too slowly: its connection is closed")
+            self.close()
+
+    def _end_turn(self) -> None:
+        self._due = False
+        self._flush()
 
     def _flush(self) -> None:
         output, self._output = self._output, []

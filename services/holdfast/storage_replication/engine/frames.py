@@ -28,7 +28,7 @@ class Kind(IntEnum):
     BEGIN = 4  # → comparing begins; IN_PLACE: the record counts on you
     WRITE = 5  # →
     ZERO = 6  # → PUNCH: it may free the space
-    FLUSH = 7  # → make durable what came before
+    FLUSH = 7  # → make durable what came before; SOLE_ANSWER: nobody waits for APPLIED of it
     APPLIED = 8  # ← everything up to `sequence`
     FLUSHED = 9  # ← everything up to `sequence`
     HASH = 10  # → tell the checksums of the blocks there; VERIFY: for the background compare
@@ -44,7 +44,15 @@ class Kind(IntEnum):
 IN_PLACE = 1
 VERIFY = 1
 PUNCH = 1
-_FLAGS = {Kind.BEGIN: IN_PLACE, Kind.HASH: VERIFY, Kind.HASHES: VERIFY, Kind.ZERO: PUNCH}
+SOLE_ANSWER = 1
+"""Only for a replica that has offered it in its WELCOME: others end the connection."""
+_FLAGS = {
+    Kind.BEGIN: IN_PLACE,
+    Kind.HASH: VERIFY,
+    Kind.HASHES: VERIFY,
+    Kind.ZERO: PUNCH,
+    Kind.FLUSH: SOLE_ANSWER,
+}
 _WITH_PAYLOAD = frozenset({Kind.HELLO, Kind.WELCOME, Kind.REFUSED, Kind.WRITE, Kind.HASHES})
 _OF_SOMETHING = frozenset({Kind.WRITE, Kind.ZERO, Kind.HASH})
 _RULES = {

@@ -46,6 +46,8 @@ class Welcome(msgspec.Struct, frozen=True, kw_only=True):
     resyncing: bool
     active: bytes
     """Its activity log: a bit per extent, little-endian, compressed (zlib)."""
+    sole_answer: bool = False
+    """It knows the flag SOLE_ANSWER. Version 0.2.0 neither sends nor reads this field."""
 
 
 class Refusal(msgspec.Struct, frozen=True, kw_only=True):
@@ -96,7 +98,7 @@ def welcome(stream: Stream, peer: Peer, payload: bytes) -> Welcome | None:
     for extent in range(count):
         if active[extent >> 3 : (extent >> 3) + 1] and active[extent >> 3] & (1 << (extent & 7)):
             mark(stream, peer, extent)
-    peer.size = peer.greeted
+    peer.size, peer.sole_answer = peer.greeted, message.sole_answer
     return message
 
 

@@ -160,6 +160,8 @@ class Peer:
     """Of its volume, as far as it said: so large that what was new there is zero."""
     greeted: int = 0
     """The size that it was told in HELLO."""
+    sole_answer: bool = False
+    """Its last WELCOME offered the flag SOLE_ANSWER."""
     resync: Resync | None = None
     backlog: Backlog | None = None
     """Of one in a resync that is not waited for."""

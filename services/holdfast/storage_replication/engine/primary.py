@@ -13,12 +13,13 @@ from holdfast.storage_replication.engine.admission import (
     UnappliedWrites,
     all_done,
 )
+from holdfast.storage_replication.engine.flush_pattern import FlushPattern
 from holdfast.storage_replication.engine.frames import MAX_LENGTH, Frame
 from holdfast.storage_replication.engine.links import Links
 from holdfast.storage_replication.engine.membership import Membership
 from holdfast.storage_replication.engine.ports import DiskFailed, Ports, Settings, VerifyCut
 from holdfast.storage_replication.engine.replies import Replies
-from holdfast.storage_replication.engine.stream import Stream
+from holdfast.storage_replication.engine.stream import AT_ONCE, THIS_TURN, Stream
 from holdfast.storage_replication.engine.upkeep import Upkeep
 from holdfast.storage_replication.interfaces import Done, Extent, Link, ReadDone
 
@@ -37,6 +38,7 @@ class Primary:
         self._unapplied = UnappliedWrites(settings.held)
         self.replies = Replies(disk, self.counted, self._unapplied, self.now, self.upkeep.latency)
         self._held = HeldRequests()
+        self._pattern = FlushPattern()
         self._admission = Admission(
             self._unapplied,
             self._held,
@@ -98,9 +100,14 @@ class Primary:
             return
         now = self.now()
         late = self._held or self._shut(now) or self._unapplied.over(offset, length)
+        flush = fua or self._pattern.wrote()
         if not late and self.stream.ready(offset, length):
-            # Alone it leaves at once; what comes while others are under way is collected.
-            seq = self.stream.write(offset, data, now, at_once=not self.replies.pending)
+            if flush:
+                seq = self.stream.write_and_flush(offset, data, now, fua)
+            else:
+                # Alone it leaves at once; what comes while others are under way is collected.
+                leaves = THIS_TURN if self.replies.pending else AT_ONCE
+                seq = self.stream.write(offset, data, now, leaves)
             self._applied(Applied(offset, length, fua, done, now, seq))
             return
         copy = bytes(data)
@@ -127,6 +134,7 @@ class Primary:
 
     def flush(self, done: Done) -> None:
         """As `Volume.flush`."""
+        self._pattern.flushed()
         if self._ended:
             done(self._ended)
         elif not self._held and not self._shut(self.now()):
@@ -186,7 +194,7 @@ class Primary:
             late.done(errno.ENOBUFS)
 
     def _applied(self, one: Applied) -> None:
-        if not one.seq:
+        if not one.seq or self._ended:
             one.done(self._ended or errno.EIO)
             return
         done = None if one.fua else one.done
@@ -197,13 +205,12 @@ class Primary:
             self._advance()
 
     def _flush(self, done: Done, began: float | None = None) -> None:
-        stream = self.stream
-        # With nothing written since the last one, that one makes durable what this one is to.
-        covered = stream.flushing > stream.written
-        seq = stream.flushing if covered else stream.seq + 1
-        self.replies.flushes.append((seq, done, self.now() if began is None else began))
-        if not covered:
-            stream.barrier()
+        began = self.now() if began is None else began
+        seq = self.stream.flush()
+        if self._ended:  # the disk has failed in that call
+            done(self._ended)
+            return
+        self.replies.flushes.append((seq, done, began))
         self._advance()
 
     def _advance(self) -> None:

@@ -12,7 +12,15 @@ import msgspec
 from holdfast.storage_replication.disk.member import MemberDisk
 from holdfast.storage_replication.engine import growth, handshake
 from holdfast.storage_replication.engine.digests import read_digests
-from holdfast.storage_replication.engine.frames import IN_PLACE, PUNCH, VERIFY, Frame, Kind, encode
+from holdfast.storage_replication.engine.frames import (
+    IN_PLACE,
+    PUNCH,
+    SOLE_ANSWER,
+    VERIFY,
+    Frame,
+    Kind,
+    encode,
+)
 from holdfast.storage_replication.engine.handshake import Hello, Welcome, pack_active
 from holdfast.storage_replication.engine.ports import DiskFailed, Event, TimeSlices
 from holdfast.storage_replication.engine.write_gate import WriteGate, prepared
@@ -44,6 +52,8 @@ class Replica:
         """The next frame zeroes, and this turn of the loop has done enough of that."""
         self._gate = WriteGate(disk, report, self._opened)
         self._applied = self._acknowledged = 0
+        self._flushing = 0
+        """The number of the last FLUSH that was begun."""
         self._greeting: Hello | None = None
         """Of the primary that is accepted, while it waits for a WELCOME."""
         disk.on_failure, disk.on_cleared = self._failed, self._greet
@@ -144,7 +154,9 @@ class Replica:
         own = self.disk.superblock
         count = own.geometry.extents(hello.size)
         active = pack_active([e for e in self.disk.activity.active if e < count], count)
-        welcome = Welcome(intact=own.intact, resyncing=own.resyncing, active=active)
+        welcome = Welcome(
+            intact=own.intact, resyncing=own.resyncing, active=active, sole_answer=True
+        )
         self._send(Kind.WELCOME, 0, payload=msgspec.msgpack.encode(welcome))
 
     def _drop(self) -> None:
@@ -211,7 +223,9 @@ class Replica:
                 file.zero(frame.offset, frame.length, bool(frame.flags & PUNCH))
                 self._touch(frame)
             case Kind.FLUSH:
-                generation = self._gate.generation
+                if frame.flags & SOLE_ANSWER:
+                    self._acknowledged = max(self._acknowledged, self._applied)
+                generation, self._flushing = self._gate.generation, frame.sequence
                 file.sync(lambda error: self._flushed(generation, frame.sequence, error))
             case Kind.HASH:
                 read = file.read_disk if frame.flags & VERIFY else file.pread
@@ -245,9 +259,11 @@ class Replica:
     def _flushed(self, generation: int, seq: int, error: int) -> None:
         if error:
             self.disk.fail(error)
-        elif generation == self._gate.generation:
+        elif generation == self._gate.generation and self._link is not None:
             self._acknowledged = max(self._acknowledged, seq)
-            self._send(Kind.FLUSHED, seq)
+            header = encode(Kind.FLUSHED, self.disk.superblock.epoch, seq)
+            # Earlier ones that shared its sync leave with the last.
+            self._link.send(header, at_once=seq == self._flushing)
 
     def _opened(self) -> None:
         """What the frames waited for is durable."""

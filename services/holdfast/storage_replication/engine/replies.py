@@ -187,10 +187,10 @@ class Replies:
         while (
             self.flushes
             and self.flushes[0][0] <= self._counted.flushed()
-            and self._now() < self.valid_until
+            and (now := self._now()) < self.valid_until
         ):
             _, done, began = self.flushes.popleft()
-            self._latency(began, self._now(), True)
+            self._latency(began, now, True)
             done(0)
             moved = True
         return moved

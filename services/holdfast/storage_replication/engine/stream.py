@@ -4,12 +4,16 @@ Raises no OSError: a disk that fails does so through `MemberDisk.fail`, for good
 """
 
 from collections.abc import Callable
+from functools import partial
 
 from holdfast.storage_replication.disk.member import MemberDisk
 from holdfast.storage_replication.engine.flush_times import FlushTimes
-from holdfast.storage_replication.engine.frames import MAX_PAYLOAD, PUNCH, Kind, encode
+from holdfast.storage_replication.engine.frames import MAX_PAYLOAD, PUNCH, SOLE_ANSWER, Kind, encode
 from holdfast.storage_replication.engine.peer import FED, Peer, Phase
 from holdfast.storage_replication.engine.ports import Ports
+
+AT_ONCE, THIS_TURN, WITH_FLUSH = range(3)
+"""When a write leaves for the members."""
 
 
 class Stream:
@@ -35,6 +39,10 @@ class Stream:
         """The role is over: what is still under way says nothing about whoever has the disk now."""
         self.flushing = 0
         """Of the last flush."""
+        self._flush_due = False
+        """A flush is to begin when the own disk has ended the last one."""
+        self._awaited = 0
+        """Of the last write that is answered before it is durable."""
         self.flush_times = FlushTimes()
         """Of the own disk."""
         self.peers: dict[str, Peer] = {}
@@ -62,40 +70,66 @@ class Stream:
         self.relieve()
 
     def write(
-        self, offset: int, data: bytes | memoryview, now: float, *, at_once: bool = False
+        self, offset: int, data: bytes | memoryview, now: float, leaves: int = THIS_TURN
     ) -> int:
         """Send and apply; its extents are active. The sequence number; 0: the disk failed.
 
         The members first: they work at it meanwhile. If the own disk fails then, they have what
-        nobody was told of, as after any crash. `at_once`: as `Link.send`.
+        nobody was told of, as after any crash.
         """
+        self._awaited = seq = self._send_write(offset, data, now, leaves)
+        return self._apply(offset, data, seq)
+
+    def write_and_flush(self, offset: int, data: bytes | memoryview, now: float, fua: bool) -> int:
+        """As `write` and then `flush`, in one message to each member.
+
+        `fua`: nobody waits for the write alone.
+        """
+        busy = self._syncing()
+        seq = self._send_write(offset, data, now, WITH_FLUSH if fua or not busy else AT_ONCE)
+        if not fua:
+            self._awaited = seq
+        if busy:
+            self._flush_due = True
+            return self._apply(offset, data, seq)
+        flush = self._send_flush(now)
+        if not self._apply(offset, data, seq):
+            return 0
+        self._sync(flush)
+        return seq
+
+    def _send_write(self, offset: int, data: bytes | memoryview, now: float, leaves: int) -> int:
         length = len(data)
         if length <= MAX_PAYLOAD:
-            self._distribute(Kind.WRITE, offset, length, data, 0, now, at_once)
+            self._distribute(Kind.WRITE, offset, length, data, 0, now, leaves)
         else:
             view = memoryview(data)
             for start in range(0, length, MAX_PAYLOAD):
                 part = view[start : start + MAX_PAYLOAD]
-                self._distribute(Kind.WRITE, offset + start, len(part), part, 0, now, at_once)
+                self._distribute(Kind.WRITE, offset + start, len(part), part, 0, now, leaves)
+        return self.seq
+
+    def _apply(self, offset: int, data: bytes | memoryview, seq: int) -> int:
         try:
             self.disk.file.pwrite(offset, data)
         except OSError as error:
             self.disk.fail(error.errno or 5)
             return 0
-        return self._touched(offset, length)
+        return self._touched(offset, len(data), seq)
 
     def zero(self, offset: int, length: int, punch: bool, now: float) -> int:
         """As `write`; at most MAX_LENGTH."""
-        self._distribute(Kind.ZERO, offset, length, b"", PUNCH if punch else 0, now, True)
+        self._distribute(Kind.ZERO, offset, length, b"", PUNCH if punch else 0, now, AT_ONCE)
+        self._awaited = self.seq
         try:
             self.disk.file.zero(offset, length, punch)
         except OSError as error:
             self.disk.fail(error.errno or 5)
             return 0
-        return self._touched(offset, length)
+        return self._touched(offset, length, self.seq)
 
-    def _touched(self, offset: int, length: int) -> int:
-        active, extent, seq = self.disk.activity.active, self._extent, self.seq
+    def _touched(self, offset: int, length: int, seq: int) -> int:
+        active, extent = self.disk.activity.active, self._extent
         self.written = seq
         for index in range(offset // extent, (offset + length - 1) // extent + 1):
             active[index] = seq
@@ -109,7 +143,7 @@ class Stream:
         data: bytes | memoryview,
         flags: int,
         now: float,
-        at_once: bool,
+        leaves: int,
     ) -> None:
         self.seq = seq = self.seq + 1
         header = b""
@@ -124,8 +158,12 @@ class Stream:
             header = header or encode(
                 kind, self.epoch, seq, offset=offset, length=length, payload=data, flags=flags
             )
-            if peer.link is not None:
-                peer.link.send(header, data, at_once=at_once)
+            if peer.link is None:
+                continue
+            if leaves == WITH_FLUSH:
+                peer.link.hold(header, data)
+            else:
+                peer.link.send(header, data, at_once=leaves == AT_ONCE)
         for peer in self._mapped:
             if peer.lag is not None and peer.counts:
                 peer.lag.wrote(seq, length, now)
@@ -139,19 +177,45 @@ class Stream:
             header = encode(kind, self.epoch, self.seq, **fields)  # type: ignore[arg-type]
             peer.link.send(header, payload)
 
+    def flush(self) -> int:
+        """For a client. What was written so far is durable once the returned number is flushed.
+
+        The own disk runs one sync at a time, so all that are asked for meanwhile share the next.
+        """
+        if self.flushing > self.written:
+            return self.flushing
+        if self._syncing():
+            self._flush_due = True
+            return self.seq + 1
+        return self.barrier()
+
     def barrier(self) -> int:
         """Make durable what was written so far, here and at everybody who is fed."""
+        seq = self._send_flush(self._ports.now())
+        self._sync(seq)
+        return seq
+
+    def _syncing(self) -> bool:
+        return self.flushing > max(self.synced, 0)
+
+    def _send_flush(self, now: float) -> int:
         self.seq = self.flushing = seq = self.seq + 1
-        header = encode(Kind.FLUSH, self.epoch, seq)
-        now = self._ports.now()
+        self._flush_due = False
         for peer in self._fed:
+            flags = 0
             if peer.phase is Phase.STREAMING:
                 peer.flush_times.began(seq, now)
+                # The lag of an async member goes by what it has applied.
+                if peer.sole_answer and peer.lag is None and peer.applied >= self._awaited:
+                    flags = SOLE_ANSWER
             if peer.link is not None:
-                peer.link.send(header, at_once=True)  # they sync while this disk does
+                # They sync while this disk does.
+                peer.link.send(encode(Kind.FLUSH, self.epoch, seq, flags=flags), at_once=True)
         self.flush_times.began(seq, now)
-        self.disk.file.sync(lambda error: self._synced(seq, error))
         return seq
+
+    def _sync(self, seq: int) -> None:
+        self.disk.file.sync(partial(self._synced, seq))
 
     def _synced(self, seq: int, error: int) -> None:
         if error:
@@ -160,6 +224,8 @@ class Stream:
             return
         self.flush_times.ended(seq, self._ports.now())
         self.synced = max(self.synced, seq)
+        if self._flush_due:
+            self.barrier()
         self.relieve()
         self._changed()
 
