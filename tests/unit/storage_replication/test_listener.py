@@ -9,7 +9,8 @@ import uvloop
 
 from holdfast.config.load import load
 from holdfast.console.provision.certificates import issue_missing
-from holdfast.storage_replication.data_path.link import LinkConnection, link_tls
+from holdfast.storage_replication.data_path.admission import Admission
+from holdfast.storage_replication.data_path.link import LinkConnection
 from holdfast.storage_replication.data_path.link_listener import MAX_LINKS, LinkListener
 from holdfast.storage_replication.engine.frames import Frame
 from tests.support.cluster_file import write_cluster_file
@@ -60,7 +61,7 @@ def test_who_sends_its_first_words_at_once_is_understood(tmp_path: Path) -> None
 
     async def serve() -> int:
         listener = LinkListener(Nobody())
-        port = await listener.listen("127.0.0.1", 0, link_tls(place))
+        port = await listener.listen("127.0.0.1", 0, Admission(place))
         try:
             return await asyncio.to_thread(quick, port)
         finally:

@@ -73,7 +73,6 @@ class SegmentWriter:
         self.size = 0
         self._packer = zlib.compressobj()
         self._file = open(path, "xb", opener=private)  # noqa: SIM115
-        path.chmod(0o640)
         self._file.write(MAGIC)
         self._put(b"H", head)
 

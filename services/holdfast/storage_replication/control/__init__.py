@@ -4,7 +4,8 @@ A unix socket, `<folder>/control.sock`, mode 0600, at which the data path listen
 one JSON object a line, at most MAX_LINE bytes. There is one service: a newer connection replaces
 an older one. An `Order` has an `id` of the service's choice and is answered once, in any order, by
 `Done` or `Failed` with that id, over the connection it came by; up to MAX_ORDERS may be open.
-Orders are idempotent: one that lost its answer is repeated. `Lease` and `Answer` are not answered.
+Orders are idempotent: one that lost its answer is repeated. `Lease`, `Admit` and `Answer` are not
+answered.
 
 The data path needs no service to move data. While none is connected, questions wait, and writes
 with them if they must; the open ones are asked again as soon as one connects. What happened
@@ -25,6 +26,7 @@ import msgspec
 
 from holdfast.errors import HoldfastError
 from holdfast.storage_replication.control.messages import (
+    Admit,
     Answer,
     Ask,
     Bounds,
@@ -52,6 +54,7 @@ __all__ = [
     "MAX_LINE",
     "MAX_ORDERS",
     "SOCKET",
+    "Admit",
     "Answer",
     "Ask",
     "BadControl",
@@ -92,7 +95,7 @@ class BadControl(HoldfastError):
     """A line that is no message of this protocol, or none for this side."""
 
 
-FromService = Promote | Demote | SetMembers | Resize | Verify | FallBack | Lease | Answer
+FromService = Promote | Demote | SetMembers | Resize | Verify | FallBack | Lease | Admit | Answer
 FromDataPath = State | Ask | DataPathEvent | Done | Failed
 
 _encoder = msgspec.json.Encoder()

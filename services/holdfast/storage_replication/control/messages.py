@@ -143,6 +143,15 @@ class Lease(Message, frozen=True, kw_only=True, tag="lease"):
     valid_until: float
 
 
+class Admit(Message, frozen=True, kw_only=True, tag="admit"):
+    """The names of the certificates that count from now on. Only if `State.admits`."""
+
+    members: list[str]
+    """May open a link, and use NBD over TCP."""
+    clients: list[str]
+    """May use NBD over TCP."""
+
+
 class Answer(Message, frozen=True, kw_only=True, tag="answer"):
     """To an `Ask`."""
 
@@ -294,3 +303,6 @@ class State(Message, frozen=True, kw_only=True, tag="state"):
     flushes: dict[str, tuple[int, float]] = {}
     """Of a primary, for itself and each member that it waits for: how many flushes it has timed in
     this role, and their seconds in all. Empty from the data path of an earlier version."""
+    admits: bool = False
+    """It takes `Admit`, and follows the secrets folder. One of an earlier version accepts any
+    certificate of the authority that it read at its start."""

@@ -31,6 +31,8 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     unix: Path | None = None
     tcp: tuple[str, int] | None = None
     secrets: Path | None = None
+    clients: list[str] = []
+    """The names in the certificates that may use `tcp`, besides the place's own."""
     member: MemberSettings | None = None
     """None: the volume has no replicas."""
 
@@ -48,6 +50,13 @@ def parse(given: list[str] | None = None) -> Settings:
     parser.add_argument("--tcp", type=_address, metavar="HOST:PORT", help="for clients elsewhere")
     parser.add_argument(
         "--secrets", type=Path, metavar="DIR", help="the place's folder: TLS on TCP"
+    )
+    parser.add_argument(
+        "--client",
+        action="append",
+        default=[],
+        metavar="NAME",
+        help="with TLS, also serve the certificate of this name; repeatable",
     )
     replicated = parser.add_argument_group("a member of a replicated volume")
     replicated.add_argument("--folder", type=Path, help="its own files, and control.sock")
@@ -69,6 +78,7 @@ def parse(given: list[str] | None = None) -> Settings:
         unix=found.unix,
         tcp=found.tcp,
         secrets=found.secrets,
+        clients=found.client,
         member=_member(parser, found),
     )
 

@@ -2,10 +2,10 @@
 
 import asyncio
 import logging
-import ssl
 from functools import partial
 
-from holdfast.storage_replication.data_path.link import LIMIT, LinkConnection, LinkTls
+from holdfast.storage_replication.data_path.admission import Admission
+from holdfast.storage_replication.data_path.link import LIMIT, LinkConnection
 from holdfast.storage_replication.engine.frames import Frame
 from holdfast.storage_replication.engine.primary import Primary
 from holdfast.timing import backoff
@@ -24,8 +24,10 @@ _log = logging.getLogger("holdfast.links")
 class Dial:
     """One member: the `Ends` of the connection to it, and what is known of trying."""
 
-    def __init__(self, primary: Primary, name: str, address: Address) -> None:
-        self._primary, self.name = primary, name
+    def __init__(
+        self, primary: Primary, name: str, address: Address, tls: Admission | None
+    ) -> None:
+        self._primary, self.name, self._tls = primary, name, tls
         self.address = address
         self.task: asyncio.Task[None] | None = None
         self.link: LinkConnection | None = None
@@ -47,7 +49,11 @@ class Dial:
         self._pause = backoff(self._pause, LONGEST_PAUSE)
 
     def up(self, link: LinkConnection) -> None:
-        """To the engine."""
+        """To the engine, if the other side's certificate counts."""
+        if self._tls is not None and not self._tls.member(link.transport, self.name):
+            link.close()
+            self.failed("its certificate does not count")
+            return
         self.link, self.problem = link, ""
         self._since = self._primary.now()
         self._primary.link_up(self.name, link)
@@ -61,6 +67,8 @@ class Dial:
 
     def down(self, link: LinkConnection) -> None:
         """To the engine; try again soon if it has lasted."""
+        if link is not self.link:  # refused by `up`
+            return
         self.link = None
         if self._primary.now() - self._since >= STABLE:
             self._pause = FIRST_PAUSE
@@ -71,10 +79,10 @@ class Dial:
 class Dialer:
     """Of one primary, from its promotion until `close`."""
 
-    def __init__(self, primary: Primary, tls: LinkTls | None, max_lag: int) -> None:
+    def __init__(self, primary: Primary, tls: Admission | None, max_lag: int) -> None:
         """`max_lag`: what an async member may lack, in bytes."""
         self._primary = primary
-        self._tls: ssl.SSLContext | None = tls.dialling if tls else None
+        self._tls = tls
         self._limit = LIMIT + max_lag
         self._dials: dict[str, Dial] = {}
 
@@ -84,7 +92,7 @@ class Dialer:
             if name in self._dials:
                 self._dials[name].address = address
             else:
-                self._dials[name] = Dial(self._primary, name, address)
+                self._dials[name] = Dial(self._primary, name, address, self._tls)
         for name in self._dials.keys() - addresses.keys():
             if name not in self._primary.members.peers:
                 self._forget(self._dials.pop(name))
@@ -117,7 +125,7 @@ class Dialer:
                     lambda: LinkConnection(dial, self._limit),
                     host,
                     port,
-                    ssl=self._tls,
+                    ssl=self._tls.dialling if self._tls else None,
                     # Places' certificates carry their names: an address may move.
                     server_hostname=dial.name if self._tls else None,
                 )

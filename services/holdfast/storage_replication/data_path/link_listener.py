@@ -9,7 +9,8 @@ import ssl
 from dataclasses import dataclass
 from typing import Protocol, cast
 
-from holdfast.storage_replication.data_path.link import LinkConnection, LinkTls
+from holdfast.storage_replication.data_path.admission import Admission
+from holdfast.storage_replication.data_path.link import LinkConnection
 from holdfast.storage_replication.engine import handshake
 from holdfast.storage_replication.engine.frames import Frame, Kind
 from holdfast.storage_replication.nbd.server import CannotListen
@@ -70,9 +71,11 @@ class LinkListener:
         self._guests: dict[LinkConnection, IncomingLink] = {}
         self._arriving: dict[asyncio.Task[None], socket.socket] = {}
         self._server: asyncio.Server
+        self._tls: Admission | None = None
 
-    async def listen(self, host: str, port: int, tls: LinkTls | None) -> int:
+    async def listen(self, host: str, port: int, tls: Admission | None) -> int:
         """The port. Raises CannotListen."""
+        self._tls = tls
 
         def made() -> asyncio.BaseProtocol:
             return LinkConnection(self) if tls is None else Arrival(self, tls.accepting)
@@ -118,6 +121,9 @@ class LinkListener:
 
     def up(self, link: LinkConnection) -> None:
         """Part with it, or with another one, if it is one too many."""
+        if self._tls is not None and not self._tls.member(link.transport):
+            link.close()
+            return
         if len(self._guests) >= MAX_LINKS:
             waits = (one for one, guest in self._guests.items() if guest.deadline is not None)
             parting = next(waits, link)

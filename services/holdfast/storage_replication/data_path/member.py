@@ -11,10 +11,10 @@ from typing import Any
 from holdfast import clock
 from holdfast.storage_replication import control
 from holdfast.storage_replication.blocks.rawfile import RawFile
+from holdfast.storage_replication.data_path.admission import Admission, admission_of
 from holdfast.storage_replication.data_path.arguments import Settings
 from holdfast.storage_replication.data_path.completion import ended
 from holdfast.storage_replication.data_path.control_socket import ControlSocket, Service
-from holdfast.storage_replication.data_path.link import link_tls
 from holdfast.storage_replication.data_path.link_listener import LinkListener
 from holdfast.storage_replication.data_path.nbd_listener import NbdListener
 from holdfast.storage_replication.data_path.node import TICK, Node
@@ -65,8 +65,10 @@ async def serve(settings: Settings) -> int:
 class Member:
     """Everything of one process. Made by `open`."""
 
-    def __init__(self, settings: Settings, file: RawFile, node: Node) -> None:
-        self._settings, self._file, self._node = settings, file, node
+    def __init__(
+        self, settings: Settings, file: RawFile, node: Node, tls: Admission | None
+    ) -> None:
+        self._settings, self._file, self._node, self._tls = settings, file, node, tls
         self._orders = Orders(node)
         self.port = 0
         self._state_sent_at = 0.0
@@ -80,15 +82,13 @@ class Member:
         """Raises HoldfastError when it cannot start."""
         given = settings.member
         assert given is not None
-        tls = link_tls(settings.secrets)
+        tls = admission_of(settings.secrets, settings.clients)
         file, disk = open_disk(settings.file, given, clock.boot_id())
         await confirmed(disk)
-        nbd = NbdListener(
-            settings.volume, settings.unix, settings.tcp, tls.accepting if tls else None
-        )
+        nbd = NbdListener(settings.volume, settings.unix, settings.tcp, tls)
         sockets: list[ControlSocket] = []
         node = Node(disk, file.grow, nbd, tls, lambda message: sockets[0].send(message))
-        member = cls(settings, file, node)
+        member = cls(settings, file, node, tls)
         member.control = ControlSocket(member._receive, member._greet)
         sockets.append(member.control)
         if disk.undo_rotted:
@@ -126,7 +126,10 @@ class Member:
         return 0
 
     def _receive(self, service: Service, message: control.FromService) -> None:
-        self._orders.receive(service, message)
+        if not isinstance(message, control.Admit):
+            self._orders.receive(service, message)
+        elif self._tls is not None:
+            self._tls.admit(message.members, [*self._settings.clients, *message.clients])
 
     def _greet(self) -> None:
         self._send_state()

@@ -1,11 +1,18 @@
 """The NBD listener of a member, open only while the member is the primary."""
 
-import ssl
 from pathlib import Path
 
+from holdfast.storage_replication.data_path.admission import Admission
 from holdfast.storage_replication.interfaces import Volume
 from holdfast.storage_replication.nbd.options import Export
 from holdfast.storage_replication.nbd.server import Server
+
+
+async def listen_tcp(server: Server, address: tuple[str, int], tls: Admission | None) -> int:
+    """Take clients on TCP, with TLS only the admitted ones; the port. Raises CannotListen."""
+    if tls is None:
+        return await server.listen_tcp(*address, None)
+    return await server.listen_tcp(*address, tls.serving, tls.client)
 
 
 class NbdListener:
@@ -16,7 +23,7 @@ class NbdListener:
         name: str,
         unix: Path | None,
         tcp: tuple[str, int] | None,
-        tls: ssl.SSLContext | None,
+        tls: Admission | None,
     ) -> None:
         self._name, self._unix, self._tcp, self._tls = name, unix, tcp, tls
         self._server: Server | None = None
@@ -36,7 +43,7 @@ class NbdListener:
             if self._unix is not None:
                 await server.listen_unix(self._unix)
             if self._tcp is not None:
-                self.port = await server.listen_tcp(*self._tcp, self._tls)
+                self.port = await listen_tcp(server, self._tcp, self._tls)
         finally:
             if self._server is not server:  # cut meanwhile
                 server.abort()

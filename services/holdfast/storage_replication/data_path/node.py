@@ -18,9 +18,10 @@ from holdfast.storage_replication.control import (
     Message,
     Promote,
 )
+from holdfast.storage_replication.data_path.admission import Admission
 from holdfast.storage_replication.data_path.completion import ended
 from holdfast.storage_replication.data_path.dialer import Dialer
-from holdfast.storage_replication.data_path.link import LinkConnection, LinkTls
+from holdfast.storage_replication.data_path.link import LinkConnection
 from holdfast.storage_replication.data_path.nbd_listener import NbdListener
 from holdfast.storage_replication.disk.member import MemberDisk
 from holdfast.storage_replication.engine import handshake
@@ -107,7 +108,7 @@ class Node:
         disk: MemberDisk,
         enlarge: Callable[[int], None],
         nbd: NbdListener,
-        tls: LinkTls | None,
+        tls: Admission | None,
         send: Callable[[Message], None],
     ) -> None:
         self.disk, self.nbd = disk, nbd

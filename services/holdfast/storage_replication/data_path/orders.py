@@ -14,7 +14,6 @@ from holdfast.storage_replication.control import (
     Done,
     Failed,
     FallBack,
-    FromService,
     Lease,
     Member,
     Order,
@@ -62,7 +61,7 @@ class Orders:
         self._going_back: asyncio.Task[None] | None = None
         node.on_event = self._event
 
-    def receive(self, service: Service, message: FromService) -> None:
+    def receive(self, service: Service, message: Order | Lease | Answer) -> None:
         """Answers over the connection by which it came."""
         if isinstance(message, Lease):
             role = self._node.role

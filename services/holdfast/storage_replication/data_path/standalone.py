@@ -8,9 +8,11 @@ import sys
 
 from holdfast.storage_replication.blocks.plain import Plain
 from holdfast.storage_replication.blocks.rawfile import RawFile
+from holdfast.storage_replication.data_path.admission import Admission
 from holdfast.storage_replication.data_path.arguments import Settings
+from holdfast.storage_replication.data_path.nbd_listener import listen_tcp
 from holdfast.storage_replication.nbd.options import Export
-from holdfast.storage_replication.nbd.server import Server, server_context
+from holdfast.storage_replication.nbd.server import Server
 
 DRAIN = 5.0
 """Seconds for requests in flight when a stop is asked for."""
@@ -25,7 +27,7 @@ async def serve(settings: Settings) -> int:
     stopping = asyncio.Event()
     for number in (signal.SIGTERM, signal.SIGINT):
         asyncio.get_running_loop().add_signal_handler(number, stopping.set)
-    tls = server_context(settings.secrets) if settings.secrets else None
+    tls = Admission(settings.secrets, settings.clients) if settings.secrets else None
     # The lock comes before the sockets: whoever answers there holds the backing.
     volume = Plain(RawFile(settings.file, read_only=settings.read_only))
     export = Export(name=settings.volume, size=volume.size, read_only=settings.read_only)
@@ -35,8 +37,7 @@ async def serve(settings: Settings) -> int:
         await server.listen_unix(settings.unix)
         places.append(f"unix:{settings.unix}")
     if settings.tcp:
-        host, port = settings.tcp
-        port = await server.listen_tcp(host, port, tls)
+        host, port = settings.tcp[0], await listen_tcp(server, settings.tcp, tls)
         places.append(f"{'tls' if tls else 'tcp'}:{host}:{port}")
     sys.stdout.write(f"volume {export.name}: {export.size} bytes at {' and '.join(places)}\n")
     sys.stdout.flush()

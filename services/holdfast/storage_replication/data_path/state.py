@@ -34,6 +34,7 @@ def state(node: Node, volume: str, port: int) -> State:
         fallback=own.fallback,
         going_back=None if node.going_back is None else _comparison(node.going_back.progress),
         failed=node.disk.failed,
+        admits=True,
         flushes=_flushes(primary, own.member) if primary is not None else {},
     )
 

@@ -26,7 +26,7 @@ REMOVED = "removed"
 
 
 class LocalCopy(msgspec.Struct, kw_only=True):
-    """One member of a volume on this node. Only the `size` of `config` changes while it is used."""
+    """One member of a volume on this node. Of `config`, `size` and `nbd_clients` change in use."""
 
     volume: str
     node: str
@@ -49,6 +49,16 @@ class LocalCopy(msgspec.Struct, kw_only=True):
     def socket(self) -> Path:
         """For NBD clients on this node."""
         return served.socket(self.config, self.node, self.folder)
+
+    @property
+    def tls(self) -> bool:
+        """Whether its data path uses TLS."""
+        return (self.secrets / "ca.pem").exists()
+
+    def admitted(self, record: VolumeRecord | None) -> control.Admit:
+        """Whose certificates its data path accepts. A member may be known to the record first."""
+        members = {*self.config.members, *(record.members if record else ())}
+        return control.Admit(members=sorted(members), clients=self.config.nbd_clients or [])
 
     def bounds(self) -> control.Bounds:
         """Of the primary."""
@@ -97,7 +107,7 @@ class LocalCopy(msgspec.Struct, kw_only=True):
         known = record.members[self.node]
         if known.blank or not (known.overwrite or record.counts(self.node)):
             found.append("--blank")
-        if (self.secrets / "ca.pem").exists():
+        if self.tls:
             found += ["--secrets", str(self.secrets)]
         return found
 

@@ -105,15 +105,17 @@ class ReplicatedVolumes:
             register_gauges(rt.telemetry, self.agents.values())
 
     def configure(self) -> list[str]:
-        """Take over the configuration: sizes, and the volumes of this node that are new, whose
-        names are returned."""
+        """Take over the configuration: sizes, clients, and the volumes of this node that are new,
+        whose names are returned."""
         rt, new = self._rt, []
         for name, config in self._configured().items():
             if (agent := self.agents.get(name)) is None:
                 self._add(local_copy_of(rt.cluster, name, config, rt.place, rt.state, rt.secrets))
                 new.append(name)
             else:
-                agent.copy.config = replace(agent.copy.config, size=config.size)
+                agent.copy.config = replace(
+                    agent.copy.config, size=config.size, nbd_clients=config.nbd_clients
+                )
                 agent.growth.wake()
         return new
 
@@ -230,6 +232,7 @@ class ReplicatedVolumes:
             pulse(copy, record, agent.supervisor.state, problem, now, creation.blank),
             filled=filesystem.filled,
             not_grown=(agent.growth.problem or filesystem.problem)[:500],
+            earlier_tls=agent.supervisor.earlier_tls,
             never_member=outside and not os.path.exists(copy.folder / INSTANCE),
         )
 

@@ -18,7 +18,7 @@ from holdfast.errors import HoldfastError
 from holdfast.local import pidfds
 from holdfast.local.child_log import last_line, open_log
 from holdfast.local.heartbeat import POLL_INTERVAL, Standstill
-from holdfast.storage_replication.control import Ask, DataPathEvent, State
+from holdfast.storage_replication.control import Admit, Ask, DataPathEvent, State
 from holdfast.storage_replication.core import membership
 from holdfast.storage_replication.core.restarts import RestartSchedule
 from holdfast.storage_replication.shell.record_store import RecordStore
@@ -146,6 +146,8 @@ class Supervisor:
         self._pages = LostPages(Path(copy.config.members[copy.node].path), copy.doubt)
         self._last_message_at: float | None = None
         """When this one first said how it is."""
+        self._admitted: Admit | None = None
+        """What was sent over the present connection."""
         self._messages = 0
         """Messages of it. It says how it is at least once a second."""
 
@@ -209,7 +211,7 @@ class Supervisor:
             client.close()
             with contextlib.suppress(asyncio.CancelledError):
                 await hearing
-            self.client = self.state = None
+            self.client = self.state = self._admitted = None
             self.ready.clear()
         return await self._after(client.pid, unfit)
 
@@ -227,6 +229,7 @@ class Supervisor:
             ready.cancel()
         if not self.ready.is_set():
             return "" if hearing.done() else f"it hung for {START_TIMEOUT:g} s"
+        self._admit()
         await self._resume()
         limit = self._copy.frozen_after
         judge = Standstill(limit)
@@ -235,10 +238,35 @@ class Supervisor:
                 return f"it hung for {limit:g} s"
             record = self._record_store.record(self._copy.volume)
             unfit = self._failures.due(self.state, record, self._copy.node, monotonic())
-            if unfit := unfit or self._elsewhere():
+            if unfit := unfit or self._elsewhere() or self._outdated():
                 return unfit
+            self._admit()
             await asyncio.wait({hearing}, timeout=POLL_INTERVAL)
         return ""
+
+    def _admit(self) -> None:
+        """Tell the data path whose certificates count, if that has changed."""
+        wanted = self._copy.admitted(self._record_store.record(self._copy.volume))
+        if self.client and self.state and self.state.admits and wanted != self._admitted:
+            self.client.send(wanted)
+            self._admitted = wanted
+
+    @property
+    def earlier_tls(self) -> bool:
+        """Whether a data path of an earlier version runs, which accepts revoked certificates."""
+        return self.state is not None and not self.state.admits and self._copy.tls
+
+    def _outdated(self) -> str:
+        """Why a replica is replaced after an upgrade; empty: it is not.
+
+        Only one that follows a primary, so that no promotion is delayed.
+        """
+        state = self.state
+        if not self.earlier_tls or state is None or not state.connected:
+            return ""
+        if state.resyncing or state.going_back is not None:
+            return ""
+        return "it was of an earlier version, which accepts revoked certificates,"
 
     def _elsewhere(self) -> str:
         """Why one that serves nobody is where the cluster file says no more; empty: it is not."""
