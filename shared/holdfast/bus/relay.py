@@ -1,9 +1,9 @@
 """Passes readers' requests on to JetStream, unless the reply would leave the reader's inbox.
 
 nats-server does not check reply subjects, and JetStream replies with its own rights: a permitted
-request whose reply subject is `$JS.API.STREAM.DELETE.<name>` deletes that stream. So a reader may
-send nothing to JetStream. The server maps each subject of REQUESTS to one below ASKED before it
-checks permissions, and maps what the relay publishes below PASSED back to the original subject.
+request whose reply subject is that of an event is stored in the record. So a reader may send
+nothing to JetStream. The server maps each subject of REQUESTS to one below ASKED before it checks
+permissions, and maps what the relay publishes below PASSED back to the original subject.
 """
 
 import asyncio

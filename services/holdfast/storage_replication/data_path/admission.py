@@ -10,11 +10,12 @@ import logging
 import ssl
 from collections.abc import Callable, Iterable
 from pathlib import Path
-from typing import Any, NamedTuple
+from typing import NamedTuple
 
 from holdfast.bus.certificates import RenewedContext
 from holdfast.errors import HoldfastError
 from holdfast.keys import pins
+from holdfast.storage_replication.data_path.link import common_name
 
 RECHECK_EVERY = 1.0
 """Seconds until an open connection is closed whose certificate counts no more."""
@@ -91,7 +92,7 @@ class Admission:
 
     def _refusal(self, peer: _Peer) -> str:
         if not peer.named(peer.name):
-            return "it is not the member that was expected, nor named in the volume's `nbd_clients`"
+            return "it is not named: a link needs a member, NBD a member or one of `nbd_clients`"
         listed = self._pins.get()
         if listed is not None and not listed.counts(peer.name, peer.pin):
             return f"its certificate is not in {pins.FILE}"
@@ -116,13 +117,6 @@ def admission_of(secrets: Path | None, clients: Iterable[str] = ()) -> Admission
     if secrets is None or not (secrets / "ca.pem").exists():
         return None
     return Admission(secrets, clients)
-
-
-def common_name(tls: ssl.SSLObject) -> str:
-    """The name in the other side's certificate; empty if there is none."""
-    subject: Any = (tls.getpeercert() or {}).get("subject", ())
-    names = (value for part in subject for key, value in part if key == "commonName")
-    return str(next(names, ""))
 
 
 def _name_in(certificate: Path) -> str:
