@@ -153,6 +153,10 @@ _GROUPS = {
                 "Remove a volume's disk from this host.",
             ),
             "members": ("holdfast.console.commands.volume:members", "Add or remove a copy."),
+            "clients": (
+                "holdfast.console.commands.volume_clients:clients",
+                "Certificates for NBD clients on other machines.",
+            ),
             "verify": (
                 "holdfast.console.commands.volume:verify",
                 "Compare a copy with the primary's.",
@@ -315,7 +319,12 @@ def main() -> None:
     # What the bus logs of its tries is for services; a command says its error itself, once.
     # The same goes for the libraries below it, which would write to the terminal otherwise.
     logging.getLogger().addHandler(logging.NullHandler())
+    from holdfast.client.terminal import Console
+    from holdfast.local.printing import guard_standard_streams
+
+    guard_standard_streams()
     app = build()
+    app.error_console = Console(stderr=True)
     if sys.argv[1:] in ([], ["-h"], ["--help"]):
         from holdfast.console.help import ByTask
 

@@ -63,7 +63,8 @@ class Connection:
         self.on_fault: Callable[[BaseException], None] = _log_fault
         """Called when a handler raised or the connection ended for good: the service must end."""
         self.client = FailFastClient(local)
-        self.client.stored_seed = self._stored_seed
+        self.echo = True
+        """Whether its subscriptions receive its own messages. To be set before `connect`."""
         self._name, self._inbox, self._seed, self._tls = name, inbox, seed, tls
         self._server = ""
         self._last_error: Exception | None = None
@@ -86,6 +87,7 @@ class Connection:
         Raises UnsafeClient if the installed nats-py could deliver orders late, and SeedError.
         """
         self._started = True
+        self.client.stored_seed = self._stored_seed
         complaint = asyncio.get_running_loop().call_later(COMPLAIN_AFTER, self._complain)
         try:
             await self.client.connect(
@@ -95,6 +97,7 @@ class Connection:
                 nkeys_seed_str=read_seed(self._seed) if self._seed else None,
                 tls=self._tls,
                 dont_randomize=True,
+                no_echo=not self.echo,
                 pending_size=-1,
                 ping_interval=1,
                 max_outstanding_pings=2,
