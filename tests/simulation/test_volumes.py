@@ -24,7 +24,8 @@ def test_no_crash_breaks_a_promise() -> None:
     for what in ("kill", "power", "primary dies", "cut", "Frozen", "taken out", "fallback",
                  "absent and known", "DiskFailed",
                  "FallbackLost", "memory lost", "joined", "move", "grown", "verify",
-                 "bad sectors", "removed", "left under way"):  # fmt: skip
+                 "bad sectors", "removed", "left under way",
+                 "early flush", "flush behind another", "sole answer"):  # fmt: skip
         assert figures[what] > SEEDS / 50, what
     assert figures["added"] > SEEDS / 100
     assert figures["repair"] > SEEDS / 100
