@@ -18,6 +18,7 @@ from holdfast.notifier.shell.intake import Intake
 from holdfast.notifier.shell.notices import MAX_NOTICES, Notices, NoticeSender
 from holdfast.notifier.shell.record import Record
 from holdfast.notifier.shell.requests import Opened, Requests
+from holdfast.notifier.shell.takeover import Takeover
 from holdfast.service import Runtime
 
 _log = logging.getLogger("holdfast.notifier")
@@ -42,14 +43,22 @@ async def main(rt: Runtime) -> None:
     record = Record(rt.bus, rt.state / "troubles.json", lambda: rt.cluster)
     requests = Requests(rt, record)
     await requests.serve()
+    takeover = Takeover(rt.bus, rt.place)
+    rt.spawn(takeover.announce(), "announce")
+    rt.spawn(takeover.stand_by(), "stand by")
     while not rt.stopping.is_set():
         changed.clear()
         settings = rt.cluster.notifications
-        await _notify(rt, settings, changed, record, requests)
+        await _notify(rt, settings, changed, record, requests, takeover)
 
 
 async def _notify(
-    rt: Runtime, settings: Notifications, changed: asyncio.Event, record: Record, requests: Requests
+    rt: Runtime,
+    settings: Notifications,
+    changed: asyncio.Event,
+    record: Record,
+    requests: Requests,
+    takeover: Takeover,
 ) -> None:
     """Until asked to stop, or until there are other settings: what was not delivered by then is
     given back to the stream, and comes again."""
@@ -80,7 +89,9 @@ async def _notify(
         requests.channels[name] = Opened(channel, partial(tested, delivery))
         work.append(rt.spawn(delivery.run(), "delivery"))
     notices = Notices(rt, record, for_people)
-    intake = Intake(rt.bus, for_events, wanted, rt.rejects.reject, [notices] if for_people else [])
+    to_people = [notices] if for_people else []
+    intake = Intake(rt.bus, for_events, wanted, rt.rejects.reject, to_people, takeover.pinned)
+    takeover.ask_again = intake.ask_again
     work.append(rt.spawn(notices.run(lambda: intake.at_work), "notices"))
     acknowledging = rt.spawn(intake.acknowledge(), "acknowledge")
     taking = [rt.spawn(intake.keep(), "keep"), rt.spawn(intake.run(), "intake")]

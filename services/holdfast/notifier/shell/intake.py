@@ -17,7 +17,7 @@ import msgspec
 import nats.errors
 import nats.js.errors
 from nats.aio.msg import Msg
-from nats.js.api import AckPolicy, ConsumerConfig, DeliverPolicy, PriorityPolicy
+from nats.js.api import AckPolicy, ConsumerConfig, DeliverPolicy, Header, PriorityPolicy
 from nats.js.client import JetStreamContext
 
 from holdfast.bus.bus import Bus
@@ -43,6 +43,7 @@ SETTINGS: dict[str, Any] = {
     "priority_timeout": STAND_BY,
     "priority_groups": [CONSUMER],
 }
+UNPIN_SUBJECT = f"$JS.API.CONSUMER.UNPIN.{EVENT_STREAM}.{CONSUMER}"
 UNPIN = msgspec.json.encode({"group": CONSUMER})
 TRY_AGAIN = 1.0
 LOOK_BACK = timedelta(minutes=10)
@@ -60,7 +61,7 @@ class Recipient(Protocol):
 class Intake:
     """Feeds the channels. `wanted` says which events; `reject` takes what is no event.
 
-    Messages to people go to `notices` instead.
+    Messages to people go to `notices` instead. `pinned` is told the pin that events come with.
     """
 
     def __init__(
@@ -70,9 +71,10 @@ class Intake:
         wanted: Callable[[EventData | None], bool],
         reject: Callable[[str, str, str], None],
         notices: Sequence[Recipient] = (),
+        pinned: Callable[[str], None] = lambda _pin: None,
     ) -> None:
         self._bus, self._deliveries, self._notices = bus, deliveries, notices
-        self._wanted, self._reject = wanted, reject
+        self._wanted, self._reject, self._pinned = wanted, reject, pinned
         self._open: dict[Ticket, Msg] = {}
         self._settled: asyncio.Queue[Msg] = asyncio.Queue()
         self._gate: TakeoverGate[Msg] = TakeoverGate(owed=0, until=0.0)
@@ -83,11 +85,17 @@ class Intake:
         """Of a work that was ended: what had come by then, nobody has seen."""
         self._fetch: asyncio.Task[list[Msg]] | None = None
         """Until its messages are taken. It outlives the work: cancelled, it drops what it has."""
+        self._waiting: asyncio.Timeout | None = None
 
     @property
     def at_work(self) -> bool:
         """Whether the server last gave events to this notifier, rather than to another."""
         return self._at_work
+
+    def ask_again(self) -> None:
+        """Give up the open request for events, which the server does not have."""
+        if self._waiting is not None and self._waiting.when() is None:
+            self._waiting.reschedule(_now())
 
     async def run(self) -> None:
         """Take events until cancelled; waits for the stream and comes back after every loss."""
@@ -126,8 +134,7 @@ class Intake:
             for message in [*self._open.values(), *self._gate.held, *await self._rest()]:
                 await message.nak()
             if self._at_work:
-                subject = f"$JS.API.CONSUMER.UNPIN.{EVENT_STREAM}.{CONSUMER}"
-                await self._bus.client.publish(subject, UNPIN)
+                await self._bus.client.publish(UNPIN_SUBJECT, UNPIN)
         except nats.errors.Error:
             pass  # it comes again by itself, later
 
@@ -157,7 +164,7 @@ class Intake:
             while self._bus.connected:
                 for held in self._gate.poll(_now()):
                     self._take(held)
-                self._fetch = asyncio.create_task(subscription.fetch(there, timeout=FETCH_TIMEOUT))
+                self._fetch = asyncio.create_task(self._fetch_from(subscription, there))
                 self._fetch.add_done_callback(lambda done: done.cancelled() or done.exception())
                 try:
                     messages = await asyncio.shield(self._fetch)
@@ -168,6 +175,12 @@ class Intake:
                     self._at_work = subscription.pin_id is not None
                 if not messages:  # the server ended the request early, as when a leader changes
                     continue
+                if subscription.pin_id is not None:
+                    self._pinned(subscription.pin_id)
+                elif Header.PIN_ID in (messages[-1].headers or {}):
+                    # nats-py misses the pin of a message that came between two fetches, and
+                    # nobody would get events until that pin has expired.
+                    await self._bus.client.publish(UNPIN_SUBJECT, UNPIN)
                 there = max(1, min(BATCH, messages[-1].metadata.num_pending or 0))
                 await self._close_gate(js, messages)
                 self._fetch = None
@@ -181,6 +194,15 @@ class Intake:
         finally:
             if self._bus.connected and self._unread is None:
                 await subscription.unsubscribe()
+
+    async def _fetch_from(
+        self, subscription: JetStreamContext.PullSubscription, batch: int
+    ) -> list[Msg]:
+        async with asyncio.timeout(None) as self._waiting:
+            try:
+                return await subscription.fetch(batch, timeout=FETCH_TIMEOUT)
+            finally:
+                self._waiting = None
 
     async def _close_gate(self, js: JetStreamContext, messages: list[Msg]) -> None:
         """If others were given events since the last ones here, what they did not finish is first,

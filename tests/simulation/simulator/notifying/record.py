@@ -129,7 +129,7 @@ class Message:
     def __init__(self, scene: "Scene", notifier: "NotifierService", handed: Handed) -> None:
         self._scene, self._notifier, self._number = scene, notifier, handed.number
         envelope = scene.record.events[handed.number]
-        self.data = encode_envelope(envelope)
+        self.data, self.headers = encode_envelope(envelope), None
         self.subject = f"ha.events.{envelope.type.split('.')[1]}"
         sequence = SimpleNamespace(stream=handed.number + 1, consumer=handed.delivery)
         self.metadata = SimpleNamespace(
