@@ -25,7 +25,7 @@ INTERRUPTED = 130
 def main() -> int:
     """0: all was measured; 1: not all; 2: nothing can be measured here; 130: interrupted."""
     parser = argparse.ArgumentParser(prog="tests.benchmarks.failover")
-    parser.add_argument("--runs", type=int, default=5, help="faults of each kind (5)")
+    parser.add_argument("--runs", type=int, default=20, help="faults of each kind (20)")
     parser.add_argument("--only", default="", help=f"some of {','.join(CONTESTANTS)}")
     parser.add_argument("--out", type=Path, default=Path("docs/benchmarks"))
     options = parser.parse_args()

@@ -1,6 +1,7 @@
 """What a contestant must be able to do, and the part of it that is the same for all.
 
-Two hosts, alpha and beta, run the service; a third node, the witness, only has a vote.
+Two hosts, alpha and beta, run the service; a third node, the witness, only has a vote. In a busy
+cluster the third node is the host gamma, and each host runs a service of its own.
 """
 
 import asyncio
@@ -22,7 +23,10 @@ from tests.support.lab import Lab
 HOSTS = ("alpha", "beta")
 WITNESS = "witness"
 NODES = (*HOSTS, WITNESS)
+BUSY_HOSTS = (*HOSTS, "gamma")
 PORT = 7777
+SLOW_DEVICE = 2.0
+"""Seconds that a slow fence device takes, as a management board does."""
 SERVICE = "holdfast.ledger"
 SETTLED_WITHIN = 180.0
 POLL = 0.2
@@ -36,8 +40,14 @@ class Contestant(Protocol):
     title: str
     faults: Sequence[str]
     """HOST and APPLICATION, or what of them it is meant to survive."""
+    turns: int
+    """How many faults make one run: one for each host that is lost in turn."""
     urls: dict[str, str]
     """Where the service is asked, by the name of who answers there."""
+
+    def interval(self, fault: str) -> float:
+        """Seconds in which its way of noticing this fault repeats. Faults are spread over it."""
+        ...
 
     def versions(self) -> dict[str, str]:
         """The programs that are measured."""
@@ -50,7 +60,7 @@ class Contestant(Protocol):
         """
 
     async def owner(self) -> str:
-        """The host that runs the service. Raises LookupError."""
+        """The host of the next fault, which runs the service. Raises LookupError."""
         ...
 
     async def led(self, host: str) -> str:
@@ -67,26 +77,40 @@ class Contestant(Protocol):
         """When which phase was over, as the contestant itself recorded it."""
         ...
 
+    async def notified(self, host: str, began: float) -> float | None:
+        """Seconds from its suspicion of a lost host to the notification; None: it sends none."""
+        ...
+
     async def stop(self) -> None:
         """Nothing of it is left."""
 
 
 Maker = Callable[[Lab, Path], Contestant]
-"""Makes a contestant in a lab of NODES, with a folder for all it writes."""
+"""Makes a contestant in a lab of NODES and BUSY_HOSTS, with a folder for all it writes."""
 
 
 class OnNodes:
     """The part of a contestant that is the same for all: nodes, power, faults, the service."""
 
     faults: Sequence[str] = (HOST, APPLICATION)
+    turns = 1
 
-    def __init__(self, lab: Lab, folder: Path) -> None:
+    def __init__(
+        self, lab: Lab, folder: Path, *, names: Sequence[str] = NODES, slow: bool = False
+    ) -> None:
+        """`slow`: the power switch is a slow device, which matters only for a lost host."""
         self.lab = lab
-        self.nodes = {name: Node(name, lab, folder / name) for name in NODES}
-        self.switch = PowerSwitch(folder / "switch", self.nodes)
+        self.nodes = {name: Node(name, lab, folder / name) for name in names}
+        self.switch = PowerSwitch(folder / "switch", self.nodes, SLOW_DEVICE if slow else 0.0)
+        if slow:
+            self.faults = (HOST,)
         self.data = folder / "shared-storage"
         self.data.mkdir()
         self.urls = {name: f"http://{lab.address(name)}:{PORT}" for name in HOSTS}
+
+    def interval(self, fault: str) -> float:
+        """Pulses, Corosync's token and VRRP's advertisements all come at least once a second."""
+        return 1.0
 
     async def boot(self) -> None:
         """Switch on what is off; whatever takes its power away later needs the switch."""
@@ -125,6 +149,10 @@ class OnNodes:
     async def led(self, host: str) -> str:
         """Nothing, where nobody leads."""
         return ""
+
+    async def notified(self, host: str, began: float) -> float | None:
+        """Nothing, where no channel is configured."""
+        return None
 
 
 async def eventually(

@@ -1,6 +1,7 @@
 """The page about a measurement. Pure: it says what was seen, whatever that is."""
 
 from collections.abc import Iterator, Sequence
+from statistics import median
 
 from tests.benchmarks.failover.results import (
     APPLICATION,
@@ -9,6 +10,7 @@ from tests.benchmarks.failover.results import (
     Measurement,
     Result,
     Summary,
+    percentile,
     ratio,
     summary,
 )
@@ -16,6 +18,10 @@ from tests.benchmarks.failover.results import (
 SUBJECT = "holdfast"
 PEER = "pacemaker"
 GOALS = {HOST: 0.4, APPLICATION: 0.1}
+BUSY = "holdfast-busy"
+BUSY_GOALS = (0.2, 0.3)
+"""Its median and its 95th percentile, as shares of the peer's median."""
+SLOW = "-slow-device"
 HEADINGS = {
     HOST: "Power cut of the host → the service answers elsewhere",
     APPLICATION: "Kill of the service's process → the service answers again",
@@ -24,7 +30,8 @@ _INTRODUCTION = """\
 # Failover compared with Pacemaker and keepalived
 
 Made by `make bench WHAT=failover`, from the data in [failover.json](failover.json); do not edit.
-Times are medians in seconds, from one machine. Only their ratios carry over to other hardware.
+Times are in seconds, from one machine; those of phases are medians. Only their ratios carry over to
+other hardware.
 """
 _METHOD = """\
 ## How it is measured
@@ -36,9 +43,14 @@ _METHOD = """\
   of its own. The outage lasts from just before the fault to the first answer of another process.
 - All fencing uses the same agent and the same power switch, which answers at once. It reports
   a host whose power was cut as off, as a hypervisor, a PDU or a blade chassis would.
-- The faults are spread evenly over ten seconds, so that they hit every point of a polling
-  interval. The cluster is healthy before each fault: every node is back, every replica current.
+  A device that takes 2 s holds its answers to `status` and `off` back for that long, and its rows
+  are compared with each other.
+- *Three busy hosts* have no witness. Each runs a ledger of its own and is lost in turn, and the
+  ledger fails back before the next fault. Two of them run a notifier with a `log` channel.
+- The faults are spread evenly over a polling interval: a second, or the ten of Pacemaker's monitor.
+  The cluster is healthy before each fault: every node is back and votes, every replica is current.
   The leader is left to chance; the notes above say how often it was the lost host.
+- The 95th percentile is the least time that 95 % of the runs did not exceed.
 - *detect* ends when the product records the loss, *decide* and *fence* when it records an order
   and the proof, *start* with the first answer. A phase that comes more than once is added up.
 - Holdfast: detect ends with `node_suspected` or the failed `health_signal`, fence with
@@ -78,15 +90,18 @@ def _section(fault: str, results: Sequence[Result]) -> str:
     peer = summaries.get(PEER)
     lines = [
         f"## {HEADINGS[fault]}",
-        f"| | runs | median | least to most | {' | '.join(PHASES)} | × Pacemaker |",
-        "|---|---|---|---|" + "---|" * len(PHASES) + "---|",
+        f"| | runs | median | 95th percentile | least to most | {' | '.join(PHASES)} "
+        "| × Pacemaker |",
+        "|---|---|---|---|---|" + "---|" * len(PHASES) + "---|",
     ]
     lines += [
-        _row(one.title, found, peer)
+        _row(one.title, found, summaries.get(PEER + SLOW) if one.name.endswith(SLOW) else peer)
         for one in results
         if (found := summaries[one.name]) is not None
     ]
-    lines += ["", _goal(fault, summaries.get(SUBJECT), peer), *_led(fault, results), ""]
+    lines += ["", _goal(fault, summaries.get(SUBJECT), peer)]
+    lines += [*_busy_goal(summaries.get(BUSY), peer), *_led(fault, results)]
+    lines += [*_notified(fault, results), ""]
     return "\n".join(lines)
 
 
@@ -97,6 +112,7 @@ def _row(title: str, found: Summary, peer: Summary | None) -> str:
         title,
         str(found.runs),
         f"**{found.median:.2f}**",
+        f"{found.p95:.2f}",
         f"{found.least:.2f} to {found.most:.2f}",
         *phases,
         "" if share is None else f"{share:.2f}",
@@ -110,6 +126,27 @@ def _goal(fault: str, found: Summary | None, peer: Summary | None) -> str:
         return f"Goal: at most {goal} × Pacemaker. Not measured."
     verdict = "reached" if share <= goal else "missed"
     return f"Goal: at most {goal} × Pacemaker. Seen: {share:.3f}, {verdict}."
+
+
+def _busy_goal(found: Summary | None, peer: Summary | None) -> Iterator[str]:
+    if found is None or peer is None:
+        return
+    figures = {"median": found.median, "95th percentile": found.p95}
+    for (name, seconds), goal in zip(figures.items(), BUSY_GOALS, strict=True):
+        share = seconds / peer.median
+        yield (
+            f"- Goal for the {name} of three busy hosts: at most {goal} × Pacemaker's median. "
+            f"Seen: {share:.3f}, {'reached' if share <= goal else 'missed'}."
+        )
+
+
+def _notified(fault: str, results: Sequence[Result]) -> Iterator[str]:
+    for one in results:
+        if times := [run.notified for run in one.of(fault) if run.notified is not None]:
+            yield (
+                f"- {one.title}: from the suspicion to its notification, median "
+                f"{median(times):.2f}, 95th percentile {percentile(times, 95):.2f}."
+            )
 
 
 def _led(fault: str, results: Sequence[Result]) -> Iterator[str]:

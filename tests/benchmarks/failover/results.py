@@ -1,5 +1,6 @@
 """What is measured, and the arithmetic on it. Pure; all times in seconds."""
 
+import math
 from collections.abc import Iterable, Sequence
 from statistics import median
 
@@ -20,6 +21,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     """One fault. `outage`: from just before it until the first answer of the next process.
 
     `led`: what the lost host led besides the service, in the contestant's words.
+    `notified`: from the suspicion of the lost host until a channel had that news.
     """
 
     fault: str
@@ -28,6 +30,7 @@ class Run(msgspec.Struct, frozen=True, kw_only=True):
     owner: str
     answered_by: str
     led: str = ""
+    notified: float | None = None
 
 
 class Result(msgspec.Struct, frozen=True, kw_only=True):
@@ -49,6 +52,7 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
 
     runs: int
     median: float
+    p95: float
     least: float
     most: float
     phases: dict[str, float]
@@ -85,10 +89,16 @@ def summary(runs: Sequence[Run]) -> Summary | None:
     return Summary(
         runs=len(runs),
         median=median(outages),
+        p95=percentile(outages, 95),
         least=min(outages),
         most=max(outages),
         phases={phase: median([run.phases.get(phase, 0.0) for run in runs]) for phase in named},
     )
+
+
+def percentile(values: Sequence[float], percent: int) -> float:
+    """The least value that so many percent of all do not exceed: of 20, the 95th is the 19th."""
+    return sorted(values)[math.ceil(len(values) * percent / 100) - 1]
 
 
 def ratio(one: Summary | None, peer: Summary | None) -> float | None:

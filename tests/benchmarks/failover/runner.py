@@ -8,13 +8,11 @@ from collections.abc import AsyncIterator, Callable, Iterator
 from pathlib import Path
 
 from holdfast.clock import monotonic
-from tests.benchmarks.failover.contestant import NODES, Contestant, Maker
+from tests.benchmarks.failover.contestant import BUSY_HOSTS, NODES, Contestant, Maker
 from tests.benchmarks.failover.probe import Answer, Probe
 from tests.benchmarks.failover.results import HOST, Result, Run, delays, pause, split
 from tests.support.lab import Lab, inside
 
-POLLING = 10.0
-"""Seconds: no contestant polls less often by default. Its intervals begin with the service."""
 ANSWER_BEFORE = 20.0
 ANSWER_AFTER = 120.0
 
@@ -30,16 +28,19 @@ async def measure(name: str, make: Maker, runs: int, progress: Progress) -> Resu
     folder = _folder()
     title, versions, failure = name, dict[str, str](), ""
     try:
-        with Lab.make(NODES) as lab, inside(lab.observer):
+        with Lab.make(dict.fromkeys((*NODES, *BUSY_HOSTS))) as lab, inside(lab.observer):
             contestant = make(lab, folder)
             title, versions = contestant.title, contestant.versions()
             async with _stopped(contestant):
                 began = None
+                runs *= contestant.turns
                 for fault, number, point in _plan(contestant, runs):
                     progress(f"{name}: {fault} {number} of {runs}: making it whole")
                     await contestant.start()
                     if began is not None:
-                        await asyncio.sleep(pause(point, monotonic() - began, POLLING))
+                        # A monitor's intervals begin with the service.
+                        interval = contestant.interval(fault)
+                        await asyncio.sleep(pause(point, monotonic() - began, interval))
                     run, began = await _one(contestant, fault)
                     done.append(run)
                     progress(f"{name}: {fault} {number} of {runs}: {told(done[-1])}")
@@ -57,7 +58,8 @@ def told(run: Run) -> str:
     phases = ", ".join(f"{name} {took:.2f}" for name, took in run.phases.items())
     where = run.answered_by if run.answered_by == run.owner else f"{run.owner}, {run.answered_by}"
     led = f"; it also led: {run.led}" if run.led else ""
-    return f"{run.outage:.2f} s ({phases}); {where}{led}"
+    notified = "" if run.notified is None else f"; notified after {run.notified:.2f} s"
+    return f"{run.outage:.2f} s ({phases}); {where}{notified}{led}"
 
 
 def _folder() -> Path:
@@ -69,7 +71,7 @@ def _folder() -> Path:
 
 def _plan(contestant: Contestant, runs: int) -> Iterator[tuple[str, int, float]]:
     for fault in contestant.faults:
-        for number, point in enumerate(delays(runs, POLLING), start=1):
+        for number, point in enumerate(delays(runs, contestant.interval(fault)), start=1):
             yield fault, number, point
 
 
@@ -93,6 +95,7 @@ async def _one(contestant: Contestant, fault: str) -> tuple[Run, float]:
         owner=owner,
         answered_by=new.host,
         led=led,
+        notified=await contestant.notified(owner, began) if fault == HOST else None,
     )
     return run, new.answered
 

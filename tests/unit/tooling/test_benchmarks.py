@@ -21,6 +21,7 @@ from tests.benchmarks.failover.results import (
     Run,
     delays,
     pause,
+    percentile,
     ratio,
     split,
     summary,
@@ -68,6 +69,11 @@ def test_a_summary_is_of_medians() -> None:
     assert (found.runs, found.median, found.least, found.most) == (3, 4.0, 3.0, 9.0)
     assert found.phases == {"fence": 0.0, "start": 2.0}
     assert summary([]) is None
+
+
+def test_a_percentile_is_a_time_that_was_seen() -> None:
+    assert percentile([float(one) for one in range(20, 0, -1)], 95) == 19.0
+    assert percentile([3.0, 1.0, 2.0], 95) == 3.0
 
 
 def test_a_ratio_needs_both() -> None:
@@ -236,7 +242,19 @@ def test_the_page_says_whether_a_goal_was_reached() -> None:
     assert "Goal: at most 0.4 × Pacemaker. Seen: 0.200, reached." in text
     assert "Goal: at most 0.1 × Pacemaker. Seen: 0.250, missed." in text
     assert "- Holdfast: the lost host also led (deciders) in 1 of 1." in text
-    assert "| Holdfast | 1 | **2.00** | 2.00 to 2.00 |" in text
+    assert "| Holdfast | 1 | **2.00** | 2.00 | 2.00 to 2.00 |" in text
+
+
+def test_busy_hosts_have_goals_of_their_own_and_slow_devices_their_own_peer() -> None:
+    text = _page(
+        _result("holdfast-busy", _run(1.0), _run(1.5), _run(4.0)),
+        _result("holdfast-slow-device", _run(3.0)),
+        _result("pacemaker", _run(10.0)),
+        _result("pacemaker-slow-device", _run(12.0)),
+    )
+    assert "at most 0.2 × Pacemaker's median. Seen: 0.150, reached." in text
+    assert "at most 0.3 × Pacemaker's median. Seen: 0.400, missed." in text
+    assert "| 3.00 to 3.00 |  |  |  |  | 0.25 |" in text
 
 
 def test_the_page_hides_no_failure() -> None:

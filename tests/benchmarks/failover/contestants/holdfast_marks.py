@@ -21,6 +21,20 @@ def marks(fault: str, host: str, seen: Sequence[Seen], offset: float) -> list[Ma
     return found
 
 
+def notified(host: str, seen: Sequence[Seen]) -> float | None:
+    """Seconds from the host's suspicion until a channel had it; None: none has had it yet."""
+    suspicions = {
+        one.envelope.id: from_rfc3339(one.envelope.time)
+        for one in filter(event("node_suspected", node=host), seen)
+    }
+    sent = [
+        from_rfc3339(one.envelope.time)
+        for one in filter(event("notification_sent"), seen)
+        if one.data["about"] in suspicions
+    ]
+    return min(sent) - min(suspicions.values()) if sent else None
+
+
 def _host(host: str) -> Iterator[tuple[str, Wanted]]:
     """Without a device that says off, the end of the promised time is the proof."""
     revoked = event("lease_revoked", node=host)

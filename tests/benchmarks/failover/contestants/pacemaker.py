@@ -5,15 +5,23 @@ import subprocess
 import sys
 from pathlib import Path
 
-from tests.benchmarks.failover.contestant import NODES, PORT, WITNESS, OnNodes, eventually
+from tests.benchmarks.failover.contestant import (
+    NODES,
+    PORT,
+    SLOW_DEVICE,
+    WITNESS,
+    OnNodes,
+    eventually,
+)
 from tests.benchmarks.failover.contestants.pacemaker_log import coordinator, marks, whole
 from tests.benchmarks.failover.node.machine import HERE
 from tests.benchmarks.failover.packages import installed
-from tests.benchmarks.failover.results import Mark
+from tests.benchmarks.failover.results import APPLICATION, Mark
 from tests.benchmarks.failover.times import now, wall_minus_monotonic
 from tests.support.lab import Lab
 
 LOGGED_WITHIN = 30.0
+MONITOR_EVERY = 10.0
 _COROSYNC = """\
 totem {{
   version: 2
@@ -97,8 +105,11 @@ class Pacemaker(OnNodes):
     name = "pacemaker"
     title = "Pacemaker + Corosync, defaults, stonith"
 
-    def __init__(self, lab: Lab, folder: Path) -> None:
-        super().__init__(lab, folder)
+    def __init__(self, lab: Lab, folder: Path, *, slow: bool = False) -> None:
+        super().__init__(lab, folder, slow=slow)
+        if slow:
+            self.name += "-slow-device"
+            self.title += f" by a device that takes {SLOW_DEVICE:g} s"
         entries = [
             _NODE.format(name=name, number=number, address=lab.address(name))
             for number, name in enumerate(NODES, start=1)
@@ -112,6 +123,10 @@ class Pacemaker(OnNodes):
             node.disk("/var/lib/pacemaker")
             (node.folder / "start").write_text(_START.format(folder=node.folder))
         self._configured = False
+
+    def interval(self, fault: str) -> float:
+        """A killed process is noticed by the monitor operation."""
+        return MONITOR_EVERY if fault == APPLICATION else super().interval(fault)
 
     def versions(self) -> dict[str, str]:
         """As Debian packages them."""

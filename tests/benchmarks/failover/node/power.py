@@ -14,10 +14,12 @@ class PowerSwitch:
     """Serves `off|on|status NODE` on a Unix socket, one line there and one back.
 
     `off` is the same as a power cut and is answered when nothing of the node lives. `on` gives
-    the outlet power again; the node boots when its operator, the benchmark, starts it.
+    the outlet power again; the node boots when its operator, the benchmark, starts it. The answer
+    to `off` and to `status` is held back for `takes` seconds.
     """
 
-    def __init__(self, path: Path, nodes: Mapping[str, Node]) -> None:
+    def __init__(self, path: Path, nodes: Mapping[str, Node], takes: float = 0.0) -> None:
+        self._takes = takes
         self.path = path
         self._nodes = nodes
         self._server: asyncio.Server | None = None
@@ -56,9 +58,12 @@ class PowerSwitch:
         match action:
             case "off":
                 await asyncio.to_thread(node.cut_power)
+                await asyncio.sleep(self._takes)
                 return "off"
             case "on":
                 return "on"
             case "status":
-                return "on" if node.on else "off"
+                state = "on" if node.on else "off"
+                await asyncio.sleep(self._takes)
+                return state
         return f"cannot do {action!r}"
