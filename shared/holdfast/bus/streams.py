@@ -200,8 +200,8 @@ async def _info(bus: Bus, name: str) -> dict[str, Any] | None:
 async def move_stream_leaders(bus: Bus, away_from: set[str]) -> None:
     """Let the streams be led elsewhere than by the named places. Raises a BusError.
 
-    A stream whose leader's server dies takes no writes for seconds; so the leaders do not share
-    the fate of the groups. Does nothing when no other replica is current.
+    A stream whose leader's server dies takes no writes until an election; so the leaders do not
+    share the fate of the groups. Does nothing when no other replica is current.
     """
     for name in (VOLUMES_STREAM, OWNERSHIP_STREAM, EVENT_STREAM):
         await _move(bus, name, away_from)

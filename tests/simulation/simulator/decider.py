@@ -62,6 +62,7 @@ from holdfast.wire import (
     Terms,
     Vote,
 )
+from tests.simulation.simulator.early import EarlyQuestions
 from tests.simulation.simulator.places import Place, Service
 
 if TYPE_CHECKING:
@@ -102,6 +103,7 @@ class DeciderService(Service):
         self.state: State = initial(file, world.timing, place.name, place.boot, self.clock())
         self.tick = world.chance.uniform(0.1, world.slowest_tick)
         self.disk_full = False
+        self.early = EarlyQuestions(self)
         self._seen = 0
         self._loaded = False
         self._taught: tuple[float, dict[str, Terms]] = (0.0, {})
@@ -136,6 +138,7 @@ class DeciderService(Service):
 
     def _tick(self) -> None:
         self.feed(Tick())
+        self.early.ask()
         if not self.state.recording and not self.disk_full:
             self.feed(Recording(possible=True))
         self.after(self.tick, self._tick)
@@ -158,7 +161,8 @@ class DeciderService(Service):
             case SuspendRecovery(suspend):
                 world.network.send(here, suspend.node, "recovery", "suspend", suspend)
             case RunFence():
-                world.fences.run(self, effect)
+                if not self.early.answers(effect):
+                    world.fences.run(self, effect)
             case SendOrder(order):
                 world.network.send(here, order.node, "recovery", "order", order, self)
             case RunPreflight(group, node, _):

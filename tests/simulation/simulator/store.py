@@ -9,6 +9,7 @@ from typing import TYPE_CHECKING
 
 from holdfast.overrides import Overrides
 from holdfast.ownership import OwnershipRecord
+from tests.simulation.simulator import early
 
 if TYPE_CHECKING:
     from tests.simulation.simulator.decider import DeciderService
@@ -132,7 +133,8 @@ class Store:
         if self.leader is None or not self._leads_well(self.leader):
             able = [name for name in self._world.places if self._leads_well(name)]
             self.leader = engine.chance.choice(able) if able else None
-            self.stall(engine.chance.uniform(4.0, 9.0))
+            called = self._world.seed in early.SEEDS and engine.chance.random() < 0.8
+            self.stall(engine.chance.uniform(*(early.ELECTION if called else (4.0, 9.0))))
         for name in self._world.places:
             if self._world.places[name].powered:
                 self.catch_up(name)

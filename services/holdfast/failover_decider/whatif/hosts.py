@@ -22,7 +22,7 @@ ASSUMPTIONS = (
     f"fence devices answer within {FENCE_TAKES} s: a lost host is off, a silent one is on until "
     "it is switched off",
     "every other place, voter and nats-server answers at once; the store of ownership may really "
-    "stall for 4 to 9 s when the place that leads it is lost",
+    "stall for a second, at worst for several, when the place that leads it is lost",
     "signals and copies of volumes stay as they are; nothing else fails meanwhile",
 )
 
