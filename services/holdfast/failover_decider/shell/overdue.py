@@ -10,8 +10,8 @@ from collections.abc import Callable
 
 from holdfast import clock
 from holdfast.bus import elections
-from holdfast.bus.errors import BusError
 from holdfast.bus.members import system_account
+from holdfast.errors import HoldfastError
 from holdfast.failover_decider.core.nodes import early
 from holdfast.failover_decider.core.nodes.leadership import votes
 from holdfast.failover_decider.core.state import State
@@ -73,7 +73,7 @@ class Overdue:
         try:
             async with system_account([server.geturl()], self._rt.secrets) as client:
                 called = await elections.replace_leader(client, place, silent)
-        except BusError as error:
+        except (HoldfastError, OSError) as error:  # the failover must go on without it
             _log.warning("streams that %s leads may wait for an election: %s", place, error)
         else:
             await asyncio.sleep(PAUSE if called else 0.0)
