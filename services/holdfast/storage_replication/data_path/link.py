@@ -6,7 +6,6 @@ With TLS, both sides present their place's `server.pem`, which carries the place
 import asyncio
 import logging
 import ssl
-from pathlib import Path
 from typing import Any, Protocol, cast
 
 from holdfast.storage_replication.engine.frames import (
@@ -17,7 +16,6 @@ from holdfast.storage_replication.engine.frames import (
     Kind,
     parse,
 )
-from holdfast.storage_replication.nbd.server import load_certificates, server_context
 from holdfast.storage_replication.sockets import JOIN_UP_TO, Liveness, ReceiveBuffer, tune
 
 BUFFER = MAX_PAYLOAD + (256 << 10)
@@ -186,22 +184,3 @@ def common_name(tls: ssl.SSLObject) -> str:
     subject: Any = (tls.getpeercert() or {}).get("subject", ())
     names = (value for part in subject for key, value in part if key == "commonName")
     return str(next(names, ""))
-
-
-class LinkTls:
-    """The contexts of both directions. Raises CertificatesUnusable."""
-
-    def __init__(self, secrets: Path) -> None:
-        self.accepting = server_context(secrets)
-        self.accepting.minimum_version = ssl.TLSVersion.TLSv1_3
-        # Only the cluster's authority counts, not those that this machine trusts.
-        self.dialling = ssl.SSLContext(ssl.PROTOCOL_TLS_CLIENT)
-        self.dialling.minimum_version = ssl.TLSVersion.TLSv1_3
-        load_certificates(self.dialling, secrets)
-
-
-def link_tls(secrets: Path | None) -> LinkTls | None:
-    """As for the bus: if and only if the place has `ca.pem`. Raises CertificatesUnusable."""
-    if secrets is None or not (secrets / "ca.pem").exists():
-        return None
-    return LinkTls(secrets)
