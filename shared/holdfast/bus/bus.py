@@ -13,7 +13,7 @@ import ssl
 from collections.abc import Awaitable, Callable, Mapping, Sequence
 from pathlib import Path
 from types import UnionType
-from typing import Any, Protocol, Self, TypeVar, overload
+from typing import Any, Protocol, Self, TypeVar, get_args, overload
 
 import msgspec
 import nats.errors
@@ -24,7 +24,7 @@ from holdfast.bus.decoding import Bad, decode
 from holdfast.bus.errors import BadReply, BusError, BusTimeout, BusUnavailable, MessageTooLarge
 from holdfast.bus.leader_changes import LeaderChanges
 from holdfast.wire import MAX_MESSAGE_BYTES
-from holdfast.wire.changes import changes
+from holdfast.wire.changes import changes, may_change
 from holdfast.wire.message import Challenge
 
 __all__ = ["BadReply", "Bus", "BusError", "BusTimeout", "BusUnavailable", "MessageTooLarge"]
@@ -165,6 +165,9 @@ class Bus(Connection):
 
         Operators' requests that change something are served only behind a `gate`.
         """
+        kinds: tuple[Any, ...] = get_args(kind) or (kind,)
+        if gate is None and any(may_change(subject, one) for one in kinds):
+            raise TypeError(f"{subject} takes changes: serve it with holdfast.keys.requests.Gate")
         decoder: msgspec.json.Decoder[Any] = msgspec.json.Decoder(kind)
         slots = asyncio.Semaphore(MAX_CONCURRENT)
 
