@@ -3,7 +3,7 @@
 from random import Random
 from typing import TYPE_CHECKING, Any
 
-from holdfast.storage_replication.control import FromService, State
+from holdfast.storage_replication.control import Admit, FromService, State
 from holdfast.storage_replication.data_path.completion import ended
 from holdfast.storage_replication.data_path.control_socket import ControlSocket
 from holdfast.storage_replication.data_path.control_socket import Service as Connection
@@ -143,7 +143,8 @@ class DataPath(Service):
             self._send_state()
 
     def _receive(self, service: Connection, message: FromService) -> None:
-        self._orders.receive(service, message)
+        if not isinstance(message, Admit):  # links have no certificates here
+            self._orders.receive(service, message)
 
     def _greet(self) -> None:
         self._send_state()
