@@ -155,12 +155,12 @@ async def _go_on(folder: KeyFolder, run: Run, how: How) -> int:
         return 1
     if run.remaining():
         report("Paused: the old and the new keys both work.", style="green")
-        _report_folders(folder, run.rotation)
+        _report_folders(folder, run.rotation, "Whoever has a copy of these must fetch it anew:")
         report("Then end the old keys: holdfast keys rotate --finish")
         return 0
     record.end(folder.path)
     report(f"done: replaced {_described(run.rotation.scope)}", style="green")
-    _report_folders(folder, run.rotation)
+    _report_folders(folder, run.rotation, "Copies of these from before the rotation are useless:")
     if run.rotation.scope.authority:
         report(
             "Copies from the pause work, but trust the old authority until they get this ca.pem."
@@ -186,8 +186,8 @@ def _report_stop(folder: KeyFolder, run: Run, error: HoldfastError) -> None:
     report("The rotation can stay at this step: every key in use is trusted.")
 
 
-def _report_folders(folder: KeyFolder, rotation: Rotation) -> None:
+def _report_folders(folder: KeyFolder, rotation: Rotation, heading: str) -> None:
     if rotation.people():
-        report("Whoever has a copy of one of these folders must fetch it anew:")
+        report(heading)
     for holder in rotation.people():
         report(f"  {folder.path / holder}")
