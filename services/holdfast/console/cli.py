@@ -244,6 +244,14 @@ _GROUPS = {
             ),
         },
     ),
+    "operator": (
+        "The people who may give commands.",
+        {
+            "add": ("holdfast.console.commands.operator:add", "Give a person a key of their own."),
+            "list": ("holdfast.console.commands.operator:list_", "List the operators' keys."),
+            "remove": ("holdfast.console.commands.operator:remove", "Retire an operator's key."),
+        },
+    ),
     "witness": (
         "The witness.",
         {

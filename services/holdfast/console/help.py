@@ -10,7 +10,8 @@ TASKS = {
     "Move, stop and start": "switchover stop start group try whatif",
     "Change what is protected": "protect config volume notify agents",
     "Work on a host": "maintenance node fence lead witness voters",
-    "Install and keep": "init deploy join upgrade keys backup restore bus-config completion",
+    "Install and keep": "init deploy join upgrade backup restore bus-config completion",
+    "People and keys": "operator keys",
     "Try it on this machine": "demo up down host",
     "This program": "--help --version",
 }
