@@ -44,6 +44,8 @@ from holdfast.timing import PROFILES, Timing
 STOP_DEADLINE = 8.0
 FLUSH_DEADLINE = 2.0
 ALIVE_EVERY = 1.0
+_WITHOUT_ECHO = ("monitor", "recovery")
+"""Services that subscribe to pulses, and would only be woken by their own."""
 if TYPE_CHECKING:
     from holdfast.telemetry.otlp import Telemetry
 
@@ -83,6 +85,7 @@ class Runtime:
         """What comes first when the service is told to end; it must bound its time itself."""
         self._asked_to_end = False
         self.bus: Bus = bus_of(cluster, self.place, self.service, settings.secrets)
+        self.bus.echo = self.service not in _WITHOUT_ECHO
         self.paths = Paths(
             self.bus,
             cluster,

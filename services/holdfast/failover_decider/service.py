@@ -79,6 +79,7 @@ class Decider:
         self._records: dict[str, RecordSeen] = {}
         """The newest of each group, also of those that the cluster file does not have."""
         self._record_again_at = 0.0
+        self._routine = pace.Routine()
         self._fences = FenceRuns(runtime.cluster, lambda: self._state, self.feed)
         self._store = OwnershipStore(runtime.bus)
         self._publisher = StatusPublisher(runtime, lambda: self._state)
@@ -211,7 +212,8 @@ class Decider:
                 self._effects.start(effect)
         except SpoolError as error:
             self._cannot_record(error)
-        self._publisher.collect(clock.monotonic())
+        if effects or not self._routine.repeats(happened):
+            self._publisher.collect(clock.monotonic())
 
     def _signal_duplicate_voter(self, problem: str) -> None:
         """Another machine answers under this place's name, or does so no more."""

@@ -59,6 +59,8 @@ class Monitor:
         self._commands = subjects.command(rt.place, "monitor")
         self._state = signals.State(observer=rt.place)
         self._changed = asyncio.Event()
+        now, uptime = clock.monotonic(), clock.uptime()
+        self._booted = None if uptime is None else now - uptime
         self._unspooled: deque[Draft] = deque()
         peers = [node for node in rt.cluster.nodes if node != rt.place]
         self._peers = PeersProbe(rt.place, peers, rt.timing, lambda: rt.bus.connected)
@@ -158,13 +160,14 @@ class Monitor:
 
     async def _pulse(self) -> None:
         self._changed.clear()
+        now = clock.monotonic()
         pulse = MonitorPulse(
             node=self._rt.place,
             boot=self._rt.boot,
-            now=clock.monotonic(),
+            now=now,
             signals=signals.pulse_signals(self._state),
             machine=machine.described(),
-            uptime=clock.uptime(),
+            uptime=None if self._booted is None else now - self._booted,
         )
         await self._rt.paths.beat(pulse, within=self._rt.timing.pulse_every)
 

@@ -10,16 +10,20 @@ pause is longer than its period.
 import asyncio
 import time
 
+BASE = 0.25
+"""The period of pulses and renewals in the standard profile; longer periods are its multiples."""
 SHORTEST = 0.1
 """The shortest pause, as a share of the period: a wall clock that stands makes no loop spin."""
-EARLY = 0.002
-"""Seconds by which a timer may ring before its tick."""
 
 
 def until(period: float) -> float:
     """Seconds to the next tick of this period; at most `period`."""
-    left = period - time.time() % period
-    return period if left < EARLY else max(left, SHORTEST * period)
+    return max(period - time.time() % period, SHORTEST * period)
+
+
+def within(seconds: float) -> float:
+    """A pause, shortened to end on a tick if it spans several."""
+    return seconds - (time.time() + seconds) % BASE if seconds > 3 * BASE else seconds
 
 
 async def wait(event: asyncio.Event, period: float) -> None:

@@ -10,9 +10,10 @@ import pytest
 
 from holdfast import ids
 from holdfast.config.model import CommandResource
-from holdfast.local import cgroup
+from holdfast.local import cgroup, proctable
 from holdfast.local.cgroup import Cgroup
 from holdfast.recovery.core.state import ResourceState
+from holdfast.recovery.shell import ancestry
 from holdfast.workloads import processes
 from holdfast.workloads.processes import Workload
 from tests.support.monitored import workload
@@ -97,6 +98,25 @@ async def test_what_an_older_version_started_comes_into_its_group(
     finally:
         processes.kill(Workload(processes.Process(old.pid, -1), ""))
         await old.wait()
+
+
+@pytest.mark.skipif(not Path("/proc/thread-self/children").exists(), reason="CONFIG_PROC_CHILDREN")
+async def test_what_logind_moves_away_is_followed_without_the_process_table(
+    group: Cgroup, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    web = Resource(tmp_path, f"{STRAY} sleep 7654")
+    leader = await web.start()
+    stray = await web.said("stray")
+    group.enter(stray)  # stands for the session's scope
+    with monkeypatch.context() as patched:
+        patched.setattr(ancestry, "_LOGINS", tmp_path)
+        patched.setattr(proctable, "pids", lambda: pytest.fail("all processes are read"))
+        web.follower.poll()
+    os.kill(leader, signal.SIGKILL)
+    await until(lambda: gone(leader))
+    assert not gone(stray)
+    await web.kind.stop(web.action("stop"))
+    assert gone(stray)
 
 
 def group_of(folder: Path) -> Cgroup:

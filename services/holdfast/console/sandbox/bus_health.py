@@ -19,7 +19,7 @@ from holdfast.http_client import Address, Answer, NoAnswer, exchange
 from holdfast.local import ticks
 
 TIMEOUT = 2.0
-ASK_EVERY = 1.0
+ASK_EVERY = 2.0
 POLL_INTERVAL = 5.0
 AT_MOST_EVERY = 60.0
 DISABLED = "JetStream not enabled"

@@ -12,6 +12,7 @@ from holdfast import clock
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.lease import Seat
+from holdfast.local import ticks
 from holdfast.structs import replace
 from holdfast.wire import Learn, Terms
 
@@ -68,7 +69,7 @@ class DuplicateDetector:
             if not self._noted and self._seat.settled(clock.monotonic()):
                 self._noted = True
                 await self.settled()
-            await asyncio.sleep(max(0.0, self._seat.ttl / POLLS - WITHIN))
+            await asyncio.sleep(ticks.within(max(0.0, self._seat.ttl / POLLS - WITHIN)))
 
     def questioned(self, question: Learn) -> Terms | None:
         """Somebody asks under this voter's own name: itself, or another one, who is answered."""

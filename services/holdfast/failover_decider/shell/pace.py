@@ -1,13 +1,17 @@
 """How often the decider's core is given a tick: seldom while the cluster is at rest."""
 
+from holdfast.failover_decider.core.messages import Input, LeaderSeen, PulseHeard, VoteReceived
 from holdfast.failover_decider.core.state import State
 from holdfast.local import ticks
 from holdfast.ownership import Phase
+from holdfast.structs import replace
+from holdfast.wire import MonitorPulse, Pulse
 
 TICK = 0.1
 CALM_TICK = 0.25
 OVERDUE = 1.5
 """Pulse intervals after which a node has missed a pulse."""
+MAX_SPEAKERS = 256
 _AT_REST = (Phase.ACTIVE, Phase.STOPPED)
 
 
@@ -27,3 +31,26 @@ def calm(state: State, now: float) -> bool:
         and all(now - one.heard < overdue and not one.suspicion for one in state.nodes.values())
         and all(one.record.phase in _AT_REST for one in state.groups.values())
     )
+
+
+class Routine:
+    """Recognises inputs that say that all is as before: their effect can wait for a tick."""
+
+    def __init__(self) -> None:
+        self._said: dict[tuple[str, str], Pulse] = {}
+
+    def repeats(self, happened: Input) -> bool:
+        """Whether this is a vote, or a pulse that differs from the last one only in its times."""
+        if not isinstance(happened, PulseHeard):
+            return isinstance(happened, VoteReceived | LeaderSeen)
+        pulse = happened.pulse
+        if isinstance(pulse, MonitorPulse):
+            speaker, pulse = (pulse.node, pulse.service), replace(pulse, now=0.0, uptime=None)
+        else:
+            speaker, pulse = (pulse.node, "recovery"), replace(pulse, now=0.0, lease_until=0.0)
+        if self._said.get(speaker) == pulse:
+            return True
+        if len(self._said) >= MAX_SPEAKERS:
+            self._said.clear()
+        self._said[speaker] = pulse
+        return False

@@ -9,6 +9,7 @@ from dataclasses import dataclass, field
 from holdfast.checks.result import printable
 from holdfast.events.fields import Health
 from holdfast.findings.finding import Finding
+from holdfast.local import ticks
 from holdfast.monitor.core.observation import Subject
 from holdfast.monitor.shell.probes.base import Report
 from holdfast.structs import replace
@@ -54,7 +55,7 @@ class InspectingProbe:
             else:
                 self._report(report, findings)
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(self.interval):
+                async with asyncio.timeout(ticks.within(self.interval)):
                     await self.wake.wait()
 
     def _report(self, report: Report, findings: Sequence[Finding]) -> None:

@@ -8,6 +8,7 @@ from holdfast.checks.probe import Own
 from holdfast.checks.result import INCONCLUSIVE, CheckResult
 from holdfast.events.fields import Health
 from holdfast.kinds.base import Watcher
+from holdfast.local import ticks
 from holdfast.monitor.core.observation import Subject
 from holdfast.monitor.shell.probes.base import Report
 from holdfast.structs import replace
@@ -52,7 +53,7 @@ class CheckProbe:
             )
             report(replace(seen, slow=result.slow))
             took = clock.monotonic() - started
-            await asyncio.sleep(max(MIN_PAUSE, check.interval - took))
+            await asyncio.sleep(max(MIN_PAUSE, ticks.within(check.interval - took)))
 
 
 class OwnProbe:

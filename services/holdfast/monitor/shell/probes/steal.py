@@ -6,6 +6,7 @@ from pathlib import Path
 
 from holdfast import clock
 from holdfast.events.fields import Health, Layer
+from holdfast.local import ticks
 from holdfast.monitor.shell.probes.base import (
     PROC,
     Report,
@@ -60,8 +61,9 @@ class StealProbe:
             report(self.subject.seen(state, reason, measurements))
 
     async def _lateness(self) -> float:
-        due = clock.monotonic() + 2 * self._interval
-        await asyncio.sleep(2 * self._interval)
+        pause = ticks.within(2 * self._interval)
+        due = clock.monotonic() + pause
+        await asyncio.sleep(pause)
         return max(0.0, clock.monotonic() - due)
 
     def _ticks(self) -> tuple[int, int]:

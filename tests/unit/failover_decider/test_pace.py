@@ -1,0 +1,63 @@
+"""The core gets fewer ticks only while nothing is under way, and no change waits for one."""
+
+import pytest
+
+from holdfast.failover_decider.core.messages import PulseHeard, Tick
+from holdfast.failover_decider.shell import pace
+from holdfast.structs import replace
+from holdfast.wire import GroupReport, RecoveryPulse
+from tests.support.decider_world import World, cluster
+
+
+def settled() -> World:
+    world = World(cluster())
+    world.run(20.0)
+    return world
+
+
+def calm(world: World) -> list[bool]:
+    return [pace.calm(state, world.now) for state in world.deciders.values() if state]
+
+
+def test_a_cluster_at_rest_is_calm_and_a_new_one_is_not() -> None:
+    assert not any(calm(World(cluster())))
+    world = settled()
+    for _ in range(20):
+        world.run(0.07)
+        assert calm(world) == [True] * 3
+
+
+@pytest.mark.parametrize("lost", ["alpha", "beta"])
+def test_no_decider_is_calm_from_a_missed_pulse_on(lost: str) -> None:
+    world = settled()
+    world.kill(lost)
+    world.run(0.4)
+    for _ in range(50):
+        assert calm(world) == [False] * 2
+        world.run(0.1)
+
+
+def test_a_decider_whose_leader_is_overdue_is_not_calm() -> None:
+    world = settled()
+    follower = next(one for one in world.deciders.values() if one and not one.leading)
+    assert not pace.calm(replace(follower, stand_at=world.now + 0.2), world.now)
+
+
+def test_a_silent_node_gets_a_tick_when_its_suspicion_is_due() -> None:
+    world = settled()
+    world.kill("beta")
+    world.run(0.5)
+    state = world.deciders["alpha"]
+    assert state is not None
+    due = state.nodes["beta"].heard + state.timing.suspect_after
+    assert pace.pause(state, due - 0.03) == pytest.approx(0.03)
+    assert pace.pause(state, due + 0.01) == pace.TICK
+
+
+def test_only_a_pulse_that_says_the_same_is_routine() -> None:
+    routine = pace.Routine()
+    pulse = RecoveryPulse(node="alpha", boot="b", now=1.0, term=1, lease_valid=True)
+    restarting = replace(pulse, groups=[GroupReport(group="web", epoch=1, state="recovering")])
+    heard = [pulse, replace(pulse, now=2.0, lease_until=8.0), restarting, pulse]
+    assert [routine.repeats(PulseHeard(one)) for one in heard] == [False, True, False, False]
+    assert not routine.repeats(Tick())
