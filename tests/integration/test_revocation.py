@@ -67,6 +67,8 @@ async def enter(cluster, place, certificates, **proof):
             error_cb=quiet,
             **proof,
         )
+        # A server closes on an unlisted certificate without a word, which `connect` can overlook.
+        await client.flush(30)
     except BaseException:
         with suppress(Exception):
             await client.close()
