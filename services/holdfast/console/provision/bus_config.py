@@ -108,8 +108,8 @@ def render_routes(
 
     Under TLS a server must also be in `pins`. `peers` has the tokens of places that demand another.
     With `system`, or else the token, deciders remove places without a vote from JetStream
-    (`holdfast.bus.members`). A new password is what ends that user's open connections: at a reload
-    nats-server compares clients, unlike routes, with the pins that it had before.
+    (`holdfast.bus.members`). A new password ends that user's open connections for sure: clients may
+    have no pins, and at a reload some versions of nats-server compare them with the old ones.
     """
     here = cluster.places()[place]
     routes = []
