@@ -40,6 +40,7 @@ x-holdfast: &holdfast
 x-nats: &nats
   <<: *restricted
   image: nats:2.15-alpine
+  environment: {GOMAXPROCS: "1"} # fewer wake-ups when idle
   networks: [default, published]
   depends_on:
     setup: {condition: service_completed_successfully}

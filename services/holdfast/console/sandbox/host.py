@@ -14,7 +14,7 @@ from holdfast.clock import monotonic
 from holdfast.config.model import ClusterFile
 from holdfast.console.provision import credentials
 from holdfast.console.provision.files import folder, unwritable, write
-from holdfast.console.sandbox import web_pages
+from holdfast.console.sandbox import bus_runtime, web_pages
 from holdfast.console.sandbox.bus_health import report_heartbeats, restart_after_full_disk
 from holdfast.console.sandbox.children import Child, Children, bound
 from holdfast.console.sandbox.heartbeats import Heartbeats
@@ -158,9 +158,7 @@ class Host:
             starts += 1
             began = monotonic()
             try:
-                child = self._children.spawn(
-                    program.argv, self._environment(), self._log(program.name)
-                )
+                child = self._spawn(program)
             except OSError as error:
                 self._set(program, starts, reason=f"cannot be started: {error}")
                 code = 1
@@ -181,6 +179,13 @@ class Host:
             self._report(f"{program.name} {self._states[program.name].reason}; starting it again")
             failures = verdict.failures
             await self._pause(verdict.after)
+
+    def _spawn(self, program: Program) -> Child:
+        environment, log = self._environment(), self._log(program.name)
+        if program.name != BUS:
+            return self._children.spawn(program.argv, environment, log)
+        with bus_runtime.inherited() as variables:
+            return self._children.spawn(program.argv, variables | environment, log)
 
     def _restart_bus(self, reason: str) -> None:
         self._report(f"{BUS} is restarted: {reason}")

@@ -85,6 +85,7 @@ services:
   bus:
     <<: *holdfast
     entrypoint: ["nats-server", "--config", "/etc/holdfast/bus/nats.conf"]
+    environment: {<<: *place, GOMAXPROCS: "1"} # fewer wake-ups when idle
     volumes: ["config:/etc/holdfast:ro", "bus:/var/lib/nats"]
 
   decider:
