@@ -10,14 +10,14 @@ from holdfast.config import ClusterFile
 from holdfast.config.live import LIVE, fixed
 from holdfast.config.problem import ConfigError
 from holdfast.console.config import copies
-from holdfast.console.deploy import containers, installer, machine
+from holdfast.console.deploy import containers, installer, key_steps, machine
 from holdfast.console.deploy.bundle import parsed, read
 from holdfast.console.deploy.drivers import Steps
 from holdfast.console.deploy.machine import CLUSTER, as_bytes
 from holdfast.console.deploy.restarts import planned, restart_all
 from holdfast.console.deploy.rollout import USUAL, Options, Rollout, begin
 from holdfast.console.deploy.running import report
-from holdfast.console.deploy.steps import manifest_of
+from holdfast.console.deploy.steps import Files, Found, manifest_of
 from holdfast.console.provision import nbd_clients
 from holdfast.errors import HoldfastError
 
@@ -160,15 +160,25 @@ def join(bundle: Path, /) -> int:
             found = steps.inspect_machine(files)
             services = steps.check(files, environment)
             other_file = found["text"] not in ("", files[machine.CLUSTER])
-            if other_file or set(services) & set(found["running"]):
+            differs = other_file or set(services) & set(found["running"])
+            if not differs:
+                wanted = [one for one in services if one != machine.WORKLOADS]
+                steps.start(files, environment, wanted)
+            elif not _brings_keys(files, found):
                 raise machine.Failed(
                     "this place is installed already, with another cluster file or version",
                     "`holdfast deploy` and `holdfast upgrade` change a cluster safely",
                 )
-            steps.start(files, environment, [one for one in services if one != machine.WORKLOADS])
             steps.install_keys(files)
     except machine.Failed as error:
         problem, cure = error.args
         raise HoldfastError(problem, place=str(bundle), cure=cure) from error
-    Console().print("This place runs. Delete the bundle here: it holds keys.")
+    done = "has the new keys; its cluster file and version stay" if differs else "runs"
+    Console().print(f"This place {done}. Delete the bundle here: it holds keys.")
     return 0
+
+
+def _brings_keys(files: Files, found: Found) -> bool:
+    """Whether the bundle has newer keys for the same places: a revocation must get through."""
+    same = found["text"] and not fixed(parsed(found["text"]), parsed(files[CLUSTER]))
+    return bool(same) and key_steps.has_newer_list(files)

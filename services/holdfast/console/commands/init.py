@@ -1,6 +1,7 @@
 """`holdfast init`, `holdfast bus-config`: what a cluster of several machines needs beforehand."""
 
 import os
+from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Annotated
@@ -21,6 +22,7 @@ from holdfast.console.provision.bus_access import admit, closed_to, group_of, kn
 from holdfast.console.provision.files import folder, write
 from holdfast.console.provision.permissions import PEOPLE
 from holdfast.errors import HoldfastError
+from holdfast.keys import pins
 
 
 def init(
@@ -148,7 +150,19 @@ def bus_config(
             text = f"! {user} cannot enter {closed}: move the files to a folder that it can enter"
             Console(highlight=False, soft_wrap=True).print(Text(text, style="yellow"))
     warn_of_ends(secrets)
+    if tls:
+        _warn_unlisted(secrets, place)
     return 0
+
+
+def _warn_unlisted(secrets: Path, place: str) -> None:
+    current = pins.Current(secrets)
+    for path in (secrets / f"{kind}.pem" for kind in key_list.KINDS):
+        with suppress(OSError, ValueError):  # whoever needs it says so
+            if not current.counts(place, path.read_bytes()):
+                text = f"warning: {path} is not in {pins.FILE}, so it is refused"
+                cure = f"cure: copy {pins.FILE} of `holdfast init` to all places, and repeat this"
+                Console(stderr=True, soft_wrap=True).print(Text(f"{text}\n{cure}", "yellow"))
 
 
 def warn_of_ends(folder: Path) -> None:

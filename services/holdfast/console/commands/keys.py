@@ -57,7 +57,8 @@ def list_(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
         table.add_row(one.name, one.kind, str(len(one.keys)), expires, _certificates(folder, one))
     console = Console(highlight=False, markup=False)
     console.print(table)
-    console.print(f"revision {revision}" if listed else "no list yet: `holdfast upgrade` makes it")
+    none = "no list yet: `holdfast upgrade` makes it, or the first change of keys"
+    console.print(f"revision {revision}" if listed else none)
     for place in listed.shut_out if listed else ():
         for gap in revocation.remaining_access(folder, place):
             console.print(gap, style="yellow")
@@ -128,7 +129,7 @@ async def admit(
     place
         The host or witness, repaired or on a new machine.
     package
-        For a machine without Holdfast: the wheel, or folder of wheels, of the cluster's version.
+        The wheel, or folder of wheels, of the cluster's version, if the machine lacks that.
     """
     with opened(which) as folder:
         return await revocation.admit(folder, place, package)

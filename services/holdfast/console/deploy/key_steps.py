@@ -78,6 +78,12 @@ def _require_no_older(files: dict[str, str], ours: dict[str, Any], theirs: dict[
         )
 
 
+def has_newer_list(files: dict[str, str]) -> bool:
+    """Whether the bundle's list of keys is newer than the machine's."""
+    ours, theirs = _json(files.get(_PINS, "")), _json(read_file(ETC / _PINS))
+    return bool(ours.get("revision", 0) > theirs.get("revision", 0))
+
+
 def _retired(operators: dict[str, Any]) -> set[str]:
     return {one["key"] for one in operators.get("operators", []) if one.get("retired")}
 

@@ -9,6 +9,7 @@ from holdfast.console.config.verified import Verifier, trusted
 from holdfast.console.deploy.drivers import Place, driver_for
 from holdfast.console.deploy.home import Home
 from holdfast.console.deploy.machine import SERVICES
+from holdfast.console.deploy.remote import NoAnswer
 from holdfast.console.deploy.running import report
 from holdfast.console.keys import consequences
 from holdfast.console.keys.distribution import KeyFolder, distribute
@@ -122,12 +123,16 @@ async def _admit_over_ssh(
 ) -> int:
     home = Home(folder.path)
     text, driver = home.text(), driver_for(home, package)
-    remote, steps = home.remote(text, place), driver.steps
-    machine = Place(
-        place, remote, await remote.run(steps.inspect_machine, home.bundle(text, place))
-    )
-    environment = await driver.provide(machine, upgrade=False, host=place in folder.cluster.nodes)
-    stale = await remote.run(steps.check, home.bundle(text, place), environment)
+    remote, steps, files = home.remote(text, place), driver.steps, home.bundle(text, place)
+    try:
+        machine = Place(place, remote, await remote.run(steps.inspect_machine, files))
+    except NoAnswer:  # it is down, or is installed without ssh
+        shutting_out.give_new_keys(folder.path, folder.cluster, place)
+        return (await distribute(folder)).report()
+    # It may have missed an upgrade. The folder knows the cluster's image, but not its wheels.
+    upgrade = bool(package or home.settings().image)
+    environment = await driver.provide(machine, upgrade=upgrade, host=place in folder.cluster.nodes)
+    stale = await remote.run(steps.check, files, environment)
     shutting_out.give_new_keys(folder.path, folder.cluster, place)
     outcome = await distribute(folder, others)
     report(f"{place}: starting with new keys")
