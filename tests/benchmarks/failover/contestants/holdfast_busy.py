@@ -4,9 +4,12 @@ import sys
 from collections.abc import Sequence
 from pathlib import Path
 
+from holdfast.bus import jetstream
+from holdfast.bus.errors import BusError
+from holdfast.bus.subjects import EVENT_STREAM, NOTIFIER_CONSUMER
 from holdfast.wire import StatusReply
 from tests.benchmarks.failover.contestant import BUSY_HOSTS, PORT, eventually
-from tests.benchmarks.failover.contestants.holdfast import RECORDED_WITHIN, Holdfast
+from tests.benchmarks.failover.contestants.holdfast import ASK, RECORDED_WITHIN, Holdfast
 from tests.benchmarks.failover.contestants.holdfast_marks import notified
 from tests.benchmarks.failover.results import HOST
 from tests.support.lab import Lab
@@ -101,6 +104,16 @@ class Busy(Holdfast):
                 port=PORT + number,
             )
         return text + "".join(devices)
+
+    async def _whole(self) -> bool:
+        """Both notifiers ask for events, too."""
+        assert self._operator is not None
+        call = f"CONSUMER.INFO.{EVENT_STREAM}.{NOTIFIER_CONSUMER}"
+        try:
+            consumer = await jetstream.api(self._operator, call, {}, timeout=ASK)
+        except BusError:
+            return False
+        return consumer["num_waiting"] >= 2 and await super()._whole()
 
     def _placed(self, status: StatusReply) -> bool:
         home = all(group.group == f"{group.owner}-ledger" for group in status.groups)
