@@ -16,6 +16,7 @@ from holdfast.console.provision.files import write
 from holdfast.keys import pins
 from holdfast.nbd_protocol import CLIENT_FLAGS, GREETING, Command, Option, OptionReply
 from holdfast.storage_replication.control import Admit, SetMembers
+from holdfast.storage_replication.engine.ports import MemberLost
 from tests.support.cluster_file import write_cluster_file
 from tests.support.nbd_client import connect, exactly, go, option, option_replies, request
 from tests.support.replicated import Volume, running
@@ -77,8 +78,8 @@ def served(volume, folder):
     return connection is not None
 
 
-def logged(text, *nodes):
-    asyncio.run(until(lambda: any(text in node.log.read_text() for node in nodes), what=text))
+def logged(text, node):
+    asyncio.run(until(lambda: text in node.log.read_text(), what=text))
 
 
 def cut_off(connection):
@@ -156,10 +157,11 @@ def test_running_data_paths_go_over_to_another_authority(volume, keys, tmp_path)
     former = shutil.copytree(keys / "beta", tmp_path / "former")
     new = tmp_path / "new"
     initialise(load(write_cluster_file(tmp_path, [])), new, tls=True)
+    lost = len(volume.primary.happened(MemberLost))
     for place in MEMBERS:
         for name in ("ca.pem", "server.pem", "server.key", "pins.json"):
             write(keys / place / name, (new / place / name).read_bytes())
-    logged("is closed: its certificate is not in pins.json", *volume.nodes.values())
+    volume.until(lambda: len(volume.primary.happened(MemberLost)) > lost, "the old link ends")
     with volume.client() as client:
         assert client.write(0, b"new keys") == 0
     volume.settled()

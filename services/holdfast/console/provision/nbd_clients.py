@@ -15,6 +15,7 @@ from holdfast.config.volume_check import replicated
 from holdfast.config.volumes import NBD_CLIENT
 from holdfast.console.provision import certificates, key_list
 from holdfast.console.provision.files import unwritable
+from holdfast.console.provision.unfinished import refuse_during_rotation
 from holdfast.errors import HoldfastError
 from holdfast.keys import pins
 from holdfast.wire.volumes import VolumeStatus
@@ -48,7 +49,7 @@ def add(keys: Path, client: str) -> bool:
             cure="restore the `ca` folder. A cluster without TLS serves NBD on loopback only, "
             "and asks for no certificate",
         )
-    certificates.refuse_during_rotation(keys)
+    refuse_during_rotation(keys)
     certificates.issue_client(keys, keys / client, client)
     pin = pins.pin_of((keys / client / "client.pem").read_bytes())
     key_list.set_pins(keys, client, "client", [pin])
@@ -59,7 +60,7 @@ def remove(keys: Path, client: str) -> bool:
     """Revoke the certificate of a `holder` for good, and delete its folder. False: it has none."""
     known = client in listed(keys)
     if known:
-        certificates.refuse_during_rotation(keys)
+        refuse_during_rotation(keys)
         key_list.set_pins(keys, client, "client", [])
     try:
         shutil.rmtree(keys / client)
