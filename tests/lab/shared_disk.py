@@ -17,10 +17,10 @@ set -e
 mkdir -p /etc/target/pr
 for each in configfs target_core_mod target_core_file iscsi_target_mod; do modprobe $each; done
 mountpoint -q /sys/kernel/config || mount -t configfs configfs /sys/kernel/config
-truncate --size {MIB}M /var/lib/machine/lun
+truncate --size {{size}} /var/lib/machine/lun
 cd /sys/kernel/config/target
 mkdir -p core/fileio_0/lun
-echo fd_dev_name=/var/lib/machine/lun,fd_dev_size={MIB << 20} >core/fileio_0/lun/control
+echo fd_dev_name=/var/lib/machine/lun,fd_dev_size={{size}} >core/fileio_0/lun/control
 echo lab >core/fileio_0/lun/wwn/vpd_unit_serial
 echo 1 >core/fileio_0/lun/enable
 mkdir -p iscsi/{NAME}/tpgt_1
@@ -67,10 +67,10 @@ done
 """
 
 
-def share(target: Machine) -> None:
+def share(target: Machine, mib: int = MIB) -> None:
     """Offer it."""
     addresses = " ".join(target.address(net) for net in NETWORKS)
-    target.run(_TARGET.format(addresses=addresses))
+    target.run(_TARGET.format(addresses=addresses, size=mib << 20))
 
 
 def log_in(initiator: Machine, target: Machine) -> None:

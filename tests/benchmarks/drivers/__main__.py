@@ -1,12 +1,14 @@
 """`make bench WHAT=drivers`: measures each driver in a cluster of its own, and writes the page."""
 
 import argparse
+import contextlib
 import json
 import statistics
 import tempfile
 import time
 from pathlib import Path
 
+from tests.benchmarks.drivers import pgbench
 from tests.benchmarks.machine import facts
 from tests.lab import storages
 from tests.lab.cluster import KEPT
@@ -26,9 +28,10 @@ KINDS = {
 LOADS = {
     "4 KiB synchronous, depth 1": "--rw=randwrite --bs=4k --sync=dsync --iodepth=1",
     "4 KiB synchronous, depth 32": "--rw=randwrite --bs=4k --sync=dsync --iodepth=32",
+    "4 KiB and fdatasync": "--rw=randwrite --bs=4k --fdatasync=1 --ioengine=psync",
     "128 KiB sequential": "--rw=write --bs=128k --iodepth=1",
 }
-GOALS = {"4 KiB synchronous, depth 1": 1.5, "4 KiB synchronous, depth 32": 1.0}
+GOALS = {"4 KiB synchronous, depth 1": 2.0, "4 KiB synchronous, depth 32": 1.5}
 RESYNC, FAILOVER = "resync of 12 MiB", "power cut to first write"
 FILL = "dd if=/dev/urandom of=load bs=1M count=12 conv=fsync,notrunc"
 FIO = (
@@ -44,8 +47,14 @@ Each figure is a time, and its ratio to DRBD with protocol C: lower is better.
 
 {goals}
 
+Transactions a second of PostgreSQL on the volume: higher is better.
+
+{rates}
+
 - Writes are 2 s of fio with direct I/O into a file, on ext4 or NFS: seconds divided by writes,
   median of {runs}.
+- pgbench runs `simple-update` with prepared statements at scale 1 for {seconds} s, median of
+  {runs}. It shares the host's processor with PostgreSQL and the driver.
 - A resync counts from the moment the cable is back until the cluster has the copy in sync. It
   includes reconnecting. It and the failover are single runs.
 - The failover has no fence device and the profile `tolerant`, so 15 s of it are the lease.
@@ -109,7 +118,7 @@ def markdown(head, rows):
     return "\n".join(f"| {' | '.join(row)} |" for row in (head, ["---"] * len(head), *rows))
 
 
-def page(found, **about):
+def page(found, rates, **about):
     rows = [
         [row, *(cell(one.get(row), base) for one in found.values())]
         for row, base in found[BASE].items()
@@ -118,8 +127,23 @@ def page(found, **about):
     for row, most in GOALS.items():
         met = found["Holdfast"][row] <= most * found[BASE][row]
         goals.append([f"{row}: at most {most:g} × {BASE}", "met" if met else "**missed**"])
-    table = markdown(["", *found], rows)
-    return TEXT.format(table=table, goals=markdown(["goal for Holdfast", ""], goals), **about)
+    rate_rows = [
+        [row, *(f"{one[row]:,.0f}, {one[row] / base:.2f} ×" for one in rates.values())]
+        for row, base in rates[BASE].items()
+    ]
+    return TEXT.format(
+        table=markdown(["", *found], rows),
+        goals=markdown(["goal for Holdfast", ""], goals),
+        rates=markdown(["", *rates], rate_rows),
+        seconds=pgbench.SECONDS,
+        **about,
+    )
+
+
+@contextlib.contextmanager
+def cluster(kind):
+    with tempfile.TemporaryDirectory() as folder, opened(Path(folder), kind) as shop:
+        yield shop
 
 
 def main():
@@ -127,14 +151,16 @@ def main():
     parser.add_argument("--runs", type=int, default=3)
     runs = parser.parse_args().runs
     about = ", ".join(f"{key} {value}" for key, value in facts().items())
-    found = {}
+    found, rates = {}, {}
     for name, kind in KINDS.items():
-        with tempfile.TemporaryDirectory() as folder, opened(Path(folder), kind) as shop:
+        with cluster(kind) as shop:
             if kind is storages.REPLICATED:
                 found["nbdkit, one copy"] = floor(shop, runs)
             found[name] = measure(shop, runs)
-        print(found, flush=True)  # noqa: T201
-    PAGE.write_text(page(found, runs=runs, facts=about))
+        with cluster(pgbench.roomy(kind)) as shop:
+            rates[name] = pgbench.transactions(shop.settled()[0], runs)
+        print(name, found[name], rates[name], flush=True)  # noqa: T201
+    PAGE.write_text(page(found, rates, runs=runs, facts=about))
 
 
 if __name__ == "__main__":

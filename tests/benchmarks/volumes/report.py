@@ -85,11 +85,13 @@ def _goals(run: Measurement) -> Iterator[str]:
     if slower is not None:
         text = "p50 of 4k writes at depth 1: sync ≤ 2 × nbdkit without a replica"
         lines.append(_row(text, f"{slower:.2f} ×", slower <= 2))
-    for load in (one for one in LOADS if "write" in one):
-        for mirror in (MIRROR, QUORUM):
-            share = _ratio(run, load, "per_second", SYNC, mirror)
-            if share is not None:
-                lines.append(_row(f"{load}: sync ≥ 0.8 × {mirror}", f"{share:.2f} ×", share >= 0.8))
+    for load in LOADS:
+        share = _ratio(run, load, "per_second", SYNC, MIRROR)
+        if share is not None and "write" in load:
+            lines.append(_row(f"{load}: sync ≥ 0.8 × {MIRROR}", f"{share:.2f} ×", share >= 0.8))
+        share = _ratio(run, load, "per_second", SYNC, QUORUM)
+        if share is not None:
+            lines.append(_row(f"{load}: sync ≥ {QUORUM}", f"{share:.2f} ×", share >= 1))
     if (sent := run.sent) is not None:
         text = "resync of 1 GiB dirtied in a sparse 1 TiB: ≤ 1.1 GiB sent"
         lines.append(_row(text, f"{sent.out / GIB:.3f} GiB", sent.out <= 1.1 * GIB))

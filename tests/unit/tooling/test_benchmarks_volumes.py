@@ -42,6 +42,8 @@ def test_a_goal_that_is_missed_is_said() -> None:
     slow = page(_with(FIRST, SYNC, Result(700, 201, 300, 60)))
     assert "2.01 × | **missed**" in slow
     assert "0.70 × | **missed**" in slow
+    behind = page(_with(FIRST, SYNC, Result(990, 100, 200, 50)))
+    assert f"{FIRST}: sync ≥ qemu quorum | 0.99 × | **missed**" in behind
     much = page(replace(RUN, sent=Sent(GIB, GIB, 2 * GIB, 0, 1.0)))
     assert "2.000 GiB | **missed**" in much
     late = page(replace(RUN, latency=Latency(100, 90, 201, 1, 1.0, 0.5)))
