@@ -46,6 +46,10 @@ class Note(msgspec.Struct):
     text: str
 
 
+async def any_signature(_subject, _headers, _data, request, handler):
+    return await handler(request)
+
+
 @pytest.fixture
 async def buses(make_nats, tmp_path):
     servers = make_nats(["alpha"], authorization(USERS, tmp_path))
@@ -172,7 +176,7 @@ async def test_each_service_answers_those_who_may_ask_it(buses):
         ("operator", "web", subjects.admin("web-alpha")),
         ("web", "notifier", subjects.admin("notifier")),
     ]:
-        await buses[service].serve(subject, Note, echo)
+        await buses[service].serve(subject, Note, echo, any_signature)
         await buses[service].flush()
         assert await buses[asker].request(subject, Note("x"), Note, timeout=WITHIN) == Note("x")
 
@@ -191,7 +195,7 @@ async def test_a_service_takes_no_request_from_a_consumer_nor_with_a_foreign_rep
         (decider, subjects.admin("decider")),
     ):
         bus.reject = lambda _subject, kind, _reason: rejected.put_nowait(kind)
-        await bus.serve(subject, Note, take)
+        await bus.serve(subject, Note, take, any_signature)
         await bus.flush()
     forged = msgspec.json.encode(Note("stop"))
     await answered(web, subjects.event("x"), forged)
