@@ -107,7 +107,9 @@ async def test_a_revoked_host_is_shut_out_while_the_group_runs_and_comes_back(cl
     assert await routed_to(cluster, other) == set()
 
     await holdfast(cluster, "keys", "admit", other)
-    await cluster.healthy()
+    await cluster.status_where(
+        lambda now: all(one.state == "alive" and one.lease_valid for one in now.nodes), "it is back"
+    )
     await refused(cluster, other, keys / other, **as_decider)
     assert await cluster.workload() == workload
 

@@ -160,6 +160,16 @@ def test_a_place_takes_new_keys_of_its_own_but_not_those_of_others(keys, machine
             key_steps.require_own_keys(Home(folder).bundle(TEXT, place), place)
 
 
+def test_a_place_that_leaves_deletes_its_cluster_files_and_no_data(tmp_path):
+    gone = ["configuration.json", "monitor/cluster.toml.new", "recovery/groups/shop.plan"]
+    kept = ["shop.json", "shop/cluster.toml", "storage_replication/data/instance"]
+    for name in (*gone, *kept):
+        (tmp_path / name).parent.mkdir(parents=True, exist_ok=True)
+        (tmp_path / name).touch()
+    key_steps.delete_cluster_files(tmp_path)
+    assert [name for name in (*gone, *kept) if (tmp_path / name).exists()] == kept
+
+
 def test_the_machine_that_a_witness_left_is_not_called(keys):
     shutting_out.note_move(keys, "witness", "10.0.0.3")
     with pytest.raises(NoAnswer, match="moved away"):

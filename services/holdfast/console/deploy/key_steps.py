@@ -13,8 +13,10 @@ from typing import Any
 
 from holdfast.console.deploy.machine import (
     ASK_WITHIN,
+    CLUSTER,
     ETC,
     MANIFEST,
+    SERVICES,
     Failed,
     as_bytes,
     read_file,
@@ -26,12 +28,12 @@ KEYS_STAMP = "keys.stamp"
 RELOAD_WITHIN, RELOAD_POLL = 60.0, 0.1
 _REGISTER, _PINS = "secrets/public_keys.json", "secrets/pins.json"
 _COPIES = (
-    "*.json*",
-    "*/cluster.toml*",
-    "*/configuration.json*",
+    "configuration.json*",
+    *(f"{one}/{name}*" for one in SERVICES for name in (CLUSTER, "configuration.json")),
     "recovery/groups",
     "failover_decider/inputs",
 )
+"""In the state folder, where the operator may keep data, too."""
 _OPERATORS, _SEED = "secrets/operators.json", "secrets/failover_decider.nk"
 
 

@@ -50,19 +50,16 @@ def objections(
 def effects(cluster: ClusterFile, status: StatusReply | None, place: str) -> Iterator[str]:
     """What follows for the cluster, as sentences."""
     node = cluster.nodes.get(place)
-    if node and (groups := ", ".join(owned(status, place)) if status else "any group"):
+    if node and (groups := ", ".join(owned(status, place)) if status else "any that it owns"):
+        lost = f"{place} counts as a lost host. Its groups ({groups}) start elsewhere"
         if node.fence or node.watchdog or cluster.cluster.fencing == "required":
             yield (
-                f"{place} counts as a lost host. It loses its lease, and {groups} that it owns "
-                "starts elsewhere once it is proven off. If no fence device reaches it, make sure "
-                f"that it is off or cut from your network and storage, then run `holdfast fence "
-                f"confirm {place}`."
+                f"{lost} once it is proven off. If no fence device reaches it, make sure that it "
+                "is off or cut from your network and storage, then run "
+                f"`holdfast fence confirm {place}`."
             )
         else:
-            yield (
-                f"{place} counts as a lost host. {groups} that it owns starts elsewhere when its "
-                "lease has ended. Nothing proves that it has stopped there."
-            )
+            yield f"{lost} when its lease has ended. Nothing proves that they have stopped there."
     if place in cluster.cluster.all_voters():
         yield f"The cluster lacks the vote of {place} until you admit or replace it."
 
