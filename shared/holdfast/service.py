@@ -220,6 +220,7 @@ async def _serve(
     for signum in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(signum, rt.end)
     outbox = rt.spawn(rt.outbox.run(), "outbox")
+    rt.spawn(rt.bus.leader_changes.follow(), "leaders of streams")
     try:
         if before_bus:
             rt.spawn(rt.bus.connect(), "connect")

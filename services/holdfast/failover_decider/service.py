@@ -16,6 +16,7 @@ from holdfast.events.fields import service_entity
 from holdfast.events.health import HealthSignal
 from holdfast.failover_decider.core.messages import (
     Configured,
+    FenceDone,
     Input,
     OverridesSeen,
     PulseHeard,
@@ -45,6 +46,7 @@ from holdfast.failover_decider.shell.duplicate_voter import DuplicateDetector
 from holdfast.failover_decider.shell.effects import Effects
 from holdfast.failover_decider.shell.fence_runs import FenceRuns
 from holdfast.failover_decider.shell.inspections import Inspections
+from holdfast.failover_decider.shell.overdue import Overdue
 from holdfast.failover_decider.shell.publisher import StatusPublisher
 from holdfast.failover_decider.shell.voter import Voter
 from holdfast.lease import electorate
@@ -155,6 +157,7 @@ class Decider:
         await bus.serve(subjects.admin("inspect"), Inspection, inspections.asked)
         self._rt.spawn(inspections.forget(), "inspections")
         self._rt.spawn(self._fences.check_devices(), "check fence devices")
+        self._rt.spawn(Overdue(self._rt, lambda: self._state, self._fences).run(), "overdue")
         self._rt.spawn(self._voter.vote(), "vote")
         self._rt.spawn(self._voter.change(list(self._rt.cluster.nodes)), "change of voters")
         self._rt.spawn(self._buckets.remember(), "buckets")
@@ -206,6 +209,7 @@ class Decider:
 
     def feed(self, happened: Input) -> None:
         """One step of the core, and the start of whatever follows from it."""
+        led = self._state.leading
         self._state, effects = self._recorder.decide(self._state, happened, clock.monotonic())
         try:
             for effect in effects:
@@ -214,6 +218,12 @@ class Decider:
             self._cannot_record(error)
         if effects or not self._routine.repeats(happened):
             self._publisher.collect(clock.monotonic())
+        if isinstance(happened, FenceDone) or (self._state.leading and not led):
+            self._rt.spawn(self._tick_now(), "tick")
+
+    async def _tick_now(self) -> None:
+        """Standing for leader after a proof, and revoking as the new leader, take a tick each."""
+        self.feed(Tick())
 
     def _signal_duplicate_voter(self, problem: str) -> None:
         """Another machine answers under this place's name, or does so no more."""
