@@ -23,6 +23,9 @@ _JUST_REMOVED = (errno.ENOENT, errno.ENODEV, errno.EEXIST)
 """Somebody else has removed the empty group: before it was opened, after that, or within mkdir."""
 _NOWHERE = Path("/dev/null/cgroup")
 
+_mounted: dict[str, tuple[Path, Path] | None] = {}
+"""What `_ours` found, by the name of our own group: a host may have thousands of mounts."""
+
 
 class Cgroup:
     """One control group. It exists while somebody is in it."""
@@ -177,6 +180,13 @@ def _parents() -> list[Path]:
 def _ours() -> tuple[Path, Path] | None:
     """Where version 2 is mounted, and our own group in there."""
     own = name_of("self")
+    found = _mounted.get(own)
+    if found is None or not found[1].is_dir():
+        found = _mounted[own] = _search_mounts(own)
+    return found
+
+
+def _search_mounts(own: str) -> tuple[Path, Path] | None:
     try:
         table = mounts.read()
     except OSError:

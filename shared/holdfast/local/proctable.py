@@ -95,7 +95,9 @@ def family(roots: Iterable[int]) -> Table:
         pid = waiting.pop()
         if pid not in found and (one := read(pid)) is not None:
             found[pid] = one
-            waiting += _children(pid)
+            children = _children(pid)
+            # The kernel may skip a child while another one ends.
+            waiting += {*children, *_children(pid)} if children else ()
     return found
 
 

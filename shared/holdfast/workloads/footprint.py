@@ -10,7 +10,6 @@ from typing import Protocol, runtime_checkable
 import msgspec
 
 from holdfast.kinds.base import ResourceState
-from holdfast.local import proctable
 from holdfast.local.cgroup import Cgroup
 from holdfast.structs import replace
 from holdfast.workloads import logins, processes
@@ -73,7 +72,7 @@ class Footprint(msgspec.Struct, frozen=True, kw_only=True):
     def followed(self) -> "Footprint":
         """With descendants that left its control groups; without what has ended or is empty."""
         workload = self.workload()
-        found = processes.related(workload, proctable.table()) if self.populated() else set()
+        found = processes.related(workload, processes.family(workload))
         inside = {pid for group in workload.cgroups for pid in group.pids()}
         outside = {one for one in found if one.pid not in inside and processes.alive(one)}
         in_use = {path for path in self.cgroups if Cgroup(Path(path)).populated()}

@@ -94,6 +94,16 @@ def related(workload: Workload, table: Table) -> set[Process]:
     return _with_descendants(found, table)
 
 
+def family(workload: Workload) -> Table:
+    """A table for `related` whose cost does not grow with the machine's other processes.
+
+    It lacks a member of the leader's process group that is neither known, nor in a control group of
+    the workload, nor descended from such a process.
+    """
+    known = {one.pid for one in (workload.leader, *workload.kin) if one is not None}
+    return proctable.family(known.union(*(group.pids() for group in workload.cgroups)))
+
+
 def _is(process: Process, table: Table) -> bool:
     return process.pid in table and table[process.pid].process == process
 

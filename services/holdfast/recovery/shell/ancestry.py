@@ -59,18 +59,12 @@ class AncestryTracker:
             if workload.cgroup is None or not workload.cgroup.populated():
                 table = everything()
             elif _LOGINS.exists():
-                table = proctable.family(_known(workload))
+                table = processes.family(workload)
             else:
                 continue
             found = processes.related(workload, table)
             _gather(workload, found, table)
             self._dead_man.know(token, frozenset(found))
-
-
-def _known(workload: Workload) -> set[int]:
-    """Whoever has left the control group is one of these, or descends from one."""
-    seen = {one.pid for one in (workload.leader, *workload.kin) if one is not None}
-    return seen.union(*(group.pids() for group in workload.cgroups))
 
 
 def _gather(workload: Workload, found: set[Process], table: Table) -> None:

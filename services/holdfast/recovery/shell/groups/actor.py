@@ -125,6 +125,7 @@ class Actor:
         """Why the newest state is not on disk."""
         self.readiness = Readiness(plan, lambda: self.state, changed)
         self._recheck = Recheck(plan, emitter.emit)
+        self._watched: tuple[object, list[WatchedResource]] = None, []
         self.signals: tuple[SignalSummary, ...] = ()
         """What the node's pulses said last."""
         self._changes = asyncio.Event()
@@ -243,6 +244,11 @@ class Actor:
 
     def watched(self) -> list[WatchedResource]:
         """The resources the monitor must observe: what ends as it was asked to has not failed."""
+        if self._watched[0] is not self.state:  # asked of every group at each change of any
+            self._watched = self.state, self._running()
+        return self._watched[1]
+
+    def _running(self) -> list[WatchedResource]:
         if self.state.phase == "stopping":
             return []
         return [
