@@ -10,11 +10,11 @@ from pathlib import Path
 
 from holdfast.confirmation import signed_with
 from holdfast.console.keys.rotation import record
-from holdfast.console.keys.rotation.plan import NBD, Phase, Rotation, Step, tokens_in_use
+from holdfast.console.keys.rotation.plan import Phase, Rotation, Step, tokens_in_use
 from holdfast.console.keys.rotation.record import BOTH_AUTHORITIES, keys_of, seed_in
-from holdfast.console.provision import key_list
+from holdfast.console.provision import key_list, nbd_clients
 from holdfast.console.provision import operators as operator_list
-from holdfast.console.provision.credentials import public_key
+from holdfast.console.provision.credentials import READER, public_key
 from holdfast.console.provision.files import folder, write
 from holdfast.console.provision.unfinished import ROTATION
 from holdfast.errors import HoldfastError
@@ -36,9 +36,7 @@ class Changes:
         self._places = [one for one in rotation.places if one not in absent]
         active = operators.read(out).bus_users()
         self._operators = [one for one in rotation.operators() if one in active]
-        listed = key_list.stored(out).client
-        gone = {*absent, *rotation.operators()} - set(self._operators)
-        gone |= {one for one in rotation.people() if one.startswith(NBD) and one not in listed}
+        gone = {*absent, *rotation.people()} - {READER, *active, *nbd_clients.listed(out)}
         self._holders = [one for one in self._scope.holders if one not in gone]
         self._old_keys = {
             user: key

@@ -14,9 +14,6 @@ from holdfast.keys.operators import OPERATOR
 from holdfast.keys.route_tokens import RouteTokens
 from holdfast.wire import StatusReply
 
-NBD = "nbd@"
-"""Begins the name of an NBD client."""
-
 
 class Phase(StrEnum):
     """In this order."""

@@ -3,11 +3,11 @@
 from collections.abc import Sequence
 
 from holdfast.console.keys.distribution import KeyFolder
-from holdfast.console.keys.rotation.plan import NBD, Scope
-from holdfast.console.provision import key_list
+from holdfast.console.keys.rotation.plan import Scope
+from holdfast.console.provision import key_list, nbd_clients
 from holdfast.console.provision.credentials import READER
 from holdfast.errors import HoldfastError
-from holdfast.keys import operators, pins
+from holdfast.keys import operators
 
 
 def chosen(
@@ -40,8 +40,7 @@ def _holders_by_name(folder: KeyFolder) -> dict[str, list[str]]:
     known: dict[str, list[str]] = {}
     for one in active:
         known.setdefault(one.name, []).append(one.user)
-    listed = pins.read(folder.path)
-    clients = [one for one in (listed.client if listed else ()) if one.startswith(NBD)]
+    clients = nbd_clients.listed(folder.path)
     own = [*(one.user for one in active), READER, *clients, *folder.places()]
     return known | {name: [name] for name in own}
 
