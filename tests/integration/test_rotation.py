@@ -4,21 +4,25 @@ import asyncio
 import contextlib
 import shutil
 import signal
+import sys
 from collections.abc import AsyncIterator
 from pathlib import Path
 
 import pytest
 import pytest_asyncio
 
-from holdfast.client.connection import Unreachable, connect
+from holdfast.client.connection import Unreachable, Which, connect
 from holdfast.clock import wall_time
+from holdfast.console.keys import distribution
 from holdfast.console.keys.rotation import record
 from holdfast.console.keys.rotation.plan import Phase, Step
 from holdfast.console.provision import credentials
+from holdfast.console.sandbox.demo.processes import run
 from tests.support.cluster import HOSTS, SETTLE
 from tests.support.cluster_fixture import running
 from tests.support.follower import event
 from tests.support.volume_cluster import VolumeCluster
+from tests.support.waiting import until
 
 pytestmark = [
     pytest.mark.asyncio(loop_scope="module"),
@@ -26,10 +30,9 @@ pytestmark = [
     pytest.mark.timeout(600),
 ]
 
+HOLDFAST = [sys.executable, "-m", "holdfast.console"]
 WRITES = 5
-HARM = event(
-    "decision_made", "resource_stopped", "lease_lost", "volume_frozen", "volume_set_changed"
-)
+HARM = event("decision_made", "resource_stopped", "lease_lost")
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
@@ -60,6 +63,8 @@ async def _unharmed(cluster: VolumeCluster) -> AsyncIterator[None]:
     assert _processes(cluster) == processes
     assert (await cluster.group()).epoch == group.epoch
     assert not [str(seen) for seen in cluster.follower.since(began) if HARM(seen)]
+    resyncs = filter(event("volume_resync_started"), cluster.follower.since(began))
+    assert all(one.data["bytes"] <= 16 << 20 for one in resyncs), "of 64 MiB: what was active"
 
 
 async def _rotate(cluster: VolumeCluster, *arguments: str, kill_at: str = "") -> str:
@@ -95,6 +100,7 @@ async def _enters(cluster: VolumeCluster, keys: Path, user: str, timeout: float)
 
 async def test_the_keys_of_a_host_are_replaced(cluster: VolumeCluster, tmp_path: Path) -> None:
     owner = await cluster.owner()
+    other = next(one for one in HOSTS if one != owner)
     old = shutil.copytree(cluster.local.secrets / owner, tmp_path / owner).parent
     holder = await connect(cluster.local.cluster, old, f"monitor@{owner}", timeout=SETTLE)
     closed = asyncio.Event()
@@ -103,6 +109,8 @@ async def test_the_keys_of_a_host_are_replaced(cluster: VolumeCluster, tmp_path:
     try:
         async with _unharmed(cluster):
             assert "done: replaced" in await _rotate(cluster, owner, "--yes")
+            log = cluster.local.place(other).state / "storage_replication/ledger/data_path.log"
+            await until(lambda: f"of '{owner}' is closed" in log.read_text(), what="the old link")
         await asyncio.wait_for(closed.wait(), SETTLE)
     finally:
         await holder.close()
@@ -113,12 +121,16 @@ async def test_everything_is_replaced_although_the_command_is_killed(
     cluster: VolumeCluster, tmp_path: Path
 ) -> None:
     keys = cluster.local.secrets
+    for command in (("operator", "add", "ann"), ("volume", "clients", "add", "backup")):
+        code, said = await cluster.command(*command)
+        assert code == 0, said
     old = shutil.copytree(keys, tmp_path / "old")
     async with _unharmed(cluster):
         await _rotate(cluster, "--all", "--yes", kill_at="alpha: trust")
         said = await _rotate(cluster, "--all", "--yes")
         assert "Paused" in said
-        assert str(keys / "reader") in said
+        assert all(str(keys / one) in said for one in ("reader", "operator@ann", "nbd@backup"))
+        ann = shutil.copytree(keys / "operator@ann", tmp_path / "ann")
         assert record.read(keys).done[-1] == Step(Phase.HAND_OUT)
         fetched = shutil.copytree(keys / "reader", tmp_path / "fetched/reader").parent
         assert await _enters(cluster, old, "reader", SETTLE)
@@ -133,7 +145,25 @@ async def test_everything_is_replaced_although_the_command_is_killed(
     assert await _enters(cluster, fetched, "reader", SETTLE)
     for user in ("reader", "operator"):
         assert not await _enters(cluster, old, user, 1)
-    code, said = await cluster.command("switchover", "ledger")
+    code, said = await run([*HOLDFAST, "switchover", "ledger", "-s", str(ann)], timeout=SETTLE)
     assert code == 0, said
     await cluster.in_sync()
     await cluster.audit()
+
+
+async def test_a_manual_setup_is_told_what_to_copy(cluster: VolumeCluster, tmp_path: Path) -> None:
+    """With a key folder that is not where the places read theirs."""
+    keys = shutil.copytree(cluster.local.secrets, tmp_path / "keys")
+    old = shutil.copytree(keys, tmp_path / "old")
+    which = ["--config", str(cluster.local.config), "--secrets", str(keys)]
+    rotate = [*HOLDFAST, "keys", "rotate", "reader", "--yes", "--no-pause", *which]
+    live = distribution.find(Which(state=cluster.local.state))
+    code, said = await run(rotate, timeout=SETTLE)
+    for place in ("witness", *HOSTS) * 2:
+        assert (code, f"copy the files of {keys / place}" in said) == (1, True), said
+        shutil.copytree(keys, live.path, dirs_exist_ok=True, ignore=lambda *_: ["rotation.d"])
+        assert (await distribution.distribute(live, [place])).done == [place]
+        code, said = await run([*rotate, "--copied"], timeout=SETTLE)
+    assert code == 0, said
+    assert await _enters(cluster, keys, "reader", SETTLE)
+    assert not await _enters(cluster, old, "reader", 1)

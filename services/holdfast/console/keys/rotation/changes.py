@@ -127,10 +127,8 @@ class Changes:
             for where in (self._out, *(self._out / place for place in self._places)):
                 _copy(self._new / route_tokens.FILE, where / route_tokens.FILE)
             prepared = self._rotation.prepared
-            # Once only: each place would get another one.
-            if (self._out / SYSTEM_TOKEN).exists() and not (
-                prepared and prepared.phase is Phase.DROP
-            ):
+            first = prepared is None or prepared.phase is not Phase.DROP
+            if first and (self._out / SYSTEM_TOKEN).exists():
                 write(self._out / SYSTEM_TOKEN, secrets.token_hex(32))
 
     def _replace_signer(self) -> None:

@@ -3,6 +3,7 @@
 The folder appears and disappears as a whole. Every function raises HoldfastError.
 """
 
+import os
 import secrets
 import shutil
 from pathlib import Path
@@ -108,7 +109,7 @@ def end(out: Path) -> None:
 def _sync(out: Path) -> None:
     try:
         for one in [out, *out.glob("*"), *out.glob(f"*/{OPERATOR}"), *out.glob(f"{ROTATION}/*")]:
-            if one.is_dir():
+            if one.is_dir() and os.access(one, os.R_OK):  # not `lost+found`
                 sync_folder(one)
     except OSError as error:
         raise unwritable(out, error) from error
