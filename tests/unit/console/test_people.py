@@ -30,7 +30,7 @@ TEXT = b"# one\n"
 def folder(tmp_path: Path) -> KeyFolder:
     cluster = load(write_cluster_file(tmp_path, []))
     credentials.initialise(cluster, tmp_path / "keys", tls=True)
-    return KeyFolder(tmp_path / "keys", cluster, "manual")
+    return KeyFolder(tmp_path / "keys", cluster, "deployed")
 
 
 def add(folder: KeyFolder, name: str) -> Path:
@@ -102,6 +102,7 @@ def test_the_shared_key_is_removed_unless_it_is_the_last(folder: KeyFolder) -> N
     assert confirmation.signer_name(folder.path, "root") == "bob"
     assert lines(folder)["operator"] == key_of(folder.path) != shared
     assert home.settings().operators == []
+    assert "alpha" in home.settings().former_operators
     with pytest.raises(ConfirmationError, match="retired"):
         confirmation.check_signer(folder.path / "alpha", shared, "root")
     assert people.remove(folder, "bob", "") == "ann"

@@ -17,7 +17,7 @@ from holdfast.client.configurations import Revision
 from holdfast.client.connection import DEFAULT_CLUSTER, NoCluster, Which, state_folder
 from holdfast.client.tables import Table
 from holdfast.client.terminal import Console
-from holdfast.console.config.verified import Verifier, known_operators
+from holdfast.console.config.verified import MEMORY, Verifier, known_operators
 from holdfast.errors import HoldfastError
 from holdfast.history import audit, event_log
 from holdfast.keys import operators
@@ -226,5 +226,8 @@ def _operators(which: Which) -> Operators | None:
         secrets = which.find().secrets
     except HoldfastError:
         return None
-    known = known_operators(secrets)
-    return known if known.serial or (secrets / operators.REGISTER).exists() else None
+    if any((secrets / name).exists() for name in (operators.FILE, operators.REGISTER, MEMORY)):
+        known = known_operators(secrets)
+        if known.serial or (secrets / operators.REGISTER).exists():
+            return known
+    return None

@@ -224,7 +224,8 @@ def _of_place(found: Backup, place: str, file: Path) -> dict[str, bytes]:
         raise HoldfastError(
             f"has no keys of {place}",
             place=str(file),
-            cure="use an older backup, or create new keys: `Replace a key` in docs/operate.md",
+            cure=f"use an older backup, or give it new keys: `holdfast keys revoke {place}`, then "
+            f"`holdfast keys admit {place}`",
         )
     keys = {
         SECRETS + name.removeprefix(prefix): content

@@ -29,8 +29,8 @@ async def settle(where: Target) -> bool:
         verifier = Verifier(bus, where)
         in_use = await verifier.examine()
         remembered = await verifier.remembered(in_use)
-        if in_use.latest and not remembered:
-            trusted(in_use)  # a decider that names none would make all of them void
+        if in_use.latest and (not remembered or remembered[0].number < verifier.newest):
+            trusted(in_use)  # what a decider leaves out would no longer count
         if remembered and (newest := remembered[0].signed) and newest.key in unsettled:
             await _sign_anew(bus, where, trusted(in_use))
     finally:

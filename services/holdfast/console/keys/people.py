@@ -71,9 +71,9 @@ def remove(folder: KeyFolder, name: str, heir: str) -> str:
     keys = [one.key for one in listed.operators if one.name == name]
     listed = listing.retiring(listed, *keys)
     if heir:
-        home = Home(folder.path)
-        if home.settings().operators:  # before the new key is there, which no place may get
-            home.keep_settings(replace(home.settings(), operators=[]))
+        if folder.setup == "deployed":  # before the new key is there, which no place may get
+            home, places = Home(folder.path), list(folder.cluster.places())
+            home.keep_settings(replace(home.settings(), operators=[], former_operators=places))
         listed = listing.with_key(listed, heir, OPERATOR, _new_key(folder, OPERATOR))
         if folder.tls:
             pin = pin_of((folder.path / OPERATOR / "client.pem").read_bytes())
