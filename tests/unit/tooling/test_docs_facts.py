@@ -191,3 +191,12 @@ def test_the_network_soaks_page_says_what_its_runs_say() -> None:
 def test_the_manual_lists_the_default_notifications() -> None:
     listed = (DOCS / "notifications.md").read_text().partition("## Events")[2]
     assert [name for name in sorted(NOTABLE | CRITICAL) if f"`{name}`" not in listed] == []
+
+
+def test_whatever_the_trust_model_denies_names_a_test_that_uses_tls():
+    tables = re.findall(r"cannot \| test \|\n\|---\|---\|\n((?:\|.*\n)+)", _text("security.md"))
+    assert len(tables) == 6
+    for row in "".join(tables).splitlines():
+        files = re.findall(r"\(\.\./(tests/\S+\.py)\)", row)
+        assert files, row
+        assert all("tls=True" in (ROOT / one).read_text() for one in files), row
