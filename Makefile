@@ -9,7 +9,7 @@ STAMP := $(VENV)/.installed
 # compiles some hundred files, while its lease runs out.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo compose-demo test test-loaded test-newest test-oldest constraints check soak-part lab-and-models-part chaos-part operator-part web soak-all compose-part compose chaos drills fencing network network-soak volumes postgres causes causes-part lab lab-all year year-part traces simulation simulate crash crash-replay soak model bench generate clean
+.PHONY: demo compose-demo test test-loaded test-newest test-oldest constraints check soak-part lab-and-models-part chaos-part operator-part trust web soak-all compose-part compose chaos drills fencing network network-soak volumes postgres causes causes-part lab lab-all year year-part traces simulation simulate crash crash-replay soak model bench generate clean
 
 $(STAMP): pyproject.toml constraints.txt
 	$(PYTHON) -m venv --clear $(VENV)
@@ -88,6 +88,13 @@ OPERATOR_PART := tests/web/test_failover.py \
 	tests/integration/test_notices.py::test_nothing_is_lost_through_crashes_a_takeover_and_an_outage_of_the_receiver
 operator-part: $(STAMP)
 	$(BIN)/pytest -n 3 --dist loadfile --no-loadscope-reorder $(OPERATOR_PART)
+
+# What docs/security.md says that each holder of keys cannot do, on clusters with TLS.
+TRUST := $(addprefix tests/integration/test_, \
+	rotation.py operators.py revocation.py signed_requests.py trust_model.py local_users.py) \
+	tests/volumes/test_admission.py
+trust: $(STAMP)
+	$(BIN)/pytest -n 2 --dist loadfile --no-loadscope-reorder -m 'chaos or volumes' $(TRUST)
 
 # The page in a browser (Debian: chromium chromium-driver).
 web: $(STAMP)

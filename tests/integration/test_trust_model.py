@@ -19,8 +19,9 @@ from holdfast.client.leader import ask
 from holdfast.console.commands import operator
 from holdfast.console.provision import bus_config, certificates, credentials
 from holdfast.console.sandbox.preflight import find_nats_server
+from holdfast.events.policies import Scope
 from holdfast.structs import replace
-from holdfast.wire import ClearRequest
+from holdfast.wire import Begun, MaintenanceRequest
 from tests.support.cluster import RunningCluster, eventually
 from tests.support.cluster_fixture import running
 from tests.support.nats import free_ports
@@ -141,14 +142,17 @@ async def test_no_key_deletes_or_writes_a_record_by_a_reply(cluster):
 async def test_a_person_is_recorded_under_the_name_of_the_key(cluster):
     assert await operator.add("ann", which=Which(state=cluster.local.state)) == 0
     bus = await Which(state=cluster.local.secrets / "operator@ann").connect()
+    request = MaintenanceRequest(
+        action="on", scope=Scope.GROUP, name="ledger", seconds=1.0, reason="work", operator="bob"
+    )
 
     async def answered():
         with contextlib.suppress(Unreachable):
-            return bool(await ask(bus, ClearRequest(scope="node", name="beta", operator="bob")))
+            return isinstance(await ask(bus, request), Begun)
         return False
 
     try:
-        await eventually(answered, "a leader answers")
+        await eventually(answered, "a leader accepts the request")
     finally:
         await bus.close()
     assert (await cluster.seen("operator_request")).data["operator"] == "ann"
