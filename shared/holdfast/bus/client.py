@@ -118,7 +118,10 @@ class FailFastClient(Client):
             if self._pings_outstanding > self.options["max_outstanding_pings"]:
                 await self._process_op_err(nats.errors.StaleConnectionError())
                 return
-            await self._send_ping()
+            try:
+                await self._send_ping()
+            except (RuntimeError, AttributeError):  # how a closed TLS transport refuses
+                return
 
     def _drop_unsent(self) -> None:
         self._pending.clear()

@@ -148,13 +148,17 @@ class SamplingProbe:
 
     async def run(self, report: Report) -> None:
         """Measure, report, wait."""
+        same = HOLD_SAMPLES
         while True:
-            sample = await self._measure()
-            self._exceeded = self._threshold.exceeded(sample.value, self._exceeded)
+            sample, was = await self._measure(), self._exceeded
+            self._exceeded = self._threshold.exceeded(sample.value, was)
+            same = same + 1 if self._exceeded == was else 0
             state = Health.DEGRADED if self._exceeded else Health.OK
             hold = HOLD_SAMPLES * self._interval
             reason = f"{sample.reason} ({self._threshold.describe(sample.value, self._exceeded)})"
             report(self.subject.seen(state, reason, sample.measurements, hold=hold))
             if self._idle is not None and not self._exceeded:
                 await self._idle(sample)
-            await asyncio.sleep(ticks.until(self._interval))
+            # Shorter pauses after a change would make it count one sample later.
+            steady = same >= HOLD_SAMPLES
+            await asyncio.sleep(ticks.until(self._interval) if steady else self._interval)
