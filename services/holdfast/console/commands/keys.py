@@ -37,7 +37,9 @@ class Holder(msgspec.Struct, frozen=True, kw_only=True):
 
 @app.command(name="list")
 def list_(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
-    """Show whose keys count, by the key folder. `holdfast doctor` shows if a place is behind.
+    """Show whose keys count, by the key folder.
+
+    `holdfast doctor` shows if a place is behind.
 
     Parameters
     ----------
@@ -102,8 +104,9 @@ def _certificates(folder: KeyFolder, holder: Holder) -> str:
 
 @app.command
 async def revoke(place: str, /, *, force: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
-    """Make a place's keys and certificates useless, without contacting it. Nothing is restarted.
+    """Make a place's keys and certificates useless, without contacting it.
 
+    Nothing is restarted.
     Exit code 1 means that it can still get in somewhere: the output says where, and the cure.
     It can be run again at any time.
 
@@ -122,7 +125,9 @@ async def revoke(place: str, /, *, force: bool = False, which: Which = DEFAULT_C
 async def admit(
     place: str, package: Path | None = None, /, *, which: Which = DEFAULT_CLUSTER
 ) -> int:
-    """Give a revoked place new keys, and restart it. Whoever answers at its address gets them.
+    """Give a revoked place new keys, and restart it.
+
+    Whoever answers at its address gets them.
 
     Parameters
     ----------

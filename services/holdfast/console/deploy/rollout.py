@@ -145,8 +145,8 @@ class Rollout:
         """Whether the hosts' own files, read over ssh, have what `unsigned` changes in `base`."""
         if base == unsigned:
             return True
-        hosts, files = parsed(self.text).nodes, []
-        for name in hosts.keys() & self.home.admitted(parsed(self.text)):
+        hosts, files = parsed(self.text).nodes.keys() & self.home.admitted(parsed(self.text)), []
+        for name in hosts:
             with suppress(NoAnswer):
                 if text := (await self._inspect(name)).found["text"]:
                     files.append(parsed(text))
