@@ -60,7 +60,7 @@ Transactions a second of PostgreSQL on the volume: higher is better.
 - The failover has no fence device and the profile `tolerant`, so 15 s of it are the lease.
 - The hosts are user-mode Linux with one processor each. A system call costs far more there than on
   real hardware, which burdens Holdfast's data path, a process, and not the drivers in the kernel.
-  [The profile](data-path.md) is of a native kernel.
+  [What a write costs](data-path.md) counts them.
 - Holdfast encrypts its replication with TLS. The others send plain text.
 """
 
