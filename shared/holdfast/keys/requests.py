@@ -159,7 +159,7 @@ class Gate:
         if _own_key(request) is not None:
             return request
         assert isinstance(request, Change), request
-        name = proofs.marked(request.operator, proofs.UNSIGNED)
+        name = proofs.marked(request.operator or operators.OPERATOR, proofs.UNSIGNED)
         return replace(request, operator=name, proof=UNSET)
 
     def _verified(
