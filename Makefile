@@ -77,13 +77,16 @@ CHAOS_PART := $(addprefix tests/integration/test_, \
 	backup.py::test_a_cluster_that_is_gone_is_set_up_again_with_its_keys \
 	kind_systemd.py::test_units_are_started_watched_and_stopped[systemd_stops.py] \
 	node_drain.py \
+	elections.py \
 	policies.py::test_a_group_in_maintenance_is_not_restarted_until_it_is_over)
 chaos-part: $(STAMP)
 	$(BIN)/pytest -n 3 --dist loadfile --no-loadscope-reorder $(CHAOS_PART)
 
-# What an operator works with: the page, messages, the doctor, and moving data.
+# What an operator works with: the page, messages, the doctor, keys, and moving data.
 OPERATOR_PART := tests/web/test_failover.py \
 	tests/volumes/test_folders.py::test_an_interruption_at_any_step_leaves_one_whole_copy[volume-power] \
+	tests/integration/test_revocation.py \
+	tests/integration/test_trust_model.py \
 	tests/integration/test_doctor_hosts.py \
 	tests/integration/test_notices.py::test_nothing_is_lost_through_crashes_a_takeover_and_an_outage_of_the_receiver
 operator-part: $(STAMP)
@@ -225,10 +228,10 @@ soak: $(STAMP)
 model:
 	tests/model/run
 
-# Measures beside peers in one run (root; installs Debian packages): docs/benchmarks. N faults each,
-# or with WHAT=volumes up to N rounds, at most about 12 minutes.
+# Measures beside peers in one run (root; installs Debian packages): docs/benchmarks. WHAT is failover,
+# volumes, drivers, idle or growth; N the faults or rounds. tests/benchmarks/README.md has the times.
 WHAT ?= failover
-bench: N = 5
+bench: N = $(if $(filter failover,$(WHAT)),20,5)
 bench: $(STAMP)
 	tests/benchmarks/$(WHAT)/setup
 	$(BIN)/python -m tests.benchmarks.$(WHAT) --runs $(N) $(BENCH_FLAGS)
