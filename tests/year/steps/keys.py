@@ -24,6 +24,7 @@ def revoke(site: Site, place: str) -> None:
     if place != WITNESS:
         site.boot(place)
     site.check(replace(site.model, away=place))
+    site.disturbs(places=[place])
     site.desk.run(f"holdfast keys admit {place}")
     assert _server_key(site, place) != was
 
