@@ -8,13 +8,14 @@ import tarfile
 from collections.abc import AsyncIterator, Awaitable, Callable
 from datetime import UTC, datetime
 from pathlib import Path
+from typing import Any
 
 import pytest
 import pytest_asyncio
 
 from holdfast import confirmation
 from holdfast.applied.signed import digest, pack, sign
-from holdfast.bus import subjects
+from holdfast.bus import reserved, subjects
 from holdfast.bus.bus import BusError
 from holdfast.client import configurations
 from holdfast.client.configurations import Revision
@@ -112,7 +113,9 @@ async def store(cluster: RunningCluster, configuration: Configuration) -> None:
 
     async def stored() -> bool:
         with contextlib.suppress(BusError):
-            return "seq" in await bus.request(subject, configuration, dict, timeout=10.0)
+            return "seq" in await bus.request(
+                reserved.subject(subject), configuration, dict, timeout=10.0
+            )
         return False
 
     try:
@@ -210,9 +213,12 @@ async def witness_answers(
             signed=one.signed and replace(one.signed, packed=b""),
         )
 
+    async def no_gate(*given: Any) -> ConfigurationReply | None:
+        return await asked(given[3])
+
     bus = await cluster.local.connect("failover_decider@witness")
     try:
-        await bus.serve(subjects.admin("decider"), AdminRequest, asked)
+        await bus.serve(subjects.admin("decider"), AdminRequest, asked, no_gate)
         yield
     finally:
         await bus.close()
