@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import functools
 import gc
 import logging
 import os
@@ -15,6 +16,7 @@ from holdfast import clock, ids
 from holdfast.applied.cluster_file import InUse, in_use
 from holdfast.applied.follower import ConfigFollower
 from holdfast.applied.stored import Home
+from holdfast.bus import own_server
 from holdfast.bus.bus import Bus
 from holdfast.bus.credentials import bus_of, path_of
 from holdfast.bus.decoding import Rejects
@@ -221,6 +223,8 @@ async def _serve(
         loop.add_signal_handler(signum, rt.end)
     outbox = rt.spawn(rt.outbox.run(), "outbox")
     rt.spawn(rt.bus.leader_changes.follow(), "leaders of streams")
+    dial = functools.partial(bus_of, rt.cluster, rt.place, rt.service, rt.secrets)
+    rt.spawn(own_server.prefer(rt.bus, dial), "own server")
     try:
         if before_bus:
             rt.spawn(rt.bus.connect(), "connect")

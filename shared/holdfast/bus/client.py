@@ -94,6 +94,12 @@ class FailFastClient(Client):
         """Reset the connection, with all that was not sent yet."""
         self._safe.close()
 
+    async def move_to(self, url: str) -> None:
+        """Connect anew, to this one of the servers first."""
+        if self.is_connected:
+            self._server_pool.sort(key=lambda server: server.uri.geturl() != url)
+            await self._process_op_err(nats.errors.StaleConnectionError())
+
     async def _select_next_server(self) -> None:
         """nats-py calls this before each attempt to connect."""
         seed = self.stored_seed()

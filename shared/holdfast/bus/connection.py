@@ -65,7 +65,7 @@ class Connection:
         self.client = FailFastClient(local)
         self.echo = True
         """Whether its subscriptions receive its own messages. To be set before `connect`."""
-        self._name, self._inbox, self._seed, self._tls = name, inbox, seed, tls
+        self._name, self.inbox, self._seed, self._tls = name, inbox, seed, tls
         self._server = ""
         self._last_error: Exception | None = None
         self._started = self._closing = False
@@ -93,7 +93,7 @@ class Connection:
             await self.client.connect(
                 self.servers,
                 name=self._name,
-                inbox_prefix=self._inbox,
+                inbox_prefix=self.inbox,
                 nkeys_seed_str=read_seed(self._seed) if self._seed else None,
                 tls=self._tls,
                 dont_randomize=True,

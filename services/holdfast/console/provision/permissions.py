@@ -5,7 +5,7 @@ from fnmatch import fnmatchcase
 
 import msgspec
 
-from holdfast.bus import relay, reserved, subjects
+from holdfast.bus import own_server, relay, reserved, subjects
 from holdfast.config.model import ClusterFile
 
 WITNESS_SERVICES = ("failover_decider", "notifier", "web")
@@ -63,6 +63,7 @@ def grant(user: str, everybody: Collection[str] = ()) -> Grant:
     granted = _GRANTS[service](place)
     # Every service writes to a stream, and stops waiting for a leader that was replaced.
     elections = [subjects.LEADER_ELECTED] if service in NODE_SERVICES else []
+    probes = [f"{inbox(user)}.{own_server.PROBE}"] if service in NODE_SERVICES else []
 
     def inboxes(patterns: list[str]) -> list[str]:
         found = (one for one in everybody if any(fnmatchcase(one, by) for by in patterns))
@@ -72,6 +73,7 @@ def grant(user: str, everybody: Collection[str] = ()) -> Grant:
         granted,
         publish=[
             *granted.publish,
+            *probes,
             # Replies have two tokens after the prefix. A watch of records has one.
             *(f"{one}.*.*" for one in inboxes(granted.asked_by)),
             *(f"{one}.>" for one in inboxes(granted.relays_for)),
