@@ -1,4 +1,4 @@
-"""Operators' keys through an upgrade and back, under systemd."""
+"""Operators' keys through an upgrade, under systemd."""
 
 import json
 
@@ -66,7 +66,7 @@ def test_a_former_key_is_retired_by_the_upgrade_and_the_shared_one_later(tmp_pat
         assert operators(desk)[1] is False
         assert alpha.run(SERVICES) == services
 
-        desk.run(f"holdfast upgrade {old}")
-        assert "# by Ann" in desk.run(f"{earlier} config show")
+        assert "older than signed requests" in desk.run(f"holdfast upgrade {old}", code=2)
+        assert alpha.run(SERVICES) == services
         desk.status()
         assert alpha.run(WORKLOAD) == workload

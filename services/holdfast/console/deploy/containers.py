@@ -112,6 +112,11 @@ def extends_leases(environment: str) -> bool:
     return "--network" in in_image(environment, "holdfast maintenance on --help")
 
 
+def signs_requests(environment: str) -> bool:
+    """Whether that version has signed requests, and writes the records where they are reserved."""
+    return "yes" in in_image(environment, "holdfast operator -h >/dev/null 2>&1 && echo yes || :")
+
+
 def keeps_workloads(files: Files, environment: str) -> bool:
     """Whether what the services of that version start outlives their restart."""
     return defines(_project(files, environment), WORKLOADS)

@@ -147,6 +147,12 @@ def extends_leases(environment: str) -> bool:
     return "--network" in run(f"{environment}/bin/holdfast", "maintenance", "on", "--help")
 
 
+def signs_requests(environment: str) -> bool:
+    """Whether that version has signed requests, and writes the records where they are reserved."""
+    asked = '"$0" operator --help >/dev/null 2>&1 && echo yes || :'
+    return "yes" in run("sh", "-c", asked, f"{environment}/bin/holdfast")
+
+
 def keeps_workloads(files: Files, environment: str) -> bool:
     """Whether what the services start outlives their restart: the units see to that."""
     return True

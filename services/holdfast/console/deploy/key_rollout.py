@@ -1,10 +1,14 @@
 """What a rollout does with the list of keys. Every function raises HoldfastError."""
 
 from holdfast.config import ClusterFile
-from holdfast.console.deploy.drivers import Place
+from holdfast.console.deploy.drivers import Place, Steps
 from holdfast.console.deploy.home import Home
 from holdfast.console.deploy.running import report
 from holdfast.console.provision import key_list, shutting_out
+from holdfast.console.provision.operators import save
+from holdfast.errors import HoldfastError
+from holdfast.keys import operators
+from holdfast.structs import replace
 
 
 def list_certificates(home: Home, places: list[Place]) -> None:
@@ -15,6 +19,28 @@ def list_certificates(home: Home, places: list[Place]) -> None:
     unlisted = key_list.stored(home.path).unlisted
     found = {one.name: one.found["certificates"] for one in places if one.name in unlisted}
     key_list.add_found(home.path, found)
+
+
+async def allow_version(home: Home, steps: Steps, places: list[Place]) -> bool:
+    """Keep a version without signed requests out of a cluster that demands them.
+
+    Such a version could write no record there (`holdfast.bus.reserved`), so nothing would fail
+    over. A cluster that is not installed yet drops the demand instead: then returns True.
+    """
+    listed = operators.read(home.path)
+    changed = [one for one in places if one.environment != one.found["environment"]]
+    if listed.unsigned or not changed:
+        return False
+    if await changed[0].remote.run(steps.signs_requests, changed[0].environment):
+        return False
+    if listed.serial > 1 or any(one.found["environment"] for one in places):
+        raise HoldfastError(
+            "is older than signed requests, and could not fail over in this cluster",
+            place=changed[0].environment,
+            cure="use a version that has `holdfast operator`",
+        )
+    save(home.path, replace(listed, unsigned=True))
+    return True
 
 
 def shut_out_former_places(home: Home, cluster: ClusterFile) -> None:

@@ -179,6 +179,9 @@ class Rollout:
         # A command that is resumed meets this text on some places, and nobody has signed it.
         copies.note_seen(self.home.path, machine.as_bytes(self.text))
         await self._on_each("preparing", one, self.places)
+        if await key_rollout.allow_version(self.home, self.steps, self.places):
+            key_list.record(self.home.path)
+            await self._on_each("preparing", one, self.places)
 
     async def start(self, places: Iterable[Place]) -> None:
         """Start what does not run there."""
