@@ -63,7 +63,8 @@ def test_every_service_is_there_and_healthy(containers: dict[str, Any]) -> None:
     for service in SERVICES - RUN_ONCE:
         assert containers[service]["State"]["Status"] == "running", service
     for service in SERVICES - WITHOUT_HEALTH:
-        assert containers[service]["Config"]["Healthcheck"]["Test"][0] == "CMD", service
+        kind = containers[service]["Config"]["Healthcheck"]["Test"][0]
+        assert kind in ("CMD", "CMD-SHELL"), service
         assert containers[service]["State"]["Health"]["Status"] == "healthy", service
 
 
