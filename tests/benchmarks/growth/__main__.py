@@ -18,7 +18,7 @@ from tests.benchmarks.machine import facts
 def main():
     parser = argparse.ArgumentParser(prog="tests.benchmarks.growth")
     parser.add_argument("--runs", help="ignored: each size is measured once")
-    parser.add_argument("--sizes", default="3x4,3x16,3x32,3x64,7x64,15x64")
+    parser.add_argument("--sizes", default="3x4,3x16,3x64,7x64,15x64")
     parser.add_argument("--out", type=Path, default=Path("docs/benchmarks"))
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))
@@ -28,13 +28,18 @@ def main():
         points.append(asyncio.run(measure(folder, *map(int, size.split("x")))))
         shutil.rmtree(folder)
         print(points[-1], flush=True)  # noqa: T201
+        _write(options.out, machine, points)
+
+
+def _write(out, machine, points):
+    """After each size, since the largest may be too much for this machine."""
     taken = f"{datetime.now(UTC):%Y-%m-%d %H:%M} UTC"
     measurement = report.Measurement(taken=taken, machine=machine, points=points)
-    options.out.mkdir(parents=True, exist_ok=True)
+    out.mkdir(parents=True, exist_ok=True)
     data = msgspec.json.format(msgspec.json.encode(measurement), indent=1)
-    (options.out / "growth.json").write_bytes(data + b"\n")
-    (options.out / "growth.md").write_text(report.page(measurement))
-    (options.out / "growth.svg").write_text(report.plot(points))
+    (out / "growth.json").write_bytes(data + b"\n")
+    (out / "growth.md").write_text(report.page(measurement))
+    (out / "growth.svg").write_text(report.plot(points))
 
 
 if __name__ == "__main__":

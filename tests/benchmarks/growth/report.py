@@ -34,6 +34,7 @@ METHOD = """\
 ## How it is measured
 - All hosts are processes of one machine, as with `holdfast up`, at the profile `standard`; three
   of them vote. They share its processors, so times at many hosts are longer than on real ones.
+  The run goes up to 15 hosts, and ends where the machine is too small: two cores are, for 15.
 - A group is one program that starts at once, and one host has all groups. Each figure is of one
   run.
 - *failover* lasts from the power cut of that host until the last group runs again. *drain* is
