@@ -6,7 +6,7 @@ import signal
 import subprocess
 import sys
 from collections.abc import AsyncIterator
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from pathlib import Path
 
 import nkeys  # type: ignore[import-untyped]
@@ -350,7 +350,8 @@ async def host(
 def kill_workloads(folder: Path) -> None:
     """Every process that carries a token and was told of this folder."""
     for pid in workloads(folder):
-        os.kill(pid, signal.SIGKILL)
+        with suppress(ProcessLookupError):  # a check's command may have ended by now
+            os.kill(pid, signal.SIGKILL)
 
 
 def workloads(folder: Path) -> list[int]:
