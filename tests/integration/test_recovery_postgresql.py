@@ -57,7 +57,8 @@ def data() -> Iterator[Path]:
         subprocess.run(initdb, check=True, capture_output=True, timeout=60, cwd="/")
         yield made
         for pid in of_database(made):
-            os.kill(pid, signal.SIGKILL)
+            with contextlib.suppress(ProcessLookupError):
+                os.kill(pid, signal.SIGKILL)
 
 
 @pytest.mark.parametrize("groups", [True, False], ids=["cgroup", "no cgroup"])

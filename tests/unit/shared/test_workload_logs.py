@@ -1,5 +1,6 @@
 """What workloads write stays within bounds while they write, whoever of Holdfast is dead."""
 
+import contextlib
 import os
 import signal
 import subprocess
@@ -34,7 +35,8 @@ def logs(tmp_path: Path) -> Iterator[Path]:
     """A folder without a keeper at the end."""
     yield tmp_path
     for pid in keepers(tmp_path):
-        os.kill(pid, signal.SIGKILL)
+        with contextlib.suppress(ProcessLookupError):
+            os.kill(pid, signal.SIGKILL)
 
 
 def test_the_last_of_it_is_kept_from_the_beginning_of_a_line(logs: Path) -> None:
