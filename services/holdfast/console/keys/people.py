@@ -1,7 +1,6 @@
 """Makes and retires people's keys in the key folder. Each function can be repeated."""
 
 import re
-import shutil
 from pathlib import Path
 
 from holdfast.console.config import copies
@@ -9,8 +8,8 @@ from holdfast.console.deploy.home import Home
 from holdfast.console.keys.distribution import KeyFolder
 from holdfast.console.provision import certificates, credentials, key_list
 from holdfast.console.provision import operators as listing
+from holdfast.console.provision.files import delete_folder, write
 from holdfast.console.provision.files import folder as make_folder
-from holdfast.console.provision.files import unwritable, write
 from holdfast.console.provision.unfinished import refuse_during_rotation
 from holdfast.errors import HoldfastError
 from holdfast.keys import operators
@@ -40,7 +39,7 @@ def add(folder: KeyFolder, name: str, cluster_file: Path) -> tuple[Path, bool]:
         raise HoldfastError(problem, place=str(cluster_file), cure=cure) from error
     _need_authority(folder)
     listing.reconcile(folder.path)
-    _delete(own)
+    delete_folder(own)
     make_folder(own)
     key = _new_key(folder, user)
     write(own / OPERATOR / USER_FILE, f"{user}\n")
@@ -79,7 +78,7 @@ def remove(folder: KeyFolder, name: str, heir: str) -> str:
             pin = pin_of((folder.path / OPERATOR / "client.pem").read_bytes())
             key_list.set_pins(folder.path, OPERATOR, "client", [pin])
     listing.save(folder.path, replace(listed, unsigned=listed.unsigned and name != SHARED))
-    _delete(folder.path / personal_user(name))
+    delete_folder(folder.path / personal_user(name))
     key_list.withdraw(folder.path, keys)
     return heir
 
@@ -130,12 +129,3 @@ def _new_key(folder: KeyFolder, user: str) -> str:
         certificates.issue_client(folder.path, seed.parent, user)
     write(seed, listing.new_seed())
     return credentials.public_key(seed)
-
-
-def _delete(path: Path) -> None:
-    try:
-        shutil.rmtree(path)
-    except FileNotFoundError:
-        pass
-    except OSError as error:
-        raise unwritable(path, error) from error

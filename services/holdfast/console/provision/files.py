@@ -1,6 +1,7 @@
 """Files that hold secrets or state: created whole, with their mode, or not at all."""
 
 import os
+import shutil
 from collections.abc import Iterator
 from contextlib import contextmanager
 from pathlib import Path
@@ -33,6 +34,22 @@ def write(path: Path, content: str | bytes, mode: int = 0o600, *, group: int | N
     """
     with replacing(path, mode, group=group) as file:
         file.write(content.encode() if isinstance(content, str) else content)
+
+
+def write_changed(path: Path, content: bytes, mode: int) -> None:
+    """As `write`, unless the file has this content already."""
+    if not path.exists() or path.read_bytes() != content:
+        write(path, content, mode)
+
+
+def delete_folder(path: Path) -> None:
+    """Delete a folder with all in it, if it is there. Raises FileError."""
+    try:
+        shutil.rmtree(path)
+    except FileNotFoundError:
+        pass
+    except OSError as error:
+        raise unwritable(path, error) from error
 
 
 @contextmanager

@@ -10,7 +10,7 @@ from pathlib import Path
 import msgspec
 
 from holdfast.bus.members import ROUTE_TOKEN
-from holdfast.console.provision.files import write
+from holdfast.console.provision.files import write_changed
 from holdfast.console.provision.permissions import PEOPLE
 from holdfast.errors import HoldfastError
 from holdfast.keys import operators, pins
@@ -42,7 +42,7 @@ def read_register(folder: Path) -> dict[str, str]:
 
 def write_register(folder: Path, register: Mapping[str, str]) -> None:
     """Replace the folder's register."""
-    _write_changed(folder / REGISTER, _formatted(register), 0o644)
+    write_changed(folder / REGISTER, _formatted(register), 0o644)
 
 
 def place_of(user: str) -> str:
@@ -79,7 +79,7 @@ def record(folder: Path, listed: Pins | None = None) -> None:
     if listed is not None:
         people = {*PEOPLE, *operators.read(folder).bus_users()}
         listed = _counted(folder, _with_certificates(folder, listed, places, people))
-        _write_changed(folder / pins.FILE, _formatted(listed), 0o644)
+        write_changed(folder / pins.FILE, _formatted(listed), 0o644)
         # So that the console refuses the nats-server of a revoked place.
         _copy(folder, operators.OPERATOR, pins.FILE, 0o644)
     for place in places:
@@ -186,12 +186,7 @@ def _pin(certificate: bytes, place: str) -> str:
 
 def _copy(folder: Path, holder: str, name: str, mode: int) -> None:
     if (folder / holder).is_dir() and (folder / name).exists():
-        _write_changed(folder / holder / name, (folder / name).read_bytes(), mode)
-
-
-def _write_changed(path: Path, content: bytes, mode: int) -> None:
-    if not path.exists() or path.read_bytes() != content:
-        write(path, content, mode)
+        write_changed(folder / holder / name, (folder / name).read_bytes(), mode)
 
 
 def _formatted(value: object) -> bytes:

@@ -4,7 +4,6 @@ Each function that changes the folder raises HoldfastError, and can be repeated.
 """
 
 import re
-import shutil
 from collections.abc import Collection, Iterator
 from pathlib import Path
 
@@ -14,7 +13,7 @@ from holdfast.config.model import ClusterFile
 from holdfast.config.volume_check import replicated
 from holdfast.config.volumes import NBD_CLIENT
 from holdfast.console.provision import certificates, key_list
-from holdfast.console.provision.files import unwritable
+from holdfast.console.provision.files import delete_folder
 from holdfast.console.provision.unfinished import refuse_during_rotation
 from holdfast.errors import HoldfastError
 from holdfast.keys import pins
@@ -62,12 +61,7 @@ def remove(keys: Path, client: str) -> bool:
     if known:
         refuse_during_rotation(keys)
         key_list.set_pins(keys, client, "client", [])
-    try:
-        shutil.rmtree(keys / client)
-    except FileNotFoundError:
-        pass
-    except OSError as error:
-        raise unwritable(keys / client, error) from error
+    delete_folder(keys / client)
     return known
 
 

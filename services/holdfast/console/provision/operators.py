@@ -12,7 +12,7 @@ import msgspec
 import nkeys  # type: ignore[import-untyped]
 
 from holdfast.confirmation import signed_with
-from holdfast.console.provision.files import write
+from holdfast.console.provision.files import write, write_changed
 from holdfast.keys import operators, signed_list
 from holdfast.keys.operators import FILE, OPERATOR, REGISTER, SHARED, Operator, Operators
 from holdfast.parsing import text
@@ -100,9 +100,9 @@ def save(out: Path, listed: Operators) -> None:
     places = [path.parent for path in out.glob(f"*/{REGISTER}")]
     people = [folder_of(out, user) for user in listed.bus_users() if user != OPERATOR]
     for where in (out, *places, *filter(Path.is_dir, people)):
-        _update(where / FILE, content)
+        write_changed(where / FILE, content, 0o644)
     for where in (out, *places):
-        _update(where / REGISTER, msgspec.json.format(register, indent=2))
+        write_changed(where / REGISTER, msgspec.json.format(register, indent=2), 0o644)
 
 
 def _endorsed(out: Path, one: Operator, signer: str) -> Operator:
@@ -133,8 +133,3 @@ def _register(out: Path) -> dict[str, str]:
         raise operators.OperatorsUnreadable(
             f"cannot be read: {error}", place=str(out / REGISTER), cure="restore it from a backup"
         ) from error
-
-
-def _update(path: Path, content: bytes) -> None:
-    if not path.exists() or path.read_bytes() != content:
-        write(path, content, 0o644)

@@ -11,10 +11,10 @@ from pathlib import Path
 from holdfast.confirmation import signed_with
 from holdfast.console.keys.rotation import record
 from holdfast.console.keys.rotation.plan import Phase, Rotation, Step, tokens_in_use
-from holdfast.console.keys.rotation.record import BOTH_AUTHORITIES, keys_of, seed_in
+from holdfast.console.keys.rotation.record import BOTH_AUTHORITIES, keys_of
 from holdfast.console.provision import key_list, nbd_clients
 from holdfast.console.provision import operators as operator_list
-from holdfast.console.provision.credentials import READER, public_key
+from holdfast.console.provision.credentials import READER, public_key, seed_file
 from holdfast.console.provision.files import folder, write
 from holdfast.console.provision.unfinished import ROTATION
 from holdfast.errors import HoldfastError
@@ -154,7 +154,7 @@ class Changes:
 
     def _new_seed(self, user: str) -> Path:
         personal = user in self._operators
-        return self._new / user / f"{OPERATOR}.nk" if personal else seed_in(self._new, user)
+        return self._new / user / f"{OPERATOR}.nk" if personal else seed_file(self._new, user)
 
     def _new_key(self, user: str) -> str:
         return public_key(self._new_seed(user))

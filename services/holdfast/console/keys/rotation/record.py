@@ -5,7 +5,6 @@ The folder appears and disappears as a whole. Every function raises HoldfastErro
 
 import os
 import secrets
-import shutil
 from pathlib import Path
 
 import msgspec
@@ -13,7 +12,8 @@ import msgspec
 from holdfast.config.model import ClusterFile
 from holdfast.console.keys.rotation.plan import Rotation, Scope
 from holdfast.console.provision import certificates, key_list
-from holdfast.console.provision.files import folder, unwritable, write
+from holdfast.console.provision.credentials import seed_file
+from holdfast.console.provision.files import delete_folder, folder, unwritable, write
 from holdfast.console.provision.operators import new_seed
 from holdfast.console.provision.unfinished import ROTATION
 from holdfast.errors import HoldfastError
@@ -48,7 +48,7 @@ def read(out: Path) -> Rotation | None:
 def begin(out: Path, cluster: ClusterFile, scope: Scope, places: list[str]) -> Rotation:
     """Make all new keys. Nothing else in the key folder changes yet."""
     new = out / _UNUSED
-    _delete(new)
+    delete_folder(new)
     folder(new)
     register = key_list.read_register(out)
     old_keys = {
@@ -60,7 +60,7 @@ def begin(out: Path, cluster: ClusterFile, scope: Scope, places: list[str]) -> R
     for holder in scope.holders:
         folder(new / holder)
     for user in old_keys:
-        write(seed_in(new, user), new_seed())
+        write(seed_file(new, user), new_seed())
     for user in rotation.operators():
         write(new / user / f"{OPERATOR}.nk", new_seed())
     if scope.token:
@@ -73,12 +73,6 @@ def begin(out: Path, cluster: ClusterFile, scope: Scope, places: list[str]) -> R
     _rename(new, out / ROTATION)
     _sync(out)
     return rotation
-
-
-def seed_in(new: Path, user: str) -> Path:
-    """Where the new seed of a service or of the reader lies."""
-    service, _, place = user.partition("@")
-    return new / (place or service) / f"{service}.nk"
 
 
 def _certify(out: Path, new: Path, cluster: ClusterFile, rotation: Rotation) -> None:
@@ -103,7 +97,7 @@ def end(out: Path) -> None:
     """Delete the folder."""
     if (out / ROTATION).exists():
         _rename(out / ROTATION, out / _UNUSED)
-    _delete(out / _UNUSED)
+    delete_folder(out / _UNUSED)
 
 
 def _sync(out: Path) -> None:
@@ -120,11 +114,3 @@ def _rename(source: Path, target: Path) -> None:
         source.rename(target)
     except OSError as error:
         raise unwritable(target, error) from error
-
-
-def _delete(path: Path) -> None:
-    try:
-        if path.exists():
-            shutil.rmtree(path)
-    except OSError as error:
-        raise unwritable(path, error) from error
