@@ -11,7 +11,8 @@ from holdfast.errors import HoldfastError
 from holdfast.events import Draft
 from holdfast.events.fields import resource_entity
 from holdfast.ids import uuid7
-from holdfast.local import machine, ticks
+from holdfast.local import machine
+from holdfast.local.pulse_turns import PulseTurns
 from holdfast.monitor.core import signals
 from holdfast.monitor.core.observation import Observation
 from holdfast.monitor.core.overview import overview
@@ -26,13 +27,11 @@ from holdfast.monitor.shell.probes.strain import Strains
 from holdfast.monitor.shell.started import StartedSections
 from holdfast.monitor.shell.supervisor import Supervisor
 from holdfast.service import Runtime
-from holdfast.wire import Acknowledged, MonitorPulse, Pulse, Watch, WatchedResource
+from holdfast.wire import Acknowledged, MonitorPulse, Pulse, RecoveryPulse, Watch, WatchedResource
 from holdfast.wire.observations import ObservationsReply, ObservationsRequest
 
 MAX_UNSPOOLED = 1024
 """Events kept in memory while the disk takes none; beyond, the oldest is given up, and logged."""
-MIN_PULSE_GAP = 0.02
-"""Seconds between pulses: changes that come together travel together."""
 _log = logging.getLogger("holdfast.monitor")
 
 
@@ -59,6 +58,7 @@ class Monitor:
         self._commands = subjects.command(rt.place, "monitor")
         self._state = signals.State(observer=rt.place)
         self._changed = asyncio.Event()
+        self._turns = PulseTurns(rt.timing, second=True)
         now, uptime = clock.monotonic(), clock.uptime()
         self._booted = None if uptime is None else now - uptime
         self._unspooled: deque[Draft] = deque()
@@ -91,10 +91,7 @@ class Monitor:
             while not rt.stopping.is_set():
                 self._spool()
                 await self._pulse()
-                sent = clock.monotonic()
-                await ticks.wait(self._changed, rt.timing.pulse_every)
-                if (early := sent + MIN_PULSE_GAP - clock.monotonic()) > 0:
-                    await asyncio.sleep(early)
+                await self._turns.wait(self._changed)
         finally:
             await self._supervisor.stop()
 
@@ -180,6 +177,8 @@ class Monitor:
         elif pulse.node != self._rt.place:
             reason = f"a pulse of {pulse.node}, which is not in this cluster file"
             self._rt.rejects.reject(subjects.PULSES, "forged", reason)
+        elif isinstance(pulse, RecoveryPulse) and pulse.boot == self._rt.boot:
+            self._turns.heard_other(clock.monotonic())
 
     async def _asked(
         self, request: Watch | ObservationsRequest

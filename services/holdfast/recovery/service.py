@@ -307,6 +307,8 @@ class Recovery:
             reason = f"a pulse of {pulse.node}, boot {pulse.boot}"
             self._rt.rejects.reject(subjects.pulse(self._rt.place), "stale", reason)
             return
+        if pulse.service == "monitor":
+            self._reporter.turns.heard_other(monotonic())
         self._reconnections.monitored(pulse)
         recent = {n: one for n, one in self._pulses.items() if pulse.now - one.now < PULSE_LASTS}
         self._pulses = recent | {pulse.service: pulse}

@@ -16,9 +16,9 @@ SHORTEST = 0.1
 """The shortest pause, as a share of the period: a wall clock that stands makes no loop spin."""
 
 
-def until(period: float) -> float:
-    """Seconds to the next tick of this period; at most `period`."""
-    return max(period - time.time() % period, SHORTEST * period)
+def until(period: float, offset: float = 0.0) -> float:
+    """Seconds to the next tick of this period, shifted by `offset`; at most `period`."""
+    return max(period - (time.time() - offset) % period, SHORTEST * period)
 
 
 def within(seconds: float) -> float:
@@ -26,9 +26,9 @@ def within(seconds: float) -> float:
     return seconds - (time.time() + seconds) % BASE if seconds > 3 * BASE else seconds
 
 
-async def wait(event: asyncio.Event, period: float) -> None:
+async def wait(event: asyncio.Event, period: float, offset: float = 0.0) -> None:
     """Wait until `event` is set. The next tick of this period sets it."""
-    timer = asyncio.get_running_loop().call_later(until(period), event.set)
+    timer = asyncio.get_running_loop().call_later(until(period, offset), event.set)
     try:
         await event.wait()
     finally:

@@ -21,6 +21,7 @@ from holdfast.events.fields import group_entity, node_entity
 from holdfast.events.health import HealthSignal
 from holdfast.ids import uuid7
 from holdfast.local import machine, ticks
+from holdfast.local.pulse_turns import PulseTurns
 from holdfast.probes import ProbeName
 from holdfast.recovery.shell.groups.actor import Actor
 from holdfast.recovery.shell.lease.holder import LeaseHolder
@@ -43,8 +44,6 @@ WATCH_EVERY = 2.0
 WATCH_DEADLINE = 1.0
 POLL_INTERVAL = 0.5
 """Seconds until it is looked whether the cluster file has volumes by now."""
-MIN_PULSE_GAP = 0.02
-"""Seconds between pulses: changes that come together travel together."""
 _log = logging.getLogger("holdfast.recovery")
 
 
@@ -157,6 +156,7 @@ class Reporter:
         self.booting: Callable[[], str] = str
         """What the boot of the machine still waits for."""
         self.changed = asyncio.Event()
+        self.turns = PulseTurns(rt.timing, second=False)
         self._watch_changed = asyncio.Event()
         self._watched: list[WatchedResource] = []
         self._monitored: set[str] = set()
@@ -177,17 +177,14 @@ class Reporter:
                     await self._watch_ended.wait()
 
     async def run_pulse(self) -> None:
-        """Send pulses until cancelled: every `pulse_every`, and at once on a change."""
+        """Send pulses until cancelled: at each turn, and at once on a change."""
         while True:
             self.changed.clear()
             self._compare_watched()
             self._watchdog_signals.see(self._watchdog.report())
             self._readiness_signals.see({n: one.readiness for n, one in self.actors.items()})
             await self._rt.paths.beat(self._pulse(), within=self._rt.timing.pulse_every)
-            sent = clock.monotonic()
-            await ticks.wait(self.changed, self._rt.timing.pulse_every)
-            if (early := sent + MIN_PULSE_GAP - clock.monotonic()) > 0:
-                await asyncio.sleep(early)
+            await self.turns.wait(self.changed)
 
     async def run_watch(self) -> None:
         """Tell the monitor what runs until cancelled: every WATCH_EVERY, at once on a change."""
