@@ -252,13 +252,15 @@ class Recovery:
         self._starting += 1
         try:
             reply = await actor.order(received)
-            # Another machine may live under this name, and its answer must not be overtaken.
-            return reply if order.boot == self._rt.boot else None
         except asyncio.CancelledError:
             return None
         finally:
             self._starting -= 1
             self._group_changed()
+        if reply is not None and reply.accepted and not reply.done:
+            reply = await actor.outcome(received, reply)
+        # Another machine may live under this name, and its answer must not be overtaken.
+        return reply if order.boot == self._rt.boot else None
 
     def _owns(self) -> bool:
         """Whether anything may run here: a group counts until each part was seen to be stopped."""

@@ -78,6 +78,11 @@ def begins(plan: GroupPlan, state: GroupState, received: OrderReceived, now: flo
     return _refusal(Step(plan, state, now, str), replace(received, unguarded="")) is None
 
 
+def is_repeated(state: GroupState, order: Order, at: float) -> bool:
+    """Whether this order, received at that time, would only be told how it stands."""
+    return state.order is not None and _same(state.order, order) and at <= order.not_after
+
+
 def _refusal(step: Step, received: OrderReceived) -> tuple[str, str] | None:
     """Kind and reason if the order must not be taken."""
     order, plan, state = received.order, step.plan, step.state

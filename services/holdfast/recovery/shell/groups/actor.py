@@ -10,6 +10,7 @@ import msgspec
 from holdfast import clock, ids
 from holdfast.events.fields import Health, resource_entity
 from holdfast.local.stopping import end
+from holdfast.recovery.core import orders
 from holdfast.recovery.core.causes import diagnosis_of, withheld_reason
 from holdfast.recovery.core.decide import decide, failed_resource
 from holdfast.recovery.core.messages import (
@@ -49,6 +50,8 @@ from holdfast.wire.orders import WatchedProcesses
 MAX_WAITING = 64
 GIVE_UP_WITHIN = 5.0
 STORE_AGAIN_AFTER = 1.0
+HOLD_REPLY = 0.28
+"""Seconds; just less than the decider waits before it repeats an order."""
 KILL_REPORTED_FOR = 86_400.0
 MOST_LOCAL_DATA = 2
 """Resources that a report names: the pulse of 64 groups must fit one message."""
@@ -184,6 +187,19 @@ class Actor:
     async def order(self, event: OrderReceived) -> OrderReply | None:
         """The answer to an order; None (no answer, ask again) when too many inputs wait."""
         return None if self._inputs.full else await self._inputs.ask(event)
+
+    async def outcome(self, event: OrderReceived, accepted: OrderReply) -> OrderReply:
+        """The last reply to an accepted order if that ends within HOLD_REPLY; else `accepted`.
+
+        The decider would otherwise learn of the end only when it repeats the order.
+        """
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(HOLD_REPLY):
+                while (known := self.state.order) and not known.done:
+                    await self._changes.wait()
+                if orders.is_repeated(self.state, event.order, clock.monotonic() + HOLD_REPLY):
+                    return await self.order(event) or accepted
+        return accepted
 
     def report(self) -> GroupReport:
         """What the pulse says. What is not stored is not said: a crash would take it back."""
