@@ -16,6 +16,7 @@ import nats.errors
 from holdfast.bus.client import RawClient
 from holdfast.bus.connection import MAX_UNSENT_BYTES, Connection
 from holdfast.bus.subjects import EVENT_STREAM, READER_CONSUMER, STATE_STREAM
+from holdfast.local import ticks
 
 ASKED, PASSED = "ha.relay.asked.", "ha.relay.passed."
 INBOXES = ("_INBOX_reader_reader.", "_INBOX_operator_")
@@ -79,7 +80,7 @@ class _Relay:
             await client.subscribe(f"{self._replies}>")
             await client.subscribe(f"{ASKED}>", queue="relay")
             while not client.is_closed:
-                await asyncio.sleep(DIAL_AGAIN)
+                await asyncio.sleep(ticks.until(DIAL_AGAIN))
                 if "permissions violation" in str(connection.last_error):
                     _log.warning(
                         "this nats-server lets readers write. Cure: finish the upgrade, or write "
