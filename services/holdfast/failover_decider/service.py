@@ -14,6 +14,7 @@ from holdfast.bus.store import OwnershipStore
 from holdfast.events import Health, Layer
 from holdfast.events.fields import service_entity
 from holdfast.events.health import HealthSignal
+from holdfast.failover_decider.core.decide import is_routine
 from holdfast.failover_decider.core.messages import (
     Configured,
     FenceDone,
@@ -209,14 +210,14 @@ class Decider:
 
     def feed(self, happened: Input) -> None:
         """One step of the core, and the start of whatever follows from it."""
-        led = self._state.leading
+        led, happened = self._state.leading, self._routine.marked(happened)
         self._state, effects = self._recorder.decide(self._state, happened, clock.monotonic())
         try:
             for effect in effects:
                 self._effects.start(effect)
         except SpoolError as error:
             self._cannot_record(error)
-        if effects or not self._routine.repeats(happened):
+        if effects or not is_routine(happened):
             self._publisher.collect(clock.monotonic())
         if isinstance(happened, FenceDone) or (self._state.leading and not led):
             self._rt.spawn(self._tick_now(), "tick")

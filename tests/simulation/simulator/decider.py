@@ -34,6 +34,7 @@ from holdfast.failover_decider.core.messages import (
     WriteOverrides,
 )
 from holdfast.failover_decider.core.state import State, initial
+from holdfast.failover_decider.shell.pace import Routine
 from holdfast.lease import (
     LEADER_LEASE,
     VoterState,
@@ -104,6 +105,7 @@ class DeciderService(Service):
         self.tick = world.chance.uniform(0.1, world.slowest_tick)
         self.disk_full = False
         self.early = EarlyQuestions(self)
+        self._routine = Routine()
         self._seen = 0
         self._loaded = False
         self._taught: tuple[float, dict[str, Terms]] = (0.0, {})
@@ -119,7 +121,7 @@ class DeciderService(Service):
 
     def feed(self, happened: Input) -> None:
         """One step of the core, and what follows from it."""
-        before = self.state
+        before, happened = self.state, self._routine.marked(happened)
         self.state, effects = decide.decide(before, happened, self.clock(), self.world.mint)
         self.world.invariants.on_decided(self, happened, effects)
         for effect in effects:

@@ -18,6 +18,7 @@ from holdfast.failover_decider.core.messages import (
     FenceAsked,
     FenceDone,
     GroupAsked,
+    Heartbeat,
     Input,
     LeadAsked,
     LeaderSeen,
@@ -66,10 +67,15 @@ def decide(state: State, happened: Input, now: float, mint: Mint) -> tuple[State
     step = Step(state, now, mint)
     leadership.check(step)
     _take_in(step, happened)
-    if step.state.leading:
+    if step.state.leading and (step.effects or not is_routine(happened)):
         scheduled.remove_begun(step)
         _advance_groups(step)
     return step.state, step.effects
+
+
+def is_routine(happened: Input) -> bool:
+    """Whether the rules can wait. Else their cost would grow with nodes times groups."""
+    return isinstance(happened, Heartbeat) and happened.routine
 
 
 def _advance_groups(step: Step) -> None:

@@ -37,13 +37,20 @@ class Tick(msgspec.Struct, frozen=True):
     """Time has passed."""
 
 
-class PulseHeard(msgspec.Struct, frozen=True):
+class Heartbeat(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+    """An input that comes several times a second."""
+
+    routine: bool = False
+    """It says that all is as before. Unless it has an effect, the groups wait for the next tick."""
+
+
+class PulseHeard(Heartbeat, frozen=True):
     """A node's monitor, storage or recovery has sent a pulse."""
 
     pulse: MonitorPulse | RecoveryPulse
 
 
-class LeaderSeen(msgspec.Struct, frozen=True):
+class LeaderSeen(Heartbeat, frozen=True):
     """This place's own voter changed what it knows of the leadership lease."""
 
     term: LeaseTerm
@@ -51,7 +58,7 @@ class LeaderSeen(msgspec.Struct, frozen=True):
     successor: str = ""
 
 
-class VoteReceived(msgspec.Struct, frozen=True):
+class VoteReceived(Heartbeat, frozen=True):
     """A voter answered a request of ours."""
 
     vote: Vote

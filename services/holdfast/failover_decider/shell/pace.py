@@ -1,6 +1,6 @@
 """How often the decider's core is given a tick: seldom while the cluster is at rest."""
 
-from holdfast.failover_decider.core.messages import Input, LeaderSeen, PulseHeard, VoteReceived
+from holdfast.failover_decider.core.messages import Heartbeat, Input, PulseHeard
 from holdfast.failover_decider.core.state import State
 from holdfast.local import ticks
 from holdfast.ownership import Phase
@@ -39,10 +39,16 @@ class Routine:
     def __init__(self) -> None:
         self._said: dict[tuple[str, str], Pulse] = {}
 
+    def marked(self, happened: Input) -> Input:
+        """The input for the core: as routine if it `repeats`."""
+        if isinstance(happened, Heartbeat) and self.repeats(happened):
+            return replace(happened, routine=True)
+        return happened
+
     def repeats(self, happened: Input) -> bool:
         """Whether this is a vote, or a pulse that differs from the last one only in its times."""
         if not isinstance(happened, PulseHeard):
-            return isinstance(happened, VoteReceived | LeaderSeen)
+            return isinstance(happened, Heartbeat)
         pulse = happened.pulse
         if isinstance(pulse, MonitorPulse):
             speaker, pulse = (pulse.node, pulse.service), replace(pulse, now=0.0, uptime=None)
