@@ -9,7 +9,8 @@ import contextlib
 import os
 import select
 import signal
-from collections.abc import Awaitable, Callable, Iterator, Sequence
+from collections.abc import Awaitable, Callable, Iterator, Mapping, Sequence
+from functools import partial
 from pathlib import Path
 from typing import Protocol
 
@@ -17,6 +18,7 @@ from holdfast.clock import monotonic
 from holdfast.local import pidfds
 from tests.benchmarks.failover.node.machine import Node
 from tests.benchmarks.failover.node.power import PowerSwitch
+from tests.benchmarks.failover.probe import Ask, ask_ledger
 from tests.benchmarks.failover.results import APPLICATION, HOST, Mark
 from tests.support.lab import Lab
 
@@ -42,8 +44,10 @@ class Contestant(Protocol):
     """HOST and APPLICATION, or what of them it is meant to survive."""
     turns: int
     """How many faults make one run: one for each host that is lost in turn."""
-    urls: dict[str, str]
-    """Where the service is asked, by the name of who answers there."""
+
+    def askers(self) -> Mapping[str, Ask]:
+        """How the service is asked, by the name of who answers there."""
+        ...
 
     def interval(self, fault: str) -> float:
         """Seconds in which its way of noticing this fault repeats. Faults are spread over it."""
@@ -81,6 +85,9 @@ class Contestant(Protocol):
         """Seconds from its suspicion of a lost host to the notification; None: it sends none."""
         ...
 
+    async def verify(self) -> None:
+        """Called after every fault. Raises if the service has lost what it acknowledged."""
+
     async def stop(self) -> None:
         """Nothing of it is left."""
 
@@ -107,6 +114,10 @@ class OnNodes:
         self.data = folder / "shared-storage"
         self.data.mkdir()
         self.urls = {name: f"http://{lab.address(name)}:{PORT}" for name in HOSTS}
+
+    def askers(self) -> Mapping[str, Ask]:
+        """The ledger at each of `urls`."""
+        return {name: partial(ask_ledger, url) for name, url in self.urls.items()}
 
     def interval(self, fault: str) -> float:
         """Pulses, Corosync's token and VRRP's advertisements all come at least once a second."""
@@ -153,6 +164,9 @@ class OnNodes:
     async def notified(self, host: str, began: float) -> float | None:
         """Nothing, where no channel is configured."""
         return None
+
+    async def verify(self) -> None:
+        """Nothing, where nothing is written."""
 
 
 async def eventually(

@@ -18,6 +18,6 @@ def installed(*names: str) -> dict[str, str]:
         )
         status, _, version = said.stdout.partition(" ")
         if status != "installed":
-            raise LookupError(f"the package {name} is not installed: run tests/benchmarks/setup")
+            raise LookupError(f"{name} is not installed: run tests/benchmarks/failover/setup")
         found[name] = version
     return found

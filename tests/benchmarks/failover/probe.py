@@ -2,7 +2,7 @@
 
 import contextlib
 import threading
-from collections.abc import Iterator, Mapping
+from collections.abc import Callable, Iterator, Mapping
 
 import msgspec
 
@@ -12,9 +12,21 @@ from holdfast.ledger.client import ExchangeError, exchange
 EVERY = 0.01
 ANSWER_WITHIN = 0.2
 
+Ask = Callable[[], str | None]
+"""One question to one address, with a deadline: which process answered; None: none did."""
+
+
+def ask_ledger(url: str) -> str | None:
+    """Only 200 is an answer."""
+    with contextlib.suppress(ExchangeError):
+        status, said = exchange(url, "GET", "/healthz", timeout=ANSWER_WITHIN)
+        if status == 200:
+            return f"{said['epoch']} {said['pid']}"
+    return None
+
 
 class Answer(msgspec.Struct, frozen=True, kw_only=True):
-    """The service answered with 200; `instance` tells its processes apart."""
+    """The service answered; `instance` tells its processes apart."""
 
     host: str
     instance: str
@@ -25,18 +37,18 @@ class Answer(msgspec.Struct, frozen=True, kw_only=True):
 class Probe:
     """The first answer of each process of the service, and the latest answer of all.
 
-    `urls`: base URL by the name of who answers there. A thread each, so that an address where
+    `askers`: by the name of who answers there. A thread each, so that an address where
     nobody answers delays no other.
     """
 
-    def __init__(self, urls: Mapping[str, str]) -> None:
+    def __init__(self, askers: Mapping[str, Ask]) -> None:
         self._changed = threading.Condition()
         self._first: dict[str, Answer] = {}
         self._latest: Answer | None = None
         self._stop = threading.Event()
         self._threads = [
-            threading.Thread(target=self._ask, args=(host, url), daemon=True)
-            for host, url in urls.items()
+            threading.Thread(target=self._ask, args=(host, ask), daemon=True)
+            for host, ask in askers.items()
         ]
 
     @contextlib.contextmanager
@@ -82,16 +94,12 @@ class Probe:
             raise TimeoutError(f"nobody answered again within {timeout:.0f} s")
         return found[0]
 
-    def _ask(self, host: str, url: str) -> None:
+    def _ask(self, host: str, ask: Ask) -> None:
         while not self._stop.is_set():
             asked = monotonic()
-            with contextlib.suppress(ExchangeError):
-                status, said = exchange(url, "GET", "/healthz", timeout=ANSWER_WITHIN)
-                if status == 200:
-                    instance = f"{host} {said['epoch']} {said['pid']}"
-                    self._note(
-                        Answer(host=host, instance=instance, asked=asked, answered=monotonic())
-                    )
+            if (process := ask()) is not None:
+                instance = f"{host} {process}"
+                self._note(Answer(host=host, instance=instance, asked=asked, answered=monotonic()))
             self._stop.wait(max(0.0, asked + EVERY - monotonic()))
 
     def _note(self, answer: Answer) -> None:

@@ -22,6 +22,7 @@ BUSY = "holdfast-busy"
 BUSY_GOALS = (0.2, 0.3)
 """Its median and its 95th percentile, as shares of the peer's median."""
 SLOW = "-slow-device"
+WITHOUT_PEER = "holdfast-postgres"
 HEADINGS = {
     HOST: "Power cut of the host → the service answers elsewhere",
     APPLICATION: "Kill of the service's process → the service answers again",
@@ -47,6 +48,13 @@ _METHOD = """\
   are compared with each other.
 - *Three busy hosts* have no witness. Each runs a ledger of its own and is lost in turn, and the
   ledger fails back before the next fault. Two of them run a notifier with a `log` channel.
+- *PostgreSQL on a volume* runs on ext4 on a synchronously replicated volume of 512 MiB, attached by
+  nbdfuse and a loop device where the kernel has no nbd. One client commits a row every 10 ms
+  throughout. The observer commits rows too, with a deadline of 2 s, and the outage ends with its
+  first commit on the other host; so *start* includes the promotion of the copy, the check of the
+  file system and PostgreSQL's crash recovery. After each fault every acknowledged row must be
+  there, or the contestant fails. That tests the replication, not the disks: the nodes share a page
+  cache. The row has no ratio, because Pacemaker would need DRBD, which this kernel does not have.
 - The faults are spread evenly over a polling interval: a second, or the ten of Pacemaker's monitor.
   The cluster is healthy before each fault: every node is back and votes, every replica is current.
   The leader is left to chance; the notes above say how often it was the lost host.
@@ -95,7 +103,7 @@ def _section(fault: str, results: Sequence[Result]) -> str:
         "|---|---|---|---|---|" + "---|" * len(PHASES) + "---|",
     ]
     lines += [
-        _row(one.title, found, summaries.get(PEER + SLOW) if one.name.endswith(SLOW) else peer)
+        _row(one.title, found, summaries.get(_peer_of(one.name)))
         for one in results
         if (found := summaries[one.name]) is not None
     ]
@@ -103,6 +111,13 @@ def _section(fault: str, results: Sequence[Result]) -> str:
     lines += [*_busy_goal(summaries.get(BUSY), peer), *_led(fault, results)]
     lines += [*_notified(fault, results), ""]
     return "\n".join(lines)
+
+
+def _peer_of(name: str) -> str:
+    """Whom a contestant is compared with; empty: nobody."""
+    if name == WITHOUT_PEER:
+        return ""
+    return PEER + SLOW if name.endswith(SLOW) else PEER
 
 
 def _row(title: str, found: Summary, peer: Summary | None) -> str:

@@ -44,6 +44,7 @@ async def measure(name: str, make: Maker, runs: int, progress: Progress) -> Resu
                     run, began = await _one(contestant, fault)
                     done.append(run)
                     progress(f"{name}: {fault} {number} of {runs}: {told(done[-1])}")
+                    await contestant.verify()
     except Exception as error:
         failure = f"{type(error).__name__}: {error}"
         progress(f"{name}: FAILED: {failure}; everything it wrote is in {folder}")
@@ -79,7 +80,7 @@ async def _one(contestant: Contestant, fault: str) -> tuple[Run, float]:
     """One fault in a cluster that is whole; and when the service began to answer again."""
     owner = await contestant.owner()
     led = await contestant.led(owner)
-    with Probe(contestant.urls).looking() as probe:
+    with Probe(contestant.askers()).looking() as probe:
         old: Answer = await asyncio.to_thread(probe.answering, ANSWER_BEFORE)
         began = monotonic()
         if fault == HOST:

@@ -5,6 +5,7 @@ from functools import partial
 from tests.benchmarks.failover.contestant import Maker
 from tests.benchmarks.failover.contestants.holdfast import Holdfast
 from tests.benchmarks.failover.contestants.holdfast_busy import Busy
+from tests.benchmarks.failover.contestants.holdfast_postgres import Postgres
 from tests.benchmarks.failover.contestants.keepalived import Keepalived
 from tests.benchmarks.failover.contestants.pacemaker import Pacemaker
 
@@ -14,6 +15,7 @@ CONTESTANTS: dict[str, Maker] = {
     "holdfast-slow-device": Holdfast.slow_device,
     "holdfast-lease-only": Holdfast.lease_only,
     "holdfast-fast": Holdfast.fast,
+    "holdfast-postgres": Postgres,
     "pacemaker": Pacemaker,
     "pacemaker-slow-device": partial(Pacemaker, slow=True),
     "keepalived": Keepalived,

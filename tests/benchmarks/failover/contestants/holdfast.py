@@ -139,12 +139,15 @@ class Holdfast(OnNodes):
         )
         return {"holdfast": version("holdfast"), "nats-server": said.stdout.split("v")[-1].strip()}
 
+    async def boot(self) -> None:
+        """The first call makes the keys."""
+        if not self._secrets.exists():
+            credentials.initialise(load(self._config), self._secrets, tls=False)
+        self._booted |= {name: time.time() for name, node in self.nodes.items() if not node.on}
+        await super().boot()
+
     async def start(self) -> None:
         """Every lease held, every voter voting, the group active, every replica current."""
-        cluster = load(self._config)
-        if not self._secrets.exists():
-            credentials.initialise(cluster, self._secrets, tls=False)
-        self._booted |= {name: time.time() for name, node in self.nodes.items() if not node.on}
         await self.boot()
         if self._operator is None:
             await eventually(self._connected, "the bus lets the operator in")
