@@ -19,6 +19,7 @@ from holdfast.client.connection import Unreachable, connect
 from holdfast.config.load import load
 from holdfast.console.provision import credentials
 from holdfast.console.sandbox.preflight import find_nats_server
+from holdfast.local import cgroup
 from holdfast.timing import PROFILES
 from holdfast.wire import StatusReply, StatusRequest
 from tests.benchmarks.failover.contestant import (
@@ -181,9 +182,12 @@ class Holdfast(OnNodes):
         return found
 
     async def stop(self) -> None:
-        """The connections first."""
-        await self._disconnect()
-        await super().stop()
+        """The connections first; last the control groups, which outlive a power cut."""
+        try:
+            await self._disconnect()
+        finally:
+            await super().stop()
+            cgroup.sweep()
 
     def _events_since(self, began: float) -> list[Seen]:
         assert self._follower is not None
@@ -227,7 +231,8 @@ class Holdfast(OnNodes):
         assert self._follower is not None
         started = {
             one.service: from_rfc3339(one.envelope.time)
-            for one in self._follower.seen
+            # The past is replayed while the present arrives.
+            for one in sorted(self._follower.seen, key=lambda one: one.envelope.time)
             if one.name == "service_started"
         }
         return all(
