@@ -74,13 +74,17 @@ _METHOD = """\
   where the ledger runs already. It proves nothing and starts nothing; so it is a lower bound for
   services without state, not a peer. It notes only when it becomes master.
 """
+_SHARED = """\
+- {at_once} clusters share the machine, each in a network of its own; when a contestant is done, the
+  next one begins. So a node of another cluster may boot during an outage, and lengthen it.
+"""
 
 
 def page(measurement: Measurement) -> str:
     """The whole page in Markdown."""
     parts = [_INTRODUCTION, _facts(measurement)]
     parts += [_section(fault, measurement.results) for fault in GOALS]
-    parts += [_failures(measurement.results), _METHOD]
+    parts += [_failures(measurement.results), _METHOD + _sharing(measurement.at_once)]
     return "\n".join(part for part in parts if part)
 
 
@@ -175,6 +179,10 @@ def _led(fault: str, results: Sequence[Result]) -> Iterator[str]:
             what = ", ".join(sorted({run.led for run in leading}))
             count = f"{len(leading)} of {len(runs)}"
             yield f"- {one.title}: the lost host also led ({what}) in {count}."
+
+
+def _sharing(at_once: int) -> str:
+    return _SHARED.format(at_once=at_once) if at_once > 1 else ""
 
 
 def _failures(results: Sequence[Result]) -> str:

@@ -59,11 +59,15 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class Measurement(msgspec.Struct, frozen=True, kw_only=True):
-    """Everything of one invocation, as the data file holds it."""
+    """Everything of one invocation, as the data file holds it.
+
+    `at_once`: how many clusters shared the machine.
+    """
 
     taken: str
     machine: dict[str, str]
     results: list[Result]
+    at_once: int = 1
 
 
 def split(began: float, marks: Iterable[Mark], ended: float) -> dict[str, float]:
