@@ -59,12 +59,14 @@ async def _measure(command: Sequence[str], progress: Progress) -> Result:
     )
     assert process.stdout is not None
     try:
-        while line := await asyncio.wait_for(process.stdout.readline(), SILENT_AT_MOST):
+        while True:
+            async with asyncio.timeout(SILENT_AT_MOST):
+                if not (line := await process.stdout.readline()):
+                    raise EOFError(f"exit code {await process.wait()}")
             told = msgspec.json.decode(line, type=str | Result)
             if isinstance(told, Result):
                 return told
             progress(told)
-        raise EOFError(f"exit code {await asyncio.wait_for(process.wait(), CLEANED_WITHIN)}")
     finally:
         await _end(process)
 
@@ -73,7 +75,8 @@ async def _end(process: asyncio.subprocess.Process) -> None:
     with contextlib.suppress(ProcessLookupError):
         process.terminate()
     try:
-        await asyncio.wait_for(process.communicate(), CLEANED_WITHIN)
+        async with asyncio.timeout(CLEANED_WITHIN):
+            await process.communicate()
     except TimeoutError:
         process.kill()
         await asyncio.wait_for(process.wait(), CLEANED_WITHIN)

@@ -103,8 +103,12 @@ async def _one(contestant: Contestant, fault: str) -> tuple[Run, float]:
 
 @contextlib.asynccontextmanager
 async def _stopped(contestant: Contestant) -> AsyncIterator[None]:
-    """Whatever happens meanwhile."""
+    """Whatever happens meanwhile; an interruption during the stop waits for its end."""
     try:
         yield
     finally:
-        await contestant.stop()
+        stopping = asyncio.create_task(contestant.stop())
+        try:
+            await asyncio.shield(stopping)
+        finally:
+            await stopping

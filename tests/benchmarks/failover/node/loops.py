@@ -1,4 +1,4 @@
-"""A node's loop devices, which belong to the kernel that all nodes share and outlive a power cut."""
+"""A node's loop devices. They belong to the kernel of all nodes, so they outlive a power cut."""
 
 import os
 from pathlib import Path
