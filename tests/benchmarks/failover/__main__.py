@@ -11,13 +11,14 @@ import msgspec
 from holdfast.clock import monotonic
 from tests.benchmarks.failover.contestants import CONTESTANTS
 from tests.benchmarks.failover.interruption import INTERRUPTED, interruptible
+from tests.benchmarks.failover.plot import plot
 from tests.benchmarks.failover.pool import measure_all, worker
 from tests.benchmarks.failover.report import page
 from tests.benchmarks.failover.results import Measurement
 from tests.benchmarks.machine import facts
 from tests.support.lab import unusable
 
-DATA, PAGE = "failover.json", "failover.md"
+DATA, PAGE, PLOT = "failover.json", "failover.md", "failover.svg"
 
 
 def main() -> int:
@@ -45,7 +46,8 @@ def main() -> int:
         msgspec.json.format(msgspec.json.encode(measurement), indent=1) + b"\n"
     )
     (options.out / PAGE).write_text(page(measurement))
-    _say(f"written: {options.out / PAGE}, {options.out / DATA}")
+    (options.out / PLOT).write_text(plot(measurement))
+    _say(f"written to {options.out}: {PAGE}, {PLOT}, {DATA}")
     return 1 if any(one.failure for one in measurement.results) else 0
 
 

@@ -33,6 +33,8 @@ _INTRODUCTION = """\
 Made by `make bench WHAT=failover`, from the data in [failover.json](failover.json); do not edit.
 Times are in seconds, from one machine; those of phases are medians. Only their ratios carry over to
 other hardware.
+
+![The outage after each power cut of a host, by contestant](failover.svg)
 """
 _METHOD = """\
 ## How it is measured

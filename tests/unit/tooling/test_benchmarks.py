@@ -1,6 +1,9 @@
-"""The pure parts of the benchmarks: arithmetic, what logs and events say, and the page."""
+"""The failover benchmark without a cluster: arithmetic, what logs and events say, page and plot."""
 
+import asyncio
 import subprocess
+import sys
+import xml.etree.ElementTree as ET
 from datetime import UTC, datetime
 from pathlib import Path
 from typing import Any
@@ -9,8 +12,11 @@ import msgspec
 import pytest
 
 from holdfast.events import Envelope
+from tests.benchmarks.failover import pool
 from tests.benchmarks.failover.contestants import CONTESTANTS, holdfast_marks, pacemaker_log
+from tests.benchmarks.failover.contestants.postgres_writes import LostWrites, Writes
 from tests.benchmarks.failover.node.machine import HERE
+from tests.benchmarks.failover.plot import plot
 from tests.benchmarks.failover.report import page
 from tests.benchmarks.failover.results import (
     APPLICATION,
@@ -229,6 +235,81 @@ def test_no_answer_of_the_power_switch_proves_nothing(tmp_path: Path) -> None:
         assert "fence_bench: " in done.stderr
 
 
+# --- the database's rows -----------------------------------------------------------------------
+
+
+class _Database:
+    """Stands in for a client. `silent`: it commits, but the answer is lost."""
+
+    def __init__(self) -> None:
+        self.rows: list[str] = []
+        self.silent = False
+
+    def ask(self, query: str) -> str:
+        if query.startswith("select"):
+            return " ".join(self.rows)
+        self.rows.append(query.partition("(")[2].partition(")")[0])
+        if self.silent:
+            raise TimeoutError
+        return "server"
+
+
+def test_only_an_acknowledged_row_must_be_there() -> None:
+    writes, database = Writes(), _Database()
+    assert writes.commit(database) == writes.commit(database) == "server"
+    database.silent = True
+    assert writes.commit(database) is None
+    writes.verify(database)
+    database.rows.remove("3")
+    writes.verify(database)
+    database.rows.remove("2")
+    with pytest.raises(LostWrites, match=r"1 of 2 .* number 2"):
+        writes.verify(database)
+
+
+# --- several at a time -------------------------------------------------------------------------
+
+
+def _worker(code: str) -> list[str]:
+    return [sys.executable, "-ISuc", code]
+
+
+async def test_a_worker_that_fails_takes_no_figures_of_others(monkeypatch) -> None:
+    good = _result("good", _run(2.0))
+    commands = {
+        "crashes": _worker("raise SystemExit(3)"),
+        "babbles": _worker("print('no JSON')"),
+        "good": _worker(f"print({msgspec.json.encode(good).decode()!r})"),
+    }
+    results = await pool.measure_all(commands, 2, lambda _: None)
+    assert results["good"] == good
+    assert "exit code 3" in results["crashes"].failure
+    assert "DecodeError" in results["babbles"].failure
+
+    monkeypatch.setattr(pool, "SILENT_AT_MOST", 0.01)
+    results = await pool.measure_all({"hangs": ["sleep", "60"]}, 2, lambda _: None)
+    assert "TimeoutError" in results["hangs"].failure
+
+
+async def test_an_interruption_lets_workers_clean_up_and_begins_no_more(tmp_path: Path) -> None:
+    code = """
+import signal
+signal.pthread_sigmask(signal.SIG_BLOCK, [signal.SIGTERM])
+print('"begun"')
+if signal.sigtimedwait([signal.SIGTERM], 60):
+    open({!r}, "w").close()
+"""
+    commands = {name: _worker(code.format(str(tmp_path / name))) for name in "abc"}
+    said: asyncio.Queue[str] = asyncio.Queue()
+    measuring = asyncio.create_task(pool.measure_all(commands, 2, said.put_nowait))
+    async with asyncio.timeout(30):
+        assert [await said.get(), await said.get()] == ["begun", "begun"]
+        measuring.cancel()
+        await asyncio.wait([measuring])
+    assert measuring.cancelled()
+    assert [(tmp_path / name).exists() for name in commands] == [True, True, False]
+
+
 # --- the page ----------------------------------------------------------------------------------
 
 
@@ -257,6 +338,33 @@ def test_busy_hosts_have_goals_of_their_own_and_slow_devices_their_own_peer() ->
     assert "| 3.00 to 3.00 |  |  |  |  | 0.25 |" in text
 
 
+def test_the_database_has_no_ratio() -> None:
+    text = _page(_result("holdfast-postgres", _run(3.0)), _result("pacemaker", _run(10.0)))
+    assert "| 3.00 to 3.00 |  |  |  |  |  |" in text
+
+
+def test_the_page_says_if_clusters_shared_the_machine() -> None:
+    assert "share the machine" not in _page()
+    shared = Measurement(taken="now", machine={}, results=[], at_once=2)
+    assert "- 2 clusters share the machine" in page(shared)
+
+
+def test_the_plot_has_a_dot_for_every_lost_host() -> None:
+    results = [
+        _result("a & b", _run(1.0), _run(2.0), _run(40.0), _run(0.2, APPLICATION), failure="no"),
+        _result("absent", failure="no"),
+    ]
+    tree = ET.fromstring(plot(Measurement(taken="now", machine={}, results=results)))
+    one, two, forty = (float(dot.attrib["cx"]) for dot in tree.findall("{*}g/{*}circle"))
+    assert forty - one == pytest.approx(39 * (two - one), rel=0.01)
+    assert forty < float(tree.attrib["width"])
+    words = list(tree.itertext())
+    assert "A & B (failed)" in words
+    assert "median 2.00, 95th 40.00, n = 3" in words
+    assert not any("Absent" in one for one in words)
+    ET.fromstring(plot(Measurement(taken="now", machine={}, results=[])))
+
+
 def test_the_page_hides_no_failure() -> None:
     text = _page(_result("holdfast", _run(2.0)), _result("pacemaker", failure="TimeoutError: no"))
     assert "Goal: at most 0.4 × Pacemaker. Not measured." in text
@@ -268,4 +376,5 @@ def test_the_page_in_the_documentation_is_that_of_its_data() -> None:
     folder = DOCS / "benchmarks"
     data = msgspec.json.decode((folder / "failover.json").read_bytes(), type=Measurement)
     assert (folder / "failover.md").read_text("utf-8") == page(data), "run `make bench`"
+    assert (folder / "failover.svg").read_text("utf-8") == plot(data), "run `make bench`"
     assert {one.name for one in data.results} <= set(CONTESTANTS)
