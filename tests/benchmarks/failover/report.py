@@ -51,7 +51,7 @@ _METHOD = """\
 - *Three busy hosts* have no witness. Each runs a ledger of its own and is lost in turn, and the
   ledger fails back before the next fault. Two of them run a notifier with a `log` channel.
 - *PostgreSQL on a volume* runs on ext4 on a synchronously replicated volume of 512 MiB, attached by
-  nbdfuse and a loop device where the kernel has no nbd. One client commits a row every 10 ms
+  nbdfuse and a loop device; only this cluster uses TLS. One client commits a row every 10 ms
   throughout. The observer commits rows too, with a deadline of 2 s, and the outage ends with its
   first commit on the other host; so *start* includes the promotion of the copy, the check of the
   file system and PostgreSQL's crash recovery. After each fault every acknowledged row must be
