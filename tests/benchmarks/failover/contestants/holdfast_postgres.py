@@ -59,7 +59,7 @@ kind = "process"
 command = ["{program}", "{folder}/{{node}}/root/data", "-h", "0.0.0.0", "-p", "{port}",
            "-c", "hba_file={folder}/pg_hba.conf"]
 checks = [{{ kind = "process" }},
-          {{ kind = "command", command = ["{ready}", "-q", "-h", "127.0.0.1", "-p", "{port}"] }}]
+          {{ kind = "command", command = ["{ready}", "-h127.0.0.1", "-p{port}", "-Upostgres"] }}]
 """
 
 
