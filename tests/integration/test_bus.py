@@ -7,7 +7,14 @@ import msgspec
 import pytest
 
 from holdfast import wire
-from holdfast.bus.bus import BadReply, Bus, BusTimeout, BusUnavailable, MessageTooLarge
+from holdfast.bus.bus import (
+    MAX_CONCURRENT,
+    BadReply,
+    Bus,
+    BusTimeout,
+    BusUnavailable,
+    MessageTooLarge,
+)
 from holdfast.wire import Acknowledged, LeaseReply, LeaseTerm, MonitorPulse, Release, Vote
 from tests.support.buses import MakeBus
 from tests.support.nats import MakeServers, NatsServer
@@ -67,6 +74,29 @@ async def test_answers_requests_concurrently_and_none_is_silence(
     assert (first.error, second.error) == ("one", "two")
     with pytest.raises(BusTimeout):
         await asker.request("ha.lease.alpha", release("x", term=0), Acknowledged, timeout=0.1)
+
+
+async def test_requests_beyond_the_limit_wait_in_order_and_hold_up_no_other_subject(
+    nats_server: NatsServer, make_bus: MakeBus
+) -> None:
+    asker, server = await make_bus([nats_server]), await make_bus([nats_server])
+    go_on, begun, seen = asyncio.Event(), [], []
+
+    async def answer(request: Release) -> None:
+        begun.append(request.term)
+        await go_on.wait()
+
+    await server.serve("ha.lease.alpha", wire.LeaseRequest, answer)
+    await server.subscribe("ha.pulse.*", wire.Pulse, keep(seen))
+    await server.flush()
+    terms = list(range(2 * MAX_CONCURRENT))
+    for term in terms:
+        await asker.publish("ha.lease.alpha", release("x", term))
+    await asker.publish("ha.pulse.alpha", pulse())
+    await until(lambda: seen == [1.0] and len(begun) == MAX_CONCURRENT)
+    go_on.set()
+    await until(lambda: len(begun) == len(terms))
+    assert begun == terms
 
 
 def release(lease: str, term: int = 1) -> Release:

@@ -24,6 +24,7 @@ from holdfast.events.hands import (
 )
 from holdfast.events.health import CauseDiagnosed, HealthSignal
 from holdfast.local.cgroup import Cgroup
+from holdfast.recovery.shell.groups.actor import HOLD_REPLY
 from holdfast.recovery.shell.reporter import WATCH_DEADLINE
 from holdfast.timing import PROFILES
 from tests.support.buses import MakeBus
@@ -99,6 +100,14 @@ async def test_an_ordered_stop_gives_a_stalled_monitor_time_to_hear_of_it(alpha:
     assert (await alpha.order("stop", 1, "b")).accepted
     await until(lambda: gone(pid), what="it is stopped all the same")
     assert clock.monotonic() - ordered >= WATCH_DEADLINE
+
+
+async def test_the_reply_to_an_order_waits_for_its_end(alpha: Host) -> None:
+    await alpha.done("start", 1, "a")
+    ordered = clock.monotonic()
+    reply = await alpha.order("stop", 1, "b")
+    assert reply.accepted
+    assert reply.done or clock.monotonic() - ordered >= HOLD_REPLY
 
 
 async def test_a_past_epoch_is_refused_and_recorded_once(alpha: Host) -> None:

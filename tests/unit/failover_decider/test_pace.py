@@ -2,7 +2,9 @@
 
 import pytest
 
-from holdfast.failover_decider.core.messages import PulseHeard, Tick
+from holdfast.failover_decider.core.decide import decide
+from holdfast.failover_decider.core.messages import PulseHeard, Tick, Write
+from holdfast.failover_decider.inputs import codec
 from holdfast.failover_decider.shell import pace
 from holdfast.structs import replace
 from holdfast.wire import GroupReport, RecoveryPulse
@@ -61,3 +63,24 @@ def test_only_a_pulse_that_says_the_same_is_routine() -> None:
     heard = [pulse, replace(pulse, now=2.0, lease_until=8.0), restarting, pulse]
     assert [routine.repeats(PulseHeard(one)) for one in heard] == [False, True, False, False]
     assert not routine.repeats(Tick())
+
+
+def test_after_a_routine_pulse_the_rules_wait_for_the_next_tick() -> None:
+    world = settled()
+    state = next(one for one in world.deciders.values() if one and one.leading)
+    owner = state.nodes[state.groups["g0"].record.owner]
+    failed = [replace(one, state="failed") for one in owner.recovery.groups]
+    heard = PulseHeard(replace(owner.recovery, now=owner.clock + 0.1, groups=failed))
+    assert decide(state, heard, world.now, world.mint)[1]
+
+    state, effects = decide(state, replace(heard, routine=True), world.now, world.mint)
+    assert effects == []
+    assert any(isinstance(one, Write) for one in decide(state, Tick(), world.now, world.mint)[1])
+
+
+def test_the_journal_keeps_the_mark_and_has_none_for_other_pulses() -> None:
+    routine = pace.Routine()
+    heard = PulseHeard(RecoveryPulse(node="alpha", boot="b", now=1.0, term=1, lease_valid=True))
+    first, again = (codec.encode_input(routine.marked(heard)) for _ in range(2))
+    assert b"routine" not in first[1]
+    assert [codec.decode_input(*one).routine for one in (first, again)] == [False, True]

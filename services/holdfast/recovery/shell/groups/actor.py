@@ -189,7 +189,7 @@ class Actor:
         return None if self._inputs.full else await self._inputs.ask(event)
 
     async def outcome(self, event: OrderReceived, accepted: OrderReply) -> OrderReply:
-        """The last reply to an accepted order if that ends within HOLD_REPLY; else `accepted`.
+        """The final reply to an order that ends within HOLD_REPLY; else `accepted`.
 
         The decider would otherwise learn of the end only when it repeats the order.
         """
