@@ -19,14 +19,14 @@ class Entry(NamedTuple):
 
 
 CONTESTANTS = {
-    "holdfast": Entry(Holdfast.fenced, 13),
-    "holdfast-busy": Entry(Busy, 45),
-    "holdfast-slow-device": Entry(Holdfast.slow_device, 14),
+    "holdfast": Entry(Holdfast.fenced, 12),
+    "holdfast-busy": Entry(Busy, 37),
+    "holdfast-slow-device": Entry(Holdfast.slow_device, 13),
     "holdfast-lease-only": Entry(Holdfast.lease_only, 18),
-    "holdfast-fast": Entry(Holdfast.fast, 9),
-    "holdfast-postgres": Entry(Postgres, 15),
-    "pacemaker": Entry(Pacemaker, 30),
-    "pacemaker-slow-device": Entry(partial(Pacemaker, slow=True), 20),
-    "keepalived": Entry(Keepalived, 9),
+    "holdfast-fast": Entry(Holdfast.fast, 7),
+    "holdfast-postgres": Entry(Postgres, 25),
+    "pacemaker": Entry(Pacemaker, 27),
+    "pacemaker-slow-device": Entry(partial(Pacemaker, slow=True), 17),
+    "keepalived": Entry(Keepalived, 7),
 }
 """In the order in which they are shown."""
