@@ -178,7 +178,7 @@ def _led(fault: str, results: Sequence[Result]) -> Iterator[str]:
         runs = one.of(fault)
         leading = [run for run in runs if run.led]
         if leading:
-            what = ", ".join(sorted({run.led for run in leading}))
+            what = ", ".join(sorted({name for run in leading for name in run.led.split(", ")}))
             count = f"{len(leading)} of {len(runs)}"
             yield f"- {one.title}: the lost host also led ({what}) in {count}."
 
