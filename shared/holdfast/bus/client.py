@@ -106,6 +106,8 @@ class FailFastClient(Client):
             await super()._process_msg(sid, subject, reply, data, headers or b"")
             return
         assert subscription._cb
+        self.stats["in_msgs"] += 1
+        self.stats["in_bytes"] += len(data)
         try:
             await subscription._cb(self._build_message(sid, subject, reply, data, None))
         except Exception as error:  # as nats-py does; it would end the read loop
