@@ -36,7 +36,7 @@ from holdfast.wire import Claim, Release, Renew
 from tests.simulation.simulator.machine import Process
 from tests.simulation.simulator.outlive import Workloads
 from tests.simulation.simulator.people.reboots import said_goodbye
-from tests.simulation.simulator.places import Place
+from tests.simulation.simulator.places import Place, Service
 from tests.simulation.simulator.policy_invariants import PolicyBroken, PolicyInvariants
 from tests.simulation.simulator.violation import Violation
 
@@ -70,9 +70,7 @@ class Invariants:
 
     # --- leases ---------------------------------------------------------------------------
 
-    def on_vote(
-        self, voter: "DeciderService", request: Renew | Claim | Release, result: Answer
-    ) -> None:
+    def on_vote(self, voter: Service, request: Renew | Claim | Release, result: Answer) -> None:
         """Remember who truly promised what to whom."""
         if result.vote.granted and not isinstance(request, Release):
             term, name = result.vote.stored, voter.place.name

@@ -200,6 +200,7 @@ class CopiedVoter(Service):
             self.state = result.state
             self.world.seen["a copy votes"] += result.vote.granted
             self._one_vote(request.lease)
+            self.world.invariants.on_vote(self, request, result)
             self.world.network.reply(self.place.name, asker, back, result.vote)
 
     def _one_vote(self, lease: str) -> None:
