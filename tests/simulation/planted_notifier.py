@@ -13,9 +13,9 @@ def acknowledged_before_it_is_told() -> Any:
     """What is handed to a channel counts as done; a notifier that dies takes it along."""
     real = intake.Intake._dispatch
 
-    def dispatch(self: Any, envelope: Any, message: Any) -> None:
+    def dispatch(self: Any, envelope: Any, message: Any, to: Any) -> None:
         self._settled.put_nowait(message)
-        real(self, envelope, message)
+        real(self, envelope, message, to)
 
     return patch.object(intake.Intake, "_dispatch", dispatch)
 
