@@ -69,6 +69,8 @@ from tests.simulation.simulator.places import Place, Service
 if TYPE_CHECKING:
     from tests.simulation.simulator.world import World
 
+ROUTINE_SEEDS = range(100_000, 250_000)
+"""Heartbeats are marked as routine only in these, so the histories of the others stay the same."""
 WRITE_TIMEOUT = 3.0
 CHECK_TAKES = 0.005
 LEARN_AGAIN = 0.5
@@ -121,7 +123,10 @@ class DeciderService(Service):
 
     def feed(self, happened: Input) -> None:
         """One step of the core, and what follows from it."""
-        before, happened = self.state, self._routine.marked(happened)
+        before = self.state
+        if self.world.seed in ROUTINE_SEEDS:
+            happened = self._routine.marked(happened)
+            self.world.seen["routine heartbeat"] += decide.is_routine(happened)
         self.state, effects = decide.decide(before, happened, self.clock(), self.world.mint)
         self.world.invariants.on_decided(self, happened, effects)
         for effect in effects:
