@@ -9,7 +9,7 @@ STAMP := $(VENV)/.installed
 # compiles some hundred files, while its lease runs out.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo compose-demo test test-loaded test-newest test-oldest constraints check soak-part lab-and-models-part chaos-part operator-part trust web soak-all compose-part compose chaos drills fencing network network-soak volumes postgres causes causes-part lab lab-all year year-part traces simulation simulate crash crash-replay soak model bench generate clean
+.PHONY: demo compose-demo test test-loaded test-newest test-oldest constraints check soak-part lab-part models-part chaos-part operator-part trust web soak-all compose-part compose chaos drills fencing network network-soak volumes postgres causes causes-part lab lab-all year year-part traces simulation simulate crash crash-replay soak model bench generate clean
 
 $(STAMP): pyproject.toml constraints.txt
 	$(PYTHON) -m venv --clear $(VENV)
@@ -63,10 +63,15 @@ PART := tests/network/test_lease_only.py::test_isolated_owner_stops_before_its_l
 	tests/volumes/test_clients.py::test_nbdcopy_there_and_back
 soak-part: $(STAMP)
 	VOLUME_RUNS=1 POSTGRES_ROUNDS=2 DRILLS=1 $(BIN)/pytest -n 2 --dist loadfile --no-loadscope-reorder $(PART)
-	$(MAKE) --jobs 2 --output-sync year-part lab-and-models-part
+	$(MAKE) lab-part
+	$(MAKE) --jobs 2 --output-sync year-part models-part
 
-lab-and-models-part: $(STAMP)
+# Alone: a guest kernel is one process here. Beside another cluster it gets so little processor
+# time that it loses its lease.
+lab-part: $(STAMP)
 	$(BIN)/pytest tests/lab/test_takeover.py -k "drbd and loses_power"
+
+models-part: $(STAMP)
 	$(BIN)/python -m tests.simulation.volumes soak 200
 	tests/model/run network3 minority
 

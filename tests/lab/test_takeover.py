@@ -34,7 +34,7 @@ def shop(request, tmp_path_factory):
 
 def has_taken_over(shop, owner):
     """All is well again, the write that the old owner is refused works, and ext4 is clean."""
-    assert shop.settled()[0] is owner
+    assert shop.settled()[0] is owner, shop.account()
     owner.run(shop.kind.stray)
     if shop.kind.disk:
         owner.run(CHECK)
