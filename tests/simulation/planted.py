@@ -303,7 +303,7 @@ def journal_written_after_the_deed() -> Any:
 def repeated_order_acts_again() -> Any:
     """A repetition of an order is taken for a new one."""
     return _both(
-        patch.object(recovery_orders, "_same", lambda *_: False),
+        patch.object(recovery_orders, "_is_known", lambda *_: False),
         _receiving_without("epoch"),
     )
 

@@ -4,8 +4,10 @@ import pytest
 
 from holdfast.failover_decider.core.decide import decide
 from holdfast.failover_decider.core.messages import PulseHeard, Tick, Write
+from holdfast.failover_decider.core.moves.orders import ORDER_AGAIN
 from holdfast.failover_decider.inputs import codec
 from holdfast.failover_decider.shell import pace
+from holdfast.recovery.shell.groups.actor import HOLD_REPLY
 from holdfast.structs import replace
 from holdfast.wire import GroupReport, RecoveryPulse
 from tests.support.decider_world import World, cluster
@@ -61,8 +63,9 @@ def test_only_a_pulse_that_says_the_same_is_routine() -> None:
     pulse = RecoveryPulse(node="alpha", boot="b", now=1.0, term=1, lease_valid=True)
     restarting = replace(pulse, groups=[GroupReport(group="web", epoch=1, state="recovering")])
     heard = [pulse, replace(pulse, now=2.0, lease_until=8.0), restarting, pulse]
-    assert [routine.repeats(PulseHeard(one)) for one in heard] == [False, True, False, False]
-    assert not routine.repeats(Tick())
+    marks = [routine.marked(PulseHeard(one)).routine for one in heard]
+    assert marks == [False, True, False, False]
+    assert routine.marked(Tick()) == Tick()
 
 
 def test_after_a_routine_pulse_the_rules_wait_for_the_next_tick() -> None:
@@ -84,3 +87,7 @@ def test_the_journal_keeps_the_mark_and_has_none_for_other_pulses() -> None:
     first, again = (codec.encode_input(routine.marked(heard)) for _ in range(2))
     assert b"routine" not in first[1]
     assert [codec.decode_input(*one).routine for one in (first, again)] == [False, True]
+
+
+def test_a_held_reply_comes_before_the_order_is_repeated() -> None:
+    assert HOLD_REPLY < ORDER_AGAIN

@@ -40,16 +40,13 @@ class Routine:
         self._said: dict[tuple[str, str], Pulse] = {}
 
     def marked(self, happened: Input) -> Input:
-        """The input for the core: as routine if it `repeats`."""
-        if isinstance(happened, Heartbeat) and self.repeats(happened):
-            return replace(happened, routine=True)
-        return happened
+        """The input for the core: a vote and an unchanged pulse are marked as routine."""
+        if isinstance(happened, PulseHeard) and not self._repeats(happened.pulse):
+            return happened
+        return replace(happened, routine=True) if isinstance(happened, Heartbeat) else happened
 
-    def repeats(self, happened: Input) -> bool:
-        """Whether this is a vote, or a pulse that differs from the last one only in its times."""
-        if not isinstance(happened, PulseHeard):
-            return isinstance(happened, Heartbeat)
-        pulse = happened.pulse
+    def _repeats(self, pulse: Pulse) -> bool:
+        """Whether the pulse differs from its sender's last one only in its times."""
         if isinstance(pulse, MonitorPulse):
             speaker, pulse = (pulse.node, pulse.service), replace(pulse, now=0.0, uptime=None)
         else:

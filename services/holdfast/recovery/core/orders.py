@@ -30,8 +30,7 @@ def receive(step: Step, received: OrderReceived) -> None:
         escalation.rearm(step)
         step.later(Reply(OrderReply(intent=order.intent, accepted=True, done=True, event=event)))
         return
-    known = step.state.order
-    if known is None or not _same(known, order):
+    if not _is_known(step.state, order):
         _accept(step, order, received.leaving)
     step.later(Reply(_reply(step, order)))
 
@@ -71,8 +70,7 @@ def begins(plan: GroupPlan, state: GroupState, received: OrderReceived, now: flo
     What says no here says no later, too: reasons to refuse an order do not pass.
     """
     order = received.order
-    repeated = state.order is not None and _same(state.order, order)
-    if order.action != "start" or order.rearm or repeated:
+    if order.action != "start" or order.rearm or _is_known(state, order):
         return False
     # A refusal emits nothing, so this step needs no ids and is forgotten.
     return _refusal(Step(plan, state, now, str), replace(received, unguarded="")) is None
@@ -80,7 +78,7 @@ def begins(plan: GroupPlan, state: GroupState, received: OrderReceived, now: flo
 
 def is_repeated(state: GroupState, order: Order, at: float) -> bool:
     """Whether this order, received at that time, would only be told how it stands."""
-    return state.order is not None and _same(state.order, order) and at <= order.not_after
+    return _is_known(state, order) and at <= order.not_after
 
 
 def _refusal(step: Step, received: OrderReceived) -> tuple[str, str] | None:
@@ -95,7 +93,7 @@ def _refusal(step: Step, received: OrderReceived) -> tuple[str, str] | None:
     if order.rearm:
         runs = order.epoch == state.epoch and state.phase in ("active", "recovering")
         return None if runs else ("stale", f"the group does not run here at epoch {order.epoch}")
-    if state.order is not None and _same(state.order, order):
+    if _is_known(state, order):
         return None
     if order.epoch < state.epoch:
         return "stale", f"epoch {order.epoch} is below {state.epoch}, the highest seen here"
@@ -111,9 +109,10 @@ def _refusal(step: Step, received: OrderReceived) -> tuple[str, str] | None:
     return None
 
 
-def _same(known: OrderState, order: Order) -> bool:
+def _is_known(state: GroupState, order: Order) -> bool:
     """One move may stop and start under one intent, so action and epoch belong to the key."""
-    return (known.intent, known.action, known.epoch) == (order.intent, order.action, order.epoch)
+    known, key = state.order, (order.intent, order.action, order.epoch)
+    return known is not None and (known.intent, known.action, known.epoch) == key
 
 
 def _reply(step: Step, order: Order) -> OrderReply:
