@@ -10,11 +10,11 @@ import pytest
 
 from holdfast.bus.bus import Bus
 from holdfast.bus.subjects import EVENT_STREAM
-from holdfast.events.health import NodeSuspected
+from holdfast.events.health import NodeCleared, NodeSuspected
 from holdfast.local.stopping import end
 from holdfast.notifier.shell import intake
 from holdfast.notifier.shell.delivery import Ticket
-from holdfast.notifier.shell.takeover import WORKER, Takeover
+from holdfast.notifier.shell.takeover import FETCHED_WITHIN, WORKER, Takeover
 from tests.support.nats import MakeServers
 from tests.support.notifiers import Notifiers, notifiers
 from tests.support.users import bus_as
@@ -84,6 +84,23 @@ async def test_what_the_lost_notifier_was_given_comes_first(
             await _suspect(world, "alpha")
             await asyncio.sleep(0.3)
     assert beta.taken[:3] == [1, 2, 3]
+
+
+async def test_a_suspicion_that_the_lost_notifier_was_given_counts(
+    pair: tuple[Notifiers, Notifier, Notifier],
+) -> None:
+    world, alpha, beta = pair
+    js = world.operator.jetstream()
+    async with asyncio.timeout(60):
+        # Both ask for events, so beta has subscribed too. alpha's request outlives its work.
+        while (await js.consumer_info(EVENT_STREAM, intake.CONSUMER)).num_waiting != 2:  # noqa: ASYNC110
+            await asyncio.sleep(0.02)
+    await end(*alpha.tasks)
+    await _suspect(world, "alpha")
+    await asyncio.sleep(2 * max(FETCHED_WITHIN))  # beta looks, and finds nothing waiting
+    await world.record(NodeCleared(node="gamma", boot="b", silent_for=1.5), "node/gamma")
+    await until(lambda: len(beta.taken) >= 3)
+    assert beta.taken == [1, 2, 3]
 
 
 async def test_the_suspicion_of_another_host_takes_nothing_away(

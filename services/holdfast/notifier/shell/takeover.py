@@ -29,8 +29,6 @@ FETCHED_WITHIN = (0.1, 0.25)
 that stand by do not act together."""
 TIMEOUT = 2.0
 LOOK_WITHIN = 0.5
-LOOKS = 5
-"""While the consumer's leader is elected nobody answers."""
 _log = logging.getLogger("holdfast.notifier")
 
 
@@ -45,6 +43,7 @@ class Takeover:
         self._pinned = asyncio.Event()
         self._suspected: set[str] = set()
         self._suspicion = asyncio.Event()
+        self._watch_until = 0.0
 
     def pinned(self, pin: str) -> None:
         """The server gives events to this notifier under this pin."""
@@ -74,16 +73,27 @@ class Takeover:
         await self._bus.subscribe(subjects.event("node_suspected"), Envelope, self._heard)
         while True:
             await self._suspicion.wait()
+            await self._watch()
+
+    async def _watch(self) -> None:
+        """Look at the consumer again and again, until the server itself would step in.
+
+        One look can find nothing waiting: the suspicion may not be stored yet, or the lost
+        notifier's last request may have taken it.
+        """
+        js = self._bus.jetstream(timeout=LOOK_WITHIN)
+        before: ConsumerInfo | None = None
+        while clock.monotonic() < self._watch_until:
             await asyncio.sleep(random.uniform(*FETCHED_WITHIN))
-            self._suspicion.clear()
-            nodes, self._suspected = self._suspected, set()
-            for _ in range(LOOKS):
-                try:
-                    await self._look(nodes)
-                    break
-                except nats.errors.Error as error:
-                    _log.info("not known whether a notifier is at work: %r", error)
-                    await asyncio.sleep(FETCHED_WITHIN[0])
+            try:
+                info = await js.consumer_info(EVENT_STREAM, CONSUMER)
+                if _stalled(before, info):
+                    await self._resume(info)
+                before = info
+            except nats.errors.Error as error:  # as while the consumer's leader is elected
+                _log.debug("not known whether a notifier is at work: %r", error)
+        self._suspicion.clear()
+        self._suspected.clear()
 
     def _heard(self, envelope: Envelope) -> None:
         """An old suspicion is that of a decider that was cut off, and records it only now."""
@@ -94,15 +104,13 @@ class Takeover:
         recent = wall_seconds(envelope.time, clock.wall_time()) < STAND_BY
         if isinstance(data, NodeSuspected) and data.node != self._place and recent:
             self._suspected.add(data.node)
+            self._watch_until = clock.monotonic() + STAND_BY
             self._suspicion.set()
 
-    async def _look(self, nodes: set[str]) -> None:
-        """If events wait that nobody fetches, see to it. `nodes` are suspected."""
-        info = await self._bus.jetstream(timeout=LOOK_WITHIN).consumer_info(EVENT_STREAM, CONSUMER)
-        if not info.num_pending:
-            return
+    async def _resume(self, info: ConsumerInfo) -> None:
+        """Have the events fetched that wait: take over from a suspected host, or ask again."""
         place, _, pin = (info.config.metadata or {}).get(WORKER, "").partition(" ")
-        if place in nodes and pin == _pin_of(info):
+        if place in self._suspected and pin == _pin_of(info):
             _log.warning("%s is suspected, and its notifier fetches nothing: taking over", place)
             await self._give_back(info)
         if not info.num_waiting:
@@ -117,6 +125,17 @@ class Takeover:
                 reply = f"$JS.ACK.{EVENT_STREAM}.{CONSUMER}.1.{number + 1}.{delivery}.0.0"
                 await self._bus.client.publish(reply, b"-NAK")
         await self._bus.client.publish(UNPIN_SUBJECT, UNPIN)
+
+
+def _stalled(before: ConsumerInfo | None, now: ConsumerInfo) -> bool:
+    """Whether events wait that nobody has fetched since the last look, or since the suspicion."""
+    if before is not None and not (before.num_pending and _given(before) == _given(now)):
+        return False
+    return bool(now.num_pending)
+
+
+def _given(info: ConsumerInfo) -> int:
+    return info.delivered.consumer_seq if info.delivered else 0
 
 
 def _pin_of(info: ConsumerInfo) -> str | None:
