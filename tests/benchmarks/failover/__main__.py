@@ -14,7 +14,7 @@ from tests.benchmarks.failover.interruption import INTERRUPTED, interruptible
 from tests.benchmarks.failover.plot import plot
 from tests.benchmarks.failover.pool import measure_all, worker
 from tests.benchmarks.failover.report import page
-from tests.benchmarks.failover.results import Measurement
+from tests.benchmarks.failover.results import Measurement, Result
 from tests.benchmarks.machine import facts
 from tests.support.lab import unusable
 
@@ -56,13 +56,18 @@ def _all(names: list[str], runs: int, at_once: int) -> Measurement:
     machine = facts()
     taken = datetime.now(UTC).isoformat(sep=" ", timespec="minutes").replace("+00:00", " UTC")
     queue = sorted(names, key=lambda name: -CONTESTANTS[name].seconds)
-    commands = {name: worker(name, runs) for name in queue}
-    results = asyncio.run(interruptible(measure_all(commands, at_once, _say)))
+    alone = {name: worker(name, runs) for name in queue if CONTESTANTS[name].alone}
+    others = {name: worker(name, runs) for name in queue if name not in alone}
+
+    async def measure() -> dict[str, Result]:
+        return await measure_all(alone, 1, _say) | await measure_all(others, at_once, _say)
+
+    results = asyncio.run(interruptible(measure()))
     return Measurement(
         taken=taken,
         machine=machine,
         results=[results[name] for name in names],
-        at_once=min(at_once, len(commands)),
+        at_once=max(1, min(at_once, len(others))),
     )
 
 

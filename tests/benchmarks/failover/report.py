@@ -77,8 +77,9 @@ _METHOD = """\
   services without state, not a peer. It notes only when it becomes master.
 """
 _SHARED = """\
-- {at_once} clusters share the machine, each in a network of its own; when a contestant is done, the
-  next one begins. So a node of another cluster may boot during an outage, and lengthen it.
+- The three busy hosts fill the machine, so they run alone, and so does Pacemaker at its defaults.
+  Of the others, {at_once} clusters share the machine, each in a network of its own. So a node of
+  another cluster may boot during an outage, and lengthen it.
 """
 
 

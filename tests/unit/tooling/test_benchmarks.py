@@ -346,7 +346,7 @@ def test_the_database_has_no_ratio() -> None:
 def test_the_page_says_if_clusters_shared_the_machine() -> None:
     assert "share the machine" not in _page()
     shared = Measurement(taken="now", machine={}, results=[], at_once=2)
-    assert "- 2 clusters share the machine" in page(shared)
+    assert "2 clusters share the machine" in page(shared)
 
 
 def test_the_plot_has_a_dot_for_every_lost_host() -> None:

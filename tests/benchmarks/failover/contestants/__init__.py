@@ -12,20 +12,24 @@ from tests.benchmarks.failover.contestants.pacemaker import Pacemaker
 
 
 class Entry(NamedTuple):
-    """`seconds`: about how long one run of all its faults takes; the longest begins first."""
+    """`seconds`: about how long one run of all its faults takes; the longest begins first.
+
+    `alone`: measured without another cluster beside it.
+    """
 
     make: Maker
     seconds: int
+    alone: bool = False
 
 
 CONTESTANTS = {
     "holdfast": Entry(Holdfast.fenced, 12),
-    "holdfast-busy": Entry(Busy, 37),
+    "holdfast-busy": Entry(Busy, 37, alone=True),
     "holdfast-slow-device": Entry(Holdfast.slow_device, 13),
     "holdfast-lease-only": Entry(Holdfast.lease_only, 18),
     "holdfast-fast": Entry(Holdfast.fast, 7),
     "holdfast-postgres": Entry(Postgres, 25),
-    "pacemaker": Entry(Pacemaker, 27),
+    "pacemaker": Entry(Pacemaker, 27, alone=True),
     "pacemaker-slow-device": Entry(partial(Pacemaker, slow=True), 17),
     "keepalived": Entry(Keepalived, 7),
 }
