@@ -18,7 +18,7 @@ from tests.benchmarks.machine import facts
 def main():
     parser = argparse.ArgumentParser(prog="tests.benchmarks.growth")
     parser.add_argument("--runs", help="ignored: each size is measured once")
-    parser.add_argument("--sizes", default="3x4,3x16,3x64,7x64,15x64")
+    parser.add_argument("--sizes", default="3x4,3x16,3x64,7x64,15x16,15x64")
     parser.add_argument("--out", type=Path, default=Path("docs/benchmarks"))
     options = parser.parse_args()
     signal.signal(signal.SIGTERM, lambda *_: signal.raise_signal(signal.SIGINT))

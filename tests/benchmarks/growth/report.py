@@ -34,7 +34,7 @@ METHOD = """\
 ## How it is measured
 - All hosts are processes of one machine, as with `holdfast up`, at the profile `standard`; three
   of them vote. They share its processors, so times at many hosts are longer than on real ones.
-  The run goes up to 15 hosts, and ends where the machine is too small: two cores are, for 15.
+  The run ends where the machine is too small: two cores cannot run 15 hosts with 64 groups.
 - A group is one program that starts at once, and one host has all groups. Each figure is of one
   run.
 - *failover* lasts from the power cut of that host until the last group runs again. *drain* is
@@ -72,12 +72,12 @@ Machine: {machine}.
 
 
 def plot(points):
-    """One row over the groups at the fewest hosts, one over the hosts at the most groups."""
-    hosts, groups = min(one.hosts for one in points), max(one.groups for one in points)
-    rows = [
-        ("groups", f"groups, on {hosts} hosts", [one for one in points if one.hosts == hosts]),
-        ("hosts", f"hosts, with {groups} groups", [one for one in points if one.groups == groups]),
-    ]
+    """One row over the groups at the fewest hosts; one over the hosts for each other series."""
+    hosts = min(one.hosts for one in points)
+    rows = [("groups", f"groups, on {hosts} hosts", [one for one in points if one.hosts == hosts])]
+    for groups in sorted({one.groups for one in points if one.hosts > hosts}):
+        series = [one for one in points if one.groups == groups]
+        rows.append(("hosts", f"hosts, with {groups} groups", series))
     panels = [
         f'<g transform="translate({column * WIDTH},{row * HEIGHT})">\n'
         f"{_panel(*rows[row], unit, lines)}</g>\n"
