@@ -28,8 +28,15 @@ def main() -> int:
     parser.add_argument("--only", default="", help=f"some of {','.join(CONTESTANTS)}")
     parser.add_argument("--at-once", type=int, default=2, help="clusters on this machine (2)")
     parser.add_argument("--out", type=Path, default=Path("docs/benchmarks"))
+    parser.add_argument("--resume", action="store_true", help="only those that failed in --out")
     options = parser.parse_args()
     names = [name for name in options.only.split(",") if name] or list(CONTESTANTS)
+    earlier = None
+    if options.resume:
+        if not (options.out / DATA).exists():
+            parser.error(f"there is no {options.out / DATA} to resume")
+        earlier = msgspec.json.decode((options.out / DATA).read_bytes(), type=Measurement)
+        names = [one.name for one in earlier.results if one.failure and one.name in names]
     if unknown := set(names) - set(CONTESTANTS):
         parser.error(f"there is no {', '.join(sorted(unknown))}: {', '.join(CONTESTANTS)}")
     if options.runs < 1 or options.at_once < 1:
@@ -41,6 +48,8 @@ def main() -> int:
     except asyncio.CancelledError:
         _say("interrupted; nothing is left of it, and nothing was written")
         return INTERRUPTED
+    if earlier is not None:
+        measurement = earlier.completed(measurement)
     options.out.mkdir(parents=True, exist_ok=True)
     (options.out / DATA).write_bytes(
         msgspec.json.format(msgspec.json.encode(measurement), indent=1) + b"\n"

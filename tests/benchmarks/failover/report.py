@@ -97,7 +97,12 @@ def _facts(measurement: Measurement) -> str:
         name: version for result in measurement.results for name, version in result.versions.items()
     }
     measured = ", ".join(f"{name} {version}" for name, version in versions.items())
-    return f"Taken {measurement.taken}.\nMachine: {machine}.\nMeasured: {measured}.\n"
+    repeated = "".join(
+        f"{one.title}: the first attempt failed; taken again {measurement.repeated[one.name]}.\n"
+        for one in measurement.results
+        if one.name in measurement.repeated
+    )
+    return f"Taken {measurement.taken}.\n{repeated}Machine: {machine}.\nMeasured: {measured}.\n"
 
 
 def _section(fault: str, results: Sequence[Result]) -> str:

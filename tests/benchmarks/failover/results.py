@@ -62,12 +62,23 @@ class Measurement(msgspec.Struct, frozen=True, kw_only=True):
     """Everything of one invocation, as the data file holds it.
 
     `at_once`: how many clusters shared the machine.
+    `repeated`: by name, when a contestant that had failed was measured again.
     """
 
     taken: str
     machine: dict[str, str]
     results: list[Result]
     at_once: int = 1
+    repeated: dict[str, str] = {}
+
+    def completed(self, again: "Measurement") -> "Measurement":
+        """With the results of a later invocation in the place of their earlier ones."""
+        new = {one.name: one for one in again.results}
+        return msgspec.structs.replace(
+            self,
+            results=[new.get(one.name, one) for one in self.results],
+            repeated=self.repeated | dict.fromkeys(new, again.taken),
+        )
 
 
 def split(began: float, marks: Iterable[Mark], ended: float) -> dict[str, float]:

@@ -349,6 +349,15 @@ def test_the_page_says_if_clusters_shared_the_machine() -> None:
     assert "2 clusters share the machine" in page(shared)
 
 
+def test_a_resumed_run_replaces_what_failed_and_says_so() -> None:
+    failed, peer = _result("holdfast", failure="no"), _result("pacemaker", _run(10.0))
+    first = Measurement(taken="noon", machine={}, results=[failed, peer])
+    again = Measurement(taken="night", machine={}, results=[_result("holdfast", _run(2.0))])
+    whole = first.completed(again)
+    assert whole.results == [again.results[0], peer]
+    assert "Taken noon.\nHoldfast: the first attempt failed; taken again night.\n" in page(whole)
+
+
 def test_the_plot_has_a_dot_for_every_lost_host() -> None:
     results = [
         _result("a & b", _run(1.0), _run(2.0), _run(40.0), _run(0.2, APPLICATION), failure="no"),

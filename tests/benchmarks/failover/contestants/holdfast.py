@@ -168,7 +168,8 @@ class Holdfast(OnNodes):
         """The deciders, and the streams in which decisions are recorded."""
         status = await self._status()
         led = ["deciders"] if status and status.leader == host else []
-        led += [what for what, info in (await self._streams()).items() if info["leader"] == host]
+        # A stream has no leader while the decider hands it over.
+        led += [what for what, one in (await self._streams()).items() if one.get("leader") == host]
         return ", ".join(led)
 
     async def phases(self, fault: str, host: str, began: float, answered: float) -> list[Mark]:
