@@ -31,14 +31,14 @@ def main() -> int:
     parser.add_argument("--resume", action="store_true", help="only those that failed in --out")
     options = parser.parse_args()
     names = [name for name in options.only.split(",") if name] or list(CONTESTANTS)
+    if unknown := set(names) - set(CONTESTANTS):
+        parser.error(f"there is no {', '.join(sorted(unknown))}: {', '.join(CONTESTANTS)}")
     earlier = None
     if options.resume:
         if not (options.out / DATA).exists():
             parser.error(f"there is no {options.out / DATA} to resume")
         earlier = msgspec.json.decode((options.out / DATA).read_bytes(), type=Measurement)
         names = [one.name for one in earlier.results if one.failure and one.name in names]
-    if unknown := set(names) - set(CONTESTANTS):
-        parser.error(f"there is no {', '.join(sorted(unknown))}: {', '.join(CONTESTANTS)}")
     if options.runs < 1 or options.at_once < 1:
         parser.error("at least one run, and one cluster at once")
     if reason := unusable():

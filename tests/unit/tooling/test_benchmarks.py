@@ -346,7 +346,7 @@ def test_the_database_has_no_ratio() -> None:
 def test_the_page_says_if_clusters_shared_the_machine() -> None:
     assert "share the machine" not in _page()
     shared = Measurement(taken="now", machine={}, results=[], at_once=2)
-    assert "2 clusters share the machine" in page(shared)
+    assert "Of the others, 2 clusters share the machine" in page(shared)
 
 
 def test_a_resumed_run_replaces_what_failed_and_says_so() -> None:

@@ -129,9 +129,8 @@ class Takeover:
 
 def _stalled(before: ConsumerInfo | None, now: ConsumerInfo) -> bool:
     """Whether events wait that nobody has fetched since the last look, or since the suspicion."""
-    if before is not None and not (before.num_pending and _given(before) == _given(now)):
-        return False
-    return bool(now.num_pending)
+    waited = before is None or (before.num_pending and _given(before) == _given(now))
+    return bool(waited and now.num_pending)
 
 
 def _given(info: ConsumerInfo) -> int:

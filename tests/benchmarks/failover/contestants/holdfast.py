@@ -168,7 +168,7 @@ class Holdfast(OnNodes):
         """The deciders, and the streams in which decisions are recorded."""
         status = await self._status()
         led = ["deciders"] if status and status.leader == host else []
-        # A stream has no leader while the decider hands it over.
+        # A stream has no leader during an election or a handover.
         led += [what for what, one in (await self._streams()).items() if one.get("leader") == host]
         return ", ".join(led)
 
