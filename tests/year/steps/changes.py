@@ -134,7 +134,7 @@ def _create_database(site: Site) -> None:
 def prepare_for_database(site: Site, host: str) -> None:
     machine = site.machines[host]
     lab.run("cp", "-a", f"{site.folder}/postgresql", f"{machine.root}/etc/")
-    machine.run("install -d -m 0700 /var/lib/holdfast-volumes && systemctl enable postgresql")
+    machine.run("systemctl enable postgresql")
 
 
 # Changes of the configuration

@@ -15,7 +15,7 @@ from pathlib import Path
 from typing import NamedTuple
 
 from holdfast.clock import monotonic
-from holdfast.config.volumes import size_in_bytes
+from holdfast.config.volumes import COPIES, size_in_bytes
 from holdfast.errors import HoldfastError
 from holdfast.events import Health, Layer
 from holdfast.events.health import HealthSignal
@@ -121,6 +121,8 @@ def _missing(path: Path) -> str:
     folder = path.parent
     if DEVICES in path.parents:
         return f"there is no device {path}"
+    if folder == Path(COPIES) and not folder.exists():
+        folder = folder.parent  # the data path makes it
     if not folder.is_dir():
         return f"there is no folder {folder}: make it, or mount its file system"
     if not os.access(folder, os.W_OK | os.X_OK):
