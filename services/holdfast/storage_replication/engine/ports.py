@@ -9,6 +9,8 @@ import msgspec
 
 SLICE_BYTES = 4 << 20
 """Bytes zeroed in a turn: where the storage has no help for it, they are written."""
+MIN_RATE, MAX_RATE = 32 << 20, 4 << 30
+"""Bytes a second of a resync, by default."""
 
 
 class TimeSlices:
@@ -179,6 +181,14 @@ class Repaired(Event, frozen=True):
     ranges: int
     problem: str = ""
     """Why not; empty: it was."""
+
+
+class RangeRecovered(Event, frozen=True):
+    """The primary could not read a range of its own disk, and took it from this member."""
+
+    member: str
+    offset: int
+    length: int
 
 
 class Ask(Protocol):
