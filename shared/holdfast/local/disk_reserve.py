@@ -9,15 +9,30 @@ import contextlib
 import ctypes
 import errno
 import os
+import sys
 from pathlib import Path
 
 from holdfast.local.files import PRIVATE, replace_atomically, sync_folder
 
 LEAST = 16 * 1024
+RESERVE_PERCENT = 5
+MIN_RESERVE = 32 * 2**20
+MAX_RESERVE = 2**30
 _EXCHANGE = 2
 _KEEP_SIZE = 1
 _HERE = -100
 _libc = ctypes.CDLL(None, use_errno=True)
+
+
+def room(path_or_fd: os.PathLike[str] | str | int) -> int:
+    """The bytes that Holdfast may still write on the file system of an existing path or an open
+    file, leaving a reserve for votes, leases and the bus. Raises OSError."""
+    disk = os.statvfs(path_or_fd)
+    if not disk.f_blocks:  # ramfs and some FUSE file systems report no size
+        return sys.maxsize
+    share = disk.f_blocks * disk.f_frsize * RESERVE_PERCENT // 100
+    reserve = min(max(share, MIN_RESERVE), MAX_RESERVE)
+    return max(0, disk.f_bavail * disk.f_frsize - reserve)
 
 
 def store_json(path: Path, content: bytes, *, sync: bool = True) -> None:
