@@ -86,6 +86,14 @@ class DataFile(BlockFile, Protocol):
         before is on the disk then."""
         ...
 
+    def hole(self, offset: int, length: int) -> int:
+        """How many bytes at the start of a range are a hole."""
+        ...
+
+    def prefetch(self, offset: int, length: int) -> None:
+        """Begin to read a range into the cache, without waiting."""
+        ...
+
     def clear(self, offset: int, length: int, done: Done) -> None:
         """Zeroes when done, not yet durable; beside the event loop. Nobody else uses the range."""
         ...
@@ -108,6 +116,10 @@ class Store(Protocol):
 
     def remove(self, name: str) -> None:
         """Gone for good on return, also if it was not there."""
+        ...
+
+    def room(self) -> int:
+        """Bytes that may still be written here without using the disk's reserve."""
         ...
 
 

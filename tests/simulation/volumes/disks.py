@@ -141,6 +141,16 @@ class SimFile:
     def zero(self, offset: int, length: int, punch: bool) -> None:
         self.pwrite(offset, bytes(length))
 
+    def hole(self, offset: int, length: int) -> int:
+        """Whole sectors of zeroes, as on a file system that stores none."""
+        area = self.memory[offset : offset + length]
+        found = length - len(area.lstrip(b"\0"))
+        found = length if found == length else found // SECTOR * SECTOR
+        return 0 if self._unreadable(offset, length) else found
+
+    def prefetch(self, offset: int, length: int) -> None:
+        assert offset + length <= self.size
+
     def clear(self, offset: int, length: int, done: Done) -> None:
         loop, life, end = self._power.loop, self._power.life, offset + length
 
@@ -174,8 +184,10 @@ class SimFile:
         fails = self._failed or self._power.fails()
 
         def ended() -> None:
+            nonlocal fails
             if boot != self._power.boot:
                 return
+            fails = fails or self._failed
             # A process that is killed while its sync fails tells nobody: engine/DESIGN.md.
             if fails and life == self._power.life:
                 self._failed = True
@@ -210,6 +222,10 @@ class SimFile:
                 self._disk[start : start + SECTOR] = versions[chosen - 1][1]
         self._cached.clear()
 
+    def restore(self, content: bytes) -> None:
+        """From a snapshot, while the power is off."""
+        self.memory[:] = self._disk[:] = content
+
     def durable(self) -> bytes:
         """What a power loss would leave if nothing was written back before its time."""
         return bytes(self._disk)
@@ -235,6 +251,7 @@ class SimStore:
         self.small: dict[str, bytes] = {}
         self.files: dict[str, SimFile] = {}
         self.forgotten: dict[str, bytes] = {}
+        self.free = 1 << 30
 
     def read(self, name: str) -> bytes | None:
         return self.small.get(name)
@@ -264,6 +281,9 @@ class SimStore:
         self._power.step()
         self.files.pop(name, None)
         self._power.step()
+
+    def room(self) -> int:
+        return self.free
 
     def reopen(self) -> None:
         for file in self.files.values():

@@ -59,7 +59,7 @@ class Decider:
         record = world.service.record
         ready = [
             m for m in world.machines.values()
-            if isinstance(m.process, Replica) and m.disk is not None
+            if isinstance(m.process, Replica) and m.disk is not None and not m.disk.superblock.stale
         ]  # fmt: skip
         in_sync = [m for m in ready if m.name in record.in_sync]
         world.loop.random.shuffle(in_sync)

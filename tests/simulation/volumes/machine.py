@@ -47,6 +47,8 @@ class Machine:
         """What an operator wants overwritten after a verify, and does not need to be."""
         self.before: tuple[int, bytes] | None = None
         """The resync that is under way, and what its data was when it began."""
+        self.restored = False
+        """From a snapshot, at some time."""
         self._create(size)
 
     def _create(self, size: int) -> None:

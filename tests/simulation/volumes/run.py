@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from random import Random
 
 from holdfast.storage_replication.engine.replica import Replica
+from tests.simulation.volumes import snapshots
 from tests.simulation.volumes.history import Violation
 from tests.simulation.volumes.machine import Machine
 from tests.simulation.volumes.operators import operate
@@ -33,6 +34,7 @@ def run(seed: int) -> Result:
         _faults(world, Random(f"{seed} faults"))
         operate(world, Random(f"{seed} operations"), TROUBLE)
         _switches(world, Random(f"{seed} switches"))
+        snapshots.plan(world, Random(f"{seed} snapshots"), TROUBLE)
         world.loop.run(TROUBLE)
         world.client.busy = False
         settle(world)

@@ -25,6 +25,11 @@ class Service:
         self.trouble = True
         self._ready: dict[str, float] = {}
 
+    @property
+    def idle(self) -> bool:
+        """Nothing that was asked for is still to be done."""
+        return all(at < self.world.loop.now for at in self._ready.values())
+
     def ask(self, machine: "Machine", member: str, counts: bool, ticket: int) -> None:
         """Answered perhaps."""
         loop, random = self.world.loop, self.world.loop.random

@@ -3,6 +3,8 @@
 from collections import Counter
 from random import Random
 
+from msgspec.structs import replace
+
 from holdfast.storage_replication.core import membership, transitions
 from holdfast.storage_replication.engine.ports import Differences, DiskFailed, Event, Settings
 from holdfast.storage_replication.engine.primary import Primary
@@ -44,6 +46,12 @@ class World:
             hold_when_behind=random.random() < 0.3,
         )
         undo = random.choice((20 << 10, 1 << 20, 1 << 20))
+        self.settings = replace(
+            self.settings,
+            neighbours=random.choice((1, 2)),
+            in_place=random.choice((32 << 10, 1 << 20, 1 << 20)),
+            generation_every=random.choice((0.1, 0.3)),
+        )
         self.figures: Counter[str] = Counter()
         self.tape: list[str] = []
         self.cuts: set[frozenset[str]] = set()
@@ -107,10 +115,22 @@ class World:
         disk, record = machine.disk, self.service.record
         assert disk is not None
         self.accepted(machine, disk.superblock.epoch)
+        if machine.name in record.members and machine.member:
+            try:
+                disk.doubt(record.members[machine.name].generation)
+            except OSError:
+                machine.die(False)
+                return
+        self._judge(machine)
         if record.primary == machine.name:
             self.service.fence(machine, lambda: self._role(machine))
         else:
             machine.follow()
+
+    def _judge(self, machine: Machine) -> None:
+        """What is healthy is never taken for a copy that went back."""
+        if machine.disk is not None and machine.disk.superblock.stale:
+            self.check(machine.restored, f"{machine.name} is wrongly stale")
 
     def _role(self, machine: Machine) -> None:
         """Its old one, unless the record has moved on or what it had in memory is lost."""
@@ -142,8 +162,10 @@ class World:
             self.history.memory_lost()
             self.count("memory lost")
         others = {
-            name: Other(record.counts(name), self.asynchronous, name in record.before)
-            for name in record.members
+            name: Other(
+                record.counts(name), self.asynchronous, name in record.before, one.generation
+            )
+            for name, one in record.members.items()
             if name != machine.name
         }
         loss = bool(record.loss)
@@ -195,6 +217,7 @@ class World:
         disk = machine.disk
         if disk is not None:
             self.accepted(machine, disk.superblock.epoch)
+            self._judge(machine)
         if disk is None or not disk.superblock.resyncing:
             machine.before = None
         elif machine.before is None or machine.before[0] != disk.superblock.resyncs:

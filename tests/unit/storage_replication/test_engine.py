@@ -489,7 +489,7 @@ def test_the_lag_of_however_many_writes_takes_little_memory_and_is_never_told_to
 def test_a_flush_after_which_nothing_was_written_is_not_repeated() -> None:
     """One that is done, or under way, makes durable all that the next one is to."""
     world, leader = quiet()
-    leader.upkeep._settings = replace(world.settings, idle=60.0)  # none but those of clients
+    leader.checkpoints._settings = replace(world.settings, idle=60.0)  # none but those of clients
     answered: list[int] = []
 
     def wrote(label: int) -> None:

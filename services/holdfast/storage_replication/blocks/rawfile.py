@@ -3,12 +3,14 @@
 import ctypes
 import errno
 import fcntl
+import math
 import mmap
 import os
 import stat
 from pathlib import Path
 
 from holdfast.errors import HoldfastError
+from holdfast.local.disk_reserve import room
 from holdfast.storage_replication.blocks.threads import Flusher, Workers
 from holdfast.storage_replication.interfaces import Done, Extent
 
@@ -27,6 +29,7 @@ AHEAD = 1024 * 1024
 """How far a sequential reader is read ahead of."""
 _CLEARED = 64 << 20
 """Bytes zeroed in one call: others that change the file wait for it."""
+_UNCHECKED = 4 << 20
 _ZEROES = bytes(1024 * 1024)
 _NOT_POSSIBLE = (errno.EOPNOTSUPP, errno.EINVAL, errno.ENODEV, errno.ENOSYS)
 
@@ -131,6 +134,8 @@ class RawFile:
         self._clearing = Workers("zeroing", 1)
         self._can_peek = True
         self._read_up_to = 0
+        self._unchecked: float = math.inf
+        """Bytes that may be written before the free space is looked at again."""
 
     def fileno(self) -> int:
         """Of what is open."""
@@ -166,6 +171,21 @@ class RawFile:
             raise OSError(errno.EIO, f"{self.path} ends before {offset + length}")
         return data
 
+    def hole(self, offset: int, length: int) -> int:
+        """How many bytes at the start of a range are a hole. Raises OSError."""
+        self._require_sound()
+        return self._seek(offset, os.SEEK_DATA, offset + length) - offset
+
+    def prefetch(self, offset: int, length: int) -> None:
+        """Begin to read a range into the cache, without waiting."""
+        os.posix_fadvise(self._fd, offset, length, os.POSIX_FADV_WILLNEED)
+
+    def leave_reserve(self, folder: Path) -> None:
+        """If this file shares its file system with a state folder, its holes are not filled from
+        that disk's reserve. Raises OSError."""
+        if not self._device and os.fstat(self._fd).st_dev == folder.stat().st_dev:
+            self._unchecked = 0
+
     def peek(self, offset: int, length: int) -> bytearray | None:
         """What `pread` would return, if that needs no waiting; else None. Raises OSError."""
         self._require_sound()
@@ -186,6 +206,7 @@ class RawFile:
     def pwrite(self, offset: int, data: bytes | memoryview) -> None:
         """All of `data`, to the page cache. Raises OSError."""
         self._require_sound()
+        self._require_room(offset, len(data))
         written = os.pwrite(self._fd, data, offset)
         while written < len(data):
             written += os.pwrite(self._fd, data[written:], offset + written)
@@ -193,6 +214,8 @@ class RawFile:
     def zero(self, offset: int, length: int, punch: bool) -> None:
         """Zeroes by the cheapest way that works here; may take long. Raises OSError."""
         self._require_sound()
+        if not punch:
+            self._require_room(offset, length)
         if not self._device:
             self._zero_whole(offset, length, punch)
             return
@@ -260,6 +283,20 @@ class RawFile:
     def _require_sound(self) -> None:
         if self._flusher.failed:
             raise OSError(errno.EIO, f"{self.path} failed to become durable before")
+
+    def _require_room(self, offset: int, length: int) -> None:
+        self._unchecked -= length + ALIGNMENT
+        if self._unchecked >= 0:
+            return
+        free = room(self._fd)
+        self._unchecked = min(free - length, _UNCHECKED)
+        if free < length and self._grows_by(offset, length):
+            raise OSError(errno.ENOSPC, "the rest of this disk is reserved for votes and leases")
+
+    def _grows_by(self, offset: int, length: int) -> bool:
+        """Preallocated blocks are told as holes until they are written, and take no more space."""
+        sparse = os.fstat(self._fd).st_blocks * 512 < self.size
+        return sparse and any(hole for _, hole, _ in self.extents(offset, length))
 
     def _zero_whole(self, offset: int, length: int, punch: bool) -> None:
         for way in (punch_hole, zero_range) if punch else (zero_range,):

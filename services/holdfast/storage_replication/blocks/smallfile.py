@@ -1,14 +1,19 @@
 """A member's small files beside the volume's data: a `Store` over a real folder."""
 
+import contextlib
 import errno
 import os
+import threading
 import weakref
 from collections.abc import Callable
 from pathlib import Path
 
+from holdfast.local import disk_reserve
 from holdfast.local.files import replace_durably, sync_folder
 from holdfast.storage_replication.blocks.threads import Flusher
 from holdfast.storage_replication.interfaces import BlockFile, Done, Extent
+
+_FREED_AT_ONCE = 64 << 20
 
 
 class SmallFile:
@@ -103,5 +108,30 @@ class FolderStore:
 
     def remove(self, name: str) -> None:
         """Gone for good on return, also if it was not there."""
-        (self._folder / name).unlink(missing_ok=True)
-        sync_folder(self._folder)
+        path = self._folder / name
+        try:
+            fd = os.open(path, os.O_WRONLY | os.O_CLOEXEC)
+        except FileNotFoundError:
+            sync_folder(self._folder)
+            return
+        try:
+            path.unlink()
+            sync_folder(self._folder)
+        except OSError:
+            os.close(fd)
+            raise
+        # Freeing an undo log of many gigabytes takes seconds, in which the event loop must go on.
+        if os.fstat(fd).st_blocks * 512 > _FREED_AT_ONCE:
+            threading.Thread(target=_free, args=(fd,), name="removing", daemon=True).start()
+        else:
+            _free(fd)
+
+    def room(self) -> int:
+        """Bytes that may still be written here without using the disk's reserve."""
+        return disk_reserve.room(self._folder)
+
+
+def _free(fd: int) -> None:
+    with contextlib.suppress(OSError):
+        os.ftruncate(fd, 0)
+    os.close(fd)

@@ -32,6 +32,7 @@ def open_disk(path: Path, given: MemberSettings, boot: str) -> tuple[RawFile, Me
             _make_file(path, given.size)
         file = RawFile(path)
         try:
+            file.leave_reserve(given.folder)
             return file, _open_member(store, file, given, boot, new=new)
         except BaseException:
             file.close()

@@ -1,6 +1,7 @@
 """Carries out what the service orders."""
 
 import asyncio
+import contextlib
 import errno
 import logging
 import os
@@ -12,6 +13,7 @@ from holdfast.storage_replication.control import (
     Answer,
     Demote,
     Done,
+    Doubt,
     Failed,
     FallBack,
     Lease,
@@ -37,6 +39,8 @@ from holdfast.storage_replication.engine.primary import Primary
 
 DEADLINE = 20.0
 """Seconds until an order that waits for others fails; it may be repeated."""
+FINISH_WITHIN = 0.8
+"""Seconds for the last generation at a stop. Without it the next start only compares more."""
 AT_ONCE = 16
 """Places that a repair overwrites in one turn of the loop."""
 
@@ -112,6 +116,8 @@ class Orders:
                 self._verify(order)
             case FallBack():
                 return await self._fall_back(order)
+            case Doubt():
+                self._node.doubt(order.generation)
         return Carried()
 
     async def _fall_back(self, order: FallBack) -> Carried:
@@ -141,7 +147,7 @@ class Orders:
         async with node.changing:
             if node.disk.failed:
                 raise OSError(node.disk.failed, os.strerror(node.disk.failed))
-            same = order.epoch == node.disk.superblock.epoch
+            same = order.epoch == node.disk.superblock.epoch and order.serve == node.serving
             if isinstance(node.role, Primary) and same and not node.role.counted.deposed:
                 node.role.renew(order.valid_until)
             else:
@@ -166,6 +172,10 @@ class Orders:
             except TimeoutError:
                 what = "a member did not get all" if flushed else "the last flush did not end"
                 warning = f"{what} within {deadline:g} s"
+            if flushed and node.role is primary:
+                with contextlib.suppress(TimeoutError):
+                    async with asyncio.timeout(FINISH_WITHIN):
+                        await ended(primary.checkpoints.finish)
             # Nothing is awaited from here on: what is complete now stays so.
             complete = primary.counted.complete() if flushed and node.role is primary else []
             if node.role is primary:

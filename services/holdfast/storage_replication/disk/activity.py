@@ -1,6 +1,7 @@
 """The activity log: the extents in which members may differ after a crash."""
 
 from collections.abc import Callable, Iterable
+from heapq import nsmallest
 
 from holdfast.storage_replication.disk.bitmap import Bitmap
 from holdfast.storage_replication.interfaces import Done
@@ -22,6 +23,7 @@ class ActivityLog:
         self._waiting: list[tuple[list[int], Callable[[], None]]] = []
         self._next: list[tuple[list[int], Callable[[], None]]] = []
         self._entering: set[int] = set()
+        self._saving: set[int] = set()
         self._batch: list[tuple[list[int], Callable[[], None]]] = []
         self._notifying: list[tuple[list[int], Callable[[], None]]] = []
 
@@ -40,8 +42,19 @@ class ActivityLog:
 
         It is called, too, when the disk has failed or `abandon` was called: whoever is told looks.
         """
-        self._waiting.append((list(extents), then))
+        wanted = list(extents)
+        if self._batch and all(e in self._saving or e in self.active for e in wanted):
+            self._batch.append((wanted, then))
+            return
+        self._waiting.append((wanted, then))
         self._admit()
+
+    def touch(self, extents: Iterable[int], seq: int) -> None:
+        """Those of these extents that are active stay so until all members agree up to `seq`."""
+        active = self.active
+        for extent in extents:
+            if active.get(extent, seq) < seq:
+                active[extent] = seq
 
     def clean(self, seq: int) -> None:
         """All members agree, durably, on what was written up to `seq`."""
@@ -55,6 +68,9 @@ class ActivityLog:
             del self.active[extent]
             self.bits.clear(extent)
         self._admit()
+        if self.bits.unsaved and not self._next:
+            # Else a crash would find them active, however long ago they were written.
+            self.bits.save(lambda error: self._failed(error) if error else None)
 
     def abandon(self) -> None:
         """Whoever waits for room need not wait any more: what it wanted is not to be done."""
@@ -71,7 +87,7 @@ class ActivityLog:
 
     def coldest(self, number: int) -> int:
         """The sequence number of the `number`th of those that were written to longest ago."""
-        return sorted(self.active.values())[:number][-1] if self.active else UNSETTLED
+        return nsmallest(number, self.active.values())[-1] if self.active else UNSETTLED
 
     def unsettle(self) -> None:
         """Another primary counts from now on: nothing that is active has been compared with it."""
@@ -100,6 +116,7 @@ class ActivityLog:
     def _save(self) -> None:
         if not self._batch and self._next:
             self._batch, self._next = self._next, []
+            self._saving = set(self._entering)
             self.bits.save(self._saved)
 
     def _saved(self, error: int) -> None:

@@ -17,8 +17,7 @@ _HEADER = struct.Struct("!4s16sII")  # magic, identity, index, checksum
 _MAGIC = b"HFBM"
 _PAYLOAD = PAGE - _HEADER.size
 BITS_PER_PAGE = _PAYLOAD * 8
-_MANY = 64
-"""Bits that are worth setting by whole bytes."""
+_BLANK = bytes(4096)
 
 
 def pages_for(bits: int) -> int:
@@ -35,6 +34,7 @@ class Bitmap:
         self._identity = blake2b(identity.encode(), digest_size=16).digest()
         self._bits = bytearray(pages_for(count) * _PAYLOAD)
         self._unsaved: set[int] = set()
+        self._total = 0
         self.damaged = 0
         """Pages that could not be read, by which all their bits are set."""
 
@@ -60,7 +60,7 @@ class Bitmap:
 
     def fill(self, value: bool) -> None:
         """Set or clear all."""
-        self._bits = bytearray((b"\xff" if value else b"\0") * len(self._bits))
+        self._bits = bytearray(b"\xff" if value else b"\0") * len(self._bits)
         self._clip()
         self._unsaved.update(range(pages_for(self.count)))
 
@@ -80,26 +80,51 @@ class Bitmap:
         """In memory; see `save`."""
         if not self._bits[bit >> 3] & (1 << (bit & 7)):
             self._bits[bit >> 3] |= 1 << (bit & 7)
+            self._total += 1
         self._unsaved.add(bit // BITS_PER_PAGE)
 
     def set_range(self, first: int, last: int) -> None:
         """Set `first..last`, both included."""
-        if last - first + 1 >= _MANY:
-            start, end = -(-first // 8), (last + 1) // 8
-            self._bits[start:end] = b"\xff" * (end - start)
-            self._unsaved.update(range(first // BITS_PER_PAGE, last // BITS_PER_PAGE + 1))
-            self.set_range(first, start * 8 - 1)
-            self.set_range(end * 8, last)
-            return
-        for bit in range(first, last + 1):
-            if not self._bits[bit >> 3] & (1 << (bit & 7)):
-                self._bits[bit >> 3] |= 1 << (bit & 7)
-                self._unsaved.add(bit // BITS_PER_PAGE)
+        if first != last or not self.test(first):
+            self.merge(first, (1 << (last - first + 1)) - 1)
+
+    def merge(self, first: int, mask: int) -> None:
+        """Set bit `first + n` for each bit `n` of `mask`, up to the end."""
+        count = min(mask.bit_length(), self.count - first)
+        if count > 0:
+            self._flip(first, count, mask & ((1 << count) - 1) & ~self.mask(first, count))
 
     def clear(self, bit: int) -> None:
         """In memory; the disk learns it with some later `save`."""
-        self._bits[bit >> 3] &= ~(1 << (bit & 7)) & 0xFF
+        if self._bits[bit >> 3] & (1 << (bit & 7)):
+            self._bits[bit >> 3] ^= 1 << (bit & 7)
+            self._total -= 1
         self._unsaved.add(bit // BITS_PER_PAGE)
+
+    def clear_range(self, first: int, last: int) -> None:
+        """Clear `first..last`, both included."""
+        count = last - first + 1
+        self._flip(first, count, self.mask(first, count))
+
+    def mask(self, first: int, count: int) -> int:
+        """So many bits from `first` on, as a number whose lowest bit is `first`."""
+        found = int.from_bytes(self._bits[first >> 3 : (first + count + 7) >> 3], "little")
+        return (found >> (first & 7)) & ((1 << count) - 1)
+
+    def run(self, first: int, most: int) -> int:
+        """How many bits are set from `first` on without a gap, at most `most`."""
+        mask = self.mask(first, most)
+        return (~mask & (mask + 1)).bit_length() - 1
+
+    def _flip(self, first: int, count: int, mask: int) -> None:
+        if not mask:
+            return
+        start, end = first >> 3, (first + count + 7) >> 3
+        old = int.from_bytes(self._bits[start:end], "little")
+        new = old ^ (mask << (first & 7))
+        self._bits[start:end] = new.to_bytes(end - start, "little")
+        self._total += new.bit_count() - old.bit_count()
+        self._unsaved.update(range(start // _PAYLOAD, (end - 1) // _PAYLOAD + 1))
 
     def next(self, start: int) -> int | None:
         """The first set bit from `start` on."""
@@ -108,9 +133,8 @@ class Bitmap:
             return start + (rest & -rest).bit_length() - 1
         byte += 1
         while byte < end:
-            window = self._bits[byte : byte + 4096]
-            left = window.lstrip(b"\0")
-            if left:
+            window = self._bits[byte : byte + len(_BLANK)]
+            if window != _BLANK and (left := window.lstrip(b"\0")):
                 byte += len(window) - len(left)
                 return byte * 8 + (left[0] & -left[0]).bit_length() - 1
             byte += len(window)
@@ -124,7 +148,7 @@ class Bitmap:
 
     def total(self) -> int:
         """How many are set."""
-        return int.from_bytes(self._bits, "little").bit_count()
+        return self._total
 
     def save(self, done: Done) -> None:
         """Durable when done: every page as it is now. Raises nothing: errors go to `done`."""
@@ -160,6 +184,7 @@ class Bitmap:
             self._bits[whole] &= (1 << rest) - 1
             whole += 1
         self._bits[whole:] = bytes(len(self._bits) - whole)
+        self._total = int.from_bytes(self._bits, "little").bit_count()
 
 
 def _runs(pages: list[int]) -> Iterator[tuple[int, int]]:

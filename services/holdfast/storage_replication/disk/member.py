@@ -6,10 +6,11 @@ from typing import Any
 
 from msgspec.structs import replace
 
-from holdfast.storage_replication.disk import superblock
+from holdfast.storage_replication.disk import generation, superblock
 from holdfast.storage_replication.disk import undo as undo_log
 from holdfast.storage_replication.disk.activity import ActivityLog
 from holdfast.storage_replication.disk.bitmap import PAGE, Bitmap, pages_for
+from holdfast.storage_replication.disk.generation import Generation
 from holdfast.storage_replication.disk.superblock import DiskRefused, Geometry, Superblock
 from holdfast.storage_replication.disk.undo import UndoLog
 from holdfast.storage_replication.interfaces import DataFile, Done, Store
@@ -32,6 +33,8 @@ class MemberDisk:
         bits = self._bitmap(ACTIVITY, self.geometry.extents(superblock.size))
         bits.load()
         self.activity = ActivityLog(bits, 0, self.fail)
+        counter = store.open(generation.NAME, generation.SIZE)
+        self.generation = Generation(counter, file, self.geometry.block, self.fail)
         self.undo: UndoLog | None = None
         self.undo_rotted = False
         """It was there when the disk was opened, and had lost something: it was given up."""
@@ -53,6 +56,28 @@ class MemberDisk:
         if changed != self.superblock:
             superblock.save(self.store, changed)
             self.superblock = changed
+
+    def ready(self, offset: int, length: int) -> bool:
+        """Whether a range may change now: its extents are active, and it holds no sample."""
+        active, extent = self.activity.active, self.geometry.extent
+        for index in range(offset // extent, (offset + length - 1) // extent + 1):
+            if index not in active:
+                return False
+        return not self.generation.guards(offset, length)
+
+    def changed(self, offset: int, length: int, seq: int) -> None:
+        """The write numbered `seq` has changed a range that was `ready`."""
+        self.activity.touch(self.geometry.extents_of(offset, length), seq)
+        self.generation.wrote(offset)
+
+    def doubt(self, remembered: int) -> bool:
+        """Whether the copy is below a generation that it once reported. It is durably stale then,
+        and continues from that generation."""
+        if self.generation.number >= remembered:
+            return False
+        self.change(stale=True, intact=False)
+        self.generation.advance(remembered, lambda: None)
+        return True
 
     def fail(self, error: int) -> None:
         """The disk has lost or refused something: nothing on it is to be trusted from now on."""
@@ -83,13 +108,31 @@ class MemberDisk:
         makes durable what we rely on.
         """
 
+        def generation_saved() -> None:
+            try:
+                if not self.failed:
+                    self.change(sampled=True)
+            except OSError as error:
+                self.fail(error.errno or 5)
+            if self.failed:
+                done(self.failed)
+            else:
+                self.activity.bits.save(activity_saved)
+
         def activity_saved(error: int) -> None:
             if error or self.undo is None:
                 done(error)
             else:
                 self.undo.sync(done)
 
-        self.activity.bits.save(activity_saved)
+        self.generation.save(generation_saved)
+
+    def begin_undo(self) -> None:
+        """A resync begins, with an empty undo log."""
+        self.drop_undo()
+        self.store.open(undo_log.NAME, self._undo_limit)
+        self.change(resyncing=True, fallback=True, resyncs=self.superblock.resyncs + 1)
+        self.open_undo()
 
     def open_undo(self) -> UndoLog:
         """The undo log of the current resync."""
@@ -99,8 +142,9 @@ class MemberDisk:
 
     def lose_fallback(self) -> None:
         """There is nothing whole to go back to, durably; the resync goes on. Raises OSError."""
-        self.change(fallback=False)
+        # The log first: on a full disk that makes room for the superblock.
         self.drop_undo()
+        self.change(fallback=False)
 
     def drop_undo(self) -> None:
         """There is nothing to go back to any more."""
@@ -190,9 +234,14 @@ def open_member(
     # that died.
     superblock.save(store, found)
     disk = MemberDisk(store, file, found, undo_limit)
-    if not found.resyncing:
+    if not found.sampled:
+        disk.generation.discard_samples()
+    elif not disk.generation.matches():
+        disk.change(stale=True, intact=False)
+        disk.generation.discard_samples()
+    if not (found.resyncing and found.fallback):
         disk.drop_undo()
-    elif found.fallback and disk.open_undo().rotten:
+    elif not store.open(undo_log.NAME, 0).size or disk.open_undo().rotten:
         disk.lose_fallback()
         disk.undo_rotted = True
     return disk

@@ -34,6 +34,10 @@ class Geometry(msgspec.Struct, frozen=True, kw_only=True):
         """How many a volume of that size has."""
         return -(-size // self.extent)
 
+    def extents_of(self, offset: int, length: int) -> range:
+        """The extents that a range of bytes touches."""
+        return range(offset // self.extent, (offset + length - 1) // self.extent + 1)
+
     def chunks(self, size: int) -> int:
         """How many a volume of that size has."""
         return -(-size // self.chunk)
@@ -59,6 +63,11 @@ class Superblock(msgspec.Struct, frozen=True, kw_only=True):
     intact: bool = True
     """Nothing that this member said it had applied is lost. False after a power loss, until it has
     been compared with a primary."""
+    stale: bool = False
+    """The copy has gone back in time: any block may differ, until all have been compared."""
+    sampled: bool = False
+    """The samples of `generation` describe the data. A version that writes without withdrawing
+    them drops this field."""
     resyncs: int = 0
     """How many resyncs have begun; numbers the undo log."""
     resyncing: bool = False

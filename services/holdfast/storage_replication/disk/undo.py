@@ -2,8 +2,10 @@
 
 import contextlib
 import struct
-import zlib
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator, Set
+from itertools import groupby
+
+from isal.isal_zlib import crc32
 
 from holdfast.storage_replication.disk.superblock import Geometry
 from holdfast.storage_replication.interfaces import BlockFile, Done
@@ -12,13 +14,41 @@ NAME = "undo"
 _HEADER = struct.Struct("!4sIQIQI")  # magic, generation, chunk, length, durable, checksum
 _SECTOR = 512
 _MAGIC = b"HFU2"
+_ZEROES = b"HFUZ"
+"""A record without data: `length` chunks held zeroes. Only its header takes space on the disk."""
 _AHEAD = 2048
 """Records; more than one `save` writes."""
 _END = (1 << 64) - 1
 """Instead of a chunk: not a record, but a word, where the next will be, of how many there are."""
 
-Record = tuple[int, bytes, int]
-"""Chunk, its old content, and how many records before it were durable when it was written."""
+Record = tuple[int, bytes | int, int]
+"""Chunk; its old content, or how many chunks from there on held zeroes; and how many records before
+it were durable when it was written."""
+
+
+class Chunks(Set[int]):
+    """A set of chunks in which neighbours take about a bit each."""
+
+    def __init__(self) -> None:
+        self._masks: dict[int, int] = {}
+
+    def update(self, chunks: Iterable[int]) -> None:
+        """Add these."""
+        masks = self._masks
+        for chunk in chunks:
+            masks[chunk >> 10] = masks.get(chunk >> 10, 0) | 1 << (chunk & 1023)
+
+    def __contains__(self, chunk: object) -> bool:
+        return isinstance(chunk, int) and bool(
+            self._masks.get(chunk >> 10, 0) >> (chunk & 1023) & 1
+        )
+
+    def __iter__(self) -> Iterator[int]:
+        for page, mask in self._masks.items():
+            yield from (page << 10 | bit for bit in range(mask.bit_length()) if mask >> bit & 1)
+
+    def __len__(self) -> int:
+        return sum(mask.bit_count() for mask in self._masks.values())
 
 
 class UndoLog:
@@ -38,14 +68,16 @@ class UndoLog:
         self._generation = generation
         self._record = _SECTOR + geometry.chunk
         self._chunk = geometry.chunk
-        self.saved: set[int] = set()
+        self.saved = Chunks()
         self._durable = 0
         """Records. What is read here is made so by `sync`, before anything is saved."""
         self.rotten = False
         """A record that was durable is not whole: what it held is lost, and it leads nowhere."""
         try:
-            for chunk, _ in self.entries():
-                self.saved.add(chunk)
+            for chunk, content, _ in self._records():
+                self.saved.update(
+                    range(chunk, chunk + (content if isinstance(content, int) else 1))
+                )
                 self._durable += 1
             self.rotten = self._promised(self._durable) > self._durable or self._foreign()
         except OSError:
@@ -61,14 +93,17 @@ class UndoLog:
         return self._end + chunks * self._record <= self._file.size
 
     def save(self, chunks: dict[int, bytes], done: Done) -> None:
-        """Durable when done; then, and not before, they count as saved."""
-        records = b"".join(self._pack(chunk, data) for chunk, data in chunks.items())
+        """Durable when done; then, and not before, they count as saved. Empty content stands for
+        zeroes."""
+        end = self._end
         try:
-            self._file.pwrite(self._end, records)
+            for record in self._packed(chunks):
+                self._file.pwrite(end, record)
+                end += self._record
         except OSError as error:
             done(error.errno or 5)
             return
-        self._end = end = self._end + len(records)
+        self._end = end
 
         def synced(error: int) -> None:
             if not error:
@@ -80,22 +115,39 @@ class UndoLog:
         self._file.sync(synced)
 
     def entries(self) -> Iterator[tuple[int, bytes]]:
-        """Every chunk and its old content. Raises OSError."""
+        """Every chunk and its old content, empty for zeroes. Raises OSError."""
+        for chunk, content, _ in self._records():
+            if isinstance(content, int):
+                yield from ((one, b"") for one in range(chunk, chunk + content))
+            else:
+                yield chunk, content
+
+    def _records(self) -> Iterator[Record]:
         for position in range(0, self._file.size - self._record + 1, self._record):
             record = self._read(position)
             if record is None or record[0] == _END:
                 return
-            yield record[:2]
+            yield record
+
+    def _packed(self, chunks: dict[int, bytes]) -> Iterator[bytes]:
+        yield from (self._pack(chunk, data) for chunk, data in chunks.items() if data)
+        zeroes = sorted(chunk for chunk, data in chunks.items() if not data)
+        for _, neighbours in groupby(enumerate(zeroes), lambda one: one[1] - one[0]):
+            run = [chunk for _, chunk in neighbours]
+            yield self._header(_ZEROES, run[0], len(run), b"")
 
     def _mark(self, end: int) -> None:
         if end == self._end and end + self._record <= self._file.size:
             with contextlib.suppress(OSError):
-                self._file.pwrite(end, self._pack(_END, b"")[:_SECTOR])
+                self._file.pwrite(end, self._pack(_END, b""))
 
     def _foreign(self) -> bool:
         """Whether it begins with something that this version does not write: it is not empty."""
         begin = bytes(self._file.pread(0, _HEADER.size))
-        return any(begin) and _HEADER.unpack(begin)[:2] != (_MAGIC, self._generation)
+        return any(begin) and not self._own(*_HEADER.unpack(begin)[:2])
+
+    def _own(self, magic: bytes, generation: int) -> bool:
+        return magic in (_MAGIC, _ZEROES) and generation == self._generation
 
     def _promised(self, first: int) -> int:
         """What those from the `first` on say was durable; none after a torn one says more."""
@@ -105,18 +157,20 @@ class UndoLog:
         return max((record[2] for record in records if record is not None), default=0)
 
     def _read(self, position: int) -> Record | None:
-        return self._unpack(bytes(self._file.pread(position, self._record)))
+        raw = self._file.pread(position, _HEADER.size)
+        magic, generation, chunk, length, durable, checksum = _HEADER.unpack(raw)
+        if not self._own(magic, generation) or (magic == _MAGIC and length > self._chunk):
+            return None
+        data = b"" if magic == _ZEROES else bytes(self._file.pread(position + _SECTOR, length))
+        bare = _HEADER.pack(magic, generation, chunk, length, durable, 0)
+        if crc32(data, crc32(bare)) != checksum:
+            return None
+        return chunk, length if magic == _ZEROES else data, durable
 
     def _pack(self, chunk: int, data: bytes) -> bytes:
-        fields = (_MAGIC, self._generation, chunk, len(data), self._durable)
-        checksum = zlib.crc32(data, zlib.crc32(_HEADER.pack(*fields, 0)))
-        head = _HEADER.pack(*fields, checksum)
-        return head.ljust(_SECTOR, b"\0") + data.ljust(self._chunk, b"\0")
+        return self._header(_MAGIC, chunk, len(data), data) + data
 
-    def _unpack(self, raw: bytes) -> Record | None:
-        magic, generation, chunk, length, durable, checksum = _HEADER.unpack_from(raw)
-        if (magic, generation) != (_MAGIC, self._generation) or length > self._chunk:
-            return None
-        data = raw[_SECTOR : _SECTOR + length]
-        bare = _HEADER.pack(magic, generation, chunk, length, durable, 0)
-        return (chunk, data, durable) if zlib.crc32(data, zlib.crc32(bare)) == checksum else None
+    def _header(self, magic: bytes, chunk: int, length: int, data: bytes) -> bytes:
+        fields = (magic, self._generation, chunk, length, self._durable)
+        checksum = crc32(data, crc32(_HEADER.pack(*fields, 0)))
+        return _HEADER.pack(*fields, checksum).ljust(_SECTOR, b"\0")

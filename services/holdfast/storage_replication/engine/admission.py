@@ -210,12 +210,8 @@ class QueuedWrite:
         admission, began = self._admission, self._admission.now()
         if error := admission.ended():
             self._refused(error)
-        elif admission.unapplied.behind(self._number, self._enter):
-            return
-        elif admission.stream.ready(self._at, self._length()):
+        elif not admission.unapplied.behind(self._number, self._enter):
             self._ready(began)
-        else:
-            admission.stream.activate(self._at, self._length(), partial(self._ready, began))
 
     def _ready(self, began: float) -> None:
         admission, length = self._admission, self._length()
@@ -224,6 +220,8 @@ class QueuedWrite:
         elif admission.shut():
             # So many may have waited for their extents that the bounds are reached meanwhile.
             admission.held.add(self._enter, self._refused)
+        elif not admission.stream.disk.ready(self._at, length):
+            admission.stream.prepare(self._at, length, partial(self._ready, began))
         elif not self._late.piece or admission.slices.spend(length, self._enter):
             self._apply(length, began)
 

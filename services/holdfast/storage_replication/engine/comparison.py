@@ -1,9 +1,20 @@
 """The primary's exchange in a resync or verify: requests checksums, and sends what differs."""
 
-from holdfast.storage_replication.engine.frames import VERIFY, Frame, Kind
+from holdfast.storage_replication.disk.member import MemberDisk
+from holdfast.storage_replication.engine.digests import seed_of
+from holdfast.storage_replication.engine.frames import FAST, HOLE, PUNCH, VERIFY, Frame, Kind
 from holdfast.storage_replication.engine.peer import Peer, Phase
 from holdfast.storage_replication.engine.ports import MemberRefused, Ports
 from holdfast.storage_replication.engine.stream import Stream
+
+
+def seed(disk: MemberDisk, peer: Peer) -> int | None:
+    """For `digests`; None for a member of an earlier version."""
+    return seed_of(disk.superblock.uuid) if peer.version else None
+
+
+def _flags(peer: Peer, *, hole: bool) -> int:
+    return HOLE if hole else FAST if peer.version else 0
 
 
 def request_checksums(stream: Stream, peer: Peer, window: int, checkpoint: int) -> bool:
@@ -17,7 +28,8 @@ def request_checksums(stream: Stream, peer: Peer, window: int, checkpoint: int) 
         return False
     unlimited = peer.phase is Phase.RECONCILING
     while (wanted := resync.next(window, unlimited)) is not None:
-        stream.send(peer, Kind.HASH, offset=wanted[0], length=wanted[1])
+        flags = _flags(peer, hole=wanted.hole)
+        stream.send(peer, Kind.HASH, offset=wanted.offset, length=wanted.length, flags=flags)
     if resync.exhausted:
         return True
     if resync.checkpoint_due(checkpoint):
@@ -29,8 +41,12 @@ def verify(stream: Stream, peer: Peer) -> None:
     """Go on with the background compare, as far as window and speed allow."""
     if peer.verify is None:
         return
-    while (wanted := peer.verify.next(stream.disk.file.read_disk, stream.seq)) is not None:
-        stream.send(peer, Kind.HASH, offset=wanted[0], length=wanted[1], flags=VERIFY)
+    file = stream.disk.file
+    extents = file.extents if peer.version else None
+    while (wanted := peer.verify.question(file.read_disk, extents, stream.seq)) is not None:
+        offset, length, hole = wanted
+        flags = VERIFY | _flags(peer, hole=hole)
+        stream.send(peer, Kind.HASH, offset=offset, length=length, flags=flags)
 
 
 def checksums_received(stream: Stream, peer: Peer, frame: Frame, payload: bytes) -> bool:
@@ -39,9 +55,15 @@ def checksums_received(stream: Stream, peer: Peer, frame: Frame, payload: bytes)
         return peer.verify is None or peer.verify.answer(frame.offset, frame.sequence, payload)
     if peer.resync is None:
         return False
-    parts = peer.resync.answer(frame.offset, payload, stream.disk.file.pread)
+    if frame.flags & HOLE:
+        return peer.resync.answer_hole(frame.offset, frame.length)
+    parts = peer.resync.answer(frame.offset, payload)
     for offset, data in parts or ():
-        stream.send(peer, Kind.WRITE, offset=offset, length=len(data), payload=data)
+        if data[0] == 0 and bytes(data) == bytes(len(data)):
+            stream.send(peer, Kind.ZERO, offset=offset, length=len(data), flags=PUNCH)
+        else:
+            stream.send(peer, Kind.WRITE, offset=offset, length=len(data), payload=data)
+            peer.resync.sent += len(data)
     return parts is not None
 
 

@@ -3,31 +3,49 @@
 from collections.abc import Callable, Iterator
 from hashlib import blake2b
 
+from xxhash import xxh3_64_intdigest, xxh3_128_digest
+
 SIZE = 16
 
 
-def digests(data: bytes | bytearray | memoryview, block: int) -> bytes:
-    """BLAKE2b-128 of every block, one after the other; the last block may be shorter."""
+def seed_of(uuid: str) -> int:
+    """The seed of a volume's checksums, which those who choose its data do not know."""
+    return xxh3_64_intdigest(uuid.encode())
+
+
+def digests(data: bytes | bytearray | memoryview, block: int, seed: int | None = None) -> bytes:
+    """XXH3-128 of every block, one after the other; the last block may be shorter. Without a
+    `seed` BLAKE2b-128, which earlier versions use."""
     view = memoryview(data)
-    return b"".join(
-        blake2b(view[start : start + block], digest_size=SIZE).digest()
-        for start in range(0, len(view), block)
-    )
+    starts = range(0, len(view), block)
+    if seed is None:
+        return b"".join(blake2b(view[at : at + block], digest_size=SIZE).digest() for at in starts)
+    return b"".join([xxh3_128_digest(view[at : at + block], seed) for at in starts])
 
 
 def read_digests(
-    read: Callable[[int, int], bytes | bytearray], offset: int, length: int, block: int
+    read: Callable[[int, int], bytes | bytearray],
+    offset: int,
+    length: int,
+    block: int,
+    seed: int | None = None,
 ) -> bytes:
-    """`digests` of what is read there; if it cannot be, zeroes, which no block has: then it
-    differs, and what overwrites it makes the disk put it elsewhere."""
+    """`digests` of what is read there. For a block that cannot be read, zeroes, which no block
+    has: then it differs, and what overwrites it makes the disk put it elsewhere."""
     try:
-        return digests(read(offset, length), block)
+        return digests(read(offset, length), block, seed)
     except OSError:
-        return bytes(SIZE * -(-length // block))
+        if length <= block:
+            return bytes(SIZE)
+    half = -(-length // block) // 2 * block
+    parts = (offset, half), (offset + half, length - half)
+    return b"".join(read_digests(read, *part, block, seed) for part in parts)
 
 
 def differing(mine: bytes, theirs: bytes, block: int, length: int) -> Iterator[tuple[int, int]]:
     """Where two lists of digests differ: offset and length of runs, within `length` bytes."""
+    if mine == theirs:
+        return
     start = -1
     for position in range(0, len(mine), SIZE):
         offset = position // SIZE * block

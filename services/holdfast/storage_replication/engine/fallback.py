@@ -5,6 +5,7 @@ from collections.abc import Callable, Iterator
 
 from holdfast.errors import HoldfastError
 from holdfast.storage_replication.disk.member import MemberDisk
+from holdfast.storage_replication.disk.undo import Chunks
 from holdfast.storage_replication.engine.pace import Progress
 from holdfast.storage_replication.engine.ports import Event, FallbackLost
 from holdfast.storage_replication.interfaces import Done
@@ -49,7 +50,10 @@ class GoingBack:
         saved = (chunk for chunk in self._undo.saved if chunk < self._count)
         extents = sorted({chunk * geometry.chunk // geometry.extent for chunk in saved})
         self._disk.activity.unsettle()
-        self._disk.activity.activate(extents, self._activated)
+        self._disk.generation.withdraw(
+            [(0, self._disk.file.size)],
+            lambda: self._disk.activity.activate(extents, self._activated),
+        )
 
     def stop(self) -> None:
         """Before it is done; what is undone by then is found when it is repeated."""
@@ -59,11 +63,11 @@ class GoingBack:
         if self._disk.failed:
             self._done(self._disk.failed)
         else:
-            self._check(self._undo.entries(), set())
+            self._check(self._undo.entries(), Chunks())
 
-    def _check(self, entries: Iterator[tuple[int, bytes]], found: set[int]) -> None:
+    def _check(self, entries: Iterator[tuple[int, bytes]], found: Chunks) -> None:
         def take(chunk: int, _data: bytes) -> None:
-            found.add(chunk)
+            found.update((chunk,))
 
         def over() -> None:
             if found >= self._undo.saved:
@@ -77,8 +81,12 @@ class GoingBack:
         disk = self._disk
 
         def take(chunk: int, data: bytes) -> None:
-            if chunk < self._count:
-                disk.file.pwrite(chunk * disk.geometry.chunk, data)
+            offset = chunk * disk.geometry.chunk
+            if chunk < self._count and data:
+                disk.file.pwrite(offset, data)
+            elif chunk < self._count:
+                length = min(disk.geometry.chunk, disk.superblock.size - offset)
+                disk.file.zero(offset, length, True)
 
         self._batch(
             entries, take, lambda: disk.file.sync(self._synced), lambda: self._restore(entries)

@@ -39,6 +39,12 @@ class Kind(IntEnum):
     PONG = 15  # ←
     RESIZE = 16  # → grow to `offset` bytes
     RESIZED = 17  # ← I did
+    # These only with a replica of version 1:
+    ACTIVATE = 18  # → writes to this range will come
+    ADVANCE = 19  # → store the generation `offset`
+    ADVANCED = 20  # ← I did
+    FETCH = 21  # → send what your disk holds there
+    FETCHED = 22  # ← that; no payload: it cannot be read
 
 
 IN_PLACE = 1
@@ -46,15 +52,22 @@ VERIFY = 1
 PUNCH = 1
 SOLE_ANSWER = 1
 """Only for a replica that has offered it in its WELCOME: others end the connection."""
+HOLE = 2
+"""Of HASH: only tell, as `length`, how much of the range begins with a hole. The answer has a byte
+of payload if that is not all of it. As FAST, only for a replica of version 1."""
+FAST = 4
+"""Of HASH: the checksums are XXH3."""
 _FLAGS = {
     Kind.BEGIN: IN_PLACE,
-    Kind.HASH: VERIFY,
-    Kind.HASHES: VERIFY,
+    Kind.HASH: VERIFY | HOLE | FAST,
+    Kind.HASHES: VERIFY | HOLE | FAST,
     Kind.ZERO: PUNCH,
     Kind.FLUSH: SOLE_ANSWER,
 }
-_WITH_PAYLOAD = frozenset({Kind.HELLO, Kind.WELCOME, Kind.REFUSED, Kind.WRITE, Kind.HASHES})
-_OF_SOMETHING = frozenset({Kind.WRITE, Kind.ZERO, Kind.HASH})
+_WITH_PAYLOAD = frozenset(
+    {Kind.HELLO, Kind.WELCOME, Kind.REFUSED, Kind.WRITE, Kind.HASHES, Kind.FETCHED}
+)
+_OF_SOMETHING = frozenset({Kind.WRITE, Kind.ZERO, Kind.HASH, Kind.ACTIVATE, Kind.FETCH})
 _RULES = {
     int(kind): (kind, _FLAGS.get(kind, 0), MAX_PAYLOAD if kind in _WITH_PAYLOAD else 0)
     for kind in Kind
@@ -123,6 +136,8 @@ def parse(data: memoryview) -> tuple[Frame, memoryview] | None:
         raise FrameError(f"{kind.name}: {size} bytes for {length} at {offset} are too many")
     if kind is Kind.WRITE and size != length:
         raise FrameError(f"WRITE: {size} bytes for {length}")
+    if kind is Kind.FETCH and length > MAX_PAYLOAD:
+        raise FrameError(f"FETCH: {length} bytes are too many")
     if not length and kind in _OF_SOMETHING:
         raise FrameError(f"{kind.name}: of nothing")
     end = SIZE + size

@@ -67,4 +67,10 @@ def _clear(disk: MemberDisk, size: int) -> None:
             disk.blank = size
         disk.on_cleared()
 
-    disk.file.clear(start, size - start, cleared)
+    def withdrawn() -> None:
+        if disk.failed:
+            over(disk.failed)
+        else:
+            disk.file.clear(start, size - start, cleared)
+
+    disk.generation.withdraw([(start, size - start)], withdrawn)

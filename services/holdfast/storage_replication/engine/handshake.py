@@ -1,6 +1,8 @@
 """The handshake between a primary and a replica: the payloads, and the rules of both sides."""
 
 import zlib
+from collections.abc import Iterable
+from functools import cache
 from typing import Annotated, TypeVar
 
 import msgspec
@@ -12,16 +14,20 @@ from holdfast.storage_replication.engine.stream import Stream
 from holdfast.storage_replication.interfaces import Link
 
 PROTOCOL = 1
+VERSION = 1
+"""Of what a replica understands beyond that: see `frames.Kind`."""
 Name = Annotated[str, msgspec.Meta(max_length=255)]
 Size = Annotated[int, msgspec.Meta(le=(1 << 63) - 1)]
 """Bytes, as many as a file may have."""
 T = TypeVar("T")
 _MAX_REASON = 500
 """Characters: it is told on, to the service each second, and in events."""
+_MARKED_AT_ONCE = 64
+"""Bytes of an activity log."""
 HANDLED = frozenset(
     {
         Kind.BEGIN, Kind.WRITE, Kind.ZERO, Kind.FLUSH, Kind.HASH, Kind.SETTLED, Kind.CLEAN,
-        Kind.PING, Kind.RESIZE,
+        Kind.PING, Kind.RESIZE, Kind.ACTIVATE, Kind.ADVANCE, Kind.FETCH,
     }
 )  # fmt: skip
 
@@ -37,6 +43,8 @@ class Hello(msgspec.Struct, frozen=True, kw_only=True):
     size: Size
     instance: Name = ""
     """Which copy that is; empty: not known."""
+    generation: Size = 0
+    """That this copy has had."""
 
 
 class Welcome(msgspec.Struct, frozen=True, kw_only=True):
@@ -48,6 +56,12 @@ class Welcome(msgspec.Struct, frozen=True, kw_only=True):
     """Its activity log: a bit per extent, little-endian, compressed (zlib)."""
     sole_answer: bool = False
     """It knows the flag SOLE_ANSWER. Version 0.2.0 neither sends nor reads this field."""
+    version: int = 0
+    generation: Size = 0
+    stale: bool = False
+    """It has gone back in time. `active` then has all bits, which earlier versions heed, too."""
+    resumed: bool = False
+    """It has followed this epoch before, and has neither restarted nor gone back since."""
 
 
 class Refusal(msgspec.Struct, frozen=True, kw_only=True):
@@ -75,6 +89,7 @@ def hello(stream: Stream, peer: Peer) -> None:
         member=peer.name,
         size=own.size,
         instance=peer.instance,
+        generation=peer.generation,
     )
     stream.send(peer, Kind.HELLO, payload=msgspec.msgpack.encode(message))
 
@@ -95,9 +110,10 @@ def welcome(stream: Stream, peer: Peer, payload: bytes) -> Welcome | None:
     extents = int.from_bytes(active, "little")
     if extents >> count:
         return None
-    for extent in range(count):
-        if active[extent >> 3 : (extent >> 3) + 1] and active[extent >> 3] & (1 << (extent & 7)):
-            mark(stream, peer, extent)
+    # Otherwise its log holds only what this primary sent, of which `lose` has marked enough.
+    if not (message.resumed and peer.seen):
+        _mark(stream, peer, active)
+    peer.version, peer.generation = message.version, max(peer.generation, message.generation)
     peer.size, peer.sole_answer = peer.greeted, message.sole_answer
     return message
 
@@ -108,28 +124,43 @@ def read_refusal(payload: bytes) -> str:
     return (message and message.reason[:_MAX_REASON]) or "it gave no reason"
 
 
-def mark_active(stream: Stream, peer: Peer) -> None:
-    """Whatever is active here may differ there."""
-    for extent in stream.disk.activity.active:
-        mark(stream, peer, extent)
+def mark_active(stream: Stream, peer: Peer, after: int = -1) -> None:
+    """Whatever is active here, and was written after that sequence number, may differ there."""
+    disk = stream.disk
+    extents = (extent for extent, last in disk.activity.active.items() if last > after)
+    _mark(stream, peer, _bits(extents, disk.activity.bits.count))
 
 
-def mark(stream: Stream, peer: Peer, extent: int) -> None:
-    """All chunks of an extent."""
-    geometry, size = stream.disk.geometry, stream.disk.superblock.size
+def _mark(stream: Stream, peer: Peer, extents: bytes | bytearray) -> None:
+    """All chunks of the extents whose bits are set."""
+    geometry = stream.disk.geometry
     per_extent = geometry.extent // geometry.chunk
-    first = extent * per_extent
-    last = min(first + per_extent, geometry.chunks(size)) - 1
-    if first <= last:
-        peer.dirty.set_range(first, last)
+    chunks = _chunks_by_byte(per_extent)
+    for start in range(0, len(extents), _MARKED_AT_ONCE):
+        part = extents[start : start + _MARKED_AT_ONCE]
+        if part.count(0) < len(part):
+            mask = int.from_bytes(b"".join(map(chunks.__getitem__, part)), "little")
+            peer.dirty.merge(start * 8 * per_extent, mask)
 
 
-def pack_active(extents: list[int], count: int) -> bytes:
-    """The replica's side: its activity log for a WELCOME."""
+@cache
+def _chunks_by_byte(per_extent: int) -> list[bytes]:
+    """For each byte of an activity log, the bytes of a dirty map that stand for the same range."""
+    whole = (1 << per_extent) - 1
+    masks = (sum(whole << n * per_extent for n in range(8) if byte >> n & 1) for byte in range(256))
+    return [mask.to_bytes(per_extent, "little") for mask in masks]
+
+
+def _bits(extents: Iterable[int], count: int) -> bytearray:
     bits = bytearray((count + 7) // 8)
     for extent in extents:
         bits[extent >> 3] |= 1 << (extent & 7)
-    return zlib.compress(bytes(bits))
+    return bits
+
+
+def pack_active(extents: Iterable[int], count: int) -> bytes:
+    """The replica's side: its activity log for a WELCOME."""
+    return zlib.compress(_bits(extents, count))
 
 
 def parse_hello(payload: memoryview) -> Hello | None:

@@ -3,9 +3,11 @@
 Only what the current link of a member brings counts, and only at the epoch of this primary.
 """
 
+import errno
 from collections.abc import Callable
 
 from holdfast.storage_replication.engine import comparison, handshake
+from holdfast.storage_replication.engine.checkpoints import Checkpoints
 from holdfast.storage_replication.engine.frames import Frame, Kind
 from holdfast.storage_replication.engine.membership import Membership
 from holdfast.storage_replication.engine.peer import Peer, Phase
@@ -18,10 +20,15 @@ class Links:
     """Of one primary, one to each member. `changed` is called when more may be acknowledged."""
 
     def __init__(
-        self, stream: Stream, members: Membership, ports: Ports, changed: Callable[[], None]
+        self,
+        stream: Stream,
+        members: Membership,
+        checkpoints: Checkpoints,
+        ports: Ports,
+        changed: Callable[[], None],
     ) -> None:
         self._stream, self._members, self._ports = stream, members, ports
-        self._changed = changed
+        self._checkpoints, self._changed = checkpoints, changed
 
     def up(self, name: str, link: Link) -> None:
         """A connection to a member is open."""
@@ -74,6 +81,11 @@ class Links:
             case Kind.RESIZED:
                 peer.size = max(peer.size, frame.offset)
                 self._changed()
+            case Kind.ADVANCED:
+                self._checkpoints.advanced(peer, frame.offset)
+            case Kind.FETCHED if peer.fetches and peer.fetches[0][0] == frame.offset:
+                _, length, done = peer.fetches.popleft()
+                done(0 if len(payload) == length else errno.EIO, payload)
             case Kind.APPLIED | Kind.FLUSHED | Kind.PONG:
                 pass
             case _:

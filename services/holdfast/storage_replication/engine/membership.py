@@ -10,7 +10,7 @@ from collections.abc import Callable
 from holdfast.storage_replication.engine import comparison, handshake
 from holdfast.storage_replication.engine.counted_members import CountedMembers
 from holdfast.storage_replication.engine.frames import IN_PLACE, Kind
-from holdfast.storage_replication.engine.peer import Backlog, Peer, Phase
+from holdfast.storage_replication.engine.peer import FED, Backlog, Peer, Phase
 from holdfast.storage_replication.engine.ports import (
     MemberJoined,
     MemberLost,
@@ -35,8 +35,6 @@ class Membership:
         self._ticket = 0
         self.peers = stream.peers
         self.counted = CountedMembers(stream, ports)
-        self.window = settings.resync_window
-        """Chunks that a member is asked about at a time."""
         self.compared = 0.0, 0.0
         """Begin and end of the last comparison: nobody was served meanwhile."""
 
@@ -68,8 +66,9 @@ class Membership:
         peer.link, peer.verify = None, None
         was = peer.phase
         peer.phase, peer.resync, peer.backlog = Phase.AWAY, None, None
-        # It may lack, or not have made durable, whatever is active.
-        handshake.mark_active(self._stream, peer)
+        if was in FED:
+            # Since its last generation: it may return from a snapshot that has no later one.
+            handshake.mark_active(self._stream, peer, after=peer.covered)
         if peer.settling and peer.asked is None and was is not Phase.RECONCILING:
             peer.counts = False  # the record was not asked yet
         peer.settling = 0
@@ -78,6 +77,7 @@ class Membership:
         if peer.counts and (not followed or self.over(peer)):
             self.ask(peer, False)
         self.recount()
+        peer.abandon_fetches()
 
     # From WELCOME to SETTLED.
 
@@ -91,6 +91,8 @@ class Membership:
         # In place only what is consistent in any mixture: a member that has all that was
         # acknowledged. An async one is not, nor one that lost its memory after we fed it.
         in_place = peer.lag is None and (welcome.intact or not peer.seen)
+        differing = peer.dirty.total() * self._stream.disk.geometry.chunk
+        in_place = in_place and not welcome.stale and differing <= self._settings.in_place
         if peer.counts and not in_place:
             peer.phase = Phase.WAITING
             if peer.asked is not False:
@@ -104,9 +106,12 @@ class Membership:
         peer.phase = Phase.RECONCILING if in_place else Phase.RESYNCING
         peer.seen = True
         peer.applied = peer.flushed = self._stream.seq  # what came before is in its dirty map
+        peer.covered, peer.advancing = peer.flushed, 0
         peer.flush_times.abandon()
         disk = self._stream.disk
-        peer.resync = Resync(peer.dirty, disk.geometry, disk.superblock.size)
+        peer.resync = Resync(
+            peer.dirty, disk.file, disk.geometry, disk.superblock.size, comparison.seed(disk, peer)
+        )
         peer.backlog = None if in_place else Backlog(self._settings.window)
         self._stream.send(peer, Kind.BEGIN, flags=IN_PLACE if in_place else 0)
         self._ports.report(ResyncStarted(peer.name, peer.resync.progress.total, in_place))
@@ -119,7 +124,7 @@ class Membership:
         if peer.settling:
             self._take_in(peer)
         elif comparison.request_checksums(
-            self._stream, peer, self.window, self._settings.checkpoint
+            self._stream, peer, self._settings.resync_window, self._settings.checkpoint
         ):
             self._settle(peer)
         hindered = comparison.hindered(peer, self._ports)

@@ -6,6 +6,7 @@ would begin anew. Comparisons queue behind the backlog, so it holds about what t
 in BACKLOG_SECONDS.
 """
 
+import errno
 from collections import deque
 from dataclasses import dataclass, field
 from enum import Enum
@@ -14,7 +15,7 @@ from holdfast.storage_replication.disk.bitmap import Bitmap
 from holdfast.storage_replication.engine.flush_times import FlushTimes
 from holdfast.storage_replication.engine.resync import Resync
 from holdfast.storage_replication.engine.verify import Verify
-from holdfast.storage_replication.interfaces import Link
+from holdfast.storage_replication.interfaces import Link, ReadDone
 
 MAX_LAG_ENTRIES = 65536
 """Writes told apart; of more, two neighbours count as one, lacking until both are there."""
@@ -162,6 +163,19 @@ class Peer:
     """The size that it was told in HELLO."""
     sole_answer: bool = False
     """Its last WELCOME offered the flag SOLE_ANSWER."""
+    version: int = 0
+    """Of its last WELCOME."""
+    generation: int = 0
+    """The highest that the member is known to have stored."""
+    covered: int = 0
+    """Each state of the member at that generation has the writes up to here, or its dirty map says
+    that it may not."""
+    wanted: int = 0
+    """The generation that the member was told to store last."""
+    advancing: int = 0
+    """What `covered` will be once it has; 0: nothing is under way."""
+    fetches: deque[tuple[int, int, ReadDone]] = field(default_factory=deque)
+    """Unanswered: offset, length, and whom to tell."""
     resync: Resync | None = None
     backlog: Backlog | None = None
     """Of one in a resync that is not waited for."""
@@ -172,6 +186,11 @@ class Peer:
     """Why it did not take part when it was last asked."""
     reported_refusal: str = ""
     """The refusal of its own that people were told of; empty: it has taken part since."""
+
+    def abandon_fetches(self) -> None:
+        """The link is gone."""
+        while self.fetches:
+            self.fetches.popleft()[2](errno.ENOTCONN, b"")
 
     @property
     def caught_up(self) -> bool:

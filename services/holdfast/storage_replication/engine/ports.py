@@ -9,7 +9,7 @@ import msgspec
 
 SLICE_BYTES = 4 << 20
 """Bytes zeroed in a turn: where the storage has no help for it, they are written."""
-MIN_RATE, MAX_RATE = 32 << 20, 4 << 30
+MIN_RATE, MAX_RATE = 64 << 20, 4 << 30
 """Bytes a second of a resync, by default."""
 
 
@@ -68,11 +68,19 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     """Written and not yet acknowledged; more is held."""
     held: int = 256 << 20
     """Of writes that wait; more is answered with ENOBUFS."""
-    hot_extents: int = 256
-    """Active at a time: what a crash makes members compare."""
-    idle: float = 5.0
-    """Without a write for so long, extents become inactive."""
-    resync_window: int = 16
+    hot_extents: int = 1 << 17
+    """Active at a time: the most that a crash makes members compare."""
+    neighbours: int = 16
+    """Extents that become active together while many writes miss the activity log."""
+    idle: float = 60.0
+    """An extent becomes inactive after one to two such periods without a write."""
+    in_place: int = 1 << 30
+    """The most that is compared while clients wait. A member with more is taken out first."""
+    generation_every: float = 5.0
+    min_rate: int = MIN_RATE
+    max_rate: int = MAX_RATE
+    """Bytes a second that a resync compares: however busy the clients are, and at most."""
+    resync_window: int = 256
     """Chunks compared at a time."""
     checkpoint: int = 1024
     """Chunks after which a resync makes durable what it did."""

@@ -13,11 +13,13 @@ from holdfast.storage_replication.engine.admission import (
     UnappliedWrites,
     all_done,
 )
+from holdfast.storage_replication.engine.checkpoints import Checkpoints
 from holdfast.storage_replication.engine.flush_pattern import FlushPattern
 from holdfast.storage_replication.engine.frames import MAX_LENGTH, Frame
 from holdfast.storage_replication.engine.links import Links
 from holdfast.storage_replication.engine.membership import Membership
 from holdfast.storage_replication.engine.ports import DiskFailed, Ports, Settings, VerifyCut
+from holdfast.storage_replication.engine.ranges import Ranges
 from holdfast.storage_replication.engine.replies import Replies
 from holdfast.storage_replication.engine.stream import AT_ONCE, THIS_TURN, Stream
 from holdfast.storage_replication.engine.upkeep import Upkeep
@@ -30,13 +32,17 @@ class Primary:
     def __init__(self, disk: MemberDisk, ports: Ports, settings: Settings) -> None:
         self.disk, self._ports, self._settings = disk, ports, settings
         self.now = ports.now
-        self.stream = Stream(disk, disk.superblock.epoch, ports, self._advance)
+        self.stream = Stream(disk, ports, settings, self._advance)
         self.members = Membership(self.stream, ports, settings, self._advance)
         self.counted = self.members.counted
-        self._links = Links(self.stream, self.members, ports, self._advance)
+        self.checkpoints = Checkpoints(self.stream, settings, self.now())
+        self._links = Links(self.stream, self.members, self.checkpoints, ports, self._advance)
         self.upkeep = Upkeep(self.stream, self.members, ports, settings)
+        self.ranges = Ranges(self.stream, self._later, ports.report)
         self._unapplied = UnappliedWrites(settings.held)
-        self.replies = Replies(disk, self.counted, self._unapplied, self.now, self.upkeep.latency)
+        self.replies = Replies(
+            disk, self.counted, self._unapplied, self.now, self.upkeep.latency, self.ranges.recover
+        )
         self._held = HeldRequests()
         self._pattern = FlushPattern()
         self._admission = Admission(
@@ -60,10 +66,9 @@ class Primary:
 
     def suspect(self) -> None:
         """What a member that counts may lack is not read before it was compared (V4)."""
-        per_extent = self.disk.geometry.extent // self.disk.geometry.chunk
         for peer in self.members.peers.values():
             if peer.counts and peer.lag is None:
-                self.replies.reads.suspect({chunk // per_extent for chunk in peer.dirty})
+                self.replies.reads.suspect(peer.dirty)
 
     def renew(self, valid_until: float) -> None:
         """The node's lease lasts until then."""
@@ -74,6 +79,7 @@ class Primary:
         """About ten times a second."""
         if not self._ended:
             self.upkeep.tick()
+            self.checkpoints.tick(self.now())
             self._advance()
 
     def link_up(self, member: str, link: Link) -> None:
@@ -101,7 +107,7 @@ class Primary:
         now = self.now()
         late = self._held or self._shut(now) or self._unapplied.over(offset, length)
         flush = fua or self._pattern.wrote()
-        if not late and self.stream.ready(offset, length):
+        if not late and self.disk.ready(offset, length):
             if flush:
                 seq = self.stream.write_and_flush(offset, data, now, fua)
             else:
@@ -155,6 +161,10 @@ class Primary:
             done(self._ended, b"")
         elif length <= 0 or offset < 0 or offset + length > self.size:
             done(errno.EINVAL, b"")
+        elif self.upkeep.comparing:
+            began = self.now()
+            self.replies.reads.read(offset, length, done)
+            self.upkeep.latency(began, self.now())
         else:
             self.replies.reads.read(offset, length, done)
 
@@ -260,3 +270,5 @@ class Primary:
         self.replies.end(error)
         self._held.end(error)
         self.disk.activity.abandon()
+        for peer in self.members.peers.values():
+            peer.abandon_fetches()

@@ -24,6 +24,8 @@ class Other(NamedTuple):
     before: bool = False
     """The record that was replaced counted on it, and on this node: whether it answers now or not,
     they differ only where one of their activity logs says so (V5)."""
+    generation: int = 0
+    """That the record remembers of it."""
 
 
 class Promotion(NamedTuple):
@@ -53,6 +55,7 @@ def promote(disk: MemberDisk, ports: Ports, settings: Settings, order: Promotion
         resyncing=False,
         fallback=False,
         intact=True,
+        stale=False,
         maps={m: e for m, e in own.maps.items() if e == order.kept_from and m in order.others},
     )
     disk.drop_undo()
@@ -79,7 +82,7 @@ def add_peer(
     if not known:
         dirty.fill(not same)
     lag = Lag(settings.max_lag_bytes, settings.max_lag_seconds) if other.asynchronous else None
-    peer = Peer(name, dirty, other.counts, lag)
+    peer = Peer(name, dirty, other.counts, lag, generation=other.generation)
     primary.stream.peers[name] = peer
     mark_active(primary.stream, peer)
     if lag is not None and peer.counts and (differing := dirty.total()):
@@ -126,6 +129,12 @@ def _require(disk: MemberDisk, order: Promotion) -> None:
             f"epoch {order.epoch} is past: {own.primary} was primary at epoch {own.epoch}",
             place=place,
             cure="promote at a higher epoch",
+        )
+    if own.stale and not (order.accept_loss and not order.kept_from):
+        raise PromotionRefused(
+            "its copy has gone back in time, as after the restore of a snapshot",
+            place=place,
+            cure="promote another member; if there is none, accept the loss",
         )
     if own.resyncing and not order.counted:
         raise PromotionRefused(

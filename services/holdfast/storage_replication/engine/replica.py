@@ -4,15 +4,19 @@ Frames are taken in order. One that changes data waits until its extents are act
 resync, what it overwrites is in the undo log: both durable. Others wait behind it.
 """
 
+import contextlib
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 
 import msgspec
 
 from holdfast.storage_replication.disk.member import MemberDisk
 from holdfast.storage_replication.engine import growth, handshake
-from holdfast.storage_replication.engine.digests import read_digests
+from holdfast.storage_replication.engine.digests import read_digests, seed_of
 from holdfast.storage_replication.engine.frames import (
+    FAST,
+    HOLE,
     IN_PLACE,
     PUNCH,
     SOLE_ANSWER,
@@ -56,6 +60,8 @@ class Replica:
         """The number of the last FLUSH that was begun."""
         self._greeting: Hello | None = None
         """Of the primary that is accepted, while it waits for a WELCOME."""
+        self._resumed = 0
+        """The epoch whose primary has sent BEGIN, if this copy has not gone back since."""
         disk.on_failure, disk.on_cleared = self._failed, self._greet
 
     @property
@@ -83,6 +89,8 @@ class Replica:
         elif frame.kind is Kind.PING:
             # At once: a disk that is slow for a while is no reason to be taken for dead.
             self._send(Kind.PONG, frame.sequence)
+        elif frame.kind is Kind.ACTIVATE:
+            self._activate(frame)
         elif self._must_queue(frame):
             self._queue.append((frame, bytes(payload)))
             self._queued += _FRAME + len(payload)
@@ -90,6 +98,12 @@ class Replica:
                 self._run()
         else:
             self._take(frame, payload)
+
+    def _activate(self, frame: Frame) -> None:
+        activity = self.disk.activity
+        extents = self.disk.geometry.extents_of(frame.offset, frame.length)
+        if any(extent not in activity.active for extent in extents):
+            activity.activate(extents, lambda: activity.touch(extents, frame.sequence))
 
     def _must_queue(self, frame: Frame) -> bool:
         waits = self._gate.closed or self._resting or frame.kind is Kind.ZERO
@@ -122,6 +136,8 @@ class Replica:
         self._drop()
         try:
             handshake.accept(self.disk, frame.epoch, hello)
+            if self.disk.doubt(hello.generation):
+                self._resumed = 0
         except OSError as error:
             self.disk.fail(error.errno or 5)
             link.close()
@@ -153,9 +169,16 @@ class Replica:
         self.disk.activity.unsettle()
         own = self.disk.superblock
         count = own.geometry.extents(hello.size)
-        active = pack_active([e for e in self.disk.activity.active if e < count], count)
+        active = range(count) if own.stale else (e for e in self.disk.activity.active if e < count)
         welcome = Welcome(
-            intact=own.intact, resyncing=own.resyncing, active=active, sole_answer=True
+            intact=own.intact,
+            resyncing=own.resyncing,
+            active=pack_active(active, count),
+            sole_answer=True,
+            version=handshake.VERSION,
+            generation=self.disk.generation.number,
+            stale=own.stale,
+            resumed=self._resumed == own.epoch,
         )
         self._send(Kind.WELCOME, 0, payload=msgspec.msgpack.encode(welcome))
 
@@ -174,7 +197,7 @@ class Replica:
         return (
             frame.epoch == self.disk.superblock.epoch
             and frame.kind in handshake.HANDLED
-            and (frame.kind is Kind.RESIZE or self._within(frame))
+            and (frame.kind in (Kind.RESIZE, Kind.ADVANCE) or self._within(frame))
             and (self._begun or frame.kind in (Kind.BEGIN, Kind.PING))
             and self._queued <= MAX_QUEUE
         )
@@ -228,14 +251,16 @@ class Replica:
                 generation, self._flushing = self._gate.generation, frame.sequence
                 file.sync(lambda error: self._flushed(generation, frame.sequence, error))
             case Kind.HASH:
-                read = file.read_disk if frame.flags & VERIFY else file.pread
-                found = read_digests(read, frame.offset, frame.length, self.disk.geometry.block)
-                self._send(
-                    Kind.HASHES, frame.sequence, offset=frame.offset, payload=found,
-                    flags=frame.flags,
-                )  # fmt: skip
+                self._hash(frame)
+            case Kind.FETCH:
+                data = b""
+                with contextlib.suppress(OSError):
+                    data = bytes(file.read_disk(frame.offset, frame.length))
+                self._send(Kind.FETCHED, frame.sequence, offset=frame.offset, payload=data)
+            case Kind.ADVANCE:
+                self.disk.generation.advance(frame.offset, partial(self._advanced, self._link))
             case Kind.BEGIN:
-                self._begun = True
+                self._begun, self._resumed = True, frame.epoch
                 self._gate.begin(bool(frame.flags & IN_PLACE))
             case Kind.SETTLED:
                 self._gate.settled(frame.sequence)
@@ -246,15 +271,28 @@ class Replica:
                 if growth.grow(self.disk, frame.offset, self._enlarge) == "":
                     self._send(Kind.RESIZED, frame.sequence, offset=frame.offset)
 
+    def _hash(self, frame: Frame) -> None:
+        file, offset, hole = self.disk.file, frame.offset, 0
+        if frame.flags & HOLE:
+            hole = file.hole(offset, frame.length)
+            found = b"" if hole == frame.length else b"\1"
+        else:
+            read = file.read_disk if frame.flags & VERIFY else file.pread
+            seed = seed_of(self.disk.superblock.uuid) if frame.flags & FAST else None
+            found = read_digests(read, offset, frame.length, self.disk.geometry.block, seed)
+        self._send(
+            Kind.HASHES, frame.sequence, offset=offset, length=hole, payload=found,
+            flags=frame.flags,
+        )  # fmt: skip
+
+    def _advanced(self, link: Link | None) -> None:
+        if link is self._link:
+            self._send(Kind.ADVANCED, 0, offset=self.disk.generation.number)
+
     def _touch(self, frame: Frame) -> None:
-        active, extent = self.disk.activity.active, self.disk.geometry.extent
-        last = (frame.offset + frame.length - 1) // extent
-        seq = frame.sequence
-        for index in range(frame.offset // extent, last + 1):
-            if active.get(index, 0) < seq:
-                active[index] = seq
-        if self._applied < seq:
-            self._applied = seq
+        self.disk.changed(frame.offset, frame.length, frame.sequence)
+        if self._applied < frame.sequence:
+            self._applied = frame.sequence
 
     def _flushed(self, generation: int, seq: int, error: int) -> None:
         if error:
@@ -271,11 +309,20 @@ class Replica:
         self.acknowledge()
 
     def _send(
-        self, kind: Kind, seq: int, *, offset: int = 0, payload: bytes = b"", flags: int = 0
+        self,
+        kind: Kind,
+        seq: int,
+        *,
+        offset: int = 0,
+        length: int = 0,
+        payload: bytes = b"",
+        flags: int = 0,
     ) -> None:
         if self._link is not None:
             epoch = self.disk.superblock.epoch
-            header = encode(kind, epoch, seq, offset=offset, payload=payload, flags=flags)
+            header = encode(
+                kind, epoch, seq, offset=offset, length=length, payload=payload, flags=flags
+            )
             self._link.send(header, payload)
 
     def _failed(self, error: int) -> None:

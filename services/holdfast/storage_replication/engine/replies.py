@@ -8,7 +8,9 @@ counted member may lack something (V3), or after the end of the node's lease (V7
 import errno
 from collections import deque
 from collections.abc import Callable
+from functools import partial
 
+from holdfast.storage_replication.disk.bitmap import Bitmap
 from holdfast.storage_replication.disk.member import MemberDisk
 from holdfast.storage_replication.engine.admission import UnappliedWrites
 from holdfast.storage_replication.engine.counted_members import CountedMembers
@@ -17,6 +19,7 @@ from holdfast.storage_replication.interfaces import Done, ReadDone
 _SHIFT = 16
 Write = tuple[int, int, int, Done | None, float]
 """Sequence number, offset, end, whom to tell, when it began."""
+Recover = Callable[[int, int, ReadDone], None]
 MAX_WAITING = 65536
 """More are answered with ENOBUFS."""
 
@@ -67,7 +70,7 @@ class UnacknowledgedWrites:
 
 
 class Reads:
-    """`valid` tells whether the node's lease holds."""
+    """`valid` tells whether the node's lease holds. `recover` reads what the own disk refuses."""
 
     def __init__(
         self,
@@ -75,14 +78,16 @@ class Reads:
         unapplied: UnappliedWrites,
         pending: UnacknowledgedWrites,
         valid: Callable[[], bool],
+        recover: Recover,
     ) -> None:
+        self._recover, self._ended = recover, 0
         self._disk, self._unapplied, self._pending, self._valid = disk, unapplied, pending, valid
         self._waiting: list[tuple[int, int, ReadDone]] = []
-        self._suspects: set[int] = set()
+        self._suspects: list[Bitmap] = []
 
-    def suspect(self, extents: set[int]) -> None:
-        """Somebody who counts may lack what is here, until `trust`."""
-        self._suspects |= extents
+    def suspect(self, dirty: Bitmap) -> None:
+        """Somebody who counts may lack what this dirty map says, until `trust`."""
+        self._suspects.append(dirty)
 
     def trust(self) -> None:
         """Everybody who counts has been compared."""
@@ -96,9 +101,10 @@ class Reads:
             return True
         if not self._suspects:
             return False
-        extent = self._disk.geometry.extent
-        wanted = range(offset // extent, (offset + length - 1) // extent + 1)
-        return any(index in self._suspects for index in wanted)
+        chunk = self._disk.geometry.chunk
+        first = offset // chunk
+        count = (offset + length - 1) // chunk + 1 - first
+        return any(dirty.mask(first, count) for dirty in self._suspects)
 
     def read(self, offset: int, length: int, done: ReadDone) -> None:
         """Now, or when it may be."""
@@ -125,6 +131,7 @@ class Reads:
 
     def end(self, error: int) -> None:
         """None is answered any more."""
+        self._ended = error
         waiting, self._waiting = self._waiting, []
         for _, _, done in waiting:
             done(error, b"")
@@ -132,10 +139,25 @@ class Reads:
     def _answer(self, offset: int, length: int, done: ReadDone) -> None:
         try:
             data = self._disk.file.pread(offset, length)
-        except OSError as error:
-            done(error.errno or errno.EIO, b"")
+        except OSError:
+            self._recover(offset, length, partial(self._recovered, offset, length, done))
             return
         done(0, data)
+
+    def _recovered(
+        self,
+        offset: int,
+        length: int,
+        done: ReadDone,
+        error: int,
+        data: bytes | bytearray | memoryview,
+    ) -> None:
+        if self._ended:
+            done(self._ended, b"")
+        elif error == errno.ESTALE or (not error and not self._valid()):
+            self.read(offset, length, done)
+        else:
+            done(error, data)
 
 
 class Replies:
@@ -147,17 +169,17 @@ class Replies:
         counted: CountedMembers,
         unapplied: UnappliedWrites,
         now: Callable[[], float],
-        latency: Callable[[float, float, bool], None],
+        latency: Callable[[float, float], None],
+        recover: Recover,
     ) -> None:
-        """`latency` is told when a write or a flush began and ended, in seconds of `now`, and
-        whether it made something durable."""
+        """`latency` is told when a write or a flush began and ended, in seconds of `now`."""
         self._counted, self._now, self._latency = counted, now, latency
         self.valid_until = 0.0
         """End of the node's lease, in seconds of `now`: later, nothing is answered."""
         self.pending = UnacknowledgedWrites()
         self.flushes: deque[tuple[int, Done, float]] = deque()
         """The number of each, whom to tell, and when it began."""
-        self.reads = Reads(disk, unapplied, self.pending, lambda: now() < self.valid_until)
+        self.reads = Reads(disk, unapplied, self.pending, lambda: now() < self.valid_until, recover)
 
     def acknowledge(self) -> bool:
         """The writes that everybody who counts has applied."""
@@ -176,7 +198,7 @@ class Replies:
             _, _, _, done, began = pending.pop()
             moved = True
             if done is not None:
-                self._latency(began, now, False)
+                self._latency(began, now)
                 done(0)
                 now = self._now()
         return moved
@@ -190,7 +212,7 @@ class Replies:
             and (now := self._now()) < self.valid_until
         ):
             _, done, began = self.flushes.popleft()
-            self._latency(began, now, True)
+            self._latency(began, now)
             done(0)
             moved = True
         return moved

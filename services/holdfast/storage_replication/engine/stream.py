@@ -6,25 +6,49 @@ Raises no OSError: a disk that fails does so through `MemberDisk.fail`, for good
 from collections.abc import Callable
 from functools import partial
 
+from holdfast.storage_replication.disk.activity import UNSETTLED
 from holdfast.storage_replication.disk.member import MemberDisk
 from holdfast.storage_replication.engine.flush_times import FlushTimes
-from holdfast.storage_replication.engine.frames import MAX_PAYLOAD, PUNCH, SOLE_ANSWER, Kind, encode
+from holdfast.storage_replication.engine.frames import (
+    MAX_LENGTH,
+    MAX_PAYLOAD,
+    PUNCH,
+    SOLE_ANSWER,
+    Kind,
+    encode,
+)
 from holdfast.storage_replication.engine.peer import FED, Peer, Phase
-from holdfast.storage_replication.engine.ports import Ports
+from holdfast.storage_replication.engine.ports import Ports, Settings
 
 AT_ONCE, THIS_TURN, WITH_FLUSH = range(3)
 """When a write leaves for the members."""
+_MANY_MISSES = 4
+"""Of the activity log in one tick: from then on, neighbours become active together."""
+
+
+class Watch:
+    """Notices writes to a range, from now until `close`."""
+
+    def __init__(self, offset: int, length: int, watches: list["Watch"]) -> None:
+        self.offset, self.length, self._watches = offset, length, watches
+        self.written = False
+        watches.append(self)
+
+    def close(self) -> None:
+        """May be repeated."""
+        if self in self._watches:
+            self._watches.remove(self)
 
 
 class Stream:
     """`changed` is called when something has become durable here."""
 
     def __init__(
-        self, disk: MemberDisk, epoch: int, ports: Ports, changed: Callable[[], None]
+        self, disk: MemberDisk, ports: Ports, settings: Settings, changed: Callable[[], None]
     ) -> None:
-        self.disk, self.epoch = disk, epoch
+        self.disk, self.epoch = disk, disk.superblock.epoch
         self._ports, self._changed = ports, changed
-        self._extent = disk.geometry.extent
+        self._neighbours = settings.neighbours
         self._chunk = disk.geometry.chunk
         self.seq = 0
         """Of the last write or flush."""
@@ -45,6 +69,9 @@ class Stream:
         """Of the last write that is answered before it is durable."""
         self.flush_times = FlushTimes()
         """Of the own disk."""
+        self.misses = 0
+        """Writes that have missed the activity log since the last tick."""
+        self.watches: list[Watch] = []
         self.peers: dict[str, Peer] = {}
         self._fed: list[Peer] = []
         self._mapped: list[Peer] = []
@@ -54,20 +81,36 @@ class Stream:
         self._fed = [peer for peer in self.peers.values() if peer.phase in FED]
         self._mapped = [peer for peer in self.peers.values() if peer.phase not in FED]
 
-    def ready(self, offset: int, length: int) -> bool:
-        """Whether the extents of a write are active."""
-        active = self.disk.activity.active
-        extent = self._extent
-        for index in range(offset // extent, (offset + length - 1) // extent + 1):
-            if index not in active:
-                return False
-        return True
+    def prepare(self, offset: int, length: int, then: Callable[[], None]) -> None:
+        """Remove one reason why a range is not `MemberDisk.ready`, and call `then`."""
+        disk = self.disk
+        if disk.generation.guards(offset, length):
+            disk.generation.withdraw([(offset, length)], then)
+            return
+        extents = self._to_activate(disk.geometry.extents_of(offset, length))
+        start = extents.start * disk.geometry.extent
+        size = min(len(extents) * disk.geometry.extent, disk.superblock.size - start, MAX_LENGTH)
+        for peer in self._fed:
+            if peer.version and peer.link is not None:
+                # Their logs are synced beside this one, and not after it.
+                header = encode(Kind.ACTIVATE, self.epoch, self.seq, offset=start, length=size)
+                peer.link.send(header, at_once=True)
 
-    def activate(self, offset: int, length: int, then: Callable[[], None]) -> None:
-        """Call `then` once they are."""
-        extents = range(offset // self._extent, (offset + length - 1) // self._extent + 1)
-        self.disk.activity.activate(extents, then)
+        def activated() -> None:
+            disk.activity.touch(extents, self.seq)
+            then()
+
+        disk.activity.activate(extents, activated)
         self.relieve()
+
+    def _to_activate(self, needed: range) -> range:
+        """With neighbours if misses are frequent, so that a large volume is soon warm."""
+        activity, step = self.disk.activity, self._neighbours
+        self.misses += 1
+        end = self.disk.geometry.extents(self.disk.superblock.size)
+        wide = range(needed.start // step * step, min(-(-needed.stop // step) * step, end))
+        fits = not activity.limit or len(activity.active) + len(wide) <= activity.limit
+        return wide if fits and self.misses > _MANY_MISSES else needed
 
     def write(
         self, offset: int, data: bytes | memoryview, now: float, leaves: int = THIS_TURN
@@ -128,11 +171,24 @@ class Stream:
             return 0
         return self._touched(offset, length, self.seq)
 
+    def rewrite(self, offset: int, length: int, contents: dict[str, bytes]) -> int:
+        """As `write`, with a content for each copy that is to change."""
+        self.seq = seq = self.seq + 1
+        own = contents.get(self.disk.superblock.member)
+        for peer in self.peers.values():
+            # One that lacks writes may already have been compared there.
+            data = contents.get(peer.name) if peer.phase is Phase.STREAMING else own
+            if data is not None and peer.phase in FED:
+                self.send(peer, Kind.WRITE, offset=offset, length=length, payload=data)
+            elif data is not None:
+                peer.dirty.set_range(offset // self._chunk, (offset + length - 1) // self._chunk)
+        return self._touched(offset, length, seq) if own is None else self._apply(offset, own, seq)
+
     def _touched(self, offset: int, length: int, seq: int) -> int:
-        active, extent = self.disk.activity.active, self._extent
         self.written = seq
-        for index in range(offset // extent, (offset + length - 1) // extent + 1):
-            active[index] = seq
+        self.disk.changed(offset, length, seq)
+        for watch in self.watches:
+            watch.written |= watch.offset < offset + length and offset < watch.offset + watch.length
         return seq
 
     def _distribute(
@@ -169,11 +225,11 @@ class Stream:
                 peer.lag.wrote(seq, length, now)
             peer.dirty.set_range(first, last)
 
-    def send(self, peer: Peer, kind: Kind, **fields: int | bytes) -> None:
+    def send(self, peer: Peer, kind: Kind, **fields: int | bytes | memoryview) -> None:
         """A frame to one member, numbered with the last write: it comes after it."""
         if peer.link is not None:
             payload = fields.get("payload", b"")
-            assert isinstance(payload, bytes)
+            assert not isinstance(payload, int)
             header = encode(kind, self.epoch, self.seq, **fields)  # type: ignore[arg-type]
             peer.link.send(header, payload)
 
@@ -241,9 +297,9 @@ class Stream:
         """Up to here every member that is fed, and the own disk, have made all durable."""
         return min(self.synced, *(peer.flushed for peer in self._fed), self.seq)
 
-    def clean(self) -> None:
+    def clean(self, up_to: int = UNSETTLED) -> None:
         """Let extents become inactive on which all agree durably: the coldest if room is wanted,
-        all if not.
+        else all that were last written up to that sequence number.
 
         Members that are not fed differ as their dirty maps say, so these are saved first. What
         changes while they are saved has a higher number than `target`, and stays active. But a
@@ -253,7 +309,7 @@ class Stream:
         if self._lacking():
             return
         activity = self.disk.activity
-        target = self.safe()
+        target = min(self.safe(), up_to)
         if activity.pressed:
             # So many that a quarter of it is free, also if more were active for a while.
             surplus = len(activity.active) - activity.limit * 3 // 4

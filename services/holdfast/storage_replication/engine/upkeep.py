@@ -1,28 +1,24 @@
-"""What a primary does now and then: pings, time-outs, cleaning, the pace of comparisons."""
+"""What a primary does now and then: pings, time-outs, the pace of comparisons."""
 
+from holdfast.storage_replication.engine.comparison import seed
 from holdfast.storage_replication.engine.frames import Kind
 from holdfast.storage_replication.engine.membership import Membership
-from holdfast.storage_replication.engine.pace import (
-    TOLERATED,
-    Measured,
-    Rate,
-    Sample,
-    adjust,
-    learn,
-)
+from holdfast.storage_replication.engine.pace import Pace
 from holdfast.storage_replication.engine.peer import FED, Peer, Phase
 from holdfast.storage_replication.engine.ports import Differences, MemberSilent, Ports, Settings
 from holdfast.storage_replication.engine.stream import Stream
 from holdfast.storage_replication.engine.verify import Verify
 
-_BURST = 1.0
+_BURST = 0.3
 """Seconds' worth of comparing that may pile up."""
-GENTLE_WINDOW = 8
-GENTLE_BLOCKS = 4
-"""Pieces compared at a time while clients write, and blocks in each: more make them wait, fewer a
-member that is far away idle."""
-_SOON, _ENOUGH = 0.3, 200
-"""Seconds and writes that tell that a resync is too fast."""
+_ADJUST_EVERY = 0.3
+"""Seconds."""
+PIECE, GENTLE_PIECE = 16, 4
+"""Chunks compared in one step, and the same while clients are served between the steps."""
+RESYNC_SHARE, VERIFY_SHARE = 0.6, 0.1
+"""See `Pace`."""
+VERIFY_RATE = 8 << 20
+"""Bytes a second that a verify compares however busy the clients are."""
 _STOOD_STILL = 0.5
 """Seconds between two ticks."""
 
@@ -35,23 +31,22 @@ class Upkeep:
     ) -> None:
         self._stream, self._members, self._ports = stream, members, ports
         self._settings = settings
-        self.rate = Rate()
-        self._plain, self._durable = Sample(), Sample()
-        self._slow, self._gentle = 0, False
-        self._started = self._ticked = self._adjusted = self._quiet_since = ports.now()
-        self._written = 0
-        self._flooded = False
+        self._resyncs = Pace(settings.min_rate, settings.max_rate, RESYNC_SHARE)
+        self._verifies = Pace(min(VERIFY_RATE, settings.max_rate), settings.max_rate, VERIFY_SHARE)
+        self.speed, self.verify_speed = self._resyncs.most, self._verifies.least
+        """Bytes a second."""
+        self.comparing = False
+        """A resync or a verify is under way."""
+        self._busy = self._busy_until = 0.0
+        """Seconds in which a client has waited since the last adjustment, and their end."""
+        self._started = self._ticked = self._adjusted = ports.now()
+        self._gentle = self._flooded = False
 
-    def latency(self, began: float, ended: float, durable: bool) -> None:
-        """A write, or what made something durable, took from then to then."""
-        took = ended - began + self._waited(began)
-        if durable:
-            self._durable.add(took)
-            return
-        self._plain.add(took)
-        usual = self.rate.plain.seconds
-        if usual is not None and took > TOLERATED * usual:
-            self._slow += 1
+    def latency(self, began: float, ended: float) -> None:
+        """A client's request took from then to then."""
+        if self.comparing:
+            self._busy += ended - max(began - self._waited(began), self._busy_until)
+            self._busy_until = ended
 
     def _waited(self, began: float) -> float:
         """What came right after a comparison waited for it, unread, perhaps from its beginning."""
@@ -71,12 +66,12 @@ class Upkeep:
         for peer in list(self._members.peers.values()):
             self._check_peer(peer, now)
             self._listen(peer, now)
-        since = now - self._adjusted
-        if since >= 1.0 or (since >= _SOON and self._hurts()):
+        self._stream.misses = 0
+        if now - self._adjusted >= _ADJUST_EVERY:
             self._adjust(now)
         for peer in list(self._members.peers.values()):
             self._feed(peer, passed, now)
-        self._tidy(now)
+        self.comparing = any(peer.resync or peer.verify for peer in self._members.peers.values())
 
     def verify(self, member: str) -> bool:
         """Begin to compare a member in the background; False: it does not have everything yet, or
@@ -85,7 +80,7 @@ class Upkeep:
         if peer.phase is not Phase.STREAMING or peer.verify is not None:
             return False
         disk = self._stream.disk
-        peer.verify = Verify(disk.geometry, disk.superblock.size)
+        peer.verify = Verify(disk.geometry, disk.superblock.size, seed(disk, peer))
         return True
 
     def _check_peer(self, peer: Peer, now: float) -> None:
@@ -142,63 +137,32 @@ class Upkeep:
             peer.progress, peer.progress_at = done, now
         return limit if now - peer.progress_at >= limit else 0.0
 
-    def _hurts(self) -> bool:
-        """Whether more than one in a hundred writes is too slow: then a second is long."""
-        return self._slow > max(_ENOUGH, self._plain.count) // 100 and any(
-            peer.resync is not None for peer in self._members.peers.values()
-        )
-
     def _adjust(self, now: float) -> None:
         passed, self._adjusted = now - self._adjusted, now
-        seen = Measured(self._plain.kept, self._durable.kept)
+        busy, self._busy = self._busy / passed, 0.0
         peers = self._members.peers.values()
-        busy = [p.resync for p in peers if p.resync is not None]
-        if busy:
-            done = max(resync.fresh for resync in busy) / passed
-            self.rate = adjust(self.rate, seen, done)
-        else:
-            of_all = all(p.phase is Phase.STREAMING for p in peers)
-            self.rate = learn(self.rate, seen, of_all)
-        window = self._settings.resync_window
-        # Behind a flood of writes a few chunks at a time would take for ever.
-        self._gentle = bool(seen.plain or seen.durable) and not self._flooded
-        self._members.window = min(window, GENTLE_WINDOW) if self._gentle else window
-        self._flooded, self._slow = False, 0
-        self._plain, self._durable = Sample(), Sample()
-        for resync in busy:
+        resyncs = [peer.resync for peer in peers if peer.resync is not None]
+        done = max((resync.fresh for resync in resyncs), default=0) / passed
+        self.speed = self._resyncs.adjust(self.speed, done, busy)
+        self.verify_speed = self._verifies.adjust(self.verify_speed, self.verify_speed, busy)
+        # Behind a flood of writes small steps would take for ever.
+        self._gentle, self._flooded = bool(busy) and not self._flooded, False
+        for resync in resyncs:
             resync.fresh = 0
             resync.tick(now)
 
     def _feed(self, peer: Peer, passed: float, now: float) -> None:
-        allowance = self.rate.speed * min(passed, _BURST)
-        ceiling = self.rate.speed * _BURST
+        for work, speed in ((peer.resync, self.speed), (peer.verify, self.verify_speed)):
+            if work is not None:
+                work.progress.tick(now)
+                work.budget = min(speed * _BURST, work.budget + speed * passed)
         if peer.resync is not None:
-            peer.resync.progress.tick(now)
-            peer.resync.budget = min(ceiling, peer.resync.budget + allowance)
-            geometry = self._stream.disk.geometry
             gentle = self._gentle and peer.phase is Phase.RESYNCING
-            peer.resync.piece = GENTLE_BLOCKS * geometry.block if gentle else geometry.chunk
-        if peer.verify is not None:
-            peer.verify.progress.tick(now)
-            peer.verify.budget = min(ceiling, peer.verify.budget + allowance)
+            peer.resync.piece = (
+                GENTLE_PIECE if gentle else PIECE
+            ) * self._stream.disk.geometry.chunk
         self._members.pump(peer)
         if peer.verify is not None and peer.verify.done:
             found, peer.verify = peer.verify, None
             event = Differences(peer.name, found.ranges, found.unreadable, found.complete)
             self._ports.report(event)
-
-    def _tidy(self, now: float) -> None:
-        """Extents that are not written to any more become inactive, so that a crash costs less."""
-        stream = self._stream
-        stream.relieve()
-        if stream.disk.activity.crowded:
-            if stream.flushing <= stream.safe():
-                stream.barrier()
-            stream.clean()
-        if stream.written != self._written:
-            self._written, self._quiet_since = stream.written, now
-        elif now - self._quiet_since >= self._settings.idle and stream.disk.activity.active:
-            if stream.safe() < stream.written:
-                self._quiet_since = now
-                stream.barrier()
-            stream.clean()

@@ -37,8 +37,8 @@ class _Area(NamedTuple):
 class Verify:
     """Of one member."""
 
-    def __init__(self, geometry: Geometry, size: int) -> None:
-        self._geometry = geometry
+    def __init__(self, geometry: Geometry, size: int, seed: int | None = None) -> None:
+        self._geometry, self._seed = geometry, seed
         self._left = deque([_Area(0, size, MAX_HOLE)])
         self._open: dict[int, tuple[bytes, int, int]] = {}
         """By offset: our checksums (none for a hole), of how many bytes, and the number of the last
@@ -57,11 +57,6 @@ class Verify:
     def done(self) -> bool:
         """All was compared."""
         return not self._left and not self._open
-
-    def next(self, read: Read, seq: int) -> tuple[int, int] | None:
-        """As `question`, without holes."""
-        asked = self.question(read, None, seq)
-        return None if asked is None else asked[:2]
 
     def question(
         self, read: Read, extents: Extents | None, seq: int
@@ -87,7 +82,7 @@ class Verify:
             length = end - offset
             self.budget -= length
             try:
-                mine = digests(read(offset, length), self._geometry.block)
+                mine = digests(read(offset, length), self._geometry.block, self._seed)
             except OSError:
                 failures += 1
                 self._note(self.unreadable, offset, length)

@@ -17,12 +17,10 @@ _BATCH = 256
 
 
 def prepared(disk: MemberDisk, frame: Frame) -> bool:
-    """Whether the extents of a write are active and, in a resync, its chunks saved."""
-    active, extent = disk.activity.active, disk.geometry.extent
+    """Whether the range of a write may change and, in a resync, its chunks are saved."""
+    if not disk.ready(frame.offset, frame.length):
+        return False
     last = frame.offset + frame.length - 1
-    for index in range(frame.offset // extent, last // extent + 1):
-        if index not in active:
-            return False
     undo, chunk = disk.undo, disk.geometry.chunk
     return undo is None or all(
         index in undo.saved for index in range(frame.offset // chunk, last // chunk + 1)
@@ -64,9 +62,7 @@ class WriteGate:
             disk.fail(error)
         elif generation == self.generation and not disk.failed:
             try:
-                disk.drop_undo()
-                disk.change(resyncing=True, fallback=True, resyncs=disk.superblock.resyncs + 1)
-                disk.open_undo()
+                disk.begin_undo()
             except OSError as failed:
                 disk.fail(failed.errno or 5)
                 return
@@ -74,7 +70,7 @@ class WriteGate:
 
     def settled(self, seq: int) -> None:
         """We have everything, and the record counts on us. Raises OSError."""
-        self._disk.change(resyncing=False, fallback=False, intact=True)
+        self._disk.change(resyncing=False, fallback=False, intact=True, stale=False)
         self._disk.drop_undo()
         self._disk.activity.settle(seq)
 
@@ -82,8 +78,10 @@ class WriteGate:
         """For the first frames of those that wait, which is not prepared."""
         self.closed = True
         generation = self.generation
-        extents, chunks = _wanted(self._disk, queue)
-        if extents:
+        extents, chunks, sampled = _wanted(self._disk, queue)
+        if sampled:
+            self._disk.generation.withdraw(sampled, lambda: self._activated(generation, []))
+        elif extents:
             self._disk.activity.activate(extents, lambda: self._activated(generation, chunks))
         else:
             self._activated(generation, chunks)
@@ -96,13 +94,18 @@ class WriteGate:
         try:
             if undo is None or not new:
                 self._open()
-            elif not undo.room_for(len(new)) or (old := _contents(self._disk, new)) is None:
+            elif not self._room_for(undo, len(new)) or (old := _contents(self._disk, new)) is None:
                 self._lose_fallback()
                 self._open()
             else:
                 undo.save(old, lambda error: self._saved(generation, undo, error))
         except OSError as error:
             self._disk.fail(error.errno or 5)
+
+    def _room_for(self, undo: UndoLog, chunks: int) -> bool:
+        """Twice: the data may be a sparse file on the same disk, and comes first."""
+        size = 2 * chunks * self._disk.geometry.chunk
+        return undo.room_for(chunks) and self._disk.store.room() >= size
 
     def _saved(self, generation: int, undo: UndoLog, error: int) -> None:
         try:
@@ -124,9 +127,12 @@ class WriteGate:
         self._opened()
 
 
-def _wanted(disk: MemberDisk, queue: Iterable[tuple[Frame, bytes]]) -> tuple[list[int], list[int]]:
-    """Extents that are not active and chunks of all that waits, up to a bound: so one sync serves
-    many."""
+def _wanted(
+    disk: MemberDisk, queue: Iterable[tuple[Frame, bytes]]
+) -> tuple[list[int], list[int], list[tuple[int, int]]]:
+    """Extents that are not active, chunks, and ranges with samples, of all that waits, up to a
+    bound: so one sync serves many."""
+    sampled: list[tuple[int, int]] = []
     extents: dict[int, None] = {}
     chunks: dict[int, None] = {}
     geometry = disk.geometry
@@ -136,19 +142,23 @@ def _wanted(disk: MemberDisk, queue: Iterable[tuple[Frame, bytes]]) -> tuple[lis
         if len(chunks) >= _BATCH:
             break
         last = frame.offset + frame.length - 1
-        extents |= dict.fromkeys(
-            range(frame.offset // geometry.extent, last // geometry.extent + 1)
-        )
+        if disk.generation.guards(frame.offset, frame.length):
+            sampled.append((frame.offset, frame.length))
+        extents |= dict.fromkeys(geometry.extents_of(frame.offset, frame.length))
         chunks |= dict.fromkeys(range(frame.offset // geometry.chunk, last // geometry.chunk + 1))
-    return [extent for extent in extents if extent not in disk.activity.active], list(chunks)
+    return [e for e in extents if e not in disk.activity.active], list(chunks), sampled
 
 
 def _contents(disk: MemberDisk, chunks: list[int]) -> dict[int, bytes] | None:
-    """What they hold now; None: one cannot be read, so there is nothing whole to go back to."""
+    """What they hold now, empty for zeroes; None: one cannot be read, so there is nothing whole to
+    go back to."""
     step, size = disk.geometry.chunk, disk.superblock.size
+    zeroes, found = bytes(step), {}
     with contextlib.suppress(OSError):
-        return {
-            chunk: bytes(disk.file.pread(chunk * step, min(step, size - chunk * step)))
-            for chunk in chunks
-        }
+        for chunk in chunks:
+            offset, length = chunk * step, min(step, size - chunk * step)
+            hole = disk.file.hole(offset, length) == length
+            data = zeroes if hole else bytes(disk.file.pread(offset, length))
+            found[chunk] = b"" if data == zeroes else data
+        return found
     return None

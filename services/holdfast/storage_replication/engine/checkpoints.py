@@ -1,0 +1,81 @@
+"""A primary's periodic records: extents expire, and the generations of all copies advance."""
+
+from holdfast.storage_replication.engine.frames import Kind
+from holdfast.storage_replication.engine.peer import FED, Peer
+from holdfast.storage_replication.engine.ports import Settings
+from holdfast.storage_replication.engine.stream import Stream
+from holdfast.storage_replication.interfaces import Done
+
+
+class Checkpoints:
+    """Driven by `tick`."""
+
+    def __init__(self, stream: Stream, settings: Settings, now: float) -> None:
+        self._stream, self._settings = stream, settings
+        self._expired_at = self._advanced_at = now
+        self._expiring = 0
+        """The flush up to which extents become inactive next."""
+        self._synced = 0
+        """`Stream.synced` when the own generation was last told to advance."""
+        self._advancing = False
+        self._finished: Done | None = None
+
+    def tick(self, now: float) -> None:
+        """About ten times a second."""
+        stream, activity = self._stream, self._stream.disk.activity
+        stream.relieve()
+        if activity.crowded:
+            if stream.flushing <= stream.safe():
+                stream.barrier()
+            stream.clean()
+        if now - self._expired_at >= self._settings.idle:
+            self._expired_at = now
+            if self._expiring:
+                stream.clean(self._expiring)
+            if activity.active or stream.seq > self._expiring:
+                self._expiring = stream.barrier()
+        if now - self._advanced_at >= self._settings.generation_every:
+            self._advanced_at = now
+            self._advance()
+
+    def finish(self, done: Done) -> None:
+        """After the last flush of an orderly stop: the next primary has nothing to compare, and
+        each copy has a generation that no earlier state of it had."""
+        self._finished = done
+        self._stream.clean()
+        self._go_on()
+
+    def advanced(self, peer: Peer, generation: int) -> None:
+        """A member has stored this generation."""
+        peer.generation = max(peer.generation, generation)
+        if peer.advancing and generation >= peer.wanted:
+            peer.covered, peer.advancing = peer.advancing, 0
+        self._go_on()
+
+    def _advance(self) -> None:
+        """Of each copy that has flushed something since its last generation."""
+        stream = self._stream
+        for peer in self._members():
+            if not peer.advancing and peer.flushed > peer.covered:
+                peer.advancing = peer.flushed
+                peer.wanted = max(peer.wanted, peer.generation) + 1
+                stream.send(peer, Kind.ADVANCE, offset=peer.wanted)
+        if not self._advancing and stream.synced > self._synced:
+            self._advancing, self._synced = True, stream.synced
+            stream.disk.generation.advance(stream.disk.generation.number + 1, self._own_advanced)
+
+    def _own_advanced(self) -> None:
+        self._advancing = False
+        self._go_on()
+
+    def _go_on(self) -> None:
+        if self._finished is None or self._stream.ended:
+            return
+        self._advance()
+        waiting = self._advancing or any(peer.advancing for peer in self._members())
+        if not waiting and (done := self._finished) is not None:
+            self._finished = None
+            done(0)
+
+    def _members(self) -> list[Peer]:
+        return [peer for peer in self._stream.peers.values() if peer.version and peer.phase in FED]
