@@ -25,7 +25,8 @@ def test_no_crash_breaks_a_promise() -> None:
                  "absent and known", "DiskFailed",
                  "FallbackLost", "memory lost", "joined", "move", "grown", "verify",
                  "bad sectors", "removed", "left under way",
-                 "early flush", "flush behind another", "sole answer"):  # fmt: skip
+                 "early flush", "flush behind another", "sole answer",
+                 "host restored", "data restored", "RangeRecovered"):  # fmt: skip
         assert figures[what] > SEEDS / 50, what
     assert figures["added"] > SEEDS / 100
     assert figures["repair"] > SEEDS / 100

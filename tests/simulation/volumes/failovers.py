@@ -149,7 +149,7 @@ class Decider:
             world.loop.at(world.loop.random.choice((0.001, 0.3)), self.move)
 
         world.count("switch")
-        machine.guard(lambda: primary.drain(stop))
+        machine.guard(lambda: primary.drain(lambda _: primary.checkpoints.finish(stop)))
         machine.later(world.loop.random.choice((0.0, 0.01, 0.3)), lambda: stop(0))
 
     def _present(self) -> set[str]:

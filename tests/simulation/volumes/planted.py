@@ -11,6 +11,7 @@ from holdfast.storage_replication.core import transitions
 from holdfast.storage_replication.disk import superblock as superblocks
 from holdfast.storage_replication.disk.activity import ActivityLog
 from holdfast.storage_replication.disk.bitmap import Bitmap
+from holdfast.storage_replication.disk.generation import Generation
 from holdfast.storage_replication.disk.member import MemberDisk
 from holdfast.storage_replication.disk.undo import UndoLog
 from holdfast.storage_replication.engine import handshake, promotion, replica
@@ -20,9 +21,10 @@ from holdfast.storage_replication.engine.handshake import pack_active
 from holdfast.storage_replication.engine.membership import Membership
 from holdfast.storage_replication.engine.primary import Primary
 from holdfast.storage_replication.engine.promotion import Promotion
+from holdfast.storage_replication.engine.ranges import Ranges
 from holdfast.storage_replication.engine.replies import UnacknowledgedWrites
 from holdfast.storage_replication.engine.resync import Resync
-from holdfast.storage_replication.engine.stream import AT_ONCE, Stream
+from holdfast.storage_replication.engine.stream import AT_ONCE, Stream, Watch
 from holdfast.volumes import VolumeRecord
 from tests.simulation.volumes import machine
 from tests.simulation.volumes.disks import SimStore
@@ -144,9 +146,9 @@ def undo_after_the_overwrite() -> Any:
     """The old content is on its way to the disk when the new one is written."""
 
     def save(self: Any, chunks: Any, done: Any) -> None:
-        records = b"".join(self._pack(chunk, data) for chunk, data in chunks.items())
-        self._file.pwrite(self._end, records)
-        self._end += len(records)
+        for record in self._packed(chunks):
+            self._file.pwrite(self._end, record)
+            self._end += self._record
         self.saved.update(chunks)
         self._file.sync(lambda _error: None)
         done(0)
@@ -288,6 +290,69 @@ def overtakes_an_older_write() -> Any:
     return patch.object(UnappliedWrites, "behind", lambda self, number, then: False)
 
 
+def samples_ignored() -> Any:
+    """A data disk that went back is taken for what its state folder says."""
+    return patch.object(Generation, "matches", lambda self: True)
+
+
+def generation_ignored() -> Any:
+    """A host that went back is believed."""
+    return patch.object(MemberDisk, "doubt", lambda self, remembered: False)
+
+
+def sample_overwritten() -> Any:
+    """A block changes while the disk still has its sample."""
+    real = Generation.withdraw
+
+    def withdraw(self: Any, ranges: Any, then: Any) -> None:
+        real(self, ranges, lambda: None)
+        self._guarded = {*self._samples, *(self._candidates or ())}
+        then()
+
+    return patch.object(Generation, "withdraw", withdraw)
+
+
+def sample_before_its_block() -> Any:
+    """A sample is stored of a block that is only in the cache."""
+
+    def advance(self: Any, number: int, then: Any) -> None:
+        self._samples = dict([*self._samples.items(), *self._choose().items()][-24:])
+        self._guarded.update(self._samples)
+        self._wanted = max(self._wanted, number)
+        self.save(then)
+
+    return patch.object(Generation, "advance", advance)
+
+
+def lost_member_has_what_it_applied() -> Any:
+    """Only what was sent after its last answer goes into its dirty map."""
+    real = handshake.mark_active
+
+    def mark_active(stream: Any, peer: Any, after: int = -1) -> None:
+        real(stream, peer, stream.seq if after >= 0 else after)
+
+    return patch.object(handshake, "mark_active", mark_active)
+
+
+def hole_of_the_member_taken_for_granted() -> Any:
+    """Where the primary has a hole, the member's answer is not looked at."""
+    real = Resync.answer_hole
+    return patch.object(Resync, "answer_hole", lambda self, at, hole: real(self, at, 1 << 40))
+
+
+def zeroes_not_in_the_undo_log() -> Any:
+    """What held nothing need not be saved, one thinks."""
+    real = UndoLog._packed
+    return patch.object(
+        UndoLog, "_packed", lambda self, old: real(self, {c: d for c, d in old.items() if d})
+    )
+
+
+def recovery_blind_to_writes() -> Any:
+    """A block from a member is served and rewritten, although a client wrote there meanwhile."""
+    return patch.object(Ranges, "watch", lambda self, offset, length: Watch(offset, length, []))
+
+
 BUGS: tuple[Bug, ...] = (
     acknowledged_before_the_replica_has_it,
     flush_of_the_primary_alone,
@@ -316,6 +381,14 @@ BUGS: tuple[Bug, ...] = (
     known_without_an_epoch,
     failed_disk_taken_for_intact,
     overtakes_an_older_write,
+    samples_ignored,
+    generation_ignored,
+    sample_overwritten,
+    sample_before_its_block,
+    lost_member_has_what_it_applied,
+    hole_of_the_member_taken_for_granted,
+    zeroes_not_in_the_undo_log,
+    recovery_blind_to_writes,
 )
 
 FOUND_AT: dict[str, tuple[int, ...]] = {

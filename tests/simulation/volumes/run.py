@@ -6,6 +6,7 @@ from random import Random
 
 from holdfast.storage_replication.engine.replica import Replica
 from tests.simulation.volumes import snapshots
+from tests.simulation.volumes.disks import SECTOR
 from tests.simulation.volumes.history import Violation
 from tests.simulation.volumes.machine import Machine
 from tests.simulation.volumes.operators import operate
@@ -34,6 +35,7 @@ def run(seed: int) -> Result:
         _faults(world, Random(f"{seed} faults"))
         operate(world, Random(f"{seed} operations"), TROUBLE)
         _switches(world, Random(f"{seed} switches"))
+        _worn(world, Random(f"{seed} worn"))
         snapshots.plan(world, Random(f"{seed} snapshots"), TROUBLE)
         world.loop.run(TROUBLE)
         world.client.busy = False
@@ -67,9 +69,26 @@ def _faults(world: World, random: Random) -> None:
         world.loop.at(random.uniform(0.2, TROUBLE), fail)
 
 
+def _worn(world: World, random: Random) -> None:
+    """In some worlds the primary's disk gets one bad sector after the other, where clients read."""
+
+    def spoil() -> None:
+        if world.calm:
+            return
+        if (leader := world.leader) is not None:
+            bad = world.machines[leader.disk.superblock.member].data.bad
+            bad.clear()
+            bad.update(random.randrange(leader.size // SECTOR // 4) * SECTOR for _ in range(3))
+        world.loop.at(0.1, spoil)
+
+    if random.random() < 0.15:
+        world.sound = False
+        world.loop.at(0.5, spoil)
+
+
 def _switches(world: World, random: Random) -> None:
-    """Orderly moves of asynchronous volumes, some of them into trouble."""
-    for _ in range(random.choice((0, 1, 3)) if world.asynchronous else 0):
+    """Orderly moves, some of them into trouble."""
+    for _ in range(random.choice((0, 1, 3) if world.asynchronous else (0, 0, 1))):
         world.loop.at(random.uniform(0.2, TROUBLE), world.decider.switch)
 
 

@@ -9,6 +9,7 @@ from holdfast.storage_replication.engine.ports import (
     DiskFailed,
     FallbackLost,
     MemberRefused,
+    RangeRecovered,
     Thawed,
 )
 from holdfast.storage_replication.engine.primary import Primary
@@ -151,3 +152,48 @@ def test_a_bad_sector_of_a_member_is_overwritten_by_its_resync() -> None:
     assert failed(world) == []
     assert b.data.bad == set()
     assert [e for e in world.reports if isinstance(e, FallbackLost)], "what was there is gone"
+
+
+def read_later(world, leader, offset, length):
+    answers = []
+    leader.read(offset, length, lambda error, data: answers.append((error, bytes(data))))
+    return answers
+
+
+def test_what_the_primary_cannot_read_comes_from_a_member_and_is_rewritten():
+    world, leader = quiet()
+    data = bytes(range(256)) * (2 * CHUNK // 256)
+    assert written(world, leader, AT, data) == 0
+    a = world.machines["a"]
+    a.data.bad.add(AT + 3 * SECTOR)
+    a.data.memory[AT + 3 * SECTOR] ^= 1
+    answers = read_later(world, leader, AT + 100, CHUNK)
+    world.loop.run(world.loop.now + 1.0)
+    assert answers == [(0, data[100 : 100 + CHUNK])]
+    assert (a.data.bad, a.data.durable()[AT : AT + 2 * CHUNK]) == (set(), data)
+    assert RangeRecovered("b", AT + GEOMETRY.block, GEOMETRY.block) in world.reports
+
+
+def test_a_recovered_block_does_not_overwrite_a_later_write():
+    world, leader = quiet()
+    assert written(world, leader, AT, b"o" * CHUNK) == 0
+    world.machines["a"].data.bad.add(AT)
+    answers = read_later(world, leader, AT, SECTOR)
+    assert written(world, leader, AT, b"n" * CHUNK) == 0
+    assert answers in ([(0, b"o" * SECTOR)], [(0, b"n" * SECTOR)])
+    assert read(leader, AT, CHUNK) == (0, b"n" * CHUNK)
+    same(world)
+
+
+@pytest.mark.parametrize("fault", ["unreadable", "lost"])
+def test_what_no_copy_can_give_is_an_error_for_that_read_alone(fault):
+    world, leader = quiet()
+    world.machines["a"].data.bad.add(AT)
+    if fault == "lost":
+        world.cuts.add(frozenset({"a", "b"}))
+    else:
+        world.machines["b"].data.bad.add(AT)
+    answers = read_later(world, leader, AT, SECTOR)
+    world.loop.run(world.loop.now + 2.0)
+    assert answers == [(errno.EIO, b"")]
+    assert (failed(world), leader.stream.watches) == ([], [])

@@ -17,7 +17,8 @@ class Checkpoints:
         """The flush up to which extents become inactive next."""
         self._synced = 0
         """`Stream.synced` when the own generation was last told to advance."""
-        self._advancing = False
+        self._advancing = 0
+        """Own generations that are not durable yet."""
         self._finished: Done | None = None
 
     def tick(self, now: float) -> None:
@@ -36,43 +37,47 @@ class Checkpoints:
                 self._expiring = stream.barrier()
         if now - self._advanced_at >= self._settings.generation_every:
             self._advanced_at = now
-            self._advance()
+            for peer in self._members():
+                if peer.advancing is None and peer.flushed > peer.covered:
+                    self._advance(peer)
+            if not self._advancing and stream.synced > self._synced:
+                self._advance_own()
 
     def finish(self, done: Done) -> None:
         """After the last flush of an orderly stop: the next primary has nothing to compare, and
         each copy has a generation that no earlier state of it had."""
-        self._finished = done
-        self._stream.clean()
-        self._go_on()
+
+        def cleaned() -> None:
+            self._finished = done
+            for peer in self._members():
+                self._advance(peer)
+            self._advance_own()
+
+        self._stream.clean(then=cleaned)
 
     def advanced(self, peer: Peer, generation: int) -> None:
         """A member has stored this generation."""
         peer.generation = max(peer.generation, generation)
-        if peer.advancing and generation >= peer.wanted:
-            peer.covered, peer.advancing = peer.advancing, 0
-        self._go_on()
+        if peer.advancing is not None and generation >= peer.wanted:
+            peer.covered, peer.advancing = peer.advancing, None
+        self._check_finished()
 
-    def _advance(self) -> None:
-        """Of each copy that has flushed something since its last generation."""
-        stream = self._stream
-        for peer in self._members():
-            if not peer.advancing and peer.flushed > peer.covered:
-                peer.advancing = peer.flushed
-                peer.wanted = max(peer.wanted, peer.generation) + 1
-                stream.send(peer, Kind.ADVANCE, offset=peer.wanted)
-        if not self._advancing and stream.synced > self._synced:
-            self._advancing, self._synced = True, stream.synced
-            stream.disk.generation.advance(stream.disk.generation.number + 1, self._own_advanced)
+    def _advance(self, peer: Peer) -> None:
+        peer.advancing = peer.flushed
+        peer.wanted = max(peer.wanted, peer.generation) + 1
+        self._stream.send(peer, Kind.ADVANCE, offset=peer.wanted)
 
-    def _own_advanced(self) -> None:
-        self._advancing = False
-        self._go_on()
+    def _advance_own(self) -> None:
+        def advanced() -> None:
+            self._advancing -= 1
+            self._check_finished()
 
-    def _go_on(self) -> None:
-        if self._finished is None or self._stream.ended:
-            return
-        self._advance()
-        waiting = self._advancing or any(peer.advancing for peer in self._members())
+        self._advancing, self._synced = self._advancing + 1, self._stream.synced
+        generation = self._stream.disk.generation
+        generation.advance(generation.number + self._advancing, advanced)
+
+    def _check_finished(self) -> None:
+        waiting = self._advancing or any(peer.advancing is not None for peer in self._members())
         if not waiting and (done := self._finished) is not None:
             self._finished = None
             done(0)

@@ -106,7 +106,7 @@ class Membership:
         peer.phase = Phase.RECONCILING if in_place else Phase.RESYNCING
         peer.seen = True
         peer.applied = peer.flushed = self._stream.seq  # what came before is in its dirty map
-        peer.covered, peer.advancing = peer.flushed, 0
+        peer.covered, peer.advancing = peer.flushed, None
         peer.flush_times.abandon()
         disk = self._stream.disk
         peer.resync = Resync(

@@ -172,8 +172,8 @@ class Peer:
     that it may not."""
     wanted: int = 0
     """The generation that the member was told to store last."""
-    advancing: int = 0
-    """What `covered` will be once it has; 0: nothing is under way."""
+    advancing: int | None = None
+    """What `covered` will be once it has; None: nothing is under way."""
     fetches: deque[tuple[int, int, ReadDone]] = field(default_factory=deque)
     """Unanswered: offset, length, and whom to tell."""
     resync: Resync | None = None

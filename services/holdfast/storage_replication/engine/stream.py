@@ -297,24 +297,23 @@ class Stream:
         """Up to here every member that is fed, and the own disk, have made all durable."""
         return min(self.synced, *(peer.flushed for peer in self._fed), self.seq)
 
-    def clean(self, up_to: int = UNSETTLED) -> None:
+    def clean(self, up_to: int = UNSETTLED, then: Callable[[], None] = lambda: None) -> None:
         """Let extents become inactive on which all agree durably: the coldest if room is wanted,
-        else all that were last written up to that sequence number.
+        else all that were last written up to that sequence number. `then` is called afterwards.
 
         Members that are not fed differ as their dirty maps say, so these are saved first. What
         changes while they are saved has a higher number than `target`, and stays active. But a
         member that counts and lacks something may become the primary, and would not know our map
         of it: until it has caught up, or the record has it no more, all stays active.
         """
-        if self._lacking():
-            return
         activity = self.disk.activity
         target = min(self.safe(), up_to)
         if activity.pressed:
             # So many that a quarter of it is free, also if more were active for a while.
             surplus = len(activity.active) - activity.limit * 3 // 4
             target = min(target, activity.coldest(max(1, surplus)))
-        if self._cleaning or not self.maps_ready or target < 0:
+        if self._cleaning or not self.maps_ready or target < 0 or self._lacking():
+            then()
             return
         self._cleaning = True
         waiting = [peer.dirty for peer in self.peers.values() if peer.dirty.unsaved]
@@ -326,10 +325,10 @@ class Stream:
             if error:
                 self.disk.fail(error)
             elif left <= 0 and not self.ended:
-                self._clean_up_to(target)
+                self._clean_up_to(target, then)
 
         if not waiting:
-            self._clean_up_to(target)
+            self._clean_up_to(target, then)
         for bitmap in waiting:
             bitmap.save(saved)
 
@@ -337,9 +336,10 @@ class Stream:
         """Whether somebody lacks something who may become the primary."""
         return any(peer.counts and not peer.caught_up for peer in self.peers.values())
 
-    def _clean_up_to(self, target: int) -> None:
+    def _clean_up_to(self, target: int, then: Callable[[], None]) -> None:
         self._cleaning = False
         for peer in self._fed:
             if peer.link is not None:
                 peer.link.send(encode(Kind.CLEAN, self.epoch, target))
         self.disk.activity.clean(target)
+        then()
