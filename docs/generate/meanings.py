@@ -90,7 +90,8 @@ MEANINGS: dict[str, dict[str, str]] = {
         "([profiles](tuning.md)), which is the default",
     },
     "ReplicatedVolume": {
-        "size": "such as `20GiB`; applying a larger one grows the volume and its file system",
+        "size": "such as `20GiB`, at most `16TiB`; applying a larger one grows the volume and its "
+        "file system",
         "members": "the nodes that keep a copy, by name",
         "mode": "`sync`: acknowledged when every in-sync member has it; `async`: when the primary "
         "has it, in order and within `max_lag` elsewhere",
@@ -102,6 +103,11 @@ MEANINGS: dict[str, dict[str, str]] = {
         "[certificates](volumes.md#clients-on-other-machines), such as `nbd@backup` or a place",
         "member_timeout": "silence after which a member is taken out; default the "
         "longest stall that [the profile](tuning.md#profiles) tolerates",
+        "resync_min_rate": "what a resync compares each second however busy the clients are, such "
+        "as `64MiB`; default `32MiB`, or `resync_max_rate` if that is lower",
+        "resync_max_rate": "the most that a resync compares each second; default `4GiB`",
+        "verify_every": "how often the copies are compared in the background: at least `1h`, or "
+        "`never`; default `30d`, but `never` for a volume created before this key existed",
     },
     "VolumeMember": {
         "path": "a raw file, created if missing, or a device by its `/dev/disk/by-id` link",

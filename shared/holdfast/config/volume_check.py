@@ -6,6 +6,8 @@ from collections.abc import Iterator
 from holdfast.config.model import ClusterFile, VolumeResource
 from holdfast.config.problem import Problem, did_you_mean
 from holdfast.config.volumes import (
+    MAX_SIZE,
+    MIN_VERIFY_EVERY,
     NBD_CLIENT,
     NFS_RECOVERY,
     CopiedVolume,
@@ -16,9 +18,11 @@ from holdfast.config.volumes import (
     ReplicatedVolume,
     SanVolume,
     VolumeMember,
+    size_in_bytes,
 )
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.section import Fault
+from holdfast.parsing import durations, sizes
 
 _SET_BY = {
     **dict.fromkeys(("timeo", "retrans", "retry", "bg"), "timeout"),
@@ -61,6 +65,12 @@ def new_problems(cluster: ClusterFile) -> Iterator[Problem]:
                 key=f"volumes.{name}{'.resource' if volume.resource else ''}",
                 problem="drbdadm takes the name `all` for every resource of the host",
                 cure="choose another name",
+            )
+        if isinstance(volume, ReplicatedVolume) and size_in_bytes(volume.size) > MAX_SIZE:
+            yield Problem(
+                key=f"volumes.{name}.size",
+                problem=f"a replicated volume has at most {sizes.spelled(MAX_SIZE)}",
+                cure="divide the data among several volumes, or use the driver `drbd` or `san`",
             )
 
 
@@ -179,6 +189,25 @@ def problems(cluster: ClusterFile) -> Iterator[Problem]:
     yield from _groups(cluster)
     yield from _mounted(cluster)
     yield from _clients(cluster)
+    yield from _comparisons(cluster)
+
+
+def _comparisons(cluster: ClusterFile) -> Iterator[Problem]:
+    """Rates of a resync that contradict each other, and verifies that would hardly pause."""
+    for name, volume in replicated(cluster).items():
+        low, high = volume.resync_min_rate, volume.resync_max_rate
+        if low and high and size_in_bytes(low) > size_in_bytes(high):
+            yield Problem(
+                key=f"volumes.{name}.resync_min_rate",
+                problem=f"{low} a second is more than `resync_max_rate`, {high}",
+                cure="lower it, or raise `resync_max_rate`",
+            )
+        if volume.verify_every and volume.verify_every < MIN_VERIFY_EVERY:
+            yield Problem(
+                key=f"volumes.{name}.verify_every",
+                problem="too short: each verify reads every copy in full",
+                cure=f'give at least {durations.spelled(MIN_VERIFY_EVERY)}, or `"never"`',
+            )
 
 
 def _clients(cluster: ClusterFile) -> Iterator[Problem]:

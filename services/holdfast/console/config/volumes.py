@@ -34,7 +34,14 @@ from holdfast.wire import StatusReply
 from holdfast.wire.volumes import ChangeMember, VolumeStatus
 
 POLL = 0.3
-_AT_GROUP_START = ("mode", "max_lag", "on_full", "member_timeout")
+_AT_GROUP_START = (
+    "mode",
+    "max_lag",
+    "on_full",
+    "member_timeout",
+    "resync_min_rate",
+    "resync_max_rate",
+)
 _WHERE = ("path", "export", "device", "resource")
 """The keys that say where the data of a volume without Holdfast's own copies is."""
 _ANOTHER = "add a volume with another name, and copy the data to it"
@@ -159,6 +166,8 @@ def _settings(name: str, before: ReplicatedVolume, after: ReplicatedVolume) -> I
     for key in _AT_GROUP_START:
         if getattr(before, key) != getattr(after, key):
             yield f"changes `{key}` of the volume {name} at the next start of its group"
+    if before.verify_every != after.verify_every:
+        yield f"changes `verify_every` of the volume {name} at once"
     had, has = before.nbd_clients or [], after.nbd_clients or []
     yield from (f"lets {one} read and write the volume {name}" for one in has if one not in had)
     yield from (f"cuts {one} off from the volume {name}" for one in had if one not in has)

@@ -26,7 +26,7 @@ REMOVED = "removed"
 
 
 class LocalCopy(msgspec.Struct, kw_only=True):
-    """One member of a volume on this node. Of `config`, `size` and `nbd_clients` change in use."""
+    """One member of a volume on this node. `ReplicatedVolumes.configure` updates `config`."""
 
     volume: str
     node: str
@@ -64,11 +64,14 @@ class LocalCopy(msgspec.Struct, kw_only=True):
         """Of the primary."""
         lag = self.config.max_lag
         default = control.Bounds()
+        low, high = self.config.resync_rates(default.resync_min_rate, default.resync_max_rate)
         return control.Bounds(
             member_timeout=self.member_timeout,
             max_lag_bytes=size_in_bytes(lag.bytes) if lag else default.max_lag_bytes,
             max_lag_seconds=lag.seconds if lag else default.max_lag_seconds,
             hold_when_behind=self.config.on_full == "hold",
+            resync_min_rate=low,
+            resync_max_rate=high,
         )
 
     def max_lag(self) -> str:
