@@ -1,5 +1,6 @@
 """A raw file or block device, opened exclusively: reads, writes, zeroing and direct reads."""
 
+import contextlib
 import ctypes
 import errno
 import fcntl
@@ -177,8 +178,10 @@ class RawFile:
         return self._seek(offset, os.SEEK_DATA, offset + length) - offset
 
     def prefetch(self, offset: int, length: int) -> None:
-        """Begin to read a range into the cache, without waiting."""
-        os.posix_fadvise(self._fd, offset, length, os.POSIX_FADV_WILLNEED)
+        """Begin to read a range into the cache, without waiting. Only a hint."""
+        with contextlib.suppress(OSError):
+            if self.hole(offset, length) < length:
+                os.posix_fadvise(self._fd, offset, length, os.POSIX_FADV_WILLNEED)
 
     def leave_reserve(self, folder: Path) -> None:
         """If this file shares its file system with a state folder, its holes are not filled from

@@ -13,7 +13,7 @@ import msgspec
 
 from holdfast.storage_replication.disk.member import MemberDisk
 from holdfast.storage_replication.engine import growth, handshake
-from holdfast.storage_replication.engine.digests import read_digests, seed_of
+from holdfast.storage_replication.engine.digests import digests, read_digests, seed_of
 from holdfast.storage_replication.engine.frames import (
     FAST,
     HOLE,
@@ -94,6 +94,8 @@ class Replica:
         elif self._must_queue(frame):
             self._queue.append((frame, bytes(payload)))
             self._queued += _FRAME + len(payload)
+            if frame.kind is Kind.HASH and frame.flags == FAST:
+                self.disk.file.prefetch(frame.offset, frame.length)
             if not self._resting:
                 self._run()
         else:
@@ -272,14 +274,16 @@ class Replica:
                     self._send(Kind.RESIZED, frame.sequence, offset=frame.offset)
 
     def _hash(self, frame: Frame) -> None:
-        file, offset, hole = self.disk.file, frame.offset, 0
+        file, offset, block = self.disk.file, frame.offset, self.disk.geometry.block
+        hole = file.hole(offset, frame.length)
+        seed = seed_of(self.disk.superblock.uuid) if frame.flags & FAST else None
         if frame.flags & HOLE:
-            hole = file.hole(offset, frame.length)
             found = b"" if hole == frame.length else b"\1"
+        elif hole == frame.length and not frame.flags & VERIFY:
+            found = digests(bytes(hole), block, seed)  # reading would fill the cache with zeroes
         else:
             read = file.read_disk if frame.flags & VERIFY else file.pread
-            seed = seed_of(self.disk.superblock.uuid) if frame.flags & FAST else None
-            found = read_digests(read, offset, frame.length, self.disk.geometry.block, seed)
+            found = read_digests(read, offset, frame.length, block, seed)
         self._send(
             Kind.HASHES, frame.sequence, offset=offset, length=hole, payload=found,
             flags=frame.flags,
