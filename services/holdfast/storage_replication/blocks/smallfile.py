@@ -13,7 +13,8 @@ from holdfast.local.files import replace_durably, sync_folder
 from holdfast.storage_replication.blocks.threads import Flusher
 from holdfast.storage_replication.interfaces import BlockFile, Done, Extent
 
-_FREED_AT_ONCE = 64 << 20
+_LARGE = 64 << 20
+"""Bytes; of all these files only an undo log has more."""
 
 
 class SmallFile:
@@ -62,6 +63,9 @@ class SmallFile:
         self._flusher.sync(lambda error: self._synced(done, error))
 
     def _synced(self, done: Done, error: int) -> None:
+        if self.size > _LARGE:
+            # An undo log is hardly ever read, and would push the data out of the cache.
+            os.posix_fadvise(self._fd, 0, 0, os.POSIX_FADV_DONTNEED)
         done(error)
 
     def _require_sound(self) -> None:
@@ -121,7 +125,7 @@ class FolderStore:
             os.close(fd)
             raise
         # Freeing an undo log of many gigabytes takes seconds, in which the event loop must go on.
-        if os.fstat(fd).st_blocks * 512 > _FREED_AT_ONCE:
+        if os.fstat(fd).st_blocks * 512 > _LARGE:
             threading.Thread(target=_free, args=(fd,), name="removing", daemon=True).start()
         else:
             _free(fd)
