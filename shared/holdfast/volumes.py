@@ -46,9 +46,7 @@ class MemberRecord(msgspec.Struct, frozen=True, kw_only=True):
     """It counted once, and counts no more: what its resync began from is a state of the volume, and
     not whatever a disk held that was added."""
     generation: Annotated[int, Meta(ge=0)] = 0
-    """The highest that the copy has reported. A copy with a lower one has gone back in time."""
-    stale: bool = False
-    """The copy says that it has gone back in time, whatever `in_sync` says."""
+    """A copy with a lower one has gone back in time. 0: not known; no service stores it yet."""
 
 
 class AcceptedLoss(msgspec.Struct, frozen=True, kw_only=True):

@@ -71,8 +71,6 @@ class VolumePulse(msgspec.Struct, frozen=True, kw_only=True):
     """Why it cannot be promoted, whatever the record says; empty: it can."""
     intact: bool = True
     """Nothing that it said it had is lost; False after a power loss, until it was compared."""
-    stale: bool = False
-    """It has gone back in time, as after the restore of a snapshot: `standing` is `behind`."""
     split: bool = False
     """Of `drbd`: both copies were written while they were apart."""
     role: Literal["primary", "replica", "off"]
@@ -89,7 +87,7 @@ class VolumePulse(msgspec.Struct, frozen=True, kw_only=True):
     """According to the record, as far as it is known here."""
     following: Annotated[list[NodeName], Meta(max_length=MAX_MEMBERS)] = []
     members: Annotated[list[MemberPulse], Meta(max_length=MAX_MEMBERS)] = []
-    """Of a primary, or of a copy that resyncs them while the volume is not served: the others."""
+    """Of a primary: the others."""
     clients: Count = 0
     """Of a primary: NBD connections."""
     socket: Annotated[str, Meta(max_length=4096)] = ""

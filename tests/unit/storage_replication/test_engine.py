@@ -167,7 +167,7 @@ def test_what_a_member_cannot_read_differs_and_is_repaired() -> None:
     assert leader.upkeep.verify("b")
     world.loop.run(world.loop.now + 5.0)
     (told,) = verified(world)
-    assert told.ranges == [(0, 8 << 10)]
+    assert told.ranges == [(4 * SECTOR, 2 * SECTOR)]
     repair(leader, "b", told.ranges)
     world.loop.run(world.loop.now + 1.0)
     assert other.data.bad == set()

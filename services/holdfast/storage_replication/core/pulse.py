@@ -4,7 +4,7 @@ from pathlib import Path
 from typing import Literal, Protocol
 
 from holdfast.storage_replication.control import Comparison, MemberState, State
-from holdfast.storage_replication.core.transitions import holding
+from holdfast.storage_replication.core.transitions import distrust_if_stale, holding
 from holdfast.timing import wall_seconds
 from holdfast.volumes import VolumeRecord
 from holdfast.wire.volumes import BlankCopy, Comparing, MemberPulse, VolumePulse
@@ -36,6 +36,8 @@ def pulse(
     is no record, and the copy here holds nothing."""
     volume, node = copy.volume, copy.node
     served = state is not None and state.role == "primary"
+    if record is not None and state is not None:
+        record = distrust_if_stale(record, node, state.stale)
     return VolumePulse(
         volume=volume,
         standing=copy_status(record, node, now),

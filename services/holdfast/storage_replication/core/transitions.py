@@ -158,7 +158,7 @@ def _loss(record: VolumeRecord, node: str, max_lag: str, at: str) -> str:
         return f"{accepted.operator} accepts: {accepted.stated}"
     if node in record.following and max_lag:
         return f"it follows, within {max_lag}"
-    whole = ", ".join(record.in_sync)
+    whole = ", ".join(record.in_sync) or "no copy"
     raise ChangeRefused(
         f"{node} {'follows' if node in record.following else 'is behind'}: it may lack "
         f"acknowledged writes; {whole} has them all",
@@ -283,3 +283,16 @@ def distrust_if_restored(record: VolumeRecord, node: str, accepted: int) -> Volu
     if accepted <= record.epoch or node not in record.in_sync:
         return record
     return replace(record, primary=None, in_sync=[node], following=[], before=[])
+
+
+def distrust_if_stale(record: VolumeRecord, node: str, stale: bool) -> VolumeRecord:
+    """The record as it holds for a copy that has gone back in time: that copy does not count, and
+    what it knew as the primary is void. Only an accepted loss promotes it."""
+    if not stale:
+        return record
+    return replace(
+        record,
+        primary=None if record.primary == node else record.primary,
+        in_sync=[name for name in record.in_sync if name != node],
+        following=[name for name in record.following if name != node],
+    )

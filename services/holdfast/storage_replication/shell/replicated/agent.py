@@ -62,7 +62,6 @@ class Agent:
         self._unserved = ""
         """Why what is active here was not served again; empty: it is, or nothing is active."""
         self.changed: Callable[[], None] = lambda: None
-        self.on_event: Callable[[DataPathEvent], None] = lambda _event: None
         self.thresholds: Callable[[], Thresholds] = Thresholds
         self._slow_copies = SlowCopies()
         self._frozen_since: float | None = None
@@ -191,7 +190,6 @@ class Agent:
                 self._set_changes.take(message)
             case DataPathEvent():
                 publish_event(self.reports, self.volume, self.copy.node, message)
-                self.on_event(message)
                 self.changed()
             case State():
                 self._on_state(message)

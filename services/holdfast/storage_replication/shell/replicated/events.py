@@ -31,6 +31,7 @@ from holdfast.storage_replication.engine.ports import (
     MemberLost,
     MemberRefused,
     MemberSilent,
+    RangeRecovered,
     Repaired,
     ResyncDone,
     ResyncStarted,
@@ -74,6 +75,8 @@ def _event(volume: str, node: str, reported: DataPathEvent) -> EventData | None:
             return VolumeMemberJoined(volume=volume, node=node, epoch=epoch, member=member)
         case MemberSilent():
             return None  # the signal says it all
+        case RangeRecovered():
+            return None  # the data path's log has it
         case Frozen(members):
             return VolumeFrozen(volume=volume, node=node, epoch=epoch, members=members)
         case Thawed():

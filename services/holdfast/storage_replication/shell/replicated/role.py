@@ -114,8 +114,9 @@ class Role:
             if led and not state.intact:
                 transitions.go_on(record, copy.node)
             asynchronous = copy.config.mode == "async"
+            trusted = transitions.distrust_if_stale(record, copy.node, state.stale)
             own = transitions.promote(
-                distrust_if_restored(record, copy.node, state.epoch),
+                distrust_if_restored(trusted, copy.node, state.epoch),
                 copy.node,
                 epoch,
                 present,
