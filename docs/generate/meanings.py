@@ -104,10 +104,8 @@ MEANINGS: dict[str, dict[str, str]] = {
         "member_timeout": "silence after which a member is taken out; default the "
         "longest stall that [the profile](tuning.md#profiles) tolerates",
         "resync_min_rate": "what a resync compares each second however busy the clients are, such "
-        "as `64MiB`; default `64MiB`, or `resync_max_rate` if that is lower",
+        "as `100MiB`; default `64MiB`, or `resync_max_rate` if that is lower",
         "resync_max_rate": "the most that a resync compares each second; default `4GiB`",
-        "verify_every": "how often the copies are compared in the background: at least `1h`, or "
-        "`never`; default `30d`, but `never` for a volume created before this key existed",
     },
     "VolumeMember": {
         "path": "a raw file, created if missing, or a device by its `/dev/disk/by-id` link",

@@ -26,7 +26,6 @@ import msgspec
 
 from holdfast.errors import HoldfastError
 from holdfast.storage_replication.control.messages import (
-    VERSION,
     Admit,
     Answer,
     Ask,
@@ -35,7 +34,6 @@ from holdfast.storage_replication.control.messages import (
     DataPathEvent,
     Demote,
     Done,
-    Doubt,
     Failed,
     FallBack,
     Lease,
@@ -56,7 +54,6 @@ __all__ = [
     "MAX_LINE",
     "MAX_ORDERS",
     "SOCKET",
-    "VERSION",
     "Admit",
     "Answer",
     "Ask",
@@ -66,7 +63,6 @@ __all__ = [
     "DataPathEvent",
     "Demote",
     "Done",
-    "Doubt",
     "Failed",
     "FallBack",
     "FromDataPath",
@@ -99,9 +95,7 @@ class BadControl(HoldfastError):
     """A line that is no message of this protocol, or none for this side."""
 
 
-FromService = (
-    Promote | Demote | SetMembers | Resize | Verify | FallBack | Doubt | Lease | Admit | Answer
-)
+FromService = Promote | Demote | SetMembers | Resize | Verify | FallBack | Lease | Admit | Answer
 FromDataPath = State | Ask | DataPathEvent | Done | Failed
 
 _encoder = msgspec.json.Encoder()
