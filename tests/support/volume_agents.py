@@ -23,11 +23,11 @@ from holdfast.storage_replication.shell.replicated.agent import Agent
 from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
 from holdfast.storage_replication.shell.replicated.requests import carry_out
 from holdfast.storage_replication.shell.reports import Reports
+from holdfast.structs import replace
 from holdfast.timing import PROFILES
 from holdfast.volumes import VolumeRecord, VolumeStore
 from holdfast.wire import VolumeOrder
 from holdfast.wire.volumes import ChangeMember, CreateVolume, NodeLease, VolumeAnswer
-from tests.support.cluster import eventually
 from tests.support.nats import free_ports
 from tests.support.nbd_client import Client
 from tests.support.waiting import until
@@ -36,7 +36,6 @@ VOLUME, BOOT = "v", "00000000-0000-4000-8000-000000000001"
 SIZE = 16 << 20
 WITHIN = 60.0
 IDLE = 6.0
-"""Seconds after which extents are inactive that nobody writes to."""
 
 
 class Host:
@@ -89,27 +88,25 @@ class Host:
             assert client.write(offset, data) == client.flush() == 0
 
     async def idle(self) -> None:
-        """Only the last extent is active at this primary: what it knows is in its dirty maps.
+        """No extent is active at this primary: what it knows is in its dirty maps.
 
-        What has become inactive is saved when another one becomes active.
+        An orderly stop does at once what would take two minutes without a write.
         """
+        epoch, in_sync = self.record.epoch, self.record.in_sync
+        await self.counts(*in_sync)
+        released = await self.agent.order(replace(self.activate(epoch), action="release"))
+        assert released.ok, released.error
+        await self.lead(epoch)
+        await self.counts(*in_sync)
         store = FolderStore(self.place.folder, SmallFile)
         found = superblock.load(store, self.node)
         assert found is not None
         count = found.geometry.extents(found.size)
-        file = store.open(ACTIVITY, pages_for(count) * PAGE)
-        wrote = clock.monotonic()
-
-        async def none() -> bool:
-            nonlocal wrote
-            if clock.monotonic() - wrote > IDLE:
-                await asyncio.to_thread(self.write, found.size - 4096, b"idle")
-                wrote = clock.monotonic()
-            bits = Bitmap(file, count, f"{found.uuid}/{ACTIVITY}")
-            bits.load()
-            return set(bits) <= {count - 1}
-
-        await eventually(none, "nothing is active", timeout=WITHIN)
+        bits = Bitmap(
+            store.open(ACTIVITY, pages_for(count) * PAGE), count, f"{found.uuid}/{ACTIVITY}"
+        )
+        bits.load()
+        assert list(bits) == []
 
     def settled(self) -> bool:
         """Whether this member knows, too, that it is in sync: its service, and its own files."""
