@@ -11,6 +11,7 @@ from holdfast.events.storage import (
     VolumeFrozen,
     VolumeMemberJoined,
     VolumeMemberLost,
+    VolumeRangeRecovered,
     VolumeRepaired,
     VolumeResyncFinished,
     VolumeResyncStarted,
@@ -31,12 +32,14 @@ from holdfast.storage_replication.engine.ports import (
     MemberLost,
     MemberRefused,
     MemberSilent,
+    RangeRecovered,
     Repaired,
     ResyncDone,
     ResyncStarted,
     Thawed,
     VerifyCut,
 )
+from holdfast.storage_replication.shell.affected_files import Affected
 from holdfast.storage_replication.shell.reports import Cause, Reports
 
 _SHOWN = 16
@@ -96,27 +99,49 @@ def _event(volume: str, node: str, reported: DataPathEvent) -> EventData | None:
             return VolumeFallbackLost(volume=volume, node=node, epoch=epoch)
         case FellBack():
             return VolumeFellBack(volume=volume, node=node, epoch=epoch)
-        case VerifyCut(member, reason):
-            return VolumeVerifyCut(
-                volume=volume, node=node, epoch=epoch, member=member, reason=reason[:1000]
+        case RangeRecovered(member, offset, length):
+            return VolumeRangeRecovered(
+                volume=volume, node=node, epoch=epoch, member=member, offset=offset, length=length
             )
-        case Repaired(member, ranges, problem):
-            return VolumeRepaired(
-                volume=volume,
-                node=node,
-                epoch=epoch,
-                member=member,
-                ranges=ranges,
-                problem=problem[:1000],
-            )
-        case Differences(member, ranges, unreadable, complete):
-            return VolumeVerified(
-                volume=volume,
-                node=node,
-                epoch=epoch,
-                member=member,
-                differences=len(ranges),
-                ranges=[f"{offset}+{length}" for offset, length in ranges[:_SHOWN]],
-                unreadable=[f"{offset}+{length}" for offset, length in unreadable[:_SHOWN]],
-                complete=complete,
-            )
+        case Differences() | VerifyCut() | Repaired():
+            return None  # `verification` publishes them once the record has the result
+
+
+def verified(
+    volume: str, node: str, epoch: int, found: Differences, affected: Affected, outvoted: list[str]
+) -> VolumeVerified:
+    """The event for the comparison of one member."""
+    return VolumeVerified(
+        volume=volume,
+        node=node,
+        epoch=epoch,
+        member=found.member,
+        differences=len(found.ranges),
+        ranges=[f"{offset}+{length}" for offset, length in found.ranges[:_SHOWN]],
+        unreadable=[f"{offset}+{length}" for offset, length in found.unreadable[:_SHOWN]],
+        complete=found.complete,
+        files=affected.files,
+        files_note=affected.note,
+        outvoted=outvoted,
+    )
+
+
+def ended(volume: str, node: str, epoch: int, result: VerifyCut | Repaired) -> EventData:
+    """The event for a comparison that was cut off, or for the end of a repair."""
+    if isinstance(result, VerifyCut):
+        return VolumeVerifyCut(
+            volume=volume, node=node, epoch=epoch, member=result.member, reason=result.reason[:1000]
+        )
+    return VolumeRepaired(
+        volume=volume,
+        node=node,
+        epoch=epoch,
+        member=result.member,
+        ranges=result.ranges,
+        problem=result.problem.replace("repair VOLUME", f"repair {volume}")[:1000],
+        source=result.source,
+        changed=result.changed,
+        saved=result.saved,
+        undo=result.undo,
+        skipped=result.skipped,
+    )
