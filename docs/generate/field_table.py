@@ -59,7 +59,7 @@ def row(*texts: str) -> str:
 
 def _amount(field: Schema, number: float) -> str:
     """A bound; zero needs no unit."""
-    is_time = field.get("format") == "duration" and number
+    is_time = field.get("format") in ("duration", "period") and number
     return durations.spelled(number) if is_time else json.dumps(number).removesuffix(".0")
 
 

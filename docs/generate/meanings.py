@@ -106,6 +106,8 @@ MEANINGS: dict[str, dict[str, str]] = {
         "resync_min_rate": "what a resync compares each second however busy the clients are, such "
         "as `100MiB`; default `64MiB`, or `resync_max_rate` if that is lower",
         "resync_max_rate": "the most that a resync compares each second; default `4GiB`",
+        "verify_every": "how often the copies are compared in the background: at least `1h`, or "
+        "`never`; default `30d`, but `never` for a volume created before this key existed",
     },
     "VolumeMember": {
         "path": "a raw file, created if missing, or a device by its `/dev/disk/by-id` link",

@@ -11,6 +11,8 @@ from msgspec import Meta
 
 DURATION = {"format": "duration"}
 """A number of seconds, or text such as `"2 min"`."""
+PERIOD = {"format": "period"}
+"""A duration, or `"never"`, which is read as 0."""
 SIZE = {"format": "size"}
 RATE = {"format": "rate"}
 """A size per second; a trailing `/s` is dropped."""

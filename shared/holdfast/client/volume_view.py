@@ -9,6 +9,7 @@ from holdfast.wire.volumes import Comparing, MemberPulse, VolumePulse, VolumeSta
 
 _OWNED = {"san": "only this node may write", "nas": "mounted here"}
 """The drivers that have one copy for all nodes, and what its owner has of it."""
+_STALE = "it went back in time, as after the restore of a snapshot, and is compared in full"
 
 
 def volumes(statuses: list[VolumeStatus]) -> Table:
@@ -39,17 +40,18 @@ def state(status: VolumeStatus, seen: MemberPulse | None) -> str:
         "resyncing": seen is not None and seen.resync is not None,
         "behind": copy.standing in ("behind", "accepted"),
         "lost": copy.problem or copy.standing == "none",
+        "differs": copy.differs,
         "lagging": copy.standing == "following",
     }
     return next((label for label, applies in labels.items() if applies), "in sync")
 
 
 def as_seen(statuses: list[VolumeStatus], status: VolumeStatus) -> MemberPulse | None:
-    """What the volume's primary, if one is heard, says of a copy."""
+    """What the volume's primary, or the copy that resyncs a stopped volume, says of a copy."""
     primaries = [
         other.pulse
         for other in statuses
-        if other.heard and other.pulse.role == "primary"
+        if other.heard and (other.pulse.role == "primary" or other.pulse.members)
         if (other.pulse.volume, other.node != status.node) == (status.pulse.volume, True)
     ]
     latest = max(primaries, key=lambda one: one.epoch, default=None)
@@ -64,6 +66,10 @@ def _details(copy: VolumePulse, seen: MemberPulse | None) -> Iterator[str]:
         yield f"writes wait: {copy.frozen}"
     if copy.split:
         yield split_brain(copy.volume)
+    if copy.stale:
+        yield _STALE
+    if copy.differs:
+        yield _difference(copy)
     if copy.standing == "accepted":
         yield "an operator accepted the loss"
     if copy.driver in _OWNED and not copy.problem:
@@ -87,6 +93,14 @@ def _details(copy: VolumePulse, seen: MemberPulse | None) -> Iterator[str]:
         yield f"at most {size(seen.behind)} behind{since}"
     if seen.verify is not None:
         yield f"verify {_progress(seen.verify)}"
+
+
+def _difference(copy: VolumePulse) -> str:
+    ranges = f"{copy.differs} range{'' if copy.differs == 1 else 's'}"
+    return (
+        f"it differs from the copy on {copy.differs_from} in {ranges}; "
+        f"see `holdfast volume repair {copy.volume}`"
+    )
 
 
 def _progress(work: Comparing) -> str:
@@ -117,8 +131,12 @@ def complaints(statuses: list[VolumeStatus]) -> Iterator[tuple[str, str]]:
             yield from _unknown(statuses, copy)
         if copy.problem:
             yield node, f"{where}: {copy.problem}"
+        elif copy.stale:
+            yield node, f"{where} is behind: {_STALE}"
         elif copy.standing not in ("in_sync", "following"):
             yield node, f"{where} is {copy.standing}: it does not have all writes"
+        if copy.differs:
+            yield node, f"{where}: {_difference(copy)}"
         if copy.split:
             yield node, f"{where}: {split_brain(copy.volume)}"
         if copy.frozen:

@@ -77,7 +77,7 @@ class _Reader:
             return scalar(value, kind, form, self._typed(key))
         except Misfit as misfit:
             # Nothing else depends on how long something lasts: its default will do.
-            harmless = misfit.meant is not None or form in ("duration", "percent")
+            harmless = misfit.meant is not None or form in ("duration", "period", "percent")
             self._report(key, misfit.problem, misfit.cure, harmless=harmless)
             return _NONE if misfit.meant is None else misfit.meant
 

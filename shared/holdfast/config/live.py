@@ -95,7 +95,7 @@ def read_at_start(cluster: ClusterFile, place: str, service: str) -> dict[str, o
         for name, volume in cluster.volumes.items():
             if isinstance(volume, ReplicatedVolume):
                 found[f"volumes.{name}"] = msgspec.structs.replace(
-                    volume, size="", nbd_clients=msgspec.UNSET
+                    volume, size="", nbd_clients=msgspec.UNSET, verify_every=msgspec.UNSET
                 )
             elif isinstance(volume, NasVolume):  # its mount options depend on the fencing
                 found[f"volumes.{name}"] = volume, bool(node.fence or node.watchdog)

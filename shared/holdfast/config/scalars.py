@@ -43,6 +43,9 @@ def scalar(value: Any, kind: inspect.Type, form: str, typed: str) -> Any:
         case inspect.StrType() if form == "rate":
             size = plain(value).removesuffix("/s").rstrip() if isinstance(value, str) else value
             return _text(size, kind, "size", typed)
+        case inspect.FloatType() if form == "period":
+            never = isinstance(value, str) and _folded(value) == "never"
+            return 0.0 if never else _number(value, kind, "duration")
         case inspect.StrType():
             return _text(value, kind, form, typed)
         case inspect.IntType() | inspect.FloatType():

@@ -7,6 +7,7 @@ from holdfast.config.model import ClusterFile, VolumeResource
 from holdfast.config.problem import Problem, did_you_mean
 from holdfast.config.volumes import (
     MAX_SIZE,
+    MIN_VERIFY_EVERY,
     NBD_CLIENT,
     NFS_RECOVERY,
     CopiedVolume,
@@ -21,7 +22,7 @@ from holdfast.config.volumes import (
 )
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.section import Fault
-from holdfast.parsing import sizes
+from holdfast.parsing import durations, sizes
 
 _SET_BY = {
     **dict.fromkeys(("timeo", "retrans", "retry", "bg"), "timeout"),
@@ -188,11 +189,11 @@ def problems(cluster: ClusterFile) -> Iterator[Problem]:
     yield from _groups(cluster)
     yield from _mounted(cluster)
     yield from _clients(cluster)
-    yield from _resync_rates(cluster)
+    yield from _comparisons(cluster)
 
 
-def _resync_rates(cluster: ClusterFile) -> Iterator[Problem]:
-    """Rates of a resync that contradict each other."""
+def _comparisons(cluster: ClusterFile) -> Iterator[Problem]:
+    """Rates of a resync that contradict each other, and verifies that would hardly pause."""
     for name, volume in replicated(cluster).items():
         low, high = volume.resync_min_rate, volume.resync_max_rate
         if low and high and size_in_bytes(low) > size_in_bytes(high):
@@ -200,6 +201,12 @@ def _resync_rates(cluster: ClusterFile) -> Iterator[Problem]:
                 key=f"volumes.{name}.resync_min_rate",
                 problem=f"{low} a second is more than `resync_max_rate`, {high}",
                 cure="lower it, or raise `resync_max_rate`",
+            )
+        if volume.verify_every and volume.verify_every < MIN_VERIFY_EVERY:
+            yield Problem(
+                key=f"volumes.{name}.verify_every",
+                problem="too short: each verify reads every copy in full",
+                cure=f'give at least {durations.spelled(MIN_VERIFY_EVERY)}, or `"never"`',
             )
 
 

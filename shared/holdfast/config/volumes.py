@@ -9,6 +9,7 @@ from holdfast.parsing import sizes
 from holdfast.sections import (
     ADDRESS,
     DURATION,
+    PERIOD,
     PRIMARY,
     RATE,
     SIZE,
@@ -27,11 +28,14 @@ SECTOR = 4096
 """Bytes; a volume's size is a multiple."""
 MAX_SIZE = 16 << 40
 """Bytes of a replicated volume. A larger one is refused in a new file."""
+MIN_VERIFY_EVERY, MAX_VERIFY_EVERY = 3600, 366 * 86_400
+"""Seconds."""
 
 StoragePath = Annotated[str, Meta(min_length=1, max_length=400)]
 Address = Annotated[str, Meta(min_length=1, max_length=253, extra_json_schema=ADDRESS)]
 Size = Annotated[str, Meta(max_length=40, extra_json_schema=SIZE)]
 Rate = Annotated[str, Meta(max_length=40, extra_json_schema=RATE)]
+VerifyPeriod = Annotated[float, Meta(ge=0, le=MAX_VERIFY_EVERY, extra_json_schema=PERIOD)]
 
 
 def size_in_bytes(size: str) -> int:
@@ -132,6 +136,8 @@ class ReplicatedVolume(Section, frozen=True, kw_only=True, tag_field="driver", t
     nbd_clients: Annotated[list[CertificateName], Meta(max_length=64)] | UnsetType = UNSET
     resync_min_rate: Rate | UnsetType = UNSET
     resync_max_rate: Rate | UnsetType = UNSET
+    verify_every: VerifyPeriod | UnsetType = UNSET
+    """Seconds; 0: never. UNSET: the volume's record has the default."""
 
     def resync_rates(self, default_min: int, default_max: int) -> tuple[int, int]:
         """Bytes a second, at least and at most. A default yields to the key that is set."""

@@ -71,6 +71,13 @@ class VolumePulse(msgspec.Struct, frozen=True, kw_only=True):
     """Why it cannot be promoted, whatever the record says; empty: it can."""
     intact: bool = True
     """Nothing that it said it had is lost; False after a power loss, until it was compared."""
+    stale: bool = False
+    """It has gone back in time, as after the restore of a snapshot: `standing` is `behind`."""
+    differs: Count = 0
+    """Ranges in which a verify found it to differ from the copy on `differs_from`."""
+    differs_from: Text = ""
+    undoes_repairs: bool = False
+    """Its service and data path save what a repair overwrites. Earlier versions do not."""
     split: bool = False
     """Of `drbd`: both copies were written while they were apart."""
     role: Literal["primary", "replica", "off"]

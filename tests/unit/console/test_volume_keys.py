@@ -1,8 +1,9 @@
-"""The keys of a replicated volume for its size and the rates of a resync."""
+"""The keys of a replicated volume for its size, the rates of a resync, and verifies."""
 
 import msgspec
 import pytest
 
+from holdfast.config import live
 from holdfast.config.load import ConfigError, understood
 from holdfast.console.config import volumes
 
@@ -43,12 +44,19 @@ def test_a_default_rate_yields_to_the_rate_that_is_set(keys, rates):
     assert found == (rates[0] * MIB, rates[1] * MIB)
 
 
+@pytest.mark.parametrize(("written", "seconds"), [('"30d"', 30 * 86_400), ('"Never"', 0)])
+def test_verify_every_is_a_duration_or_never(written, seconds):
+    assert cluster(f"verify_every = {written}").volumes["v"].verify_every == seconds
+
+
 @pytest.mark.parametrize(
     ("keys", "said"),
     [
         ('resync_min_rate = "9MiB"\nresync_max_rate = "8MiB"', "more than `resync_max_rate`"),
         ('resync_max_rate = "0MiB/s"', "not a size"),
         ("resync_max_rate = 64", "needs a unit"),
+        ("verify_every = 30", "at least 1 h"),
+        ('verify_every = "often"', "not a duration"),
     ],
 )
 def test_bad_values_are_refused(keys, said):
@@ -65,9 +73,13 @@ def test_a_volume_over_16_tib_is_refused_in_a_new_file_only():
 
 def test_unused_keys_are_not_stored():
     stored = msgspec.to_builtins(cluster().volumes["v"])
-    assert not stored.keys() & {"resync_min_rate", "resync_max_rate"}
+    assert not stored.keys() & {"resync_min_rate", "resync_max_rate", "verify_every"}
 
 
 def test_the_plan_says_when_a_change_takes_effect():
-    (step,) = volumes.steps(cluster(), cluster('resync_max_rate = "1GiB"'))
+    old, new = cluster(), cluster('verify_every = "7d"')
+    before, after = (live.read_at_start(one, "alpha", "storage_replication") for one in (old, new))
+    assert live.needing_restart(before, after) == []
+    assert volumes.steps(old, new) == ["changes `verify_every` of the volume v at once"]
+    (step,) = volumes.steps(old, cluster('resync_max_rate = "1GiB"'))
     assert "next start of its group" in step

@@ -26,6 +26,7 @@ import msgspec
 
 from holdfast.errors import HoldfastError
 from holdfast.storage_replication.control.messages import (
+    VERSION,
     Admit,
     Answer,
     Ask,
@@ -34,6 +35,7 @@ from holdfast.storage_replication.control.messages import (
     DataPathEvent,
     Demote,
     Done,
+    Doubt,
     Failed,
     FallBack,
     Lease,
@@ -54,6 +56,7 @@ __all__ = [
     "MAX_LINE",
     "MAX_ORDERS",
     "SOCKET",
+    "VERSION",
     "Admit",
     "Answer",
     "Ask",
@@ -63,6 +66,7 @@ __all__ = [
     "DataPathEvent",
     "Demote",
     "Done",
+    "Doubt",
     "Failed",
     "FallBack",
     "FromDataPath",
@@ -95,7 +99,9 @@ class BadControl(HoldfastError):
     """A line that is no message of this protocol, or none for this side."""
 
 
-FromService = Promote | Demote | SetMembers | Resize | Verify | FallBack | Lease | Admit | Answer
+FromService = (
+    Promote | Demote | SetMembers | Resize | Verify | FallBack | Doubt | Lease | Admit | Answer
+)
 FromDataPath = State | Ask | DataPathEvent | Done | Failed
 
 _encoder = msgspec.json.Encoder()

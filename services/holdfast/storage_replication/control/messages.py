@@ -25,6 +25,9 @@ from holdfast.storage_replication.engine.ports import (
     VerifyCut,
 )
 
+VERSION = 1
+"""Of the data path. 1: it keeps generations, and takes `Doubt` and `Promote.serve`."""
+
 
 class Message(msgspec.Struct, frozen=True, kw_only=True, tag_field="type"):
     """One line."""
@@ -91,6 +94,9 @@ class Promote(Order, frozen=True, kw_only=True, tag="promote"):
     valid_until: float
     """As in `Lease`."""
     bounds: Bounds = Bounds()
+    serve: bool = True
+    """False: only bring the other copies up to date, and take no clients. Only if `State.version`
+    is at least 1. `Demote` ends that role, too."""
 
 
 class Demote(Order, frozen=True, kw_only=True, tag="demote"):
@@ -142,6 +148,13 @@ class FallBack(Order, frozen=True, kw_only=True, tag="fall_back"):
     incident: str = ""
     cause: str = ""
     """The request for it, for `DataPathEvent(FellBack)`: who asked may have died by then."""
+
+
+class Doubt(Order, frozen=True, kw_only=True, tag="doubt"):
+    """The record remembers this generation of the copy. If the copy's own is lower, it is durably
+    `State.stale` when this is done, and is no primary. Only if `State.version` is at least 1."""
+
+    generation: int
 
 
 class Lease(Message, frozen=True, kw_only=True, tag="lease"):
@@ -282,6 +295,7 @@ class State(Message, frozen=True, kw_only=True, tag="state"):
     member: str
     pid: int
     role: Literal["replica", "primary"]
+    """`primary`: it serves clients."""
     epoch: int
     """The highest accepted."""
     primary: str
@@ -315,6 +329,11 @@ class State(Message, frozen=True, kw_only=True, tag="state"):
     admits: bool = False
     """It takes `Admit`, and follows the secrets folder. One of an earlier version accepts any
     certificate of the authority that it read at its start."""
+    version: int = 0
+    """VERSION of the data path; 0: it is from before that was told."""
+    resync_only: bool = False
+    """It is a primary without clients (`Promote.serve`): `role` is `replica`, and it has
+    `members`."""
     generation: int = 0
     """Rises, durably, every few seconds in which writes to this copy were flushed, and at an
     orderly stop. A copy whose generation is below an earlier one has gone back in time."""

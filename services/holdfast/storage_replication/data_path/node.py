@@ -4,6 +4,7 @@ import asyncio
 import errno
 import logging
 import os
+import sys
 from collections.abc import Callable
 from typing import NamedTuple
 
@@ -12,7 +13,6 @@ from holdfast.errors import HoldfastError
 from holdfast.storage_replication.control import (
     Answer,
     Ask,
-    Bounds,
     DataPathEvent,
     Member,
     Message,
@@ -118,6 +118,8 @@ class Node:
         self.role: Primary | Replica | None = None
         """None: nobody may use the disk just now."""
         self.dialer: Dialer | None = None
+        self.serving = False
+        """As a primary: it takes clients, and does not only resync the other copies."""
         self.growth: Growth | None = None
         self.going_back: GoingBack | None = None
         self.changing = asyncio.Lock()
@@ -173,7 +175,7 @@ class Node:
     async def lead(self, order: Promote) -> None:
         """As the primary. Raises PromotionRefused, CannotListen, OSError; then as a replica."""
         self.leave()
-        self.settings = _settings(order.bounds)
+        self.settings, self.serving = _settings(order), order.serve
         ports = Ports(clock.monotonic, self._ask, self.report, self._slices)
         others = {
             n: Other(m.counts, m.asynchronous, m.before, m.generation)
@@ -191,7 +193,8 @@ class Node:
             self.dialer = Dialer(primary, self._tls, lag)
             self.reach(order.members)
             primary.renew(order.valid_until)
-            await self.nbd.open(primary)
+            if order.serve:
+                await self.nbd.open(primary)
             if self.role is not primary:
                 raise NotNow(
                     "another primary came meanwhile",
@@ -203,6 +206,12 @@ class Node:
             self.follow()
             raise
         self.changed = True
+
+    def doubt(self, generation: int) -> None:
+        """As `MemberDisk.doubt`; a stale copy begins anew as a replica. Raises OSError."""
+        if self.disk.doubt(generation) and self.role is not None:
+            self.leave()
+            self.follow()
 
     def know(self, members: dict[str, Member]) -> None:
         """Which copies these members of this primary are. Raises OSError."""
@@ -316,8 +325,11 @@ class Node:
             self.role.link_down(link)
 
 
-def _settings(bounds: Bounds) -> Settings:
+def _settings(order: Promote) -> Settings:
+    bounds = order.bounds
     return Settings(
+        # Without clients nobody waits, so a member stays in sync however long it is compared.
+        in_place=Settings().in_place if order.serve else sys.maxsize,
         min_rate=bounds.resync_min_rate,
         max_rate=bounds.resync_max_rate,
         member_timeout=bounds.member_timeout,

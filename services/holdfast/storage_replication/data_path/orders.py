@@ -13,6 +13,7 @@ from holdfast.storage_replication.control import (
     Answer,
     Demote,
     Done,
+    Doubt,
     Failed,
     FallBack,
     Lease,
@@ -115,6 +116,8 @@ class Orders:
                 self._verify(order)
             case FallBack():
                 return await self._fall_back(order)
+            case Doubt():
+                self._node.doubt(order.generation)
         return Carried()
 
     async def _fall_back(self, order: FallBack) -> Carried:
@@ -144,7 +147,7 @@ class Orders:
         async with node.changing:
             if node.disk.failed:
                 raise OSError(node.disk.failed, os.strerror(node.disk.failed))
-            same = order.epoch == node.disk.superblock.epoch
+            same = order.epoch == node.disk.superblock.epoch and order.serve == node.serving
             if isinstance(node.role, Primary) and same and not node.role.counted.deposed:
                 node.role.renew(order.valid_until)
             else:

@@ -2,7 +2,7 @@
 
 import os
 
-from holdfast.storage_replication.control import Comparison, MemberState, State
+from holdfast.storage_replication.control import VERSION, Comparison, MemberState, State
 from holdfast.storage_replication.data_path.node import Node
 from holdfast.storage_replication.engine.pace import Progress
 from holdfast.storage_replication.engine.peer import Peer, Phase
@@ -14,16 +14,17 @@ def state(node: Node, volume: str, port: int) -> State:
     """As it is now."""
     own, role = node.disk.superblock, node.role
     primary = role if isinstance(role, Primary) else None
+    served = primary if node.serving else None
     return State(
         volume=volume,
         uuid=own.uuid,
         member=own.member,
         pid=os.getpid(),
-        role="primary" if primary is not None else "replica",
+        role="primary" if served is not None else "replica",
         epoch=own.epoch,
         primary=own.primary,
         size=own.size,
-        frozen=_frozen(primary, node) if primary is not None else "",
+        frozen=_frozen(served, node) if served is not None else "",
         members=_members(primary) if primary is not None else {},
         clients=node.nbd.clients,
         nbd_port=node.nbd.port,
@@ -35,7 +36,9 @@ def state(node: Node, volume: str, port: int) -> State:
         going_back=None if node.going_back is None else _comparison(node.going_back.progress),
         failed=node.disk.failed,
         admits=True,
-        flushes=_flushes(primary, own.member) if primary is not None else {},
+        flushes=_flushes(served, own.member) if served is not None else {},
+        version=VERSION,
+        resync_only=primary is not None and served is None,
         generation=node.disk.generation.number,
         stale=own.stale,
     )

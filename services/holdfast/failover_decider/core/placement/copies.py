@@ -69,6 +69,8 @@ def misgivings(state: State, group: str, view: NodeView) -> list[str]:
         copy = view.copy(name)
         if copy is not None and not copy.intact and copy.standing in ("in_sync", "following"):
             found.append(f"its copy of volume {name} lost power since it was compared")
+        if copy is not None and copy.differs:
+            found.append(f"its copy of volume {name} differs from that on {copy.differs_from}")
         if copy is not None and copy.standing != "in_sync":
             found.append(f"its copy of volume {name} {_lacks(state, view, name, copy)}")
             if volume.allowed_loss:
@@ -104,6 +106,8 @@ def _lacks(state: State, view: NodeView, volume: str, copy: VolumePulse) -> str:
         return f"follows: {more}{member.lag_bytes} bytes of {member.lag_seconds:.1f} s may be lost"
     if copy.standing == "accepted":
         return "is behind, which an operator accepted"
+    if copy.stale:
+        return "went back in time: it lacks acknowledged writes"
     known = f", by at most {member.behind} bytes" if member is not None else ""
     if member is not None and member.behind_seconds:
         known += f" of the last {member.behind_seconds:.1f} s"
@@ -117,7 +121,8 @@ def _as_its_primary_sees_it(
     primaries = [
         seen
         for other in state.nodes.values()
-        if other.node != node and (seen := other.copy(volume)) and seen.role == "primary"
+        if other.node != node and (seen := other.copy(volume))
+        if seen.role == "primary" or seen.members
     ]
     latest = max(primaries, key=lambda seen: seen.epoch, default=None)
     if latest is None or latest.epoch < copy.epoch:

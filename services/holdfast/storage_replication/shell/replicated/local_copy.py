@@ -26,7 +26,7 @@ REMOVED = "removed"
 
 
 class LocalCopy(msgspec.Struct, kw_only=True):
-    """One member of a volume on this node. Of `config`, `size` and `nbd_clients` change in use."""
+    """One member of a volume on this node. `ReplicatedVolumes.configure` updates `config`."""
 
     volume: str
     node: str
