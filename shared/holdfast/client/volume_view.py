@@ -25,7 +25,7 @@ def volumes(statuses: list[VolumeStatus]) -> Table:
             role if status.heard else f"{role}, not heard now",
             f"[{'green' if label in ('in sync', 'lagging') else 'red'}]{label}[/]",
             str(copy.epoch),
-            escape("; ".join(_details(copy, seen))),
+            escape("; ".join(details(copy, seen))),
         )
     return table
 
@@ -59,7 +59,7 @@ def as_seen(statuses: list[VolumeStatus], status: VolumeStatus) -> MemberPulse |
     return next((member for member in members if member.node == status.node), None)
 
 
-def _details(copy: VolumePulse, seen: MemberPulse | None) -> Iterator[str]:
+def details(copy: VolumePulse, seen: MemberPulse | None) -> Iterator[str]:
     if copy.problem:
         yield copy.problem
     if copy.frozen:
