@@ -102,7 +102,7 @@ MEANINGS: dict[str, dict[str, str]] = {
         "nbd_clients": "who may use `nbd_port` besides the members: names of "
         "[certificates](volumes.md#clients-on-other-machines), such as `nbd@backup` or a place",
         "member_timeout": "silence after which a member is taken out; default the "
-        "longest stall that [the profile](tuning.md#profiles) tolerates",
+        "stall limit of [the profile](tuning.md#profiles)",
         "resync_min_rate": "what a resync compares each second however busy the clients are, such "
         "as `100MiB`; default `64MiB`, or `resync_max_rate` if that is lower",
         "resync_max_rate": "the most that a resync compares each second; default `4GiB`",

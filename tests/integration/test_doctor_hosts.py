@@ -192,7 +192,7 @@ def test_mistakes_of_the_machines_are_found(site):
     assert "earlier installation" in said(lines, "install", "fail")["witness"]
     assert "0.0 GiB" in said(lines, "install", "warn")["alpha"]
     assert list(said(lines, "clocks", "fail", "warn")) == ["witness"]
-    assert "signed requests are refused" in said(lines, "clocks", "fail")["witness"]
+    assert "new configurations can be refused" in said(lines, "clocks", "fail")["witness"]
 
 
 def test_a_frozen_disk_and_a_machine_without_ssh_fail_and_the_rest_is_examined(site):

@@ -178,7 +178,7 @@ _GROUPS = {
             ),
             "allow": (
                 "holdfast.console.commands.fence:allow",
-                "Allow fencing that `fence_limit` holds back.",
+                "Switch off a silent node whose fence is held back.",
             ),
         },
     ),
@@ -197,7 +197,7 @@ _GROUPS = {
         {
             "verify": (
                 "holdfast.console.commands.audit:audit_verify",
-                "Verify that the record is complete and every action has a cause.",
+                "Check the record for damage, gaps and actions without a cause.",
             ),
             "replay": (
                 "holdfast.console.commands.audit:audit_replay",

@@ -7,7 +7,7 @@ came back with an empty log. Raft is safe against that message at any time: it h
 nobody counts its votes. At worst it replaces a healthy leader.
 
 The request is part of the protocol between nats-servers, not of their API. So it is sent only to
-versions whose source was compared with this module. With others the election takes its usual time.
+the minor versions in KNOWN_VERSIONS, at any patch. With others the election takes its usual time.
 """
 
 import asyncio

@@ -130,9 +130,7 @@ def _findings(report: Report) -> Table:
 def _verdict(report: Report) -> Text:
     counted = f"{report.events} events, {report.incidents} incidents"
     if report.passed:
-        text = (
-            f"The record is verified: {counted}, every chain is complete, every action has a cause"
-        )
+        text = f"The record is verified: {counted}, no chain has a gap, every action has a cause"
         return Text(text, "bold green")
     return Text(f"{len(report.findings)} findings in {counted}", "bold red")
 

@@ -83,7 +83,7 @@ def test_the_table_of_profiles_is_that_of_the_code() -> None:
     for field in msgspec.structs.fields(PROFILES["fast"]):
         assert table.pop(field.name) == tuple(getattr(one, field.name) for one in profiles)
     stalls = tuple(one.stall for one in profiles)
-    assert table.pop("stall that moves nothing") == pytest.approx(stalls)
+    assert table.pop("stall limit") == pytest.approx(stalls)
 
 
 def _number(cell: str) -> float | str:

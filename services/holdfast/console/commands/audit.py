@@ -187,7 +187,8 @@ async def audit_verify(
 
     Signatures are checked against the operators that the secrets folder names, if it is there.
     The configuration in use must have a signed request in the record.
-    Exit code 0: proven, 1: something is wrong, 2: the record could not be read.
+    It cannot find a chain that was hashed anew, or the loss of last events that no other names.
+    Exit code 0: nothing was found, 1: something is wrong, 2: the record could not be read.
 
     Parameters
     ----------

@@ -39,8 +39,10 @@ async def confirm(node: str, /, *, boot: str | None = None, which: Which = DEFAU
 
 
 async def allow(node: str, /, *, boot: str | None = None, which: Which = DEFAULT_CLUSTER) -> int:
-    """Allow a node to be fenced although `fence_limit` is reached. Signed with your key.
+    """Let a silent node be switched off although its fence is held back. Signed with your key.
 
+    It overrides `fence_limit`, ends the wait for a host that may be booting, and switches off a
+    host even if its groups can run nowhere else.
     Exit code 0: fencing has begun; 1: refused.
 
     Parameters
@@ -48,7 +50,7 @@ async def allow(node: str, /, *, boot: str | None = None, which: Which = DEFAULT
     node
         The node that may be switched off.
     boot
-        The boot to confirm: default the last that was heard.
+        The boot that may be ended: default the last that was heard.
     """
     return await _send("allow", node, boot, which)
 

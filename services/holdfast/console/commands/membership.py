@@ -253,7 +253,7 @@ async def set_voters(*places: str, options: Options = USUAL) -> int:
     Parameters
     ----------
     places
-        Three or five of the cluster's hosts and witnesses.
+        An odd number of the cluster's hosts and witnesses, from 3 to 15.
     """
     names = " ".join(places).replace(",", " ").split()
     async with begin(options, "voters set") as rollout:

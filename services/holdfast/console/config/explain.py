@@ -257,8 +257,8 @@ def lines(facts: Facts) -> Iterator[str]:
     """The whole explanation."""
     yield (
         f"Cluster {facts.cluster}: {facts.majority} of {facts.votes} votes decide, so it goes on "
-        f"without {facts.votes - facts.majority} of them. A host that stalls for up to "
-        f"{spelled(facts.longest_stall)} is left alone (profile {facts.profile})."
+        f"without {facts.votes - facts.majority} of them. A host that stalls keeps its groups if "
+        f"it renews its lease within {spelled(facts.longest_stall)} (profile {facts.profile})."
     )
     yield from ("", "Places")
     for one in facts.places:

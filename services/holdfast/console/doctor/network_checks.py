@@ -93,7 +93,9 @@ def clocks(evidence: Evidence) -> Iterator[Verdict]:
 
 def _skew(ahead: float, whose: str, others: str, place: str) -> Verdict:
     refused = abs(ahead) >= LASTS
-    harm = "signed requests are refused" if refused else "times in the record mislead"
+    harm = "times in the record mislead"
+    if refused:
+        harm = "`fence confirm`, `fence allow` and new configurations can be refused"
     text = f"{whose} is {abs(ahead):.0f} s {'ahead of' if ahead > 0 else 'behind'} {others}"
     cure = "run chrony or systemd-timesyncd there; `timedatectl` shows whether it works"
     return Verdict("fail" if refused else "warn", f"{text}, so {harm}", cure, place)

@@ -301,7 +301,7 @@ class Story:
         findings = report.get("findings", [])
         self.outcome.findings += [f"record of {one['source']}: {one['detail']}" for one in findings]
         seen = f"{report.get('events', '?')} events, {len(findings)} findings"
-        self._promise("`holdfast audit verify` proves the record", seen, result.code == 0)
+        self._promise("`holdfast audit verify` finds no damage or gap", seen, result.code == 0)
 
     async def _writes(self, more: int) -> None:
         goal = await self._observer.acknowledged() + more
