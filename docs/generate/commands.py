@@ -37,7 +37,7 @@ def page() -> str:
     commands = dict(_commands(build(), ""))
     lines = [_HEAD]
     lines += [
-        row(f"[`{name}`](#{name.replace(' ', '-')})", command.help)
+        row(f"[`{name}`](#{name.replace(' ', '-')})", command.help.partition("\n")[0])
         for name, command in commands.items()
     ]
     for name, command in commands.items():

@@ -42,7 +42,9 @@ async def run(
         async with asyncio.timeout(timeout):
             output, _ = await process.communicate(given)
     except TimeoutError as error:
-        cure = "name a part of the journal, or allow more time with --timeout"
+        cure = "allow more time with --timeout"
+        if name == "replay":
+            cure += ", or name one `*.inputs` file with --journal"
         raise ProgramFailed(
             f"not finished within {timeout:.0f} s", place=name, cure=cure
         ) from error

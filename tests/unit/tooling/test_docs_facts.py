@@ -41,6 +41,11 @@ def test_the_page_of_commands_is_fresh() -> None:
     assert _text("commands.md") == commands.page(), "run `make generate`"
 
 
+def test_the_table_of_commands_has_one_line_for_each_command() -> None:
+    table, *sections = commands.page().partition("## All commands\n")[2].split("\n\n### ")
+    assert len(table.splitlines()[2:]) == len(sections)
+
+
 def test_every_key_has_a_meaning_and_no_meaning_is_left_over() -> None:
     definitions = msgspec.json.schema(ClusterFile)["$defs"]
     keys = {

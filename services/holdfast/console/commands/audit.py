@@ -156,7 +156,7 @@ def _compared(compared: dict[str, Any], console: Console) -> None:
     console.print(f"{compared['compared']} decisions are on the public record as they were made")
     for name, meaning in (
         ("missing", "decided, but not on the record"),
-        ("altered", "other on the record than decided"),
+        ("altered", "the recorded event differs from the decision"),
         ("unexplained", "on the record, but no recorded input led to it"),
     ):
         for event in compared[name][:MAX_SHOWN]:

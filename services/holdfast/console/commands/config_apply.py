@@ -96,7 +96,7 @@ async def apply(
     Parameters
     ----------
     file
-        The new cluster file: default the configuration in use, whose steps are finished.
+        The new cluster file. Without it, finish an interrupted apply.
     yes
         Do not ask.
     if_

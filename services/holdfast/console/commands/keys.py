@@ -37,14 +37,14 @@ class Holder(msgspec.Struct, frozen=True, kw_only=True):
 
 @app.command(name="list")
 def list_(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
-    """Show whose keys count, by the key folder.
+    """List the keys that the local key folder accepts.
 
-    `holdfast doctor` shows if a place is behind.
+    `holdfast doctor` shows whether a place has an older list.
 
     Parameters
     ----------
     json
-        For programs: with the public keys and the pins in full.
+        Print them as JSON, with the public keys and the pins in full.
     """
     folder = find(which)
     listed = pins.read(folder.path)
@@ -115,7 +115,7 @@ async def revoke(place: str, /, *, force: bool = False, which: Which = DEFAULT_C
     place
         The host or witness.
     force
-        Also if it runs groups, or if the majority needs its vote.
+        Revoke it even if it runs groups, or if the majority needs its vote.
     """
     with opened(which) as folder:
         return await revocation.revoke(folder, place, force=force)
@@ -127,7 +127,7 @@ async def admit(
 ) -> int:
     """Give a revoked place new keys, and restart it.
 
-    Whoever answers at its address gets them.
+    The keys go to the machine at the place's address: make sure that it is yours.
 
     Parameters
     ----------

@@ -53,7 +53,7 @@ class Layout:
     lease_only: bool = False
     """Allow hosts without fence device and watchdog, at the risk of two owners."""
     profile: Profile | None = None
-    """How long a host may be silent."""
+    """Timing profile: fast, standard (the default) or tolerant."""
     mailing: Mailing = NO_MAILING
 
 

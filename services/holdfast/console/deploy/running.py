@@ -126,7 +126,8 @@ class Running:
                 cure = (
                     "see the leading decider's log for the cause; correct that, and run this again"
                 )
-                raise HoldfastError("still counts as a keeper of records", place=place, cure=cure)
+                problem = "is still a member of the JetStream cluster"
+                raise HoldfastError(problem, place=place, cure=cure)
         await self.settled()
 
     async def empty(self, node: str) -> None:
