@@ -1,9 +1,13 @@
 """Changing a volume's record when answers are lost, late or refused."""
 
+import asyncio
+
 import pytest
 
+from holdfast.bus.errors import BusTimeout
 from holdfast.storage_replication.core import membership, transitions
 from holdfast.storage_replication.core.transitions import ChangeRefused
+from holdfast.storage_replication.shell import record_store
 from holdfast.storage_replication.shell.record_store import ChangeUnknown, RecordStore
 from holdfast.volumes import VolumeRecord
 from tests.support.volume_bucket import FIRST, Bucket
@@ -48,3 +52,23 @@ async def test_a_volume_is_created_once() -> None:
     other = membership.create("v", "other", 1 << 20, ["alpha"], "alpha")
     with pytest.raises(ChangeRefused, match="exists already"):
         await register.create(other, within=20)
+
+
+class SlowBucket(Bucket):
+    """Each write takes longer than the first timeout, and is stored all the same."""
+
+    async def compare_and_set(self, record, revision, *, timeout):
+        stored = await super().compare_and_set(record, revision, timeout=timeout)
+        if timeout < 0.02:
+            await asyncio.sleep(0.02)
+            self.handler(self.record, stored)
+            raise BusTimeout("no answer", place="v", cure="again")
+        return stored
+
+
+async def test_a_store_that_is_seen_to_be_slow_gets_more_time(monkeypatch):
+    monkeypatch.setattr(record_store, "WRITE_TIMEOUT", 0.01)
+    bucket = SlowBucket()
+    register = await opened(bucket)
+    assert await register.change("v", promoted, within=20) == bucket.record
+    assert bucket.tried == 2

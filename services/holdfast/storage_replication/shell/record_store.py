@@ -12,7 +12,9 @@ from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.volumes import VolumeRecord, VolumeStore
 
 WRITE_TIMEOUT = 1.0
-"""Seconds. While a leader is elected JetStream does not answer at all: ask again soon."""
+"""Seconds. While a leader is elected JetStream does not answer at all: ask again soon. A store that
+is seen to be slow gets twice the time of its last write."""
+LONGEST_TIMEOUT = 8.0
 PAUSE = 0.1
 _log = logging.getLogger("holdfast.storage")
 
@@ -30,6 +32,9 @@ class RecordStore:
         self._store, self._changed = store, changed
         self._seen: dict[str, tuple[VolumeRecord, int]] = {}
         self._news = asyncio.Event()
+        self._timeout = WRITE_TIMEOUT
+        self._sent: dict[str, tuple[VolumeRecord, float]] = {}
+        """For each volume, the first write over the revision that was seen last, and its time."""
         self.loaded = asyncio.Event()
         """The bucket is there, and all that it had was seen."""
 
@@ -89,9 +94,11 @@ class RecordStore:
             wanted = first if record is None else transition(record)
             assert wanted is not None
             self._news.clear()
+            sent_at = monotonic()
+            self._sent.setdefault(volume, (wanted, sent_at))
             try:
                 new = await self._store.compare_and_set(
-                    wanted, revision, timeout=min(WRITE_TIMEOUT, left)
+                    wanted, revision, timeout=min(self._timeout, left)
                 )
             except Conflict as error:
                 problem = error.problem
@@ -101,6 +108,7 @@ class RecordStore:
                 await asyncio.sleep(min(PAUSE, left))
             else:
                 self._take(wanted, new)
+                self._took(sent_at)
                 return wanted
         raise ChangeUnknown(
             f"the record could not be changed within {within:g} s: {problem}",
@@ -121,9 +129,15 @@ class RecordStore:
     def _take(self, record: VolumeRecord, revision: int) -> None:
         _, known = self._seen.get(record.volume, (None, 0))
         if revision > known:
+            sent, sent_at = self._sent.pop(record.volume, (None, 0.0))
+            if sent == record:
+                self._took(sent_at)
             self._seen[record.volume] = (record, revision)
             self._news.set()
             self._changed(record)
+
+    def _took(self, sent_at: float) -> None:
+        self._timeout = min(max(WRITE_TIMEOUT, 2 * (monotonic() - sent_at)), LONGEST_TIMEOUT)
 
 
 def _missing(volume: str) -> ChangeRefused:

@@ -17,7 +17,7 @@ from holdfast.storage_replication.shell.record_store import RecordStore
 from holdfast.structs import replace
 from holdfast.wire.volumes import NodeLease
 
-CONFIRM_WITHIN = 3.0
+CONFIRM_WITHIN = 5.0
 """Seconds. The next renewal has it tried again."""
 
 

@@ -17,6 +17,7 @@ from holdfast.storage_replication.shell.replicated.client import Client
 from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
 from holdfast.storage_replication.shell.replicated.supervisor import Supervisor
 from holdfast.storage_replication.shell.reports import Cause, Reports
+from holdfast.structs import replace
 from holdfast.volumes import VolumeRecord
 
 WITHIN = 5.0
@@ -32,6 +33,10 @@ class _Question(NamedTuple):
     asker: Client | None
     role: int
     """Which of the roles that were told."""
+
+
+def _repeats(later: _Question, earlier: _Question) -> bool:
+    return later._replace(ask=replace(later.ask, ask=earlier.ask.ask)) == earlier
 
 
 class SetChanges:
@@ -79,6 +84,11 @@ class SetChanges:
                 await self._news.wait()
             question = self._waiting.pop(next(iter(self._waiting)))
             answer = await self._answer(question)
+            # A data path repeats its question each second, and heeds only the last number.
+            again = self._waiting.get(question.ask.member)
+            if answer.agreed and again is not None and _repeats(again, question):
+                del self._waiting[question.ask.member]
+                answer = replace(answer, ask=again.ask.ask)
             if question.asker is not None:
                 question.asker.send(answer)
 
