@@ -46,7 +46,9 @@ class MemberRecord(msgspec.Struct, frozen=True, kw_only=True):
     """It counted once, and counts no more: what its resync began from is a state of the volume, and
     not whatever a disk held that was added."""
     generation: Annotated[int, Meta(ge=0)] = 0
-    """A copy with a lower one has gone back in time. 0: not known; no service stores it yet."""
+    """A copy with a lower one has gone back in time. 0: not known."""
+    stale: bool = False
+    """The copy has reported that it went back in time, and has not been resynced since."""
 
 
 class AcceptedLoss(msgspec.Struct, frozen=True, kw_only=True):

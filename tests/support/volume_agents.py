@@ -27,7 +27,7 @@ from holdfast.structs import replace
 from holdfast.timing import PROFILES
 from holdfast.volumes import VolumeRecord, VolumeStore
 from holdfast.wire import VolumeOrder
-from holdfast.wire.volumes import ChangeMember, CreateVolume, NodeLease, VolumeAnswer
+from holdfast.wire.volumes import AcceptLoss, ChangeMember, CreateVolume, NodeLease, VolumeAnswer
 from tests.support.nats import free_ports
 from tests.support.nbd_client import Client
 from tests.support.waiting import until
@@ -160,12 +160,22 @@ class Host:
         )
         return await carry_out(self.agent, request)
 
+    async def accept_loss(self) -> None:
+        """As `holdfast start --accept-loss` asks."""
+        request = AcceptLoss(volume=VOLUME, operator="ana", stated="all")
+        answer = await carry_out(self.agent, request)
+        assert answer.ok, answer.text
+
     async def counts(self, *names: str) -> None:
         """Who is in sync, exactly; as its primary knows it, too."""
 
         def so() -> bool:
             state, record = self.agent.supervisor.state, self.register.record(VOLUME)
-            if state is None or record is None or set(record.in_sync) != set(names):
+            if (
+                state is None
+                or record is None
+                or {*record.in_sync, *record.following} != set(names)
+            ):
                 return False
             streaming = {n for n, one in state.members.items() if one.phase == "streaming"}
             return streaming == set(names) - {self.node}
@@ -174,11 +184,14 @@ class Host:
 
 
 @asynccontextmanager
-async def hosts(bus: Bus, folder: Path, *names: str) -> AsyncIterator[dict[str, Host]]:
+async def hosts(
+    bus: Bus, folder: Path, *names: str, mode: Literal["sync", "async"] = "sync"
+) -> AsyncIterator[dict[str, Host]]:
     """Started, the first one leads at epoch 1, and all of them are in sync."""
     ports = free_ports(len(names))
     config = ReplicatedVolume(
         size="16MiB",
+        mode=mode,
         members={
             name: VolumeMember(path=str(folder / f"{name}.raw"), port=port)
             for name, port in zip(names, ports, strict=True)

@@ -5,7 +5,6 @@ from hypothesis import given, settings
 from hypothesis import strategies as st
 from msgspec.structs import replace
 
-from holdfast.storage_replication.core import membership, transitions
 from holdfast.storage_replication.disk import generation, superblock
 from holdfast.storage_replication.engine.promotion import Promotion, PromotionRefused
 from tests.simulation.volumes import snapshots
@@ -93,17 +92,3 @@ def test_the_file_is_read_as_written_and_damage_makes_it_generation_0(number, sa
     assert generation._unpack(bytes(raw)) == (number, samples)
     raw[bit // 8] ^= 1 << bit % 8
     assert generation._unpack(bytes(raw)) == (0, {})
-
-
-def test_the_record_promotes_a_stale_copy_only_with_an_accepted_loss():
-    at = "2026-01-01T00:00:00Z"
-    record = membership.create_blank("v", "u", 4096, ["a", "b"])
-    record = transitions.promote(record, "a", 1, {"b"}, "").record
-    assert transitions.distrust_if_stale(record, "a", False) == record
-    trusted = transitions.distrust_if_stale(record, "a", True)
-    for epoch in (1, 2):
-        with pytest.raises(transitions.ChangeRefused):
-            transitions.promote(trusted, "a", epoch, {"b"}, "", at=at)
-    accepted = transitions.accept_loss(trusted, "a", "ann", "all", at=at)
-    done = transitions.promote(accepted, "a", 2, {"b"}, "", at=at)
-    assert (done.kept_from, done.record.in_sync, done.record.before) == (0, ["a"], [])

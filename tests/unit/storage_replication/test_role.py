@@ -58,7 +58,7 @@ async def role(bucket: Bucket, paths: Paths, *others: str) -> Role:
     await register.run()
     said: list[Draft] = []
     reports = Reports("alpha", said.append, lambda: None)
-    return Role(place, register, cast("Supervisor", paths), reports, lambda: 0.0)
+    return Role(place, register, cast("Supervisor", paths), reports, lambda: 0.0, lambda: None)
 
 
 def led(*in_sync: str, by: str, epoch: int) -> VolumeRecord:

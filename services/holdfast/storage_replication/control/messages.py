@@ -340,3 +340,8 @@ class State(Message, frozen=True, kw_only=True, tag="state"):
     stale: bool = False
     """The copy has gone back in time. It lasts until all of it has been compared with a primary,
     or it is promoted with an accepted loss."""
+
+    @property
+    def leads(self) -> bool:
+        """Whether the copy is a primary, with clients or without."""
+        return self.role == "primary" or self.resync_only

@@ -4,7 +4,8 @@ from pathlib import Path
 from typing import Literal, Protocol
 
 from holdfast.storage_replication.control import Comparison, MemberState, State
-from holdfast.storage_replication.core.transitions import distrust_if_stale, holding
+from holdfast.storage_replication.core.generations import distrust_stale, is_stale
+from holdfast.storage_replication.core.transitions import holding
 from holdfast.timing import wall_seconds
 from holdfast.volumes import VolumeRecord
 from holdfast.wire.volumes import BlankCopy, Comparing, MemberPulse, VolumePulse
@@ -36,20 +37,22 @@ def pulse(
     is no record, and the copy here holds nothing."""
     volume, node = copy.volume, copy.node
     served = state is not None and state.role == "primary"
+    stale = False
     if record is not None and state is not None:
-        record = distrust_if_stale(record, node, state.stale)
+        stale, record = is_stale(record, state), distrust_stale(record, state)
     return VolumePulse(
         volume=volume,
         standing=copy_status(record, node, now),
         blank=blank if record is None else None,
         problem=(_unusable(record, node, state) if state else problem)[:200],
         intact=state.intact if state else True,
+        stale=stale,
         role=state.role if state else "off",
         epoch=state.epoch if state else 0,
         record=record.epoch if record else 0,
         size=record.size if record else 0,
         frozen=state.frozen[:200] if state else "",
-        in_sync=record.in_sync if record else [],
+        in_sync=_in_sync(record, node) if record else [],
         following=record.following if record else [],
         members=[
             _member(name, one, _behind_since(record, name), now)
@@ -60,6 +63,11 @@ def pulse(
         socket=str(copy.socket) if served else "",
         export=volume if served else "",
     )
+
+
+def _in_sync(record: VolumeRecord, node: str) -> list[str]:
+    """Without the other copies that have reported going back in time."""
+    return [name for name in record.in_sync if name == node or not record.members[name].stale]
 
 
 def copy_status(record: VolumeRecord | None, node: str, now: str) -> CopyStatus:
@@ -75,6 +83,8 @@ def copy_status(record: VolumeRecord | None, node: str, now: str) -> CopyStatus:
 
 def lacking(record: VolumeRecord, name: str, state: MemberState | None) -> str:
     """What its primary has to say against a member; empty: nothing."""
+    if record.members[name].stale:
+        return "it went back in time, as after the restore of a snapshot"
     if not record.counts(name):
         why = state.refusal if state is not None and state.phase == "resyncing" else ""
         return f"it does not have all writes{why and f': {why}'}"

@@ -124,7 +124,8 @@ def complete(record: VolumeRecord, node: str, epoch: int, members: list[str]) ->
 
 def go_on(record: VolumeRecord, node: str) -> None:
     """The primary's disk failed at this very epoch, and it would go on. Raises ChangeRefused."""
-    others = ", ".join(name for name in record.in_sync if name != node)
+    whole = (name for name in record.in_sync if not record.members[name].stale)
+    others = ", ".join(name for name in whole if name != node)
     if others:
         raise ChangeRefused(
             f"its disk has failed since it was promoted: it may lack what {others} has",
@@ -215,7 +216,7 @@ def take_in(
     of_it = record.accepted is not None and record.accepted.node == member
     without = replace(
         without,
-        members=_counted(without, {member}, ""),
+        members={**without.members, member: replace(known, in_step="", counted=True, stale=False)},
         accepted=None if of_it else record.accepted,
     )
     if asynchronous:
@@ -283,16 +284,3 @@ def distrust_if_restored(record: VolumeRecord, node: str, accepted: int) -> Volu
     if accepted <= record.epoch or node not in record.in_sync:
         return record
     return replace(record, primary=None, in_sync=[node], following=[], before=[])
-
-
-def distrust_if_stale(record: VolumeRecord, node: str, stale: bool) -> VolumeRecord:
-    """The record as it holds for a copy that has gone back in time: that copy does not count, and
-    what it knew as the primary is void. Only an accepted loss promotes it."""
-    if not stale:
-        return record
-    return replace(
-        record,
-        primary=None if record.primary == node else record.primary,
-        in_sync=[name for name in record.in_sync if name != node],
-        following=[name for name in record.following if name != node],
-    )

@@ -3,6 +3,7 @@
 import asyncio
 import errno
 import logging
+import math
 import os
 import sys
 from collections.abc import Callable
@@ -192,7 +193,7 @@ class Node:
             lag = order.bounds.max_lag_bytes
             self.dialer = Dialer(primary, self._tls, lag)
             self.reach(order.members)
-            primary.renew(order.valid_until)
+            primary.renew(order.valid_until if order.serve else math.inf)
             if order.serve:
                 await self.nbd.open(primary)
             if self.role is not primary:

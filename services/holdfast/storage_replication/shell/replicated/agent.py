@@ -21,7 +21,9 @@ from holdfast.storage_replication.core.slow_copies import SlowCopies
 from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.storage_replication.shell.epoch_store import EpochStore, StoredEpoch
 from holdfast.storage_replication.shell.record_store import RecordStore
+from holdfast.storage_replication.shell.replicated.catch_up import CatchUp
 from holdfast.storage_replication.shell.replicated.events import publish_event
+from holdfast.storage_replication.shell.replicated.generations import Generations
 from holdfast.storage_replication.shell.replicated.growth import Growth
 from holdfast.storage_replication.shell.replicated.lease import VolumeLease
 from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
@@ -69,10 +71,21 @@ class Agent:
         self.supervisor = Supervisor(
             copy, record_store, self._on_message, self._resume, self._ended, self._unable
         )
-        self._role = Role(
-            copy, record_store, self.supervisor, reports, lambda: self._lease.valid_until
-        )
         self._set_changes = SetChanges(copy, record_store, self.supervisor, reports)
+        self._role = Role(
+            copy,
+            record_store,
+            self.supervisor,
+            reports,
+            lambda: self._lease.valid_until,
+            self._set_changes.void,
+        )
+        self._orders = 0
+        """Orders of recovery that are being carried out, or wait for the lock."""
+        self._generations = Generations(copy, record_store, self.supervisor, self._lock)
+        self._catch_up = CatchUp(
+            copy, record_store, self.supervisor, self._role, self._lock, lambda: self.in_use
+        )
         self.member_sync = MemberSync(copy, record_store, self.supervisor)
         self.growth = Growth(copy, record_store, self.supervisor, reports)
 
@@ -85,7 +98,7 @@ class Agent:
     def in_use(self) -> bool:
         """Whether the volume is active here, or an order is being carried out."""
         known = self._epoch_store.of(self.volume)
-        return self._lock.locked() or (known.active and known.mark.boot == self._boot)
+        return self._orders > 0 or (known.active and known.mark.boot == self._boot)
 
     async def run(self) -> None:
         """Until cancelled; the data path goes on (I10). Raises what any part does: one that ended
@@ -95,6 +108,8 @@ class Agent:
             self._lease.run(),
             self.member_sync.run(),
             self._resume_again(),
+            self._generations.run(),
+            self._catch_up.run(),
         )
         tasks = [
             asyncio.create_task(one) for one in (self.supervisor.run(), *parts, self.growth.run())
@@ -119,13 +134,17 @@ class Agent:
 
     async def order(self, order: VolumeOrder) -> Acknowledged:
         """Activate or release; a refusal is an answer, not an exception."""
-        async with self._lock:
-            try:
+        self._orders += 1
+        try:
+            async with self._lock:
                 if order.action == "activate":
                     return await self._activate(order)
                 return await self._release(order)
-            except HoldfastError as error:
-                return self._refuse(order, error.problem)
+        except HoldfastError as error:
+            return self._refuse(order, error.problem)
+        finally:
+            self._orders -= 1
+            self._catch_up.postpone()
 
     # Orders.
 
@@ -154,7 +173,6 @@ class Agent:
 
     async def _take(self, mark: Mark, cause: Cause | None) -> None:
         since = self._lease.since
-        self._set_changes.void()
         await self._role.take(mark.epoch, cause)
         self._epoch_store.store(self.volume, StoredEpoch(mark=mark, active=True, since=since))
         self._unserved = ""
@@ -195,6 +213,8 @@ class Agent:
                 self._on_state(message)
                 self.member_sync.wake()
                 self.growth.wake()
+                self._generations.wake()
+                self._catch_up.wake()
 
     def _on_state(self, state: State) -> None:
         record = self.record
@@ -203,7 +223,7 @@ class Agent:
         self.reports.own(self.volume, state.epoch, problem)
         slow = self._slow_copies.take(state.flushes, clock.monotonic(), self.thresholds().interval)
         self.reports.slow_copies(self.volume, state.epoch, slow)
-        if state.role == "primary" and record is not None and record.epoch == state.epoch:
+        if state.leads and record is not None and record.epoch == state.epoch:
             for name in record.members:
                 if name != self.copy.node:
                     lacks = lacking(record, name, state.members.get(name))
@@ -276,6 +296,7 @@ class Agent:
         self.changed()
         self.supervisor.recorded()
         self.member_sync.wake()
+        self._generations.wake()
         client, member = self.supervisor.client, record.members.get(self.copy.node)
         if client is not None and (member is None or not member.instance):
             client.close()

@@ -95,6 +95,7 @@ class LocalCopy(msgspec.Struct, kw_only=True):
             counts=record.counts(name),
             asynchronous=self.config.mode == "async",
             before=name in record.before,
+            generation=record.members[name].generation,
         )
 
     def command(self, record: VolumeRecord) -> list[str]:

@@ -82,7 +82,7 @@ class MemberSync:
 
 def apart(copy: LocalCopy, record: VolumeRecord, state: State) -> bool:
     """Whether a primary knows other members, or other copies, than the record of its epoch."""
-    if state.role != "primary" or (record.primary, record.epoch) != (copy.node, state.epoch):
+    if not state.leads or (record.primary, record.epoch) != (copy.node, state.epoch):
         return False
     named = {name: one.instance for name, one in record.members.items() if name != copy.node}
     return named != {name: one.instance for name, one in state.members.items()}

@@ -12,7 +12,7 @@ from holdfast import clock
 from holdfast.errors import HoldfastError
 from holdfast.events.storage import VolumeLossAccepted
 from holdfast.storage_replication.control import Demote, Promote, State
-from holdfast.storage_replication.core import transitions
+from holdfast.storage_replication.core import generations, transitions
 from holdfast.storage_replication.core.transitions import (
     ChangeRefused,
     Promoted,
@@ -31,14 +31,15 @@ CHANGE_WITHIN = 8.0
 """Seconds: a change of JetStream's leader may take that long."""
 PROMOTE_WITHIN = 20.0
 DEMOTE_WITHIN = 6.0
+INTERRUPT_WITHIN = 0.2
+"""Seconds for the last flush of a primary without clients whose group starts."""
 COMPLETE_WITHIN = 3.0
 READY_WITHIN = 3.0
 _log = logging.getLogger("holdfast.storage")
 
 
-async def reachable_members(copy: LocalCopy, record: VolumeRecord | None) -> set[str]:
-    """The other in-sync members whose data path takes connections."""
-    names = [name for name in (record.in_sync if record else []) if name != copy.node]
+async def reachable(copy: LocalCopy, names: list[str]) -> set[str]:
+    """Those of these members whose data path takes connections."""
     answers = await asyncio.gather(*(_reachable(copy, name) for name in names))
     return {name for name, answers_us in zip(names, answers, strict=True) if answers_us}
 
@@ -56,7 +57,8 @@ async def _reachable(copy: LocalCopy, name: str) -> bool:
 
 
 class Role:
-    """Of the copy on this node. `valid_until`: the end of the node's lease, as it is known now."""
+    """Of the copy on this node. `valid_until`: the end of the node's lease, as it is known now.
+    `void` is called before the record of a new role is written."""
 
     def __init__(
         self,
@@ -65,14 +67,23 @@ class Role:
         supervisor: Supervisor,
         reports: Reports,
         valid_until: Callable[[], float],
+        void: Callable[[], None],
     ) -> None:
         self._copy, self._volume = copy, copy.volume
         self._record_store, self._supervisor, self._reports = record_store, supervisor, reports
-        self._valid_until = valid_until
+        self._valid_until, self._void = valid_until, void
+        self._resync_only = False
+        """The last promotion was without clients; the data path may not have reported that yet."""
 
-    async def take(self, epoch: int, cause: Cause | None) -> None:
-        """Become the primary. Raises HoldfastError: it is none then."""
+    async def take(self, epoch: int, cause: Cause | None, *, serve: bool = True) -> None:
+        """Become the primary; without `serve`, only to resync the other copies. Raises
+        HoldfastError: it is none then."""
         state = await self._healthy()
+        if state.resync_only or self._resync_only:
+            await self.leave(INTERRUPT_WITHIN)  # the earlier role must ask for nothing more
+            state = await self._healthy()
+        self._void()
+        self._resync_only = not serve
         record, kept_from = await self._recorded(epoch, state, cause)
         client = self._supervisor.client
         if client is None:
@@ -89,6 +100,7 @@ class Role:
                 accept_loss=bool(record.loss),
                 valid_until=self._valid_until(),
                 bounds=self._copy.bounds(),
+                serve=serve,
             ),
             within=PROMOTE_WITHIN,
         )
@@ -98,7 +110,9 @@ class Role:
     ) -> tuple[VolumeRecord, int]:
         """The record that names this node, and `Promotion.kept_from`."""
         copy = self._copy
-        present = await reachable_members(copy, self._record_store.record(self._volume))
+        seen = self._record_store.record(self._volume)
+        others = [name for name in (seen.in_sync if seen else []) if name != copy.node]
+        present = await reachable(copy, others)
         found: list[tuple[VolumeRecord, Promoted]] = []
         at = clock.wall_time()
         led = (state.epoch, state.primary) == (epoch, copy.node)
@@ -114,7 +128,8 @@ class Role:
             if led and not state.intact:
                 transitions.go_on(record, copy.node)
             asynchronous = copy.config.mode == "async"
-            trusted = transitions.distrust_if_stale(record, copy.node, state.stale)
+            latest = self._supervisor.state or state  # the record may have its newest generation
+            trusted = generations.distrust_stale(record, latest)
             own = transitions.promote(
                 distrust_if_restored(trusted, copy.node, state.epoch),
                 copy.node,
@@ -127,7 +142,7 @@ class Role:
             )
             _require_known(copy, own.record)
             found.append((record, own))
-            return own.record
+            return generations.accept(own.record, latest)
 
         record = await self._record_store.change(self._volume, transition, within=CHANGE_WITHIN)
         # Of several attempts the last one on an earlier epoch was written, with an answer or
@@ -164,17 +179,17 @@ class Role:
             )
             self._reports.publish(self._volume, data, cause)
 
-    async def leave(self) -> list[str]:
+    async def leave(self, deadline: float = DEMOTE_WITHIN - 1.0) -> list[str]:
         """On return nothing is served here; the async members that have everything. Raises
-        DataPathFailed if that is not sure."""
+        DataPathFailed if that is not sure. `deadline`: seconds for the last flush."""
+        self._resync_only = False
         client = self._supervisor.client
         if client is None:
             await self._end_unheard()
             return []
         try:
             done = await client.order(
-                lambda number: Demote(id=number, deadline=DEMOTE_WITHIN - 1.0),
-                within=DEMOTE_WITHIN,
+                lambda number: Demote(id=number, deadline=deadline), within=DEMOTE_WITHIN
             )
             if done.warning:
                 _log.warning("volume %s: %s", self._volume, done.warning)
@@ -198,7 +213,7 @@ class Role:
                 cure=f"end the process; its log is in {self._copy.folder}",
             ) from error
 
-    async def complete(self, epoch: int, members: list[str], cause: Cause) -> None:
+    async def complete(self, epoch: int, members: list[str], cause: Cause | None) -> None:
         """Nothing is written any more, so async members that have everything are in sync: whoever
         is promoted next loses nothing. If it cannot be recorded, only an operator promotes them."""
         if not members:

@@ -18,7 +18,7 @@ from holdfast.errors import HoldfastError
 from holdfast.local import pidfds
 from holdfast.local.child_log import last_line, open_log
 from holdfast.local.heartbeat import POLL_INTERVAL, Standstill
-from holdfast.storage_replication.control import Admit, Ask, DataPathEvent, State
+from holdfast.storage_replication.control import VERSION, Admit, Ask, DataPathEvent, State
 from holdfast.storage_replication.core import membership
 from holdfast.storage_replication.core.restarts import RestartSchedule
 from holdfast.storage_replication.shell.record_store import RecordStore
@@ -141,6 +141,8 @@ class Supervisor:
         self.problem = _STARTING
         """Why there is none; empty: there is one."""
         self.ready = asyncio.Event()
+        self.replace_earlier = False
+        """A data path of an earlier version is replaced even while it follows no primary."""
         self._recorded = asyncio.Event()
         self._failures = RestartSchedule()
         self._pages = LostPages(Path(copy.config.members[copy.node].path), copy.doubt)
@@ -259,14 +261,17 @@ class Supervisor:
     def _outdated(self) -> str:
         """Why a replica is replaced after an upgrade; empty: it is not.
 
-        Only one that follows a primary, so that no promotion is delayed.
+        Only one that follows a primary or is needed for a resync, so that no promotion is delayed.
         """
         state = self.state
-        if not self.earlier_tls or state is None or not state.connected:
+        if state is None or state.version >= VERSION or state.leads:
             return ""
         if state.resyncing or state.going_back is not None:
             return ""
-        return "it was of an earlier version, which accepts revoked certificates,"
+        if not (state.connected or self.replace_earlier):
+            return ""
+        risk = " which accepts revoked certificates," if self.earlier_tls else ""
+        return f"it was of an earlier version,{risk}"
 
     def _elsewhere(self) -> str:
         """Why one that serves nobody is where the cluster file says no more; empty: it is not."""

@@ -1,0 +1,118 @@
+"""Resyncs the copies of a volume that is not in use, as when its group is stopped or failing.
+
+The record's primary leads again at the record's epoch, without clients, for as long as a reachable
+member lacks something. It does not lead at other times: a member that only reboots would be taken
+out of the in-sync set.
+"""
+
+import asyncio
+import logging
+from collections.abc import Callable
+
+from holdfast import clock
+from holdfast.errors import HoldfastError
+from holdfast.storage_replication.control import State
+from holdfast.storage_replication.core.generations import is_stale
+from holdfast.storage_replication.core.transitions import holding
+from holdfast.storage_replication.shell.record_store import RecordStore
+from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
+from holdfast.storage_replication.shell.replicated.role import Role, reachable
+from holdfast.storage_replication.shell.replicated.supervisor import Supervisor
+from holdfast.volumes import VolumeRecord
+
+LOOK_EVERY = 1.0
+"""Seconds."""
+PAUSES = (5.0, 10.0, 30.0, 60.0)
+"""Seconds before an attempt: the first lets a move of the group finish, and the others follow
+attempts that left a member behind."""
+_log = logging.getLogger("holdfast.storage")
+
+
+def behind(record: VolumeRecord, state: State, now: str) -> list[str]:
+    """The members that this copy could bring up to date. `now`: wall time."""
+    if record.primary != state.member or state.failed or is_stale(record, state):
+        return []
+    if record.accepted is not None and holding(record, record.accepted.node, now):
+        return []  # an operator has chosen that copy as it is
+    others = {
+        name: one
+        for name, one in record.members.items()
+        if name != state.member and one.instance and name not in record.went_back
+    }
+    if state.resync_only:
+        done = {name for name, one in state.members.items() if one.phase == "streaming"}
+        return [name for name in others if name not in done]
+    return [name for name, one in others.items() if one.stale or name not in record.in_sync]
+
+
+class CatchUp:
+    """Of one volume on this node. Roles change under `lock`; `in_use`: by the volume's group."""
+
+    def __init__(
+        self,
+        copy: LocalCopy,
+        record_store: RecordStore,
+        supervisor: Supervisor,
+        role: Role,
+        lock: asyncio.Lock,
+        in_use: Callable[[], bool],
+    ) -> None:
+        self._copy, self._record_store, self._supervisor = copy, record_store, supervisor
+        self._role, self._lock, self._in_use = role, lock, in_use
+        self._news = asyncio.Event()
+        self._attempts = 0
+        self._since = clock.monotonic()
+        """When the volume was last in use, or the last attempt ended."""
+
+    def wake(self) -> None:
+        """The data path has reported."""
+        self._news.set()
+
+    def postpone(self) -> None:
+        """The volume's group has just used it."""
+        self._attempts, self._since = 0, clock.monotonic()
+
+    async def run(self) -> None:
+        """Until cancelled."""
+        while True:
+            await self._news.wait()
+            self._news.clear()
+            record, state = self._record_store.record(self._copy.volume), self._supervisor.state
+            if record is None or state is None or self._in_use():
+                continue
+            names = behind(record, state, clock.wall_time())
+            if not names and not state.resync_only:
+                self._attempts = 0
+                continue
+            try:
+                if state.resync_only:
+                    await self._end_if_done(state, names)
+                else:
+                    await self._begin_if_due(record, state, names)
+            except HoldfastError as error:
+                _log.warning("volume %s does not catch up yet: %s", record.volume, error.problem)
+            await asyncio.sleep(LOOK_EVERY)
+
+    def _due(self) -> bool:
+        pause = PAUSES[min(self._attempts, len(PAUSES) - 1)]
+        return not self._in_use() and clock.monotonic() >= self._since + pause
+
+    async def _begin_if_due(self, record: VolumeRecord, state: State, names: list[str]) -> None:
+        if not self._due() or not await reachable(self._copy, names):
+            return
+        if not state.version:
+            self._supervisor.replace_earlier = True
+            return
+        async with self._lock:
+            if self._due():
+                self._attempts, self._since = self._attempts + 1, clock.monotonic()
+                await self._role.take(record.epoch, None, serve=False)
+
+    async def _end_if_done(self, state: State, names: list[str]) -> None:
+        connected = any(one.connected for name, one in state.members.items() if name in names)
+        if connected or await reachable(self._copy, names):
+            return
+        async with self._lock:
+            if not self._in_use():
+                self._since = clock.monotonic()
+                await self._role.complete(state.epoch, await self._role.leave(), None)

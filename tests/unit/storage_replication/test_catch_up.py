@@ -1,0 +1,80 @@
+"""Generations in a volume's record, and which copies are resynced while it is not in use."""
+
+import pytest
+
+from holdfast.storage_replication.control import MemberState, State
+from holdfast.storage_replication.core import generations, membership, transitions
+from holdfast.storage_replication.shell.replicated.catch_up import behind
+from holdfast.structs import replace
+
+AT = "2026-01-01T00:00:00Z"
+STATE = State(
+    volume="v", uuid="u", member="a", pid=1, role="replica", epoch=1, primary="a", size=4096,
+    port=1, intact=True, resyncing=False, fallback=False, version=1, generation=7,
+)  # fmt: skip
+OF_B = replace(STATE, member="b")
+
+
+def led():
+    record = membership.create_blank("v", "u", 4096, ["a", "b"])
+    for name in record.members:
+        record = membership.started(record, name, name.upper())
+    record = transitions.promote(record, "a", 1, {"b"}, "").record
+    return generations.remember(generations.remember(record, STATE, "A"), OF_B, "B")
+
+
+@pytest.mark.parametrize("evidence", [{"stale": True}, {"generation": 6}])
+def test_a_stale_copy_is_promoted_only_with_an_accepted_loss(evidence):
+    record, state = led(), replace(STATE, **evidence)
+    assert generations.distrust_stale(record, STATE) == record
+    trusted = generations.distrust_stale(record, state)
+    for epoch in (1, 2):
+        with pytest.raises(transitions.ChangeRefused):
+            transitions.promote(trusted, "a", epoch, {"b"}, "", at=AT)
+    accepted = transitions.accept_loss(trusted, "a", "ann", "all", at=AT)
+    done = transitions.promote(accepted, "a", 2, {"b"}, "", at=AT)
+    assert (done.kept_from, done.record.in_sync, done.record.before) == (0, ["a"], [])
+    promoted = generations.accept(done.record, state)
+    assert not generations.is_stale(promoted, replace(state, stale=False))
+
+
+def test_the_record_keeps_the_highest_generation_of_this_very_copy():
+    record = led()
+    lower = generations.remember(record, replace(OF_B, generation=3), "B").members["b"]
+    assert (lower.generation, lower.stale) == (7, True)
+    assert generations.remember(record, replace(OF_B, generation=9), "removed") == record
+
+
+def test_a_data_path_without_generations_is_not_taken_for_stale():
+    earlier = replace(OF_B, version=0, generation=0)
+    assert not generations.is_stale(led(), earlier)
+    assert generations.remember(led(), earlier, "B") == led()
+
+
+def test_only_the_sound_primary_of_the_record_resyncs():
+    record = transitions.take_out(led(), "a", 1, "b", at=AT)
+    assert behind(led(), STATE, AT) == []
+    assert behind(record, STATE, AT) == ["b"]
+    for unfit in (OF_B, replace(STATE, failed=5), replace(STATE, generation=6)):
+        assert behind(record, unfit, AT) == []
+
+
+def test_a_stale_member_is_resynced_until_it_is_taken_in():
+    record = generations.remember(led(), replace(OF_B, stale=True), "B")
+    assert behind(record, STATE, AT) == ["b"]
+    transitions.go_on(record, "a")
+    assert behind(transitions.take_in(record, "a", 1, "b", asynchronous=False), STATE, AT) == []
+
+
+def test_a_copy_that_an_operator_has_chosen_is_left_as_it_is():
+    record = transitions.take_out(led(), "a", 1, "b", at=AT)
+    assert behind(transitions.fall_back(record, "b"), STATE, AT) == []
+    accepted = transitions.accept_loss(record, "b", "ann", "all", at=AT)
+    assert behind(accepted, STATE, AT) == []
+    assert behind(accepted, STATE, "2026-01-01T01:00:00Z") == ["b"], "the consent has expired"
+
+
+@pytest.mark.parametrize(("phase", "left"), [("reconciling", ["b"]), ("streaming", [])])
+def test_a_resync_lasts_until_the_data_path_has_compared_every_member(phase, left):
+    member = MemberState(connected=True, counts=True, asynchronous=False, phase=phase, behind=0)
+    assert behind(led(), replace(STATE, resync_only=True, members={"b": member}), AT) == left
