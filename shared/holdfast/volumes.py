@@ -49,6 +49,10 @@ class MemberRecord(msgspec.Struct, frozen=True, kw_only=True):
     """A copy with a lower one has gone back in time. 0: not known."""
     stale: bool = False
     """The copy has reported that it went back in time, and has not been resynced since."""
+    differs: Annotated[int, Meta(ge=0)] = 0
+    """Ranges in which a verify found it to differ from the copy whose `instance` is `differs_from`.
+    That means nothing once that copy is removed."""
+    differs_from: Annotated[str, Meta(max_length=36)] = ""
 
 
 class AcceptedLoss(msgspec.Struct, frozen=True, kw_only=True):
@@ -89,6 +93,13 @@ class VolumeRecord(msgspec.Struct, frozen=True, kw_only=True):
     went_back: Members = []
     """Copies that went back to an earlier state at this epoch: what was asked for to take one in
     may be of before, so none of them is taken in until the next promotion."""
+    verified_at: Annotated[str, Meta(max_length=40)] = ""
+    """Wall time (RFC 3339) at which all copies that were in sync had last been compared."""
+    verify_monthly: bool = False
+    """It is verified monthly unless `verify_every` is set. Earlier versions created it without."""
+    repairing: Annotated[str, Meta(max_length=36)] = ""
+    """The `instance` of the copy on whose node a repair has begun and not ended. Equal copies prove
+    nothing meanwhile, because a crash in a repair may spread the damage."""
     folder: bool = False
     """Of driver `directory`, whose folder bears a mark, or `san`. The rest means nothing then."""
     disk: Annotated[str, Meta(max_length=300)] = ""

@@ -20,6 +20,7 @@ from holdfast.storage_replication.engine.ports import (
     Frozen,
     MemberLost,
     MemberSilent,
+    Repaired,
     ResyncDone,
     ResyncStarted,
     Settings,
@@ -148,6 +149,7 @@ def test_verify_finds_bit_rot_and_repairs_it(tmp_path: Path) -> None:
             primary.done(Verify(id=volume.id(), member="b", repair=repair))
             volume.until(lambda: len(primary.happened(Differences)) > before, "verified")  # noqa: B023
             assert primary.happened(Differences)[-1].ranges == expected
+            volume.until(lambda: primary.happened(Repaired), "repaired")
         volume.same()
 
 

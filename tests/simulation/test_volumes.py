@@ -29,7 +29,8 @@ def test_no_crash_breaks_a_promise() -> None:
                  "host restored", "data restored", "RangeRecovered"):  # fmt: skip
         assert figures[what] > SEEDS / 50, what
     assert figures["added"] > SEEDS / 100
-    assert figures["repair"] > SEEDS / 100
+    for what in ("repair", "repair interrupted", "repair ended", "undo"):
+        assert figures[what] > SEEDS / 100, what
     assert figures["write"] > 30 * SEEDS
 
 

@@ -2,7 +2,9 @@
 
 from msgspec.structs import replace
 
+from holdfast.storage_replication.engine.ports import Repaired
 from holdfast.storage_replication.engine.primary import Primary
+from holdfast.storage_replication.engine.repair import Repair
 from tests.simulation.volumes.reckoning import settle
 from tests.simulation.volumes.world import World
 
@@ -42,3 +44,21 @@ def configured(members: int = 2, **settings) -> tuple[World, Primary]:
     settle(world)
     assert world.leader is not None
     return world, world.leader
+
+
+def repair(
+    world: World, ranges: list[tuple[int, int]] | None, source: str = "a", *, guarded: bool = False
+) -> Repaired:
+    """The result of a repair of all members; without `ranges`, of an undo."""
+    leader, results = world.leader, list[Repaired]()
+    assert leader is not None
+    work = Repair(leader, results.append)
+    if ranges is None:
+        work.undo()
+    else:
+        work.begin(ranges, source, sorted(leader.members.peers), guarded=guarded)
+    end = world.loop.now + 30.0
+    while not results and world.loop.now < end:
+        world.loop.run(world.loop.now + 0.01)
+    (result,) = results
+    return result

@@ -74,7 +74,8 @@ def test_a_device_is_used_as_a_file_is(tmp_path: Path) -> None:
             primary.done(Verify(id=volume.id(), member="b", repair=True))
             (found,) = primary.soon(Differences)
             assert [offset for offset, _ in found.ranges] == [50 * MIB]
-            assert primary.soon(Repaired) == [Repaired("b", 1)]
+            (repaired,) = primary.soon(Repaired)
+            assert (repaired.problem, repaired.changed) == ("", ["b"])
             assert client.flush() == 0
             same(volume, SIZE)
             # Grown: only once both devices are.

@@ -5,7 +5,7 @@ from pathlib import Path
 import pytest
 
 from holdfast.storage_replication.control import Failed, Verify
-from holdfast.storage_replication.engine.ports import Differences, MemberLost
+from holdfast.storage_replication.engine.ports import Differences, MemberLost, Repaired
 from tests.support.loop_device import loop_device
 from tests.support.replicated import MIB, Volume, running
 
@@ -32,7 +32,8 @@ def test_rot_under_the_cache_is_found_and_repaired(tmp_path: Path, name: str) ->
                 primary.done(Verify(id=volume.id(), member="b", repair=True))
                 (found,) = primary.soon(Differences)
                 assert found.ranges == [(5 * MIB + 4096, 4096)]
-                assert client.flush() == 0, "after the repair"
+                (repaired,) = primary.soon(Repaired)
+                assert (repaired.problem, repaired.changed) == ("", [name])
                 with below.open("rb") as disk:
                     disk.seek(5 * MIB + 4096)
                     assert disk.read(4) == b"good"

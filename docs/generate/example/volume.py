@@ -17,6 +17,7 @@ from holdfast.events.storage import (
     VolumeLossAccepted,
     VolumeMemberJoined,
     VolumeMemberLost,
+    VolumeRangeRecovered,
     VolumeRepaired,
     VolumeResyncFinished,
     VolumeResyncStarted,
@@ -93,7 +94,12 @@ def _alpha_comes_back(record: Recorder, lost: Envelope) -> None:
     record("beta", STORAGE, VolumeMemberJoined(**said, member="alpha"), lost)
     verified = VolumeVerified(**said, member="alpha", differences=1, ranges=["8192+4096"])
     record("beta", STORAGE, verified, lost)
-    record("beta", STORAGE, VolumeRepaired(**said, member="alpha", ranges=1), lost)
+    repaired = VolumeRepaired(
+        **said, member="alpha", ranges=1, source="beta", changed=["alpha"], saved="repair.1"
+    )
+    record("beta", STORAGE, repaired, lost)
+    recovered = VolumeRangeRecovered(**said, member="alpha", offset=8192, length=4096)
+    record("beta", STORAGE, recovered, lost)
     cut = VolumeVerifyCut(**said, member="alpha", reason="connection lost")
     record("beta", STORAGE, cut, lost)
 

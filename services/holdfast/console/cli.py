@@ -158,8 +158,12 @@ _GROUPS = {
                 "Certificates for NBD clients on other machines.",
             ),
             "verify": (
-                "holdfast.console.commands.volume:verify",
-                "Compare a copy with the primary's.",
+                "holdfast.console.commands.volume_verify:verify",
+                "Compare the copies with the primary's.",
+            ),
+            "repair": (
+                "holdfast.console.commands.volume_verify:repair",
+                "Make copies that differ equal, or undo that.",
             ),
             "resize": (
                 "holdfast.console.commands.volume:resize",

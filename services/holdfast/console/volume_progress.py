@@ -39,39 +39,39 @@ async def until_in_sync(bus: Bus, volume: str | None, node: str | None = None) -
 
 
 async def compare(
-    bus: Bus, volume: str, node: str, begin: Callable[[], Awaitable[int]], *, repair: bool
-) -> tuple[bool, list[Envelope]]:
-    """Begin a comparison. Returns whether the copies are equal now, and the events that say so.
+    bus: Bus, volume: str, nodes: list[str], begin: Callable[[], Awaitable[int]], *, repair: bool
+) -> list[Envelope]:
+    """Begin a comparison of these copies, or a repair. Returns the events with its results.
 
-    `begin` asks for the comparison, and returns an exit code.
+    `begin` asks for it, and returns an exit code. There are no events if it was refused.
     """
 
     def look(copies: list[VolumeStatus]) -> list[Comparing] | None:
         if listening.done():
             return None
-        meant = [one for one in copies if (one.pulse.volume, one.node) == (volume, node)]
+        meant = [one for one in copies if one.pulse.volume == volume]
         seen = [volume_view.as_seen(copies, one) for one in meant]
         return [one.verify for one in seen if one and one.verify]
 
     live = Live(bus)
     await live.open()
     if await begin():
-        return False, []
-    listening = asyncio.create_task(_result(live, volume, node, repair=repair))
+        return []
+    listening = asyncio.create_task(_results(live, volume, set(nodes), repair=repair))
     try:
-        if await _follow(bus, f"comparing {volume} on {node}", look):
+        if await _follow(bus, f"comparing {volume} on {', '.join(nodes)}", look):
             return listening.result()
     finally:
         await end(listening)
     problem = f"no progress and no result for {STALLED_AFTER:g} s"
-    cure = "see `holdfast volume status`; after a move or a restart, compare again"
+    cure = (
+        "see `holdfast volume status` and `holdfast events`; after a move or a restart, repeat it"
+    )
     raise HoldfastError(problem, place=f"volume {volume}", cure=cure)
 
 
-async def _result(
-    live: Live, volume: str, node: str, *, repair: bool
-) -> tuple[bool, list[Envelope]]:
-    events, whole = [], False
+async def _results(live: Live, volume: str, left: set[str], *, repair: bool) -> list[Envelope]:
+    events = []
     async for raw in live.events():
         try:
             envelope = decode_envelope(raw, place="the bus")
@@ -80,17 +80,13 @@ async def _result(
         data = read(envelope)
         if not isinstance(data, VolumeVerified | VolumeVerifyCut | VolumeRepaired):
             continue
-        if (data.volume, data.member) != (volume, node):
+        if data.volume != volume:
             continue
         events.append(envelope)
-        if isinstance(data, VolumeVerifyCut):
+        left.discard(data.member)
+        if not isinstance(data, VolumeVerified) or not (left or repair):
             break
-        if isinstance(data, VolumeRepaired):
-            return whole and not data.problem, events
-        whole = data.complete and not data.unreadable
-        if not (repair and data.differences):
-            return whole and not data.differences, events
-    return False, events
+    return events
 
 
 async def _follow(bus: Bus, title: str, look: Look) -> bool:

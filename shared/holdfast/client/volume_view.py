@@ -18,16 +18,21 @@ def volumes(statuses: list[VolumeStatus]) -> Table:
     for status in statuses:
         copy, seen = status.pulse, as_seen(statuses, status)
         label = state(status, seen)
-        role = "standby" if copy.driver in _OWNED and copy.role == "off" else copy.role
         table.add_row(
             copy.volume,
             status.node,
-            role if status.heard else f"{role}, not heard now",
+            role(status) if status.heard else f"{role(status)}, not heard now",
             f"[{'green' if label in ('in sync', 'lagging') else 'red'}]{label}[/]",
             str(copy.epoch),
             escape("; ".join(details(copy, seen))),
         )
     return table
+
+
+def role(status: VolumeStatus) -> str:
+    """What a node does with a volume, in one word."""
+    copy = status.pulse
+    return "standby" if copy.driver in _OWNED and copy.role == "off" else copy.role
 
 
 def state(status: VolumeStatus, seen: MemberPulse | None) -> str:
@@ -60,6 +65,7 @@ def as_seen(statuses: list[VolumeStatus], status: VolumeStatus) -> MemberPulse |
 
 
 def details(copy: VolumePulse, seen: MemberPulse | None) -> Iterator[str]:
+    """What there is to say of a copy beside its state. `seen`: by its primary."""
     if copy.problem:
         yield copy.problem
     if copy.frozen:
@@ -104,9 +110,15 @@ def _difference(copy: VolumePulse) -> str:
 
 
 def _progress(work: Comparing) -> str:
-    share = 100 * work.done / work.total if work.total else 100.0
-    left = f", {work.eta:.0f} s left" if work.eta is not None else ""
-    return f"{share:.0f} % of {size(work.total)}{left}"
+    share = 100 * work.done // work.total if work.total else 100
+    left = f", {_duration(work.eta)} left" if work.eta is not None else ""
+    return f"{share} % of {size(work.total)}{left}"
+
+
+def _duration(seconds: float) -> str:
+    if seconds < 90:
+        return f"{seconds:.0f} s"
+    return f"{seconds / 60:.0f} min" if seconds < 90 * 60 else f"{seconds / 3600:.1f} h"
 
 
 def size(count: int) -> str:
@@ -141,6 +153,17 @@ def complaints(statuses: list[VolumeStatus]) -> Iterator[tuple[str, str]]:
             yield node, f"{where}: {split_brain(copy.volume)}"
         if copy.frozen:
             yield node, f"{where}: writes wait: {copy.frozen}"
+
+
+def switchover_warnings(
+    statuses: list[VolumeStatus], volumes: list[str], target: str | None
+) -> Iterator[str]:
+    """Of the copies of these volumes that differ, and that a switchover may make the primary."""
+    for status in statuses:
+        copy = status.pulse
+        meant = copy.volume in volumes and target in (None, status.node)
+        if meant and copy.differs and copy.role != "primary":
+            yield f"volume {copy.volume} on {status.node}: {_difference(copy)}"
 
 
 def degraded(statuses: list[VolumeStatus]) -> Iterator[str]:

@@ -102,7 +102,7 @@ async def accept_loss_on(bus: Bus, cluster: ClusterFile, group: str, node: str |
     if node is None:
         raise NotThere("no node is named", place="--accept-loss", cure="add `--on NODE`")
     console = Console(highlight=False, soft_wrap=True, stderr=True)
-    for name in _volumes(cluster, group):
+    for name in volumes_of(cluster, group):
         statuses = [one for one in (await read_status(bus)).volumes if one.pulse.volume == name]
         mine = next((one for one in statuses if one.node == node), None)
         if mine is not None and mine.pulse.standing == "in_sync":
@@ -123,7 +123,8 @@ async def accept_loss_on(bus: Bus, cluster: ClusterFile, group: str, node: str |
     return True
 
 
-def _volumes(cluster: ClusterFile, group: str) -> list[str]:
+def volumes_of(cluster: ClusterFile, group: str) -> list[str]:
+    """The group's volumes that have a copy on each node."""
     resources = cluster.groups[group].resources if group in cluster.groups else {}
     return [
         resource.volume

@@ -159,6 +159,12 @@ class VolumeVerified(_Replicated, frozen=True, kw_only=True):
     """The first places that the primary cannot read on its own disk, and so did not compare."""
     complete: bool = True
     """False: there are more than were counted, and `--repair` left them; compare again."""
+    files: Annotated[list[Text], Meta(max_length=16)] = []
+    """The first files that lie in those ranges."""
+    files_note: Text = ""
+    """Why there may be other files, or why there are none."""
+    outvoted: Nodes = []
+    """With the last of two or more members: the copies that differ from the majority."""
 
 
 @event("volume_verify_cut")
@@ -171,12 +177,34 @@ class VolumeVerifyCut(_Replicated, frozen=True, kw_only=True):
 
 @event("volume_repaired")
 class VolumeRepaired(_Replicated, frozen=True, kw_only=True):
-    """The result of repairing the differences that `volume verify --repair` found."""
+    """The result of a repair of the differences between copies, or of its undo."""
 
     member: NodeName
     ranges: Annotated[int, Meta(ge=0, description="ranges that differed")]
     problem: Annotated[str, Meta(max_length=1000)] = ""
     """Why not; empty: it was."""
+    source: Text = ""
+    """The copy whose content was taken. Empty: the majority's; in earlier versions, `node`'s."""
+    changed: Nodes = []
+    """The copies that were written to."""
+    saved: Text = ""
+    """The file in the volume's state folder on `node` that lists what the copies held before."""
+    undo: bool = False
+    """This is the undo of that repair."""
+    skipped: Annotated[int, Meta(ge=0, description="blocks left alone: they had changed")] = 0
+    unfinished: bool = False
+    """A repair on `node` was interrupted, and must be undone before the next."""
+
+
+@event("volume_range_recovered")
+class VolumeRangeRecovered(_Replicated, frozen=True, kw_only=True):
+    """The primary could not read a range of its disk, took it from a member and wrote it again."""
+
+    member: NodeName
+    offset: Bytes
+    length: Bytes
+    ranges: Annotated[int, Meta(ge=1)] = 1
+    """Since the last such event, of which there is at most one an hour. This range is the last."""
 
 
 @event("volume_data_path_ended")

@@ -19,7 +19,13 @@ from holdfast.wire.requests import (
     MaintenanceRequest,
     ScheduleRequest,
 )
-from holdfast.wire.volumes import ChangeMember, ResolveSplit, VerifyVolume, VolumeRequest
+from holdfast.wire.volumes import (
+    ChangeMember,
+    RepairVolume,
+    ResolveSplit,
+    VerifyVolume,
+    VolumeRequest,
+)
 
 ADMIN = "ha.admin."
 QUESTIONS = frozenset(
@@ -117,4 +123,6 @@ def _volume(request: VolumeRequest) -> tuple[str, dict[str, str]]:
         about["member"] = request.member
     elif isinstance(request, ResolveSplit):
         about["discard"] = request.discard
+    elif isinstance(request, RepairVolume):
+        about |= _given(source=request.source, undo="yes" if request.undo else "")
     return name, about

@@ -178,7 +178,16 @@ class VerifyVolume(_VolumeRequest, frozen=True, kw_only=True, tag="verify_volume
     """Compare a member with the primary, which is asked, in the background."""
 
     member: NodeName
+    """The primary itself: every member that is in sync."""
     repair: bool = False
+
+
+class RepairVolume(_VolumeRequest, frozen=True, kw_only=True, tag="repair_volume"):
+    """Make the copies equal where they differ, or undo that. Asked of the primary's node."""
+
+    source: Text = ""
+    """The copy whose content is taken; empty: the majority's."""
+    undo: bool = False
 
 
 class FallBackVolume(_VolumeRequest, frozen=True, kw_only=True, tag="fall_back_volume"):
@@ -203,6 +212,7 @@ VolumeRequest = (
     | ChangeMember
     | ResizeVolume
     | VerifyVolume
+    | RepairVolume
     | FallBackVolume
     | AcceptLoss
     | ResolveSplit

@@ -226,6 +226,11 @@ class SimFile:
         """From a snapshot, while the power is off."""
         self.memory[:] = self._disk[:] = content
 
+    def rot(self, offset: int, content: bytes) -> None:
+        """The disk returns this from now on, and nothing else is cached."""
+        self.memory[offset : offset + len(content)] = content
+        self._disk[offset : offset + len(content)] = content
+
     def durable(self) -> bytes:
         """What a power loss would leave if nothing was written back before its time."""
         return bytes(self._disk)

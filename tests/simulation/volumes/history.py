@@ -14,6 +14,11 @@ def content(write: int) -> bytes:
     return write.to_bytes(8, "big") * (SECTOR // 8)
 
 
+def rotten(sector: bytes) -> bytes:
+    """A sector after bit rot. Its first bytes still say which write it was."""
+    return sector[:-1] + b"\xff" if sector[7] != 0xFF else sector[:-1] + b"\0"
+
+
 @dataclass(eq=False)
 class Sector:
     """`writes` in the order of issue. Nothing before `floor` may be seen, whoever serves; nothing
@@ -36,6 +41,8 @@ class History:
         self.sectors = [Sector() for _ in range(sectors)]
         self.sizes: dict[int, int] = {0: 0}
         self.acknowledged: set[int] = set()
+        self.rot = False
+        """A rotten sector counts as the write that it was."""
 
     def grow(self, sectors: int) -> None:
         """So many in all; new ones are zero."""
@@ -79,9 +86,12 @@ class History:
         """The earliest write that may be there and is; None: none of them."""
         sector = self.sectors[index]
         for place in range(sector.floor, len(sector.writes)):
-            if content(sector.writes[place]) == found:
+            if self._holds(found, sector.writes[place]):
                 return place
         return None
+
+    def _holds(self, found: bytes, write: int) -> bool:
+        return found == content(write) or (self.rot and found == rotten(content(write)))
 
     def read(self, who: str, first: int, data: bytes) -> None:
         """A client got this: nothing earlier may be seen any more."""
@@ -124,6 +134,6 @@ class History:
         writes = self.sectors[index].writes
         found = data[index * SECTOR : (index + 1) * SECTOR]
         for place in range(len(writes) - 1, -1, -1):
-            if content(writes[place]) == found:
+            if self._holds(found, writes[place]):
                 return place
         raise Violation(f"sector {index} of an accepted copy was never written")

@@ -6,10 +6,12 @@ from random import Random
 from typing import TYPE_CHECKING
 
 from holdfast.storage_replication.core import membership
-from holdfast.storage_replication.engine.changes import ChangeRefused, Growth, add_member, repair
+from holdfast.storage_replication.core.differences import merged
+from holdfast.storage_replication.engine.changes import ChangeRefused, Growth, add_member
 from holdfast.storage_replication.engine.peer import Phase
 from holdfast.storage_replication.engine.ports import Differences
 from holdfast.storage_replication.engine.primary import Primary
+from holdfast.storage_replication.engine.repair import Repair
 from tests.simulation.volumes.disks import SECTOR
 from tests.simulation.volumes.machine import TICK, Machine
 
@@ -91,9 +93,11 @@ def verified(world: "World", machine: Machine, found: Differences) -> None:
     def mend() -> None:
         leader = machine.process
         if isinstance(leader, Primary) and found.member in leader.members.peers:
-            with contextlib.suppress(ChangeRefused, OSError):
-                repair(leader, found.member, [*found.ranges, extra])
-                world.count("repair")
+            ranges = merged([*found.ranges, *found.unreadable, extra])
+            source = world.loop.random.choice((machine.name, found.member, ""))
+            repair = Repair(leader, lambda result: world.event(machine, result))
+            repair.begin(ranges, source, [found.member], guarded=False)
+            world.count("repair")
 
     machine.later(0.0, mend)
 

@@ -14,7 +14,7 @@ from holdfast.storage_replication.disk.bitmap import Bitmap
 from holdfast.storage_replication.disk.generation import Generation
 from holdfast.storage_replication.disk.member import MemberDisk
 from holdfast.storage_replication.disk.undo import UndoLog
-from holdfast.storage_replication.engine import handshake, promotion, replica
+from holdfast.storage_replication.engine import handshake, promotion, replica, saved_repairs
 from holdfast.storage_replication.engine.admission import UnappliedWrites
 from holdfast.storage_replication.engine.counted_members import CountedMembers
 from holdfast.storage_replication.engine.handshake import pack_active
@@ -22,6 +22,7 @@ from holdfast.storage_replication.engine.membership import Membership
 from holdfast.storage_replication.engine.primary import Primary
 from holdfast.storage_replication.engine.promotion import Promotion
 from holdfast.storage_replication.engine.ranges import Ranges
+from holdfast.storage_replication.engine.repair import Repair
 from holdfast.storage_replication.engine.replies import UnacknowledgedWrites
 from holdfast.storage_replication.engine.resync import Resync
 from holdfast.storage_replication.engine.stream import AT_ONCE, Stream, Watch
@@ -353,6 +354,38 @@ def recovery_blind_to_writes() -> Any:
     return patch.object(Ranges, "watch", lambda self, offset, length: Watch(offset, length, []))
 
 
+def repair_overwrites_a_later_write() -> Any:
+    """A block gets the source's saved content, although a client wrote there after the save."""
+
+    def repaired(self: Any, before: Any, _now: Any) -> Any:
+        return dict.fromkeys(self._saved.targets, self._content(before))
+
+    return patch.object(Repair, "_repaired", repaired)
+
+
+def undo_overwrites_a_later_write() -> Any:
+    """An undo restores every saved block."""
+    return patch.object(Repair, "_undone", lambda self, old, _: {c: old[c] for c in self._copies})
+
+
+def repair_before_its_save_is_durable() -> Any:
+    """The former content is only in the cache when the copies are overwritten."""
+    real = Repair._save_next
+
+    def save_next(self: Any) -> None:
+        real(self) if self._unsaved or not self._pieces else self._all_saved(0)
+
+    return patch.object(Repair, "_save_next", save_next)
+
+
+def interrupted_repair_taken_for_finished() -> Any:
+    """An undo expects the repaired content, where a resync has put the primary's."""
+    real = saved_repairs.keep
+    return patch.object(
+        saved_repairs, "keep", lambda store, saved: real(store, replace(saved, finished=True))
+    )
+
+
 BUGS: tuple[Bug, ...] = (
     acknowledged_before_the_replica_has_it,
     flush_of_the_primary_alone,
@@ -389,6 +422,10 @@ BUGS: tuple[Bug, ...] = (
     hole_of_the_member_taken_for_granted,
     zeroes_not_in_the_undo_log,
     recovery_blind_to_writes,
+    repair_overwrites_a_later_write,
+    undo_overwrites_a_later_write,
+    repair_before_its_save_is_durable,
+    interrupted_repair_taken_for_finished,
 )
 
 FOUND_AT: dict[str, tuple[int, ...]] = {

@@ -7,6 +7,12 @@ from tests.simulation.volumes.world import World
 
 def settle(world: World) -> None:
     """All trouble is over: everybody comes back, catches up, and is the same."""
+    calm(world)
+    _compare(world)
+
+
+def calm(world: World) -> None:
+    """End all trouble, and wait until every member is in sync."""
     world.cuts.clear()
     world.deaf.clear()
     world.calm, world.service.trouble, world.service.stalled_until = True, False, 0.0
@@ -20,7 +26,6 @@ def settle(world: World) -> None:
         if world.leader is None and not world.moving:
             world.decider.move(0.5)
     world.note("settled")
-    _compare(world)
 
 
 def _settled(world: World) -> bool:

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from random import Random
 
 from holdfast.storage_replication.engine.replica import Replica
-from tests.simulation.volumes import snapshots
+from tests.simulation.volumes import repairs, snapshots
 from tests.simulation.volumes.disks import SECTOR
 from tests.simulation.volumes.history import Violation
 from tests.simulation.volumes.machine import Machine
@@ -14,6 +14,8 @@ from tests.simulation.volumes.reckoning import settle
 from tests.simulation.volumes.world import World
 
 TROUBLE = 4.0
+REPAIRS = 10
+"""Every so many seeds tell the story of a repair."""
 
 
 @dataclass
@@ -31,18 +33,25 @@ def run(seed: int) -> Result:
     world = World(seed)
     violation = ""
     try:
-        _trouble(world, Random(f"{seed} trouble"))
-        _faults(world, Random(f"{seed} faults"))
-        operate(world, Random(f"{seed} operations"), TROUBLE)
-        _switches(world, Random(f"{seed} switches"))
-        _worn(world, Random(f"{seed} worn"))
-        snapshots.plan(world, Random(f"{seed} snapshots"), TROUBLE)
-        world.loop.run(TROUBLE)
-        world.client.busy = False
-        settle(world)
+        if seed % REPAIRS == REPAIRS - 1 and not world.asynchronous:
+            repairs.play(world, Random(f"{seed} repairs"))
+        else:
+            _play(world, seed)
     except Violation as broken:
         violation = f"{world.loop.now:.3f}: {broken}"
     return Result(seed, violation, world.figures, world.tape)
+
+
+def _play(world: World, seed: int) -> None:
+    _trouble(world, Random(f"{seed} trouble"))
+    _faults(world, Random(f"{seed} faults"))
+    operate(world, Random(f"{seed} operations"), TROUBLE)
+    _switches(world, Random(f"{seed} switches"))
+    _worn(world, Random(f"{seed} worn"))
+    snapshots.plan(world, Random(f"{seed} snapshots"), TROUBLE)
+    world.loop.run(TROUBLE)
+    world.client.busy = False
+    settle(world)
 
 
 def _trouble(world: World, random: Random) -> None:

@@ -71,6 +71,7 @@ CHANGES = [
     volumes.ChangeMember(action="add", member="beta", **OF),
     volumes.ResizeVolume(**OF),
     volumes.VerifyVolume(member="beta", **OF),
+    volumes.RepairVolume(source="beta", **OF),
     volumes.FallBackVolume(**OF),
     volumes.AcceptLoss(**OF),
     volumes.ResolveSplit(discard="beta", **OF),

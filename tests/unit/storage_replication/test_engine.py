@@ -1,6 +1,5 @@
 """What an operator does to a volume in use, and the parts that the crash tester does not judge."""
 
-import asyncio
 import errno
 import tracemalloc
 from types import SimpleNamespace
@@ -9,18 +8,17 @@ from typing import Any
 import pytest
 from msgspec.structs import replace
 
-from holdfast.storage_replication.control import Resize, Verify
+from holdfast.storage_replication.control import Resize
 from holdfast.storage_replication.core import transitions
 from holdfast.storage_replication.data_path import orders
 from holdfast.storage_replication.data_path.node import NotNow
 from holdfast.storage_replication.engine import peer, verify
-from holdfast.storage_replication.engine.changes import ChangeRefused, Growth, add_member, repair
+from holdfast.storage_replication.engine.changes import ChangeRefused, Growth, add_member
 from holdfast.storage_replication.engine.peer import Lag
 from holdfast.storage_replication.engine.ports import (
     Differences,
     MemberLost,
     MemberSilent,
-    Repaired,
     ResyncStarted,
     VerifyCut,
 )
@@ -30,7 +28,7 @@ from tests.simulation.volumes.disks import SECTOR
 from tests.simulation.volumes.history import content
 from tests.simulation.volumes.reckoning import settle
 from tests.simulation.volumes.world import SIZE, World
-from tests.support.volume_world import quiet
+from tests.support.volume_world import quiet, repair
 
 
 def verified(world: World) -> list[Differences]:
@@ -86,7 +84,7 @@ def test_verify_finds_what_rotted_and_repair_cures_it(name: str, cached: bool) -
     blocks = {sector * SECTOR // 1024 for sector in rotten}
     told = {b for o, n in differences.ranges for b in range(o // 1024, (o + n) // 1024)}
     assert told == blocks
-    repair(leader, "b", differences.ranges)
+    repair(world, differences.ranges)
     world.loop.run(world.loop.now + 1.0)
     assert leader.upkeep.verify("b")
     world.loop.run(world.loop.now + 5.0)
@@ -94,34 +92,6 @@ def test_verify_finds_what_rotted_and_repair_cures_it(name: str, cached: bool) -
     assert other.data.memory == world.machines["a"].data.memory
     for machine in world.machines.values():
         assert machine.data.durable() == bytes(other.data.memory)
-
-
-@pytest.mark.parametrize("gone", [False, True])
-async def test_a_repair_of_many_places_lets_others_have_their_turns(gone: bool) -> None:
-    """Of a disk that seeks they take seconds, and a data path that stands still is killed."""
-    _, leader = quiet()
-    said: list[object] = []
-    node: Any = SimpleNamespace(primary=leader, role=leader, report=said.append)
-    await orders.Orders(node).carry_out(Verify(id=1, member="b", repair=True))
-    pread, read = leader.disk.file.pread, list[int]()
-
-    def counted(offset: int, length: int) -> bytes | bytearray:
-        read.append(offset)
-        return pread(offset, length)
-
-    leader.disk.file.pread = counted  # type: ignore[method-assign]
-    ranges = [(offset, 512) for offset in range(0, SIZE, 1024)]
-    node.on_event(Differences("b", ranges))
-    if gone:
-        del leader.members.peers["b"]
-    before = 0
-    while not said:
-        await asyncio.sleep(0)
-        assert len(read) - before <= orders.AT_ONCE
-        before = len(read)
-    (repaired,) = said
-    assert repaired == Repaired("b", len(ranges), "it is no longer a member" if gone else "")
-    assert read == ([] if gone else [offset for offset, _ in ranges])
 
 
 def test_verify_takes_no_write_under_way_for_a_difference() -> None:
@@ -145,7 +115,7 @@ def test_what_verify_does_not_count_it_says(monkeypatch: pytest.MonkeyPatch) -> 
         assert leader.upkeep.verify("b")
         world.loop.run(world.loop.now + 5.0)
         found.append(verified(world)[-1])
-        repair(leader, "b", found[-1].ranges)
+        repair(world, found[-1].ranges)
         world.loop.run(world.loop.now + 1.0)
     assert [(len(one.ranges), one.complete) for one in found] == [(2, False), (1, True), (0, True)]
 
@@ -168,7 +138,7 @@ def test_what_a_member_cannot_read_differs_and_is_repaired() -> None:
     world.loop.run(world.loop.now + 5.0)
     (told,) = verified(world)
     assert told.ranges == [(4 * SECTOR, 2 * SECTOR)]
-    repair(leader, "b", told.ranges)
+    repair(world, told.ranges)
     world.loop.run(world.loop.now + 1.0)
     assert other.data.bad == set()
     assert other.disk is not None

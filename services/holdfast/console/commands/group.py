@@ -15,7 +15,8 @@ from holdfast.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.client.groups import UNDER_WAY_WITHIN, Outcome, request_and_wait
 from holdfast.client.leader import status_where
 from holdfast.client.terminal import Console
-from holdfast.client.volumes import accept_loss_on
+from holdfast.client.volume_view import switchover_warnings
+from holdfast.client.volumes import accept_loss_on, volumes_of
 from holdfast.config import ClusterFile
 from holdfast.errors import HoldfastError
 from holdfast.kinds.adoptable import stays_behind
@@ -62,7 +63,7 @@ async def switchover(
     if at is None and not cancel:
         request = _request("switchover", group, to, reason)
         bus = await which.connect()
-        await _warn_of_local_data(bus, group)
+        await _warn(bus, which, group, to)
         return await _carry_out(bus, request, timeout, json=json)
     if cancel and (at is not None or to is not None):
         cure = "give it alone; a new --at replaces the earlier one by itself"
@@ -71,15 +72,24 @@ async def switchover(
     later = ScheduleRequest(
         group=group, at=due, target=to, operator=getpass.getuser(), reason=reason
     )
-    return await _schedule(await which.connect(), later, timeout, json=json)
+    bus = await which.connect()
+    if not cancel:
+        await _warn(bus, which, group, to)
+    return await _schedule(bus, later, timeout, json=json)
 
 
-async def _warn_of_local_data(bus: Bus, group: str) -> None:
+async def _warn(bus: Bus, which: Which, group: str, target: str | None) -> None:
+    """Of data that a switchover leaves behind, and of copies that differ."""
     status = await status_where(bus, lambda _: True, UNDER_WAY_WITHIN)
-    for found in (one for one in (status.groups if status else []) if one.group == group):
-        for resource, data in found.local_data.items():
-            text = escape(stays_behind(group, resource, data))
-            Console(stderr=True, highlight=False, soft_wrap=True).print(f"[yellow]! {text}[/]")
+    if status is None:
+        return
+    found = (one for one in status.groups if one.group == group)
+    texts = [stays_behind(group, *data) for one in found for data in one.local_data.items()]
+    if any(one.pulse.differs for one in status.volumes):
+        cluster = await newest(bus, which.find().cluster, status.configuration)
+        texts += switchover_warnings(status.volumes, volumes_of(cluster, group), target)
+    for text in texts:
+        Console(stderr=True, highlight=False, soft_wrap=True).print(f"[yellow]! {escape(text)}[/]")
 
 
 async def _schedule(bus: Bus, request: ScheduleRequest, timeout: float, *, json: bool) -> int:

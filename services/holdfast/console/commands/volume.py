@@ -1,8 +1,7 @@
-"""`holdfast volume`: show, create, verify, grow and repair volumes and their copies."""
+"""`holdfast volume`: show, create and grow volumes and their copies."""
 
 import getpass
 import sys
-from functools import partial
 from typing import Literal
 
 import msgspec
@@ -26,7 +25,6 @@ from holdfast.config.volume_check import copied, replicated
 from holdfast.config.volumes import CopiedVolume, DrbdVolume
 from holdfast.console import volume_progress
 from holdfast.console.config import volumes
-from holdfast.events.sentences import describe
 from holdfast.structs import replace
 from holdfast.wire import StatusReply
 from holdfast.wire.volumes import (
@@ -35,7 +33,6 @@ from holdfast.wire.volumes import (
     FallBackVolume,
     ResizeVolume,
     ResolveSplit,
-    VerifyVolume,
     VolumeRequest,
 )
 
@@ -113,10 +110,10 @@ async def create(
         node = content_of or await _whole(bus, volume) or next(iter(config.members))
         if isinstance(config, DrbdVolume):
             (peer,) = config.members.keys() - {node}
-            if code := await _carry_out(bus, peer, _change("add", volume, peer, overwrite)):
+            if code := await carry_out(bus, peer, _change("add", volume, peer, overwrite)):
                 return code
         request = CreateVolume(volume=volume, operator=getpass.getuser(), overwrite=overwrite)
-        code = await _carry_out(bus, node, request)
+        code = await carry_out(bus, node, request)
         return code or await _ready(bus, volume, node, timeout)
     finally:
         await bus.close()
@@ -155,7 +152,7 @@ async def members(
     try:
         drbd = any(one.pulse.driver == "drbd" for one in await statuses(bus, volume))
         asked = node if drbd else await _primary(bus, volume)
-        code = await _carry_out(bus, asked, _change(action, volume, node, overwrite))
+        code = await carry_out(bus, asked, _change(action, volume, node, overwrite))
         if code or action == "remove" or not (wait or sys.stdout.isatty()):
             return code
         in_sync = await volume_progress.until_in_sync(bus, volume, node)
@@ -184,48 +181,9 @@ async def resolve(volume: str, /, *, discard: str, which: Which = DEFAULT_CLUSTE
             return 1
         request = ResolveSplit(volume=volume, discard=discard, operator=getpass.getuser())
         (survivor,) = config.members.keys() - {discard}
-        return await _carry_out(bus, discard, request) or await _carry_out(bus, survivor, request)
+        return await carry_out(bus, discard, request) or await carry_out(bus, survivor, request)
     finally:
         await bus.close()
-
-
-async def verify(
-    volume: str,
-    node: str,
-    /,
-    *,
-    repair: bool = False,
-    wait: bool = False,
-    which: Which = DEFAULT_CLUSTER,
-) -> int:
-    """Compare a copy with the primary's in the background. Exit code 0: begun; 1: refused.
-
-    Parameters
-    ----------
-    volume
-        The volume.
-    node
-        The node of the copy.
-    repair
-        Overwrite what differs with what the primary has.
-    wait
-        Show the progress and the result, as on a terminal. Exit code 1: the copies still differ, or
-        were not compared to the end. Ctrl-C ends only the waiting.
-    """
-    bus = await which.connect()
-    try:
-        request = VerifyVolume(
-            volume=volume, member=node, repair=repair, operator=getpass.getuser()
-        )
-        begin = partial(_carry_out, bus, await _primary(bus, volume), request)
-        if not (wait or sys.stdout.isatty()):
-            return await begin()
-        equal, events = await volume_progress.compare(bus, volume, node, begin, repair=repair)
-    finally:
-        await bus.close()
-    for envelope in events:
-        Console(highlight=False, soft_wrap=True).print(describe(envelope), markup=False)
-    return 0 if equal else 1
 
 
 async def resize(
@@ -248,7 +206,7 @@ async def resize(
     bus = await which.connect()
     try:
         request = ResizeVolume(volume=volume, operator=getpass.getuser())
-        if code := await _carry_out(bus, await _primary(bus, volume), request):
+        if code := await carry_out(bus, await _primary(bus, volume), request):
             return code
         cluster = (await configurations.fetch(bus)).cluster()
         if volume not in replicated(cluster):
@@ -277,7 +235,7 @@ async def fallback(volume: str, node: str, /, *, which: Which = DEFAULT_CLUSTER)
             Console(highlight=False).print(f"[bold red]refused:[/] {escape(reason)}")
             return 1
         request = FallBackVolume(volume=volume, operator=getpass.getuser())
-        return await _carry_out(bus, node, request)
+        return await carry_out(bus, node, request)
     finally:
         await bus.close()
 
@@ -296,7 +254,8 @@ def _change(
     )
 
 
-async def _carry_out(bus: Bus, node: str, request: VolumeRequest) -> int:
+async def carry_out(bus: Bus, node: str, request: VolumeRequest) -> int:
+    """Ask a node's storage service, and print its answer. Returns the exit code."""
     console = Console(highlight=False, soft_wrap=True)
     answer = await ask_storage(bus, node, request)
     if not answer.ok:

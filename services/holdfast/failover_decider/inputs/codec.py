@@ -19,6 +19,8 @@ from holdfast.lease import VoterState
 from holdfast.wire import MAX_SNAPSHOT_BYTES, Refused, SnapshotReply
 
 MAX_UNPACKED = 16 * 1024 * 1024
+_LATER_OF_COPIES = ("stale", "differs", "differs_from")
+"""Fields of `VolumePulse` that a snapshot has only while they are set."""
 
 
 class UnknownShape(HoldfastError):
@@ -115,9 +117,15 @@ def decode_state(raw: bytes) -> State:
 
 
 def encode_snapshot(snapshot: Snapshot) -> bytes:
-    """A snapshot without its secrets, and without a field that earlier consoles would refuse."""
+    """A snapshot without its secrets, and without fields that earlier consoles would refuse."""
     state = msgspec.structs.replace(without_secrets(snapshot.state), books_fence_wait=msgspec.UNSET)
-    return _encoder.encode(msgspec.structs.replace(snapshot, state=state))
+    plain = msgspec.msgpack.decode(_encoder.encode(msgspec.structs.replace(snapshot, state=state)))
+    for node in plain["state"]["nodes"].values():
+        for copy in node["volumes"]:
+            del copy["undoes_repairs"]  # no rule reads it
+            for key in [key for key in _LATER_OF_COPIES if not copy[key]]:
+                del copy[key]
+    return _encoder.encode(plain)
 
 
 def decode_snapshot(raw: bytes) -> Snapshot:

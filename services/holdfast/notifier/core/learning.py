@@ -42,7 +42,9 @@ from holdfast.probes import ProbeName
 from holdfast.rules import Rule
 from holdfast.wire.notifier import Acknowledgement
 
-NEWS = frozenset({"volume_loss_accepted", "role_command_failed", "spool_set_aside"})
+NEWS = frozenset(
+    {"volume_loss_accepted", "volume_range_recovered", "role_command_failed", "spool_set_aside"}
+)
 """Events that are told once, and have no end."""
 GATHER_NEWS = 5.0
 SKEW = 10.0

@@ -44,6 +44,7 @@ from holdfast.storage_replication.control.messages import (
     Message,
     Order,
     Promote,
+    Repair,
     Resize,
     SetMembers,
     State,
@@ -77,6 +78,7 @@ __all__ = [
     "Message",
     "Order",
     "Promote",
+    "Repair",
     "Resize",
     "SetMembers",
     "State",
@@ -100,7 +102,17 @@ class BadControl(HoldfastError):
 
 
 FromService = (
-    Promote | Demote | SetMembers | Resize | Verify | FallBack | Doubt | Lease | Admit | Answer
+    Promote
+    | Demote
+    | SetMembers
+    | Resize
+    | Verify
+    | Repair
+    | FallBack
+    | Doubt
+    | Lease
+    | Admit
+    | Answer
 )
 FromDataPath = State | Ask | DataPathEvent | Done | Failed
 

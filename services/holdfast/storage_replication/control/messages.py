@@ -135,7 +135,22 @@ class Verify(Order, frozen=True, kw_only=True, tag="verify"):
 
     member: str
     repair: bool = False
-    """Overwrite what differs on the member with what the primary has."""
+    """Then a guarded `Repair` from the primary. Only services of earlier versions ask for it."""
+
+
+class Repair(Order, frozen=True, kw_only=True, tag="repair"):
+    """Save what every copy holds in these ranges, then give the primary and these members the
+    content of `source`. Primary only, and only if `State.version` is at least 1. Done: it has
+    begun; `DataPathEvent(Repaired)` tells the result, or why it was refused."""
+
+    members: list[str] = []
+    ranges: list[tuple[int, int]] = []
+    source: str = ""
+    """Empty: the majority, block by block."""
+    guarded: bool = False
+    """Refuse if a majority contradicts the source."""
+    undo: bool = False
+    """Instead, undo the last repair that is saved here."""
 
 
 class FallBack(Order, frozen=True, kw_only=True, tag="fall_back"):

@@ -21,6 +21,7 @@ def create(
         uuid=uuid,
         size=size,
         in_sync=[source],
+        verify_monthly=True,
         members={name: MemberRecord(overwrite=overwrite) for name in members},
     )
 
@@ -32,6 +33,7 @@ def create_blank(volume: str, uuid: str, size: int, members: list[str]) -> Volum
         uuid=uuid,
         size=size,
         in_sync=members,
+        verify_monthly=True,
         members={name: MemberRecord(blank=True) for name in members},
     )
 

@@ -20,6 +20,7 @@ from holdfast.storage_replication.control import (
     Member,
     Order,
     Promote,
+    Repair,
     Resize,
     SetMembers,
     Verify,
@@ -27,7 +28,7 @@ from holdfast.storage_replication.control import (
 from holdfast.storage_replication.data_path.completion import ended, resolver
 from holdfast.storage_replication.data_path.control_socket import Service
 from holdfast.storage_replication.data_path.node import Node, NotNow
-from holdfast.storage_replication.engine.changes import Growth, add_member, repair
+from holdfast.storage_replication.engine.changes import Growth, add_member
 from holdfast.storage_replication.engine.ports import (
     Differences,
     Event,
@@ -36,13 +37,12 @@ from holdfast.storage_replication.engine.ports import (
     VerifyCut,
 )
 from holdfast.storage_replication.engine.primary import Primary
+from holdfast.storage_replication.engine.repair import Repair as RunningRepair
 
 DEADLINE = 20.0
 """Seconds until an order that waits for others fails; it may be repeated."""
 FINISH_WITHIN = 0.8
 """Seconds for the last generation at a stop. Without it the next start only compares more."""
-AT_ONCE = 16
-"""Places that a repair overwrites in one turn of the loop."""
 
 _log = logging.getLogger("holdfast.control")
 
@@ -61,6 +61,7 @@ class Orders:
         self._node = node
         self._tasks: set[asyncio.Task[None]] = set()
         self._repairing: set[str] = set()
+        self._last_repair: RunningRepair | None = None
         self._growing: asyncio.Future[int] | None = None
         self._going_back: asyncio.Task[None] | None = None
         node.on_event = self._event
@@ -114,6 +115,8 @@ class Orders:
                 await self._resize(order.size)
             case Verify():
                 self._verify(order)
+            case Repair():
+                self._repair(order)
             case FallBack():
                 return await self._fall_back(order)
             case Doubt():
@@ -261,22 +264,31 @@ class Orders:
             self._repairing.discard(event.member)
         if isinstance(event, Differences) and event.member in self._repairing:
             self._repairing.discard(event.member)
-            asyncio.get_running_loop().call_soon(self._repair, event, 0)
+            if event.ranges:
+                asyncio.get_running_loop().call_soon(self._repair_found, event)
 
-    def _repair(self, found: Differences, done: int) -> None:
-        """Some places in each turn of the loop: they must be read, from wherever they are."""
-        problem, next_ones = "", found.ranges[done : done + AT_ONCE]
+    def _repair_found(self, found: Differences) -> None:
+        """For `Verify.repair`."""
+        own = self._node.disk.superblock.member
+        order = Repair(id=0, members=[found.member], ranges=found.ranges, source=own, guarded=True)
         try:
-            repair(self._node.primary, found.member, next_ones)
-        except HoldfastError as error:
-            problem = error.problem
-        except OSError as error:
-            problem = error.strerror or str(error)
-        done += len(next_ones)
-        if problem or done == len(found.ranges):
-            self._node.report(Repaired(found.member, len(found.ranges), problem))
+            self._repair(order)
+        except NotNow as error:
+            self._node.report(Repaired(found.member, len(found.ranges), error.problem))
+
+    def _repair(self, order: Repair) -> None:
+        primary, last = self._node.primary, self._last_repair
+        if last is not None and last.running and last.primary is primary:
+            raise self._not_now("it is being repaired already", "wait until that has ended")
+        if not (order.members or order.undo):
+            raise self._not_now("no member is named", "name one of `State.members`")
+        if any(not 0 <= offset < offset + size <= primary.size for offset, size in order.ranges):
+            raise self._not_now("a range is not within the volume", "verify it again")
+        repair = self._last_repair = RunningRepair(primary, self._node.report)
+        if order.undo:
+            repair.undo()
         else:
-            asyncio.get_running_loop().call_soon(self._repair, found, done)
+            repair.begin(order.ranges, order.source, order.members, guarded=order.guarded)
 
     def _not_now(self, problem: str, cure: str) -> NotNow:
         return NotNow(

@@ -3,9 +3,9 @@
 from collections.abc import Callable
 
 from holdfast.errors import HoldfastError
-from holdfast.storage_replication.engine.frames import MAX_PAYLOAD, Kind
+from holdfast.storage_replication.engine.frames import Kind
 from holdfast.storage_replication.engine.growth import blank
-from holdfast.storage_replication.engine.peer import FED, Peer, Phase
+from holdfast.storage_replication.engine.peer import FED, Peer
 from holdfast.storage_replication.engine.ports import Settings
 from holdfast.storage_replication.engine.primary import Primary
 from holdfast.storage_replication.engine.promotion import Other, add_peer
@@ -30,31 +30,6 @@ def add_member(
     add_peer(primary, settings, name, Other(False, asynchronous), known=False, same=False)
     primary.members.recount()
     _keep_map(primary, primary.members.peers[name], done)
-
-
-def repair(primary: Primary, member: str, ranges: list[tuple[int, int]]) -> None:
-    """Overwrite what `verify` found different on a member with what the primary reads, and here,
-    too: it may be this disk that has lost what only the cache still shows.
-
-    Raises ChangeRefused, OSError.
-    """
-    peer = primary.members.peers.get(member)
-    if peer is None or peer.phase is not Phase.STREAMING:
-        raise ChangeRefused(
-            f"it is {peer.phase.value if peer else 'no longer a member'}",
-            place=f"member {member}",
-            cure="wait until it is in sync",
-        )
-    stream = primary.stream
-    # Above every flush so far: before the one below is done, the member lets go of none of it.
-    stream.seq += 1
-    for start, size in ranges:
-        for offset in range(start, start + size, MAX_PAYLOAD):
-            length = min(MAX_PAYLOAD, start + size - offset)
-            data = bytes(primary.disk.file.pread(offset, length))
-            primary.disk.file.pwrite(offset, data)
-            stream.send(peer, Kind.WRITE, offset=offset, length=length, payload=data)
-    stream.barrier()
 
 
 class Growth:

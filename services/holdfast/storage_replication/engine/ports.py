@@ -189,6 +189,18 @@ class Repaired(Event, frozen=True):
     ranges: int
     problem: str = ""
     """Why not; empty: it was."""
+    source: str = ""
+    """The copy whose content was taken; empty: the majority's."""
+    changed: list[str] = []
+    """The copies that were written to."""
+    saved: str = ""
+    """The file in the primary's state folder that lists what the copies held."""
+    undo: bool = False
+    """This was the undo of that repair."""
+    skipped: int = 0
+    """Blocks that were left alone, because they had changed since they were saved."""
+    unfinished: bool = False
+    """The primary keeps a repair that was interrupted, and must be undone."""
 
 
 class RangeRecovered(Event, frozen=True):

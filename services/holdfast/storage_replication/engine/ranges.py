@@ -1,7 +1,7 @@
 """Reads and writes a range of single copies: for repairs, and where the own disk cannot be read."""
 
 import errno
-from collections.abc import Callable
+from collections.abc import Callable, Collection
 from functools import partial
 
 from holdfast.storage_replication.engine.admission import DeferredWrite, all_done
@@ -46,9 +46,16 @@ class Ranges:
             peer.fetches.append((offset, length, done))
             self._stream.send(peer, Kind.FETCH, offset=offset, length=length)
 
-    def rewrite(self, watch: Watch, contents: dict[str, bytes], done: Done) -> None:
+    def rewrite(
+        self,
+        watch: Watch,
+        contents: dict[str, bytes],
+        done: Done,
+        compared: Collection[str] | None = None,
+    ) -> None:
         """Durably give each named copy its content for a watched range of at most MAX_PAYLOAD.
 
+        A member that is not among the `compared` copies is added with the primary's content.
         ESTALE: a client has written there. ENOTCONN: a named member does not have all writes.
         """
         stream, refusal = self._stream, 0
@@ -56,10 +63,13 @@ class Ranges:
         def apply(offset: int, length: int, _began: float) -> int:
             nonlocal refusal
             ready = {name for name, peer in stream.peers.items() if peer.phase is Phase.STREAMING}
+            own = stream.disk.superblock.member
             if watch.written:
                 refusal = errno.ESTALE
-            elif contents.keys() - ready - {stream.disk.superblock.member}:
+            elif contents.keys() - ready - {own}:
                 refusal = errno.ENOTCONN
+            if compared is not None and own in contents:
+                contents.update(dict.fromkeys(ready - set(compared), contents[own]))
             return 0 if refusal else stream.rewrite(offset, length, contents)
 
         def ended(error: int) -> None:

@@ -12,6 +12,7 @@ from holdfast.events.storage import VolumeSetChanged
 from holdfast.events.system import OperatorRequest
 from holdfast.ids import uuid7
 from holdfast.probes import ProbeName
+from holdfast.storage_replication.control import DataPathEvent
 from holdfast.storage_replication.core.signals import Observation, Signals
 from holdfast.volumes import VolumeRecord
 from holdfast.wire import SignalSummary
@@ -34,6 +35,8 @@ class Reports:
     def __init__(self, node: str, emit: Callable[[Draft], object], changed: Callable[[], None]):
         self._emit, self._changed = emit, changed
         self.signals = Signals(node)
+        self.listeners: dict[str, Callable[[DataPathEvent], None]] = {}
+        """By volume: is told of each event of its data path."""
 
     @property
     def failing(self) -> tuple[SignalSummary, ...]:

@@ -113,19 +113,56 @@ def _(data: storage.VolumeVerifyCut) -> str:
 
 @say.register
 def _(data: storage.VolumeRepaired) -> str:
-    what = f"Volume {data.volume} on {data.member}"
+    what, ranges = f"Volume {data.volume}", number(data.ranges, "range")
+    copies = ", ".join(data.changed)
+    if data.undo and data.problem:
+        return f"The repair of volume {data.volume} was not undone: {data.problem}"
+    if data.undo:
+        kept = f"; {number(data.skipped, 'block')} written since then kept" if data.skipped else ""
+        return f"The repair of volume {data.volume} was undone on {copies or 'no copy'}{kept}"
+    undo = f"`holdfast volume repair {data.volume} --undo`"
+    if data.problem and data.unfinished and data.saved:
+        return (
+            f"The repair of volume {data.volume} was interrupted: {data.problem}; then run {undo}"
+        )
+    undoes = f"; {undo} undoes it" if data.saved else ""
     if data.problem:
-        return f"{what} was not repaired: {data.problem}"
-    return f"{what} was repaired in {number(data.ranges, 'range')} from the copy on {data.node}"
+        return f"{what} was not {'fully ' if copies else ''}repaired: {data.problem}{undoes}"
+    if not data.ranges:
+        return f"{what} needs no repair: no difference was found"
+    source = data.source or ("" if data.saved else data.node)
+    origin = f"the copy on {source}" if source else "the majority of its copies"
+    return f"{what} on {copies or data.member} was repaired in {ranges} from {origin}{undoes}"
 
 
 @say.register
 def _(data: storage.VolumeVerified) -> str:
     found = number(data.differences, "difference") if data.differences else "no difference"
+    if data.ranges:
+        found += f" at {_first(data.ranges, data.differences)}"
     if data.unreadable:
         found += f"; {data.node} cannot read {', '.join(data.unreadable)}"
+    if data.files:
+        found += f"; files: {_first(data.files, len(data.files))}"
+    if data.files_note:
+        found += f"; {data.files_note}"
+    if data.outvoted:
+        found += f"; the majority contradicts {', '.join(data.outvoted)}"
     more = "" if data.complete else "; more differences remain: compare again"
     return f"Volume {data.volume} on {data.member} was compared with {data.node}: {found}{more}"
+
+
+def _first(names: list[str], count: int) -> str:
+    return ", ".join(names[:3]) + (", ..." if count > 3 else "")
+
+
+@say.register
+def _(data: storage.VolumeRangeRecovered) -> str:
+    more = f" and {number(data.ranges - 1, 'other range')}" if data.ranges > 1 else ""
+    return (
+        f"The disk of volume {data.volume} on {data.node} could not read {data.length} bytes at "
+        f"{data.offset}{more}; they were restored from {data.member}. Check that disk"
+    )
 
 
 @say.register

@@ -11,6 +11,7 @@ from holdfast.events.storage import (
     VolumeFrozen,
     VolumeMemberJoined,
     VolumeMemberLost,
+    VolumeRangeRecovered,
     VolumeRepaired,
     VolumeResyncFinished,
     VolumeResyncStarted,
@@ -38,6 +39,7 @@ from holdfast.storage_replication.engine.ports import (
     Thawed,
     VerifyCut,
 )
+from holdfast.storage_replication.shell.affected_files import Affected
 from holdfast.storage_replication.shell.reports import Cause, Reports
 
 _SHOWN = 16
@@ -62,6 +64,8 @@ def publish_event(reports: Reports, volume: str, node: str, reported: DataPathEv
         reports.publish(volume, data, cause)
     if isinstance(what, MemberJoined):
         reports.member(volume, epoch, member, "")
+    if (listener := reports.listeners.get(volume)) is not None:
+        listener(reported)
 
 
 def _event(volume: str, node: str, reported: DataPathEvent) -> EventData | None:
@@ -75,8 +79,6 @@ def _event(volume: str, node: str, reported: DataPathEvent) -> EventData | None:
             return VolumeMemberJoined(volume=volume, node=node, epoch=epoch, member=member)
         case MemberSilent():
             return None  # the signal says it all
-        case RangeRecovered():
-            return None  # the data path's log has it
         case Frozen(members):
             return VolumeFrozen(volume=volume, node=node, epoch=epoch, members=members)
         case Thawed():
@@ -99,27 +101,61 @@ def _event(volume: str, node: str, reported: DataPathEvent) -> EventData | None:
             return VolumeFallbackLost(volume=volume, node=node, epoch=epoch)
         case FellBack():
             return VolumeFellBack(volume=volume, node=node, epoch=epoch)
-        case VerifyCut(member, reason):
-            return VolumeVerifyCut(
-                volume=volume, node=node, epoch=epoch, member=member, reason=reason[:1000]
-            )
-        case Repaired(member, ranges, problem):
-            return VolumeRepaired(
-                volume=volume,
-                node=node,
-                epoch=epoch,
-                member=member,
-                ranges=ranges,
-                problem=problem[:1000],
-            )
-        case Differences(member, ranges, unreadable, complete):
-            return VolumeVerified(
-                volume=volume,
-                node=node,
-                epoch=epoch,
-                member=member,
-                differences=len(ranges),
-                ranges=[f"{offset}+{length}" for offset, length in ranges[:_SHOWN]],
-                unreadable=[f"{offset}+{length}" for offset, length in unreadable[:_SHOWN]],
-                complete=complete,
-            )
+        case Differences() | VerifyCut() | Repaired() | RangeRecovered():
+            return None  # `verification` publishes them
+
+
+def recovered(
+    volume: str, node: str, epoch: int, last: RangeRecovered, ranges: int
+) -> VolumeRangeRecovered:
+    """The event for so many ranges that were taken from a member."""
+    return VolumeRangeRecovered(
+        volume=volume,
+        node=node,
+        epoch=epoch,
+        member=last.member,
+        offset=last.offset,
+        length=last.length,
+        ranges=ranges,
+    )
+
+
+def verified(
+    volume: str, node: str, epoch: int, found: Differences, affected: Affected, outvoted: list[str]
+) -> VolumeVerified:
+    """The event for the comparison of one member."""
+    return VolumeVerified(
+        volume=volume,
+        node=node,
+        epoch=epoch,
+        member=found.member,
+        differences=len(found.ranges),
+        ranges=[f"{offset}+{length}" for offset, length in found.ranges[:_SHOWN]],
+        unreadable=[f"{offset}+{length}" for offset, length in found.unreadable[:_SHOWN]],
+        complete=found.complete,
+        files=affected.files,
+        files_note=affected.note,
+        outvoted=outvoted,
+    )
+
+
+def ended(volume: str, node: str, epoch: int, result: VerifyCut | Repaired) -> EventData:
+    """The event for a comparison that was cut off, or for the end of a repair."""
+    if isinstance(result, VerifyCut):
+        return VolumeVerifyCut(
+            volume=volume, node=node, epoch=epoch, member=result.member, reason=result.reason[:1000]
+        )
+    return VolumeRepaired(
+        volume=volume,
+        node=node,
+        epoch=epoch,
+        member=result.member,
+        ranges=result.ranges,
+        problem=result.problem.replace("repair VOLUME", f"repair {volume}")[:1000],
+        source=result.source,
+        changed=result.changed,
+        saved=result.saved,
+        undo=result.undo,
+        skipped=result.skipped,
+        unfinished=result.unfinished,
+    )

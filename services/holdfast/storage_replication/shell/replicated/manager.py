@@ -13,6 +13,7 @@ from holdfast.config.volumes import ReplicatedVolume
 from holdfast.service import Runtime
 from holdfast.storage_replication import control
 from holdfast.storage_replication.control import MemberState, State
+from holdfast.storage_replication.core import differences
 from holdfast.storage_replication.core.pulse import pulse
 from holdfast.storage_replication.shell.epoch_store import EpochStore
 from holdfast.storage_replication.shell.filesystems import FilesystemGrowth
@@ -26,6 +27,7 @@ from holdfast.storage_replication.shell.replicated.local_copy import (
     local_copy_of,
 )
 from holdfast.storage_replication.shell.replicated.requests import carry_out
+from holdfast.storage_replication.shell.replicated.verification import Verification
 from holdfast.storage_replication.shell.reports import Reports
 from holdfast.structs import replace
 from holdfast.telemetry.metrics import MEMBER, VOLUME
@@ -93,6 +95,7 @@ class ReplicatedVolumes:
         self.agents: dict[str, Agent] = {}
         self._creations: dict[str, AutoCreation] = {}
         self._filesystems: dict[str, FilesystemGrowth] = {}
+        self._verifications: dict[str, Verification] = {}
         self._tasks: dict[str, list[asyncio.Task[None]]] = {}
         self._subscribed: set[str] = set()
         """Nodes whose pulses are heard."""
@@ -114,7 +117,10 @@ class ReplicatedVolumes:
                 new.append(name)
             else:
                 agent.copy.config = replace(
-                    agent.copy.config, size=config.size, nbd_clients=config.nbd_clients
+                    agent.copy.config,
+                    size=config.size,
+                    nbd_clients=config.nbd_clients,
+                    verify_every=config.verify_every,
                 )
                 agent.growth.wake()
         return new
@@ -146,6 +152,10 @@ class ReplicatedVolumes:
         self._filesystems[name] = FilesystemGrowth(
             name, rt.place, str(copy.socket), lambda: rt.cluster, served_size
         )
+        self._verifications[name] = Verification(
+            agent, lambda: rt.cluster, lambda: any(one.busy for one in self._verifications.values())
+        )
+        self.reports.listeners[name] = self._verifications[name].on_event
         if agent.in_use:
             removal.save_copy(copy)
 
@@ -158,6 +168,7 @@ class ReplicatedVolumes:
             self._tasks[name] = [
                 spawn(agent.run(), f"volume {name}"),
                 spawn(self._filesystems[name].run(), f"file system of {name}"),
+                spawn(self._verifications[name].run(), f"verifies of {name}"),
             ]
             if (record := self.record_store.record(name)) is not None:
                 agent.recorded(record)
@@ -173,6 +184,7 @@ class ReplicatedVolumes:
                 for task in self._tasks.pop(name):
                     task.cancel()
                 del self.agents[name], self._creations[name], self._filesystems[name]
+                del self._verifications[name], self.reports.listeners[name]
                 self.reports.forget_members(name)
                 self.reports.forget(name)
                 self._changed()
@@ -228,8 +240,13 @@ class ReplicatedVolumes:
         creation, filesystem = self._creations[copy.volume], self._filesystems[copy.volume]
         problem = agent.supervisor.problem if record else creation.problem
         outside = record is not None and copy.node not in record.members
+        differs, differs_from = differences.known(record, copy.node) if record else (0, "")
+        state = agent.supervisor.state
         return replace(
             pulse(copy, record, agent.supervisor.state, problem, now, creation.blank),
+            differs=differs,
+            differs_from=differs_from,
+            undoes_repairs=state is not None and state.version > 0,
             filled=filesystem.filled,
             not_grown=(agent.growth.problem or filesystem.problem)[:500],
             earlier_tls=agent.supervisor.earlier_tls,
@@ -247,4 +264,4 @@ class ReplicatedVolumes:
             return VolumeAnswer(
                 ok=False, text=f"{self._rt.place} has no copy of a volume {request.volume}"
             )
-        return await carry_out(agent, request)
+        return await carry_out(agent, request, self._verifications[request.volume].begin)

@@ -1,11 +1,13 @@
 """Carries out and answers operators' requests for a replicated volume."""
 
+from collections.abc import Awaitable, Callable
+
 from holdfast import clock
 from holdfast.config.volumes import size_in_bytes
 from holdfast.errors import HoldfastError
 from holdfast.events.storage import VolumeCreated
 from holdfast.ids import uuid7
-from holdfast.storage_replication.control import FallBack, State, Verify
+from holdfast.storage_replication.control import FallBack, State
 from holdfast.storage_replication.core import membership, transitions
 from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.storage_replication.shell.replicated.agent import Agent
@@ -17,6 +19,7 @@ from holdfast.wire.volumes import (
     ChangeMember,
     CreateVolume,
     FallBackVolume,
+    RepairVolume,
     ResizeVolume,
     ResolveSplit,
     VerifyVolume,
@@ -33,11 +36,19 @@ CREATE_WITHIN = 30.0
 """Seconds: a cluster that has just been started may still be making the bucket."""
 
 
-async def carry_out(agent: Agent, request: VolumeRequest) -> VolumeAnswer:
-    """To its end, or to where it goes on by itself. A refusal is an answer, not an exception."""
+Compare = Callable[[VerifyVolume | RepairVolume, Cause], Awaitable[str]]
+
+
+async def carry_out(
+    agent: Agent, request: VolumeRequest, compare: Compare | None = None
+) -> VolumeAnswer:
+    """To its end, or to where it goes on by itself. A refusal is an answer, not an exception.
+
+    `compare` begins a verify or a repair.
+    """
     cause = agent.reports.request_received(request)
     try:
-        text = await _done(agent, request, cause)
+        text = await _done(agent, request, cause, compare)
     except HoldfastError as error:
         return VolumeAnswer(
             ok=False, text=f"{error.problem}; {error.cure}"[:1000], incident=cause.incident
@@ -45,7 +56,7 @@ async def carry_out(agent: Agent, request: VolumeRequest) -> VolumeAnswer:
     return VolumeAnswer(ok=True, text=text[:1000], incident=cause.incident)
 
 
-async def _done(agent: Agent, request: VolumeRequest, cause: Cause) -> str:
+async def _done(agent: Agent, request: VolumeRequest, cause: Cause, compare: Compare | None) -> str:
     match request:
         case CreateVolume():
             return await _create(agent, request, cause)
@@ -53,8 +64,9 @@ async def _done(agent: Agent, request: VolumeRequest, cause: Cause) -> str:
             return await _member(agent, request, cause)
         case ResizeVolume():
             return await _resize(agent)
-        case VerifyVolume():
-            return await _verify(agent, request)
+        case VerifyVolume() | RepairVolume():
+            assert compare is not None
+            return await compare(request, cause)
         case FallBackVolume():
             return await _fall_back(agent, cause)
         case AcceptLoss():
@@ -115,7 +127,7 @@ def _created(record: VolumeRecord, node: str, request: CreateVolume) -> str:
 
 
 async def _member(agent: Agent, request: ChangeMember, cause: Cause) -> str:
-    state, _, _ = _primary(agent)
+    state, _, _ = served(agent)
     node, member = agent.copy.node, request.member
     if request.action == "add":
         if member not in agent.copy.hosts:
@@ -147,7 +159,7 @@ async def _member(agent: Agent, request: ChangeMember, cause: Cause) -> str:
 
 async def _resize(agent: Agent) -> str:
     """The volume grows by itself. This waits for that."""
-    _, _, record = _primary(agent)
+    _, _, record = served(agent)
     wanted, place = size_in_bytes(agent.copy.config.size), f"volume {agent.volume}"
     if wanted < record.size:
         raise ChangeRefused(
@@ -161,7 +173,7 @@ async def _resize(agent: Agent) -> str:
             place=place,
             cure="every copy needs room for the new size; the volume then grows by itself",
         )
-    if _primary(agent)[2].size == record.size and not agent.growth.unreported:
+    if served(agent)[2].size == record.size and not agent.growth.unreported:
         raise ChangeRefused(
             f"there is nothing to grow: it has the {wanted} bytes of the configuration in use",
             place=place,
@@ -169,14 +181,6 @@ async def _resize(agent: Agent) -> str:
         )
     agent.growth.unreported = False
     return f"it has grown to {wanted} bytes"
-
-
-async def _verify(agent: Agent, request: VerifyVolume) -> str:
-    _, client, _ = _primary(agent)
-    await client.order(
-        lambda n: Verify(id=n, member=request.member, repair=request.repair), within=WITHIN
-    )
-    return "begun; `holdfast volume status` shows how far it is, `volume_verified` what was found"
 
 
 async def _fall_back(agent: Agent, cause: Cause) -> str:
@@ -232,7 +236,7 @@ async def _accept_loss(agent: Agent, request: AcceptLoss) -> str:
     return f"{node} may be promoted within {LOSS_VALID_FOR / 60:g} minutes"
 
 
-def _primary(agent: Agent) -> tuple[State, Client, VolumeRecord]:
+def served(agent: Agent) -> tuple[State, Client, VolumeRecord]:
     """Raises ChangeRefused if the volume is not served here."""
     state, client, record = agent.supervisor.state, agent.supervisor.client, agent.record
     if state is None or client is None or record is None or state.role != "primary":

@@ -1,0 +1,113 @@
+"""What a volume's record remembers of verifies and repairs, and when the next verify is due."""
+
+from collections.abc import Collection, Iterable, Mapping
+from itertools import pairwise
+
+from msgspec import UnsetType
+
+from holdfast.ids import moment
+from holdfast.storage_replication.engine.ports import Differences
+from holdfast.structs import replace
+from holdfast.timing import wall_seconds
+from holdfast.volumes import VolumeRecord
+
+MONTH = 30 * 86_400.0
+
+Marks = dict[str, tuple[int, str]]
+"""By copy: in how many ranges it differs, and from which other copy."""
+Range = tuple[int, int]
+
+
+def merged(ranges: Iterable[Range]) -> list[Range]:
+    """The union of ranges, each an offset and a length."""
+    union: list[Range] = []
+    for start, length in sorted(ranges):
+        if union and start <= sum(union[-1]):
+            first, before = union.pop()
+            union.append((first, max(before, start + length - first)))
+        else:
+            union.append((start, length))
+    return union
+
+
+def suspects(primary: str, found: Mapping[str, Differences]) -> Marks:
+    """The copies to distrust after these members were compared with the primary.
+
+    Where a majority of the copies differs from the primary, those are the primary and the members
+    that agree with it. Elsewhere they are the members that differ, and a primary that cannot read.
+    """
+    edges = sorted(
+        (at, name, opens)
+        for name, one in found.items()
+        for start, length in one.ranges
+        for at, opens in ((start, True), (start + length, False))
+    )
+    unreadable = [block for one in found.values() for block in one.unreadable]
+    blamed: dict[str, list[Range]] = {primary: unreadable}
+    other = {primary: min(found)}
+    differing: set[str] = set()
+    for (at, name, opens), (until, _, _) in pairwise(edges):
+        (differing.add if opens else differing.discard)(name)
+        outvoted = 2 * len(differing) > len(found) + 1
+        for copy in (
+            ({primary, *found} - differing if outvoted else differing) if at < until else ()
+        ):
+            blamed.setdefault(copy, []).append((at, until - at))
+            other[copy] = min(differing) if outvoted else primary
+    return {copy: (len(merged(ranges)), other[copy]) for copy, ranges in blamed.items() if ranges}
+
+
+def note(record: VolumeRecord, compared: Collection[str], marks: Marks) -> VolumeRecord:
+    """Replace what is known of differences among the `compared` copies with `marks`."""
+    compared = () if repairing(record) else compared
+    members = dict(record.members)
+    for name, member in record.members.items():
+        count, other = marks.get(name, (0, ""))
+        if other in record.members:
+            instance = record.members[other].instance
+            members[name] = replace(member, differs=count, differs_from=instance)
+        elif name in compared and known(record, name)[1] in ("", *compared):
+            members[name] = replace(member, differs=0, differs_from="")
+    return replace(record, members=members)
+
+
+def known(record: VolumeRecord, node: str) -> tuple[int, str]:
+    """As in `Marks`; (0, "") if no difference is known, or the other copy has been removed."""
+    member = record.members.get(node)
+    if member is not None and member.differs:
+        for name, other in record.members.items():
+            if other.instance == member.differs_from:
+                return member.differs, name
+    return 0, ""
+
+
+def repairing(record: VolumeRecord) -> str:
+    """The member on which a repair has begun and not ended; empty: none."""
+    copies = record.members.items() if record.repairing else ()
+    return next((name for name, member in copies if member.instance == record.repairing), "")
+
+
+def set_repairing(record: VolumeRecord, node: str, *, unfinished: bool) -> VolumeRecord:
+    """Note whether this member keeps a repair that has not ended."""
+    if unfinished and node in record.members:
+        return replace(record, repairing=record.members[node].instance)
+    return replace(record, repairing="") if repairing(record) in ("", node) else record
+
+
+def period(record: VolumeRecord, configured: float | UnsetType) -> float:
+    """Seconds between two scheduled verifies; 0: there are none."""
+    if isinstance(configured, UnsetType):
+        return MONTH if record.verify_monthly else 0.0
+    return configured
+
+
+def due(record: VolumeRecord, every: float, now: str) -> bool:
+    """Whether `every` seconds have passed since the last verify, or since the volume was created.
+
+    `now`: wall time. A last verify that far in the future was dated by a wrong clock.
+    """
+    created = moment(record.uuid)
+    last = record.verified_at or (created.isoformat() if created else "")
+    return every > 0 and (
+        not last or max(wall_seconds(last, now), wall_seconds(now, last)) >= every
+    )
