@@ -9,7 +9,7 @@ STAMP := $(VENV)/.installed
 # compiles some hundred files, while its lease runs out.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo compose-demo test test-loaded test-newest test-oldest constraints check soak-part lab-part models-part chaos-part operator-part trust web soak-all compose-part compose chaos drills fencing network network-soak volumes postgres causes causes-part lab lab-all year year-part traces simulation simulate crash crash-replay soak model bench generate clean
+.PHONY: demo compose-demo test test-loaded test-newest test-oldest constraints check soak-part lab-part models-part chaos-part operator-part trust web soak-all compose-part compose chaos drills fencing network network-soak volumes postgres causes causes-part lab lab-all year year-part traces simulation simulate crash crash-replay soak model bench generate docs docs-serve clean
 
 $(STAMP): pyproject.toml constraints.txt
 	$(PYTHON) -m venv --clear $(VENV)
@@ -37,7 +37,7 @@ check: $(STAMP)
 	$(BIN)/lint-imports --no-logo
 
 # ORDER=random shuffles the tests and prints its seed; ORDER=<seed> replays that order.
-test: check
+test: check docs
 	tests/run $(BIN)/pytest
 
 # The same beside a busy loop on each processor: a test that fails here depends on timing.
@@ -244,5 +244,12 @@ bench: $(STAMP)
 generate: $(STAMP)
 	$(BIN)/python -m docs.generate
 
+# The manual as a site, in site/. Its search needs a web server, such as that of docs-serve.
+docs: $(STAMP)
+	$(BIN)/mkdocs build
+
+docs-serve: $(STAMP)
+	$(BIN)/mkdocs serve
+
 clean:
-	rm -rf $(VENV) .venv-newest .venv-oldest $(BACKEND) $(BACKEND)-phoenix .demo dist
+	rm -rf $(VENV) .venv-newest .venv-oldest $(BACKEND) $(BACKEND)-phoenix .demo dist site

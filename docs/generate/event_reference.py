@@ -16,7 +16,7 @@ _HEAD = f"""# Events
 Everything Holdfast sees, decides and does is an event: a CloudEvent 1.0 in structured JSON on
 `ha.events.<name>`, kept in the JetStream stream `{subjects.EVENT_STREAM}`. See
 [Listen to events](subscribe.md). `make generate` writes this page from the types, along with
-a [JSON Schema](events/schemas) and an [example](events/examples) per type, and the
+a JSON Schema and an example for each type, and the
 [AsyncAPI 3 document](events/asyncapi.json).
 
 **Reading them.** Ignore fields and types you do not know: fields are only ever added, and a
@@ -63,8 +63,8 @@ def _event(cls: type[EventData]) -> str:
     name = event_name(cls)
     data = event_schema(cls)["$defs"]["data"]
     role = " *Action.*" if name in ACTION_TYPES else " *Root.*" if name in ROOT_TYPES else ""
-    example = f"[example](events/examples/{name}.json)"
-    lines = [f"### {name}", "", f"{summary(cls)}{role} ({example})", ""]
+    files = f"[example](events/examples/{name}.json), [schema](events/schemas/{name}.json)"
+    lines = [f"### {name}", "", f"{summary(cls)}{role} ({files})", ""]
     table = _table(data["properties"], data.get("required", []), data.get("$defs", {}))
     return "\n".join([*lines, *table, ""])
 

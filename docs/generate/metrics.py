@@ -18,7 +18,7 @@ The third column is the name that Prometheus shows after OpenTelemetry's exporte
   starts, so `increase()` sees the first failover. Every decider does so: sum over the places.
 
 ## Alerts and dashboard
-The [examples](examples) include [alert rules](examples/alerts.yaml) for Prometheus and a
+The [examples](examples/README.md) include [alert rules](examples/alerts.yaml) for Prometheus and a
 [dashboard](examples/grafana.json) for Grafana.
 
 | alert | fires when |

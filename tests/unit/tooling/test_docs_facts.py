@@ -131,6 +131,19 @@ def test_the_figures_of_the_readme_are_those_of_the_benchmark() -> None:
     assert set(shown) <= set(medians)
 
 
+def test_the_idle_cost_in_the_readme_is_that_of_the_benchmark() -> None:
+    readme = " ".join((ROOT / "README.md").read_text("utf-8").split())
+    assert re.search("four to five times the processor time.*about as much memory", readme)
+    processor, _, memory = re.findall(r"\| \*\*(\d+\.\d+)\*\* \|", _text("benchmarks/idle.md"))
+    assert 4 <= float(processor) <= 5
+    assert 0.9 <= float(memory) <= 1.1
+
+
+def test_each_version_begins_with_what_an_operator_must_do() -> None:
+    changelog = (ROOT / "CHANGELOG.md").read_text("utf-8")
+    assert set(re.findall(r"^## .*\n+(.*)", changelog, re.MULTILINE)) == {"### Before you upgrade"}
+
+
 def test_the_changelog_begins_with_the_version_of_the_package() -> None:
     version = tomllib.loads((ROOT / "pyproject.toml").read_text("utf-8"))["project"]["version"]
     changelog = (ROOT / "CHANGELOG.md").read_text("utf-8")

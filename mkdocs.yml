@@ -1,0 +1,138 @@
+# `make docs` builds the manual into site/, and `make docs-serve` shows it. Paths are the repository's:
+# see the hooks. A broken link or anchor fails the build, as does a page that the navigation lacks.
+site_name: Holdfast
+strict: true
+use_directory_urls: false
+hooks: [docs/generate/site/hooks.py]
+extra_css: [docs/generate/site/manual.css]
+extra_javascript: [docs/generate/site/search.js]
+watch: [README.md, CHANGELOG.md, CONTRIBUTING.md, shared/holdfast/kinds]
+theme:
+  name: readthedocs
+  highlightjs: false # it would be loaded from another host
+  navigation_depth: 3
+markdown_extensions:
+  - toc: { permalink: true }
+plugins:
+  - search: { separator: '[\s\-/=]+', min_search_length: 2 }
+validation:
+  omitted_files: warn
+  absolute_links: warn
+  unrecognized_links: warn
+  anchors: warn
+
+nav:
+  - Overview: README.md
+  - Try:
+      - Getting started: docs/getting-started.md
+      - docs/compose.md
+      - Words and alternatives: docs/words.md
+  - Install:
+      - docs/requirements.md
+      - docs/install.md
+      - Fencing: docs/fencing.md
+      - Virtual nodes: docs/virtual-nodes.md
+      - docs/containers.md
+      - docs/manual-setup.md
+      - docs/security.md
+      - docs/uninstall.md
+  - Protect:
+      - A running service: docs/protect.md
+      - Resources: docs/resources.md
+      - Kinds:
+          - address: shared/holdfast/kinds/address/README.md
+          - command: shared/holdfast/kinds/command/README.md
+          - container: shared/holdfast/kinds/container/README.md
+          - filesystem: shared/holdfast/kinds/filesystem/README.md
+          - folders: shared/holdfast/kinds/folders/README.md
+          - guest_service: shared/holdfast/kinds/guest_service/README.md
+          - ocf: shared/holdfast/kinds/ocf/README.md
+          - process: shared/holdfast/kinds/process/README.md
+          - systemd: shared/holdfast/kinds/systemd/README.md
+          - vm: shared/holdfast/kinds/vm/README.md
+          - volume: shared/holdfast/kinds/volume/README.md
+      - Storage:
+          - Choose a driver: docs/storage.md
+          - Replicated volumes: docs/volumes.md
+          - DRBD: docs/drbd.md
+          - SAN: docs/shared-storage.md
+          - NAS: docs/nas.md
+          - A shared folder: docs/directory.md
+      - Policies: docs/policies.md
+      - docs/stops.md
+      - Examples:
+          - All examples: docs/examples/README.md
+          - PostgreSQL: docs/postgresql.md
+          - NFS server: docs/nfs-server.md
+  - Operate:
+      - docs/status.md
+      - docs/web.md
+      - Routine work: docs/operate.md
+      - docs/upgrading.md
+      - docs/notifications.md
+      - docs/channels.md
+      - docs/networks.md
+      - Voters: docs/voters.md
+      - docs/operators.md
+      - docs/keys.md
+      - Tuning: docs/tuning.md
+  - Repair:
+      - docs/failures.md
+      - Doctor and bug reports: docs/doctor.md
+      - docs/health.md
+      - docs/layers.md
+      - docs/hardware.md
+      - docs/replay.md
+  - Integrate:
+      - docs/subscribe.md
+      - docs/metrics.md
+      - docs/traces.md
+      - docs/own-kind.md
+  - Reference:
+      - docs/commands.md
+      - docs/configuration.md
+      - docs/events.md
+      - docs/rules.md
+      - docs/probes.md
+      - docs/causes.md
+      - CHANGELOG.md
+  - Design:
+      - docs/architecture.md
+      - docs/design/invariants.md
+      - Contracts: docs/design/contracts.md
+      - docs/design/signed-requests.md
+      - docs/design/volumes.md
+      - Services:
+          - console: services/holdfast/console/DESIGN.md
+          - failover_decider: services/holdfast/failover_decider/DESIGN.md
+          - recovery: services/holdfast/recovery/DESIGN.md
+          - monitor: services/holdfast/monitor/DESIGN.md
+          - notifier: services/holdfast/notifier/DESIGN.md
+          - web: services/holdfast/web/DESIGN.md
+          - storage_replication: services/holdfast/storage_replication/DESIGN.md
+          - Its engine: services/holdfast/storage_replication/engine/DESIGN.md
+          - Its NBD server: services/holdfast/storage_replication/nbd/DESIGN.md
+          - fence_host: services/holdfast/fence_host/DESIGN.md
+          - ledger: services/holdfast/ledger/DESIGN.md
+      - Evidence:
+          - docs/evidence/simulation.md
+          - docs/evidence/simulation-figures.md
+          - docs/evidence/network-soak.md
+          - docs/evidence/volumes-proof.md
+          - Drills: docs/evidence/drills.md
+          - docs/evidence/year.md
+          - docs/evidence/causes.md
+      - Benchmarks:
+          - Failover: docs/benchmarks/failover.md
+          - docs/benchmarks/examples.md
+          - Storage drivers: docs/benchmarks/drivers.md
+          - Volumes: docs/benchmarks/volumes.md
+          - docs/benchmarks/data-path.md
+          - Idle cost: docs/benchmarks/idle.md
+          - Growth: docs/benchmarks/growth.md
+      - Contributing:
+          - The code and its tests: CONTRIBUTING.md
+          - tests/scenarios/README.md
+          - tests/simulation/README.md
+          - tests/model/README.md
+          - Running benchmarks: tests/benchmarks/README.md
