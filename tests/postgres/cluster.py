@@ -28,14 +28,12 @@ _GROUP = """\
 [volumes.{volume}]
 driver = "replicated"
 size = "{size}"
-member_timeout = 15   # the load of this machine must not take a copy out of the set
-
+{volume_limits}
 
 {members}
 [groups.{group}]
 nodes = ["alpha", "beta"]
-max_moves = 100
-moves_window = 0.5
+{group_limits}
 
 [groups.{group}.resources.store]
 kind = "volume"
@@ -63,16 +61,19 @@ memory_available_degraded = 0.001
 disk_free_degraded = 0.001
 
 """
+_VOLUME_LIMITS = "member_timeout = 15  # this machine's load must not take a copy out of the set"
+_GROUP_LIMITS = "max_moves = 100\nmoves_window = 0.5"
 
 
 class DatabaseCluster(RunningCluster):
     """A running cluster and what its hosts have outside of their processes.
 
     `folder` must be passable for the user postgres, and its name short: sockets lie in it.
+    `size` is the volume's, in bytes. Without `default_limits`, hosts may fail any number of times.
     """
 
-    def __init__(self, folder: Path) -> None:
-        self.folder = folder
+    def __init__(self, folder: Path, size: int = SIZE, *, default_limits: bool = False) -> None:
+        self.folder, self._size, self._default_limits = folder, size, default_limits
         self.server = Server(SERVICE, free_ports(1)[0])
         self.copies = [folder / host / "volume.raw" for host in HOSTS]
         for host in HOSTS:
@@ -82,7 +83,8 @@ class DatabaseCluster(RunningCluster):
 
     async def start(self) -> None:
         """Make file system and database on one copy first; the other copy follows it."""
-        await asyncio.to_thread(make, self.copies[0], self.folder / "first", self.server)
+        first = self.folder / "first"
+        await asyncio.to_thread(make, self.copies[0], first, self.server, self._size)
         await super().start()
         await self.in_sync()
 
@@ -131,7 +133,9 @@ class DatabaseCluster(RunningCluster):
         ]
         group = _GROUP.format(
             volume=VOLUME,
-            size=f"{SIZE >> 20}MiB",
+            size=f"{self._size >> 20}MiB",
+            volume_limits="" if self._default_limits else _VOLUME_LIMITS,
+            group_limits="" if self._default_limits else _GROUP_LIMITS,
             members="\n".join(members),
             group=GROUP,
             folder=self.folder,
@@ -140,7 +144,8 @@ class DatabaseCluster(RunningCluster):
             port=self.server.port,
             ready=["pg_isready", "-q", "-h", self.server.host, "-p", str(self.server.port)],
         )
-        text = re.sub(r"(\[nodes\.\w+\]\n)", r"\1max_failures = 100\n", text)
+        if not self._default_limits:
+            text = re.sub(r"(\[nodes\.\w+\]\n)", r"\1max_failures = 100\n", text)
         head, _, rest = text.partition("[volumes.ledger]")
         return head + group + "[notifications" + rest.partition("[notifications")[2]
 

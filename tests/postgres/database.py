@@ -3,6 +3,7 @@
 import asyncio
 import os
 import select
+import subprocess
 from collections.abc import Iterator
 from contextlib import contextmanager
 from dataclasses import dataclass
@@ -17,6 +18,8 @@ SIZE = 512 << 20
 SCALE = 2
 """Of pgbench: 100,000 accounts each."""
 ASK_WITHIN = 60.0
+WHOLE_WITHIN = 900.0
+"""Seconds for a program that reads or writes all of the data."""
 ENDS_WITHIN = 10.0
 AS_POSTGRES = ("setpriv", "--reuid=postgres", "--regid=postgres", "--init-groups")
 
@@ -51,14 +54,15 @@ class Server:
         reach = {"PGHOST": self.host, "PGPORT": str(self.port), "PGCONNECT_TIMEOUT": "5"}
         return {**os.environ, **reach, "PGUSER": "postgres", "PGDATABASE": "postgres"}
 
-    async def ask(self, query: str) -> list[list[str]]:
+    async def ask(self, query: str, within: float = ASK_WITHIN) -> list[list[str]]:
         """The rows of a query. Raises Unanswered."""
-        code, said = await self.tool("psql", "--no-psqlrc", "-qAt", "-F", "\t", "-c", query)
+        arguments = ("--no-psqlrc", "-qAt", "-F", "\t", "-c", query)
+        code, said = await self.tool("psql", *arguments, within=within)
         if code != 0:
             raise Unanswered(said)
         return [line.split("\t") for line in said.splitlines()]
 
-    async def tool(self, name: str, *arguments: str) -> tuple[int, str]:
+    async def tool(self, name: str, *arguments: str, within: float = ASK_WITHIN) -> tuple[int, str]:
         """Exit code and words of a client program."""
         process = await asyncio.create_subprocess_exec(
             BIN / name,
@@ -69,20 +73,20 @@ class Server:
             stderr=asyncio.subprocess.STDOUT,
         )
         try:
-            async with asyncio.timeout(ASK_WITHIN):
+            async with asyncio.timeout(within):
                 said, _ = await process.communicate()
         except TimeoutError:
             process.kill()
             await process.wait()
-            raise AssertionError(f"{name} took longer than {ASK_WITHIN:.0f} s") from None
+            raise AssertionError(f"{name} took longer than {within:.0f} s") from None
         assert process.returncode is not None
         return process.returncode, said.decode(errors="replace")
 
     async def is_sound(self) -> None:
         """Indexes agree with their tables, and no transaction was half done: the sums are equal."""
-        code, said = await self.tool("pg_amcheck", "--heapallindexed", "postgres")
+        code, said = await self.tool("pg_amcheck", "--heapallindexed", within=WHOLE_WITHIN)
         assert code == 0, said
-        (sums,) = await self.ask(_BALANCES)
+        (sums,) = await self.ask(_BALANCES, WHOLE_WITHIN)
         assert len(set(sums)) == 1, f"accounts, tellers, branches, history: {sums}"
 
 
@@ -90,10 +94,10 @@ class Unanswered(Exception):
     """The database does not answer, or not with rows."""
 
 
-def make(file: Path, mount: Path, server: Server) -> None:
-    """Fill a raw file of SIZE bytes with ext4 and a database with checksums, cleanly shut down."""
+def make(file: Path, mount: Path, server: Server, size: int = SIZE) -> None:
+    """Fill a raw file of this size with ext4 and a database with checksums, cleanly shut down."""
     with file.open("wb") as made:
-        made.truncate(SIZE)
+        made.truncate(size)
     run("mkfs.ext4", "-q", "-F", file)
     with mounted(file, mount):
         data = mount / "data"
@@ -129,8 +133,10 @@ def examine(file: Path, mount: Path) -> None:
     """File system and checksums of a copy that nobody uses: after a clean end, without an error."""
     run("e2fsck", "-f", "-n", file)
     with mounted(file, mount):
-        said = run(*AS_POSTGRES, BIN / "pg_checksums", "--check", "-D", mount / "data")
-        assert "Bad checksums:  0" in said, said
+        check = (*AS_POSTGRES, BIN / "pg_checksums", "--check", "-D", mount / "data")
+        ended = subprocess.run(check, capture_output=True, text=True, timeout=WHOLE_WITHIN)
+        assert ended.returncode == 0, ended
+        assert "Bad checksums:  0" in ended.stdout, ended
 
 
 @contextmanager

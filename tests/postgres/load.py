@@ -13,7 +13,7 @@ from pathlib import Path
 from tests.postgres.database import BIN, SCALE, Server
 
 CLIENTS = 8
-LONGEST = 600
+LONGEST = 7200
 """Seconds of load, if nobody kills the database."""
 ENDS_WITHIN = 60.0
 
@@ -38,7 +38,7 @@ COMMIT;
 class Load:
     """One run of pgbench, outside of every host, until the database goes away."""
 
-    def __init__(self, folder: Path, server: Server, number: int) -> None:
+    def __init__(self, folder: Path, server: Server, number: int, scale: int = SCALE) -> None:
         self._folder, self.number = folder / f"load-{number}", number
         self._folder.mkdir()
         script = self._folder / "transaction.sql"
@@ -50,7 +50,7 @@ class Load:
                     *(BIN / "pgbench", "--no-vacuum", "--protocol=simple", "--file", script),
                     *("--client", str(CLIENTS), "--time", str(LONGEST)),
                     *("--log", "--log-prefix", self._folder / "noted"),
-                    *("--define", f"scale={SCALE}", "--define", f"round={number}"),
+                    *("--define", f"scale={scale}", "--define", f"round={number}"),
                     *("--define", "n=0"),
                 ],
                 env=server.environment(),
@@ -74,6 +74,18 @@ class Load:
         assert processed, said
         assert int(processed[1]) == counts.total()
         return counts
+
+    def check_running(self) -> None:
+        """Fail if pgbench has ended, or one of its clients has."""
+        said = self._said.read_text()
+        assert self._process.poll() is None, f"pgbench has ended: {said[-2000:]}"
+        assert "aborted" not in said, said[-2000:]
+
+    def commit_times(self) -> list[float]:
+        """After pgbench's end: when each COMMIT returned, in seconds of the wall clock."""
+        logs = self._folder.glob("noted.*")
+        lines = (line.split() for log in logs for line in log.read_text().splitlines())
+        return [int(fields[4]) + int(fields[5]) / 1e6 for fields in lines]
 
     def kill(self) -> None:
         """End it, whatever it does."""

@@ -46,7 +46,7 @@ async def play(
     host = await cluster.owner()
     load = Load(cluster.folder, cluster.server, number)
     try:
-        await _committed(cluster, number, chance.randint(FEWEST, MOST))
+        await committed(cluster, number, chance.randint(FEWEST, MOST))
         await cluster.in_sync()
         began = monotonic()
         await cluster.kill_host(host)
@@ -54,7 +54,7 @@ async def play(
     finally:
         load.kill()
     assert set(noted) == set(range(CLIENTS)), f"clients that committed nothing: {noted}"
-    recovered = await _answers(cluster, number) - began
+    recovered = await answers(cluster, number) - began
     promises.add(number, noted)
     lost = await promises.lost(cluster.server)
     await cluster.server.is_sound()
@@ -71,7 +71,8 @@ async def play(
     )
 
 
-async def _committed(cluster: DatabaseCluster, number: int, wanted: int) -> None:
+async def committed(cluster: DatabaseCluster, number: int, wanted: int) -> None:
+    """Wait until the load of this round has committed so many transactions."""
     query = f"select count(*) from committed where round = {number}"
     deadline, count = monotonic() + UNDER_LOAD_WITHIN, 0
     while count < wanted:
@@ -81,7 +82,7 @@ async def _committed(cluster: DatabaseCluster, number: int, wanted: int) -> None
         count = int(text)
 
 
-async def _answers(cluster: DatabaseCluster, number: int) -> float:
+async def answers(cluster: DatabaseCluster, number: int) -> float:
     """When the database has committed something again, in monotonic seconds."""
     deadline = monotonic() + RECOVERED_WITHIN
     while monotonic() < deadline:
