@@ -10,9 +10,10 @@ from pathlib import Path
 
 import pytest
 
-from tests.postgres import database, disks
+from tests.postgres import database
 from tests.postgres.cluster import GROUP, DatabaseCluster
 from tests.postgres.outages import MIB, Outages, other, say
+from tests.support import disks
 from tests.support.cluster import HOSTS
 from tests.support.cluster_fixture import running
 from tests.volumes.tools import need
@@ -72,7 +73,7 @@ async def _three_outages(cluster: DatabaseCluster, outages: Outages) -> None:
     outages.start_load()
     with outages.phase("a snapshot of the former owner is taken"):
         disk = cluster.copies[HOSTS.index(first)], cluster.local.place(first).state
-        snapshot = await asyncio.to_thread(disks.Snapshot, *disk, cluster.folder / "snapshot")
+        snapshot = await asyncio.to_thread(disks.Snapshot, cluster.folder / "snapshot", *disk)
         await outages.serve()
     with outages.phase("the former owner catches up"):
         await outages.catch_up(first)

@@ -1,4 +1,4 @@
-"""The disk of a simulated host: its copy of the volume and its state folder."""
+"""The disk of a host under test: its copy of the volume and its state folders."""
 
 import errno
 import os
@@ -7,25 +7,26 @@ import subprocess
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.postgres.database import WHOLE_WITHIN
-
 PIECE = 4 << 20
+WITHIN = 900.0
 
 
 class Snapshot:
     """A host's disk as a hypervisor saves it. The host must be off to take and to restore it."""
 
-    def __init__(self, copy: Path, state: Path, folder: Path) -> None:
-        self._copy, self._state, self._folder = copy, state, folder
+    def __init__(self, folder: Path, copy: Path, *states: Path) -> None:
+        self._folder, self._copy = folder, copy
+        self._saved = {state: folder / f"state-{n}" for n, state in enumerate(states)}
         folder.mkdir()
         _run("cp", "--sparse=always", copy, folder / "copy")
-        _run("rsync", "--archive", "--sparse", f"{state}/", folder / "state")
+        for state, saved in self._saved.items():
+            _mirror(state, saved)
 
     def restore(self) -> None:
         """Put the disk back, and delete the snapshot. The copy keeps its inode and attributes."""
         _run("cp", "--sparse=always", self._folder / "copy", self._copy)
-        every_file = ("--archive", "--sparse", "--delete", "--ignore-times")
-        _run("rsync", *every_file, f"{self._folder}/state/", self._state)
+        for state, saved in self._saved.items():
+            _mirror(saved, state)
         shutil.rmtree(self._folder)
 
 
@@ -56,5 +57,9 @@ def _pieces_with_data(descriptor: int) -> Iterator[int]:
         offset += PIECE
 
 
+def _mirror(source: Path, target: Path) -> None:
+    _run("rsync", "--archive", "--sparse", "--delete", "--ignore-times", f"{source}/", target)
+
+
 def _run(*command: str | Path) -> None:
-    subprocess.run(command, check=True, timeout=WHOLE_WITHIN)
+    subprocess.run(command, check=True, timeout=WITHIN)
