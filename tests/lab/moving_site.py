@@ -1,6 +1,7 @@
 """Two installed hosts with PostgreSQL on alpha, as Debian's unit or in a container.
 
-The data and the copies of the volume lie on this machine's disk. All else is in memory.
+Each host's /var/lib, with the data and the copy of the volume, lies on this machine's disk. All
+else is in memory.
 """
 
 import contextlib
@@ -34,7 +35,8 @@ address = "10.9.{LAN}.2"
 [witnesses.witness]
 address = "10.9.{LAN}.{HERE_OCTET}"
 """
-_ON_DISK = ("postgresql", "docker", "containerd", "holdfast-volumes")
+_PLAIN = ("postgresql", "docker", "containerd")
+"""Folders of /var/lib that do not work on an overlay."""
 PACKAGE = """set -e
 rm -rf /etc/postgresql/*; chown postgres /var/lib/postgresql
 pg_createcluster 15 main -p 5432 -o listen_addresses='*' -- --no-sync --data-checksums
@@ -161,6 +163,17 @@ def seconds(said: str, before: str) -> float:
     return float(found[1])
 
 
+def _put_on_disk(lib: Path, disk: Path) -> None:
+    """What a host writes below its /var/lib goes into the folder `disk`."""
+    for name in ("up", "work", *_PLAIN):
+        (disk / name).mkdir(parents=True)
+    layers = f"lowerdir={lib},upperdir={disk}/up,workdir={disk}/work"
+    lab.run("mount", "-t", "overlay", "overlay", "-o", layers, str(lib))
+    for name in _PLAIN:
+        (lib / name).mkdir(exist_ok=True)
+        lab.run("mount", "--bind", str(disk / name), str(lib / name))
+
+
 @contextlib.contextmanager
 def running(folder: Path, setup: str) -> Iterator[Site]:
     """`setup` runs on both hosts. The caller is in their network."""
@@ -171,11 +184,7 @@ def running(folder: Path, setup: str) -> Iterator[Site]:
             ending.callback(lab.run, "rm", "-rf", str(folder / f"{host.name}-disk"))
             ending.callback(host.discard)
             host.new_disk()
-            for name in _ON_DISK:
-                disk, point = folder / f"{host.name}-disk/{name}", host.root / "var/lib" / name
-                disk.mkdir(parents=True)
-                point.mkdir(exist_ok=True)
-                lab.run("mount", "--bind", str(disk), str(point))
+            _put_on_disk(host.root / "var/lib", folder / f"{host.name}-disk")
             host.read_only[Path("/opt/holdfast")] = BIN.parent
             host.switch_on()
         for host in hosts:

@@ -65,11 +65,9 @@ def test_a_database_moves_under_load_and_outlives_its_host(tmp_path, kind):
         )
 
         # The old host returns, and gets the volume's data, not its original.
-        site.client.resting = True  # a resync yields to writes
         alpha.boot()
         group = "postgresql-15-main" if unit else "shop"
         site.until("moved", lambda: not site.cluster.holdfast(f"switchover {group} --to alpha")[0])
-        site.client.resting = False
         site.writes_on("alpha")
         original = DATA if unit else "/var/lib/docker/volumes/shop_db/_data"
         alpha.run(f"test -e {original}.before-holdfast/PG_VERSION && mountpoint {original}")

@@ -36,8 +36,6 @@ class Outside:
         """When the last acknowledged write began, and the host that took it."""
         self.longest_pause = 0.0
         """Seconds between two acknowledged writes, since it was last reset."""
-        self.resting = False
-        """The client does not write meanwhile."""
         self._over = threading.Event()
 
     @contextlib.contextmanager
@@ -93,9 +91,6 @@ class Outside:
         while not self._over.wait(PAUSE):
             with contextlib.suppress(OSError), _Database(timeout=3) as database:
                 while not self._over.wait(PAUSE):
-                    if self.resting:
-                        last = None
-                        continue
                     number, began = number + 1, time.monotonic()
                     host = database.ask(
                         f"insert into writes values ({number}) "

@@ -39,8 +39,6 @@ WITHIN = 120.0
 """Seconds for the cluster to become what the operator wants."""
 NOTICED_WITHIN = 10.0
 """Seconds for which `status` may call a cluster healthy whose groups are not served."""
-RESYNC_UNDER_LOAD = 8.0
-"""Seconds. A resync yields to writes, down to 1 MiB/s, so after these the client takes a rest."""
 CLEAR = r"holdfast (node|group) clear \w+"
 """A year's failures within minutes rightly lead to quarantines, which a person ends."""
 _SERVER = f"""set -e
@@ -156,7 +154,7 @@ class Site:
         """Wait until all is as the model says. `person`: the commands that may be needed."""
         model = model or self.model
         began = asked = time.monotonic()
-        wrongly_healthy = resyncing = None
+        wrongly_healthy = None
         while True:
             assert not self.outside.faults, self.outside.faults[0]
             view = observer.look(model, self.machines.values(), self.outside, began)
@@ -169,15 +167,12 @@ class Site:
                 asked = time.monotonic()
                 if not wrong and code == exit_code(model):
                     break
-                resyncing = (resyncing or now) if not wrong and _resyncs(status) else None
-                self.outside.resting = now - (resyncing or now) > RESYNC_UNDER_LOAD
                 wrongly_healthy = (wrongly_healthy or now) if wrong and code == 0 else None
                 assert now - (wrongly_healthy or now) < NOTICED_WITHIN, f"healthy, but {wrong}"
                 wrong.append(f"`status` exits with {code}: {status.get('wrong', status)}")
                 self._obey(person, json.dumps(status))
             assert now - began < WITHIN, "\n".join(wrong)
             time.sleep(0.25 if down or view.answers["database"] == "no write" else 0.7)
-        self.outside.resting = False
         assert not self.outside.faults, self.outside.faults[0]
         self.findings += restarted(self.view, view, self._allowed)
         for place in set(model.places) - {model.away}:
@@ -219,11 +214,6 @@ class Site:
             subprocess.run(read, stdout=file, stderr=file, timeout=120)
         for log in (*root.glob("var/lib/holdfast/**/*.log"), *root.glob("var/log/postgresql/*")):
             shutil.copy(log, self.folder / f"{name}.{log.parent.name}.{log.name}")
-
-
-def _resyncs(status: dict[str, Any]) -> bool:
-    volumes = status.get("volumes", [])
-    return any(member["resync"] for one in volumes for member in one["pulse"]["members"])
 
 
 @contextlib.contextmanager
