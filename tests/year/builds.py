@@ -14,7 +14,8 @@ from holdfast.console.deploy.bundle import read_package
 from tests.lab.software import PYTHON
 from tests.support.documents import ROOT
 
-RELEASED = "d95c622"
+RELEASED = {"0.1.0": "d95c622", "0.2.0": "9398011b"}
+"""The commit of each version that a year can begin with."""
 CACHE = ROOT / ".year/software"
 KEPT_FOR = 24 * 3600
 _SOURCE = ("services", "shared", "pyproject.toml", "constraints.txt")
@@ -30,11 +31,13 @@ class Build:
     environment: Path
     """What pip would make of the wheels on a place; it takes each place a quarter of a minute."""
     release: str
+    version: str
+    """A key of RELEASED, or `present`."""
 
 
 def build(version: str) -> Build:
-    """`released` or `present`."""
-    folder = CACHE / (RELEASED if version == "released" else f"{version}-{_digest(*_SOURCE)}")
+    """A key of RELEASED, or `present`."""
+    folder = CACHE / (RELEASED.get(version) or f"{version}-{_digest(*_SOURCE)}")
     with _locked():
         if not (folder / "environment/complete").exists():
             shutil.rmtree(folder, ignore_errors=True)
@@ -44,19 +47,20 @@ def build(version: str) -> Build:
             if old.stat().st_mtime < time.time() - KEPT_FOR:
                 shutil.rmtree(old)
     wheels = folder / "wheels"
-    return Build(wheels, folder / "environment", read_package(wheels)["release"])
+    return Build(wheels, folder / "environment", read_package(wheels)["release"], version)
 
 
 def _make(folder: Path, version: str) -> None:
     base, wheels, environment = _dependencies(), folder / "wheels", folder / "environment"
     shutil.copytree(base / "wheels", wheels)
     source, only_then = ROOT, []
-    if version == "released":
+    if version == "0.1.0":
         pinned = ("--constraint", ROOT / "constraints.txt")
         _pip(base / "environment", "wheel", *pinned, "--wheel-dir", wheels, "pyroute2")
         only_then = list(wheels.glob("pyroute2-*"))  # today's version no longer depends on it
+    if commit := RELEASED.get(version):
         source = folder / "source.tar"
-        _run("git", "-C", ROOT, "archive", "--prefix=holdfast/", "--output", source, RELEASED)
+        _run("git", "-C", ROOT, "archive", "--prefix=holdfast/", "--output", source, commit)
     _pip(base / "environment", "wheel", "--no-deps", "--wheel-dir", wheels, source)
     _run("cp", "-al", base / "environment", environment)
     _pip(environment, "install", "--no-index", "--no-deps", *wheels.glob("holdfast-*"), *only_then)

@@ -76,6 +76,9 @@ def add_database(site: Site) -> None:
     alpha, data = site.machines["alpha"], "/var/lib/postgresql"
     _create_database(site)
     lab.run("mv", f"{alpha.root}{data}/15", f"{site.folder}/data")
+    if site.model.version == "released":  # 0.1.0 and 0.2.0 leave this folder to the operator
+        for host in HOSTS:
+            site.machines[host].run("install -d -m 0700 /var/lib/holdfast-volumes")
     member = {"path": f"/var/lib/holdfast-volumes/{VOLUME}.raw", "port": 7801}
     files = {"kind": "filesystem", "volume": VOLUME, "mountpoint": data, "type": "xfs"}
     store = {"kind": "volume", "volume": VOLUME}
@@ -167,7 +170,7 @@ def add_group(site: Site, app: str) -> None:
 
 
 @step(
-    4,
+    3,
     lambda model: each(app=model.apps),
     lambda model, app: _changed(model, app, max_moves=model.apps[app].max_moves + 1),
 )
@@ -228,8 +231,9 @@ def rollback(site: Site) -> None:
 )
 def grow(site: Site) -> None:
     size, flags = f"{site.model.size}MiB", ""
-    # The manual: what an earlier version has mounted grows at the group's next start.
-    if site.view.runs["database"] == site.database_before_upgrade:
+    # The manual: what 0.1.0 has mounted grows at the group's next start.
+    not_restarted = site.view.runs["database"] == site.database_before_upgrade
+    if not_restarted and site.builds["released"].version == "0.1.0":
         site.disturbs(groups=["database"])
         flags = "--restart database"
     site.apply(lambda file: file["volumes"][VOLUME].update(size=size), flags)

@@ -134,7 +134,9 @@ def upgrade(site: Site) -> None:
     site.use(site.model.version)
     site.disturbs(places=site.model.places)
     lines = json.loads(site.desk.run("holdfast doctor --json || true"))["lines"]
-    assert [one["result"] for one in lines if one["check"] == "places"] == ["skip"], lines
+    # The services of 0.1.0 do not answer the doctor.
+    expected = "skip" if site.builds["released"].version == "0.1.0" else "pass"
+    assert [one["result"] for one in lines if one["check"] == "places"] == [expected], lines
     site.desk.run("holdfast upgrade wheels")
     release = site.builds[site.model.version].release
     for place in site.model.places:
@@ -217,13 +219,13 @@ def restore(site: Site, place: str) -> None:
             site.desk.run(f"holdfast volume members {action} {VOLUME} {place}")
 
 
-@step(4, lambda model: each(host=HOSTS))
+@step(3, lambda model: each(host=HOSTS))
 def reinstall_package(site: Site, host: str) -> None:
     if host in site.view.runs["nginx"]:  # the package's own scripts restart it
         site.disturbs(groups=["nginx"])
     site.machines[host].run(f"dpkg -i {site.folder}/nginx.deb", within=WITHIN)
 
 
-@step(4, lambda model: each(place=model.places))
+@step(3, lambda model: each(place=model.places))
 def restart_network(site: Site, place: str) -> None:
     site.machines[place].run("systemctl restart systemd-networkd && networkctl reconfigure eth0")
