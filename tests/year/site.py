@@ -83,6 +83,8 @@ class Site:
         """Names of groups that were once removed."""
         self.database_before_upgrade: Mapping[str, str] = {}
         self.lost_disks: set[str] = set()
+        self.restored_disks: set[str] = set()
+        """Hosts that went back to a snapshot."""
         self._allowed = Disturbs()
         self._read = 0
         self.use(model.version)

@@ -93,6 +93,7 @@ def restore_snapshot(site: Site, rebooted: bool) -> None:
     site.until(f"{AGED} commits", lambda: len(site.outside.acknowledged) >= aged)
     lose(site, standby)
     snapshot.restore()
+    site.restored_disks.add(standby)
     if rebooted:
         reboot(site, owner, slow=False)
     site.boot(standby)

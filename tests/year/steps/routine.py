@@ -183,13 +183,16 @@ def backup(site: Site) -> None:
         "rm -rf backup.tar.gz restored; holdfast backup backup.tar.gz; "
         "holdfast restore backup.tar.gz --out restored"
     )
-    # The record rightly shows that a place which lost its disk began anew, and nothing else.
+    # The record rightly shows that a place which lost its disk began anew, that one which went
+    # back to a snapshot used numbers twice, and nothing else.
     verify = "holdfast audit verify --file restored/record.jsonl"
-    said = site.desk.run(verify, code=1 if site.lost_disks else 0)
-    if site.lost_disks:
+    said = site.desk.run(verify, code=1 if site.lost_disks or site.restored_disks else 0)
+    if site.lost_disks or site.restored_disks:
         anew = re.findall(r"^second_beginning +/web/(\w+)/", said, re.MULTILINE)
         assert set(anew) == site.lost_disks, said
-        assert f"\n{len(anew)} finding" in said, said
+        forks = re.findall(r"^fork +/web/(\w+)/", said, re.MULTILINE)
+        assert set(forks) == site.restored_disks, said
+        assert f"\n{len(anew) + len(forks)} finding" in said, said
     restored = (site.folder / "restored/cluster.toml").read_text()
     assert tomlkit.parse(restored) == tomlkit.parse(site.applied), "the backup has another file"
 
