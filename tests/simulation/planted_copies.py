@@ -9,9 +9,9 @@ from unittest.mock import patch
 from holdfast.bus.errors import BusTimeout
 from holdfast.errors import HoldfastError
 from holdfast.failover_decider.core.nodes import liveness
-from holdfast.storage_replication.core import transitions
+from holdfast.storage_replication.core import generations, transitions
 from holdfast.storage_replication.engine import handshake, membership, primary
-from holdfast.storage_replication.shell.replicated import lease, role, supervisor
+from holdfast.storage_replication.shell.replicated import catch_up, lease, role, supervisor
 from holdfast.structs import replace
 from tests.simulation.planted import Bug
 from tests.simulation.simulator.storage import bucket
@@ -78,7 +78,7 @@ def told_before_recorded() -> Any:
 def released_without_demoting() -> Any:
     """A release is answered, and the data path leads on."""
 
-    async def leave(_self: Any) -> list[str]:
+    async def leave(_self: Any, _deadline: float = 0.0) -> list[str]:
         return []
 
     return patch.object(role.Role, "leave", leave)
@@ -122,6 +122,16 @@ def copies_of_the_past_believed() -> Any:
     return patch.object(liveness, "on_pulse", on_pulse)
 
 
+def stored_generation_ignored() -> Any:
+    """A copy below the generation of the record is not taken for one that went back."""
+    return patch.object(generations, "is_below", lambda _record, _state: False)
+
+
+def stopped_volume_stays_behind() -> Any:
+    """Only a primary that serves clients resyncs."""
+    return patch.object(catch_up, "behind", lambda *_: [])
+
+
 FOUND_AT: dict[str, tuple[int, ...]] = {
     "promotion_ignores_the_in_sync_set": (257,),
     "lost_answer_counts_as_agreed": (896,),
@@ -146,4 +156,6 @@ BUGS: list[Bug] = [
     older_primary_accepted,
     lost_files_not_noticed,
     copies_of_the_past_believed,
+    stored_generation_ignored,
+    stopped_volume_stays_behind,
 ]

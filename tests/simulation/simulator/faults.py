@@ -21,6 +21,7 @@ from tests.simulation.simulator.people.reboots import Reboots
 from tests.simulation.simulator.places import Place, Service
 from tests.simulation.simulator.policies import draw_request
 from tests.simulation.simulator.storage.faults import VolumeFaults
+from tests.simulation.simulator.storage.restores import Restores
 
 if TYPE_CHECKING:
     from tests.simulation.simulator.world import World
@@ -91,6 +92,7 @@ class Faults:
                 at = min(LAST, at + chance.uniform(0.0, 4.0))
         FailedStops(self._world, self._ask_leaders, self._isolate).plan()
         Reboots(self._world).plan()
+        Restores(self._world, self).plan()
         NetworkWork(self._world).plan()
 
     def end(self) -> None:

@@ -21,7 +21,7 @@ from tests.simulation.simulator.people.clones import Clones
 from tests.simulation.simulator.people.late_kills import LateKills
 from tests.simulation.simulator.people.voters import VoterChange
 from tests.simulation.simulator.seen import done
-from tests.simulation.simulator.storage.rest import unserved, untrue
+from tests.simulation.simulator.storage.rest import behind, unserved, untrue
 from tests.simulation.simulator.timeline import introduce
 from tests.simulation.simulator.unused import unused
 from tests.simulation.simulator.violation import Violation
@@ -145,6 +145,8 @@ def _standing(world: World, group: str) -> tuple[str, str]:
     running = ", ".join(m.place.name for m in where) or "nobody"
     restless = missing or f"{record.phase} at {record.owner}, {running} runs it"
     held = record.phase == Phase.HELD and record.reason
+    if late := behind(world, group):
+        return "", late
     for name in world.voters:
         decider = world.decider(name)
         if decider is not None and decider.state.leading:

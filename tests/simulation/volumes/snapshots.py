@@ -34,11 +34,16 @@ def restore(machine: Machine, snapshot: Snapshot, *, whole: bool) -> None:
     machine.restored, machine.before = True, (-1, b"")
     machine.data.restore(snapshot.data)
     if whole:
-        machine.highest = 0
-        machine.store.small, machine.store.files = dict(snapshot.small), {}
-        for name, content in snapshot.files.items():
-            machine.store.files[name] = SimFile(machine.power, len(content))
-            machine.store.files[name].restore(content)
+        restore_files(machine, snapshot)
+
+
+def restore_files(machine: Machine, snapshot: Snapshot) -> None:
+    """The files beside the data."""
+    machine.highest = 0
+    machine.store.small, machine.store.files = dict(snapshot.small), {}
+    for name, content in snapshot.files.items():
+        machine.store.files[name] = SimFile(machine.power, len(content))
+        machine.store.files[name].restore(content)
 
 
 def remember(world: World) -> None:

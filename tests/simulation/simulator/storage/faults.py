@@ -6,6 +6,7 @@ from typing import TYPE_CHECKING
 
 from holdfast.wire.volumes import AcceptLoss, ChangeMember
 from tests.simulation.simulator.places import Place
+from tests.simulation.simulator.storage.restores import is_stale
 
 if TYPE_CHECKING:
     from tests.simulation.simulator.faults import Faults
@@ -228,7 +229,8 @@ class VolumeFaults:
         record = self._volumes.bucket.record(volume)
         if record is None or record.accepted is not None:
             return
-        if any(self._usable(host, volume) for host in record.in_sync):
+        whole = (host for host in record.in_sync if not is_stale(self._world, record, host))
+        if any(self._usable(host, volume) for host in whole):
             return
         left = [host for host in record.members if self._usable(host, volume)]
         if left:

@@ -3,6 +3,7 @@
 from typing import TYPE_CHECKING
 
 from holdfast.volumes import VolumeRecord
+from tests.simulation.simulator.storage.restores import is_stale
 
 if TYPE_CHECKING:
     from tests.simulation.simulator.world import World
@@ -29,6 +30,19 @@ def unserved(world: "World", group: str, owner: str) -> str:
     return ""
 
 
+def behind(world: "World", group: str) -> str:
+    """Of a group that is not active: a copy that its primary could have resynced; empty: none."""
+    for volume in world.volumes.of(group):
+        record = world.volumes.bucket.record(volume)
+        if record is None or record.accepted or record.in_sync != [record.primary]:
+            continue
+        others = (host for host in record.members if host != record.primary)
+        late = [host for host in others if _runs(world, record, host)]
+        if late and _sound(world, record, record.in_sync[0]):
+            return f"the copy of {volume} on {late[0]} is still behind"
+    return ""
+
+
 def untrue(world: "World", group: str, reason: str) -> str:
     """What is not true of a refusal that blames copies; empty: it is true, or blames none."""
     for host in complete(world, group):
@@ -44,9 +58,13 @@ def complete(world: "World", group: str) -> list[str]:
         host
         for host in world.file.groups[group].nodes
         if all(
-            one is not None and host in one.in_sync and _runs(world, one, host) for one in records
+            one is not None and host in one.in_sync and _sound(world, one, host) for one in records
         )
     ]
+
+
+def _sound(world: "World", record: VolumeRecord, host: str) -> bool:
+    return _runs(world, record, host) and not is_stale(world, record, host)
 
 
 def _runs(world: "World", record: VolumeRecord, host: str) -> bool:

@@ -7,7 +7,7 @@ import logging
 from holdfast import clock
 from holdfast.errors import HoldfastError
 from holdfast.storage_replication.control import Doubt
-from holdfast.storage_replication.core.generations import is_below, remember
+from holdfast.storage_replication.core import generations
 from holdfast.storage_replication.shell.record_store import RecordStore
 from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
 from holdfast.storage_replication.shell.replicated.supervisor import Supervisor
@@ -51,7 +51,7 @@ class Generations:
     def _missed(self) -> int:
         """The stored generation, if the copy is below it; else 0."""
         record, state = self._record_store.record(self._copy.volume), self._supervisor.state
-        if record is None or state is None or not is_below(record, state):
+        if record is None or state is None or not generations.is_below(record, state):
             return 0
         return record.members[self._copy.node].generation
 
@@ -66,12 +66,14 @@ class Generations:
         known = record.members.get(self._copy.node) if record is not None else None
         if record is None or state is None or known is None or not known.instance:
             return
-        if remember(record, state, known.instance) == record:
+        if generations.remember(record, state, known.instance) == record:
             return
         in_use = state.leads or state.connected
         if in_use and state.stale == known.stale and clock.monotonic() < self._store_at:
             return
         self._store_at = clock.monotonic() + STORE_EVERY
         await self._record_store.change(
-            record.volume, lambda now: remember(now, state, known.instance), within=WITHIN
+            record.volume,
+            lambda now: generations.remember(now, state, known.instance),
+            within=WITHIN,
         )

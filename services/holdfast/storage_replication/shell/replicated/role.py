@@ -228,6 +228,7 @@ class Role:
         except HoldfastError as error:
             _log.warning("volume %s: %s has all, unrecorded: %s", self._volume, members, error)
             return
+        cause = cause or self._reports.asked(self._volume, "configuration", "resync_volume")
         for member in members:
             self._reports.set_changed(record, node, "taken_in", member, cause)
 
