@@ -90,10 +90,12 @@ class Volume:
         """For an order."""
         return next(self._ids)
 
-    def start(self, primary: str = "a") -> None:
-        """All of them; one is promoted."""
+    def start(self, primary: str = "a", *, away: tuple[str, ...] = ()) -> None:
+        """All of them; one is promoted. The members `away` are killed before that."""
         for node in self.nodes.values():
             node.launch()
+        for name in away:
+            self.nodes[name].end()
         self._renewer.start()
         self.record.in_sync = set(self.nodes) if self.fresh else {primary}
         self.promote(primary)

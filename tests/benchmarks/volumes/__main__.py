@@ -1,14 +1,11 @@
-"""`python -m tests.benchmarks.volumes [--runs N] [--minutes M] [--out FOLDER] ...`; root, fio.
-
-First the resync, then rounds of all loads on all servers, so that what else the machine does falls
-on all of them; the median round counts. A round that would end after M minutes is not begun.
-"""
+"""`python -m tests.benchmarks.volumes [--only PART,...] [--out FOLDER] ...`; needs fio."""
 
 import argparse
 import signal
 import subprocess
 import sys
 import tempfile
+from collections.abc import Callable, Sequence
 from datetime import UTC, datetime
 from pathlib import Path
 
@@ -17,38 +14,36 @@ from msgspec.structs import replace
 
 from holdfast.clock import monotonic
 from tests.benchmarks.machine import facts
-from tests.benchmarks.volumes import resync
+from tests.benchmarks.volumes import failover, memory, resync, writes
+from tests.benchmarks.volumes.copies import GIB, in_memory
 from tests.benchmarks.volumes.loads import LOADS, Result, measure
 from tests.benchmarks.volumes.report import Measurement, page
 from tests.benchmarks.volumes.servers import NAMES, Files, serving
 
-FAILED = (OSError, RuntimeError, AssertionError, subprocess.SubprocessError)
-"""Of one server: the others are measured all the same."""
+FAILED = (OSError, EOFError, RuntimeError, AssertionError, subprocess.SubprocessError)
+"""Of one part or server: the others are measured all the same."""
+PARTS = ("writes", "resync", "empty", "failover", "memory", "loads")
+CACHES = ("cold", "warm")
+LOAD_SECONDS = 1.0
 
 
 def main() -> int:
     """0: all was measured; 1: not all."""
-    parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.volumes")
-    parser.add_argument("--runs", type=int, default=5, help="rounds; the median counts (5)")
-    parser.add_argument("--minutes", type=float, default=12, help="at most, all in all (12)")
-    parser.add_argument("--seconds", type=float, default=2, help="of each load (2)")
-    parser.add_argument("--folder", type=Path, default=tempfile.gettempdir(), help="on which disk")
-    parser.add_argument("--only", choices=["loads", "resync"], help="default both")
-    parser.add_argument("--out", type=Path, default=Path("docs/benchmarks"))
-    given = parser.parse_args()
+    given = _arguments()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # whatever runs is ended, too
-    end = monotonic() + 60 * given.minutes
     run = Measurement(
         time=datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC"),
         machine=facts(),
         seconds=given.seconds,
-        rounds=0,
+        load_seconds=LOAD_SECONDS,
     )
-    if given.only != "loads":
-        run = _resync(run, given.folder)
-    if given.only != "resync":
-        with tempfile.TemporaryDirectory(dir=given.folder) as scratch:
-            run = _rounds(run, Path(scratch), given.runs, end)
+    for part in given.only:
+        began = monotonic()
+        try:
+            run = _measured(run, part, given)
+        except FAILED as error:
+            run = replace(run, failures={**run.failures, part: _why(error)})
+        _say(f"{part}: {monotonic() - began:.0f} s")
     given.out.mkdir(parents=True, exist_ok=True)
     data = msgspec.json.format(msgspec.json.encode(run), indent=1)
     (given.out / "volumes.json").write_bytes(data + b"\n")
@@ -57,31 +52,68 @@ def main() -> int:
     return 1 if run.failures else 0
 
 
-def _resync(run: Measurement, folder: Path) -> Measurement:
-    _say("resync")
-    try:
-        sent, latency = resync.measure(folder)
-    except FAILED as error:
-        return replace(run, failures={**run.failures, "resync": _why(error)})
-    return replace(run, sent=sent, latency=latency)
+def _arguments() -> argparse.Namespace:
+    parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.volumes")
+    add = parser.add_argument
+    add("--only", type=_some(PARTS), default=PARTS, help=f"of {','.join(PARTS)}")
+    add("--runs", type=int, default=3, help="writes: rounds; the median counts (3)")
+    add("--seconds", type=float, default=2, help="writes: of each turn (2)")
+    add("--areas", type=_sizes, default="0.5,20,500", help="writes: GiB (0.5,20,500)")
+    add("--size", type=float, default=2, help="resync: GiB (2)")
+    add("--cases", type=_some(resync.CASES), default=resync.CASES, help="resync: first,idle,busy")
+    add("--cache", type=_some(CACHES), default=CACHES, help="resync: cold,warm")
+    add("--folder", type=Path, default="/var/tmp", help="on which disk (/var/tmp)")
+    add("--out", type=Path, default=Path("docs/benchmarks"))
+    given = parser.parse_args()
+    if not given.folder.is_dir() or in_memory(given.folder):
+        parser.error(f"{given.folder} is not a folder on a disk: name one with --folder")
+    return given
 
 
-def _rounds(run: Measurement, folder: Path, most: int, end: float) -> Measurement:
-    files = Files(folder)
-    found: dict[str, dict[str, list[Result]]] = {load: {} for load in LOADS}
+def _some(known: Sequence[str]) -> Callable[[str], list[str]]:
+    def chosen(text: str) -> list[str]:
+        if not set(text.split(",")) <= set(known):
+            raise argparse.ArgumentTypeError(f"choose from {','.join(known)}")
+        return text.split(",")
+
+    return chosen
+
+
+def _sizes(text: str) -> list[int]:
+    return sorted(int(float(size) * GIB) for size in text.split(","))
+
+
+def _measured(run: Measurement, part: str, given: argparse.Namespace) -> Measurement:
+    folder = given.folder
+    match part:
+        case "writes":
+            turns = writes.measure(folder, given.areas, given.runs, given.seconds)
+            return replace(run, turns=turns)
+        case "resync":
+            size, caches = int(given.size * GIB), [cache == "warm" for cache in given.cache]
+            return replace(run, resyncs=resync.measure(folder, size, given.cases, caches))
+        case "empty":
+            return replace(run, empty=resync.empty_copy(folder))
+        case "failover":
+            areas = (GIB // 2, 20 * GIB)
+            found = [failover.measure(folder, area, copies) for copies in (2, 3) for area in areas]
+            return replace(run, failovers=found)
+        case "memory":
+            return replace(run, memory=memory.measure(folder))
+    with tempfile.TemporaryDirectory(dir=folder) as scratch:
+        return _loads(run, Files(Path(scratch)))
+
+
+def _loads(run: Measurement, files: Files) -> Measurement:
+    found: dict[str, dict[str, Result]] = {load: {} for load in LOADS}
     failures = dict(run.failures)
-    done, longest = 0, 0.0
-    while done < most and monotonic() + longest < end:
-        began = monotonic()
-        for name in NAMES:
-            _say(f"round {done + 1}: {name}")
-            try:
-                for load, result in _one(name, files, run.seconds):
-                    found[load].setdefault(name, []).append(result)
-            except FAILED as error:
-                failures[name] = _why(error)
-        done, longest = done + 1, max(longest, monotonic() - began)
-    return replace(run, rounds=done, results=found, failures=failures)
+    for name in NAMES:
+        try:
+            for load, result in _one(name, files, run.load_seconds):
+                found[load][name] = result
+        except FAILED as error:
+            failures[name] = _why(error)
+    return replace(run, results=found, failures=failures)
 
 
 def _one(name: str, files: Files, seconds: float) -> list[tuple[str, Result]]:

@@ -1,7 +1,9 @@
 """What fio does to each server."""
 
 import json
+import secrets
 import subprocess
+from typing import Any
 
 import msgspec
 
@@ -31,19 +33,25 @@ class Result(msgspec.Struct, frozen=True):
     """Of the server, per request."""
 
 
-def measure(served: Served, load: str, seconds: float) -> Result:
-    """Run fio. Raises CalledProcessError, TimeoutExpired."""
-    before = served.cpu()
-    command = ["fio", "--name=b", "--ioengine=nbd", f"--uri={served.uri}", *LOADS[load].split()]
-    limits = [f"--size={SIZE}", "--time_based", f"--runtime={seconds}", "--output-format=json"]
+def fio(uri: str, options: str, seconds: float) -> dict[str, Any]:
+    """fio's report of one job of about `seconds`. Raises CalledProcessError, TimeoutExpired."""
+    command = ["fio", "--name=b", "--ioengine=nbd", f"--uri={uri}", "--output-format=json"]
     said = subprocess.run(
-        [*command, *limits],
+        [*command, "--thread", f"--randseed={secrets.randbits(31)}", *options.split()],
         capture_output=True,
         text=True,
         check=True,
         timeout=seconds + PATIENCE,
     ).stdout
     (job,) = json.loads(said[said.index("{") :])["jobs"]
+    return dict(job)
+
+
+def measure(served: Served, load: str, seconds: float) -> Result:
+    """Run fio. Raises CalledProcessError, TimeoutExpired."""
+    before = served.cpu()
+    limits = f"--size={SIZE} --time_based --runtime={seconds}"
+    job = fio(served.uri, f"{LOADS[load]} {limits}", seconds)
     side = job["read" if "read" in load else "write"]
     percentile = side["clat_ns"]["percentile"]
     return Result(

@@ -1,49 +1,49 @@
 """The figures as a page. Pure."""
 
 import statistics
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 
 import msgspec
 
-from tests.benchmarks.volumes.loads import LOADS, Result
-from tests.benchmarks.volumes.resync import Latency, Sent
-from tests.benchmarks.volumes.servers import MIRROR, NAMES, NBDKIT, QUORUM, SYNC
+from tests.benchmarks.volumes import failover, resync, writes
+from tests.benchmarks.volumes.copies import GIB
+from tests.benchmarks.volumes.loads import Result
+from tests.benchmarks.volumes.memory import Memory
+from tests.benchmarks.volumes.servers import MIB, QUORUM, SIZE, SYNC
 
 BUSY = 1.0
 """Load average before, per core, above which figures say little."""
-GIB = 1 << 30
+CASES = {
+    resync.FIRST: "blank",
+    resync.IDLE: "older data",
+    resync.BUSY: f"older data, beside {resync.COMMITS} commits a second",
+}
 
 
 class Measurement(msgspec.Struct, frozen=True, kw_only=True):
-    """All of one run."""
+    """All of one run. A part that was not measured is empty."""
 
     time: str
     machine: dict[str, str]
     seconds: float
-    """Of each load."""
-    rounds: int
-    results: dict[str, dict[str, list[Result]]] = {}
+    """Of each turn of `turns`."""
+    load_seconds: float
+    """Of each load of `results`."""
+    turns: list[writes.Turn] = []
+    resyncs: list[resync.Resync] = []
+    empty: resync.EmptyCopy | None = None
+    failovers: list[failover.Failover] = []
+    memory: Memory | None = None
+    results: dict[str, dict[str, Result]] = {}
     """By load and server."""
     failures: dict[str, str] = {}
-    """By server, or `resync`: why it was not measured."""
-    sent: Sent | None = None
-    latency: Latency | None = None
-
-
-def median(results: list[Result]) -> Result:
-    """Of each figure by itself."""
-    return Result(
-        *(
-            statistics.median(getattr(one, field) for one in results)
-            for field in ("per_second", "p50", "p99", "cpu")
-        )
-    )
+    """By part or server: why it was not measured."""
 
 
 def page(run: Measurement) -> str:
     """Markdown."""
-    parts = ["# Volumes compared with nbdkit and qemu", *_head(run), "## Loads", *_loads(run)]
-    parts += ["## Goals", *_goals(run), "## Resync", *_resync(run)]
+    sections = (_head, _writes, _resyncs, _empty, _failovers, _memory, _loads)
+    parts = ["# Speed of replicated volumes", *(text for part in sections for text in part(run))]
     parts += [f"- {name}: not measured: {why}" for name, why in run.failures.items()]
     return "\n\n".join(parts) + "\n"
 
@@ -60,73 +60,161 @@ def _head(run: Measurement) -> Iterator[str]:
     if busy(run):
         yield "**The machine was busy with other work: the figures say that it works, no more.**"
     yield (
-        f"Median of {run.rounds} rounds, {run.seconds:g} s of fio per load. Each round runs the "
-        "servers in turn on the same two files of one disk. `mirror` is write-blocking, to a "
-        "second daemon over NBD, and flushes only its own file. `quorum` sends every "
-        "write and flush to both, as `sync` does. CPU is the time per request, summed over a "
-        "server's processes."
+        "The data paths are real, and the benchmark plays their services. All copies are files on "
+        "one disk, and all processes share the machine's cores. A volume has two synchronous "
+        "copies unless stated. qemu's `quorum` also sends every write and flush to two files, but "
+        "keeps no log of where they may differ."
+    )
+
+
+def _writes(run: Measurement) -> Iterator[str]:
+    if not run.turns:
+        return
+    rates: dict[tuple[str, int, str], list[float]] = {}
+    for turn in run.turns:
+        rates.setdefault((turn.pattern, turn.area, turn.server), []).append(turn.per_second)
+    areas = sorted({turn.area for turn in run.turns})
+
+    def cells(pattern: str, area: int, server: str) -> tuple[str, str]:
+        found = rates[pattern, area, server]
+        rate, base = statistics.median(found), statistics.median(rates[pattern, areas[0], server])
+        spread = f" ({min(found):,.0f} to {max(found):,.0f})" if len(found) > 1 else ""
+        return f"{rate:,.0f}{spread}", f"{rate / base:.2f}"
+
+    yield "## Writes by size of the volume"
+    yield (
+        "Random 4 KiB writes at depth 1, without flushes, all over a sparse volume. The volumes "
+        f"take turns of {run.seconds:g} s. Before each of Holdfast's rounds, a warm-up writes once "
+        "to every 4 MiB of the volume, which puts all of it into the activity log. The cold turn "
+        "is the first on a new volume, without a warm-up. A load that returns to a place only "
+        "after the log has dropped it lies between the two. Skewed writes follow Zipf's law with "
+        f"the exponent {writes.ZIPF}. Rates are the median and the range of "
+        f"{len(rates[writes.UNIFORM, areas[0], SYNC])} rounds."
+    )
+    against = f"against {_size(areas[0])}"
+    yield _table(
+        ("writes", "volume", "Holdfast, per s", against, f"{QUORUM}, per s", against),
+        (
+            (pattern, _size(area), *cells(pattern, area, SYNC), *cells(pattern, area, QUORUM))
+            for pattern in (writes.UNIFORM, writes.SKEWED, writes.COLD)
+            for area in areas
+        ),
+    )
+
+
+def _resyncs(run: Measurement) -> Iterator[str]:
+    if not run.resyncs:
+        return
+    yield "## Resync"
+    yield (
+        f"All {_size(run.resyncs[0].size)} of a volume are written with random data while the "
+        "standby is away. The time runs from the start of the resync until the standby is in "
+        "sync. A standby with older data also saves that data in its undo log, so it writes twice "
+        "as much as a plain copy. The plain copy goes to a new file on the same disk and ends with "
+        "fsync; its time is the mean of one before and one after the resync. A cold page cache "
+        "holds none of the data at the start, and a warm one all. Each row is one run."
+    )
+    yield _table(
+        ("standby", "cache", "sent", "resync, s", "plain copy, s", "ratio"),
+        (
+            (
+                *(CASES[one.case], _cache(one), _size(one.sent)),
+                *(f"{one.seconds:.1f}", f"{one.plain:.1f}", f"{one.seconds / one.plain:.1f} ×"),
+            )
+            for one in run.resyncs
+        ),
+    )
+    for one in run.resyncs:
+        if (seen := one.commits) is not None:
+            yield (
+                f"With a {_cache(one)} cache the client made {seen.per_second:.0f} commits a "
+                f"second, each a 4 KiB write and a flush. The median took {seen.p50:.1f} ms, the "
+                f"99th percentile {seen.p99:.0f} ms and the longest {seen.longest:.0f} ms."
+            )
+
+
+def _empty(run: Measurement) -> Iterator[str]:
+    if (copy := run.empty) is not None:
+        yield "## First copy of an almost empty volume"
+        yield (
+            f"A sparse volume of {_size(copy.size)} holds {_size(copy.data)} in scattered pieces. "
+            f"A blank standby is in sync after {copy.seconds:.1f} s, and its file then takes "
+            f"{_size(copy.allocated)} on the disk."
+        )
+
+
+def _failovers(run: Measurement) -> Iterator[str]:
+    if not run.failovers:
+        return
+    yield "## First write after a failover"
+    yield (
+        f"A client writes {failover.WRITTEN >> 10} KiB into every 4 MiB of a sparse volume, so the "
+        "whole volume is in the activity log. Then the primary is killed and a standby promoted. "
+        "Times run from the order to promote, and leave out the detection of the failure. The "
+        "first write includes its flush. Each row is one run."
+    )
+    yield _table(
+        ("copies", "volume", "first write, s", "third copy in sync, s"),
+        (
+            (
+                *(str(one.copies), _size(one.area), f"{one.first_write:.2f}"),
+                "" if one.in_sync is None else f"{one.in_sync:.1f}",
+            )
+            for one in run.failovers
+        ),
+    )
+
+
+def _memory(run: Measurement) -> Iterator[str]:
+    if (peak := run.memory) is None:
+        return
+    yield "## Memory"
+    yield (
+        f"A sparse volume of {_size(peak.size)} gets {peak.writes:,} random 4 KiB writes while its "
+        "standby is away. Then the standby returns. The figures are the peak resident memory of a "
+        "data path, without the kernel's page cache."
+    )
+    resynced = "the resync" if peak.share == 1 else f"{peak.share:.0%} of the resync"
+    yield _table(
+        ("data path", "after", "peak"),
+        [
+            ("primary", "the writes", _size(peak.alone)),
+            ("primary", resynced, _size(peak.primary)),
+            ("standby", resynced, _size(peak.standby)),
+        ],
     )
 
 
 def _loads(run: Measurement) -> Iterator[str]:
-    rows = ["| load | server | per s | p50 µs | p99 µs | CPU µs |", "|---|---|---|---|---|---|"]
-    for load in LOADS:
-        for name in NAMES:
-            if found := run.results.get(load, {}).get(name):
-                one = median(found)
-                figures = (one.per_second, one.p50, one.p99, one.cpu)
-                rows.append(f"| {load} | {name} | {' | '.join(f'{f:,.0f}' for f in figures)} |")
-    yield "\n".join(rows)
+    if not run.results:
+        return
+    yield "## Other loads, beside nbdkit and qemu"
+    yield (
+        f"One run of {run.load_seconds:g} s of fio per load, so small differences mean nothing. "
+        f"The servers take turns on the same two full files of {_size(SIZE)}. The first three keep "
+        "one copy. `mirror` is write-blocking, to a second daemon over NBD, and flushes only its "
+        "own file. CPU is the time per request, summed over a server's processes."
+    )
+    yield _table(
+        ("load", "server", "per s", "p50 µs", "p99 µs", "CPU µs"),
+        (
+            (load, name, *(f"{figure:,.0f}" for figure in msgspec.structs.astuple(result)))
+            for load, by_server in run.results.items()
+            for name, result in by_server.items()
+        ),
+    )
 
 
-def _goals(run: Measurement) -> Iterator[str]:
-    lines = ["| goal | found | |", "|---|---|---|"]
-    slower = _ratio(run, "4k randwrite, depth 1", "p50", SYNC, NBDKIT)
-    if slower is not None:
-        text = "p50 of 4k writes at depth 1: sync ≤ 2 × nbdkit without a replica"
-        lines.append(_row(text, f"{slower:.2f} ×", slower <= 2))
-    for load in LOADS:
-        share = _ratio(run, load, "per_second", SYNC, MIRROR)
-        if share is not None and "write" in load:
-            lines.append(_row(f"{load}: sync ≥ 0.8 × {MIRROR}", f"{share:.2f} ×", share >= 0.8))
-        share = _ratio(run, load, "per_second", SYNC, QUORUM)
-        if share is not None:
-            lines.append(_row(f"{load}: sync ≥ {QUORUM}", f"{share:.2f} ×", share >= 1))
-    if (sent := run.sent) is not None:
-        text = "resync of 1 GiB dirtied in a sparse 1 TiB: ≤ 1.1 GiB sent"
-        lines.append(_row(text, f"{sent.out / GIB:.3f} GiB", sent.out <= 1.1 * GIB))
-    if (seen := run.latency) is not None:
-        for beside, usual in (("both members", seen.before), ("one away", seen.alone)):
-            ratio = seen.during / usual
-            text = f"p99 of 4k writes during a resync ≤ 2 × that with {beside}"
-            lines.append(_row(text, f"{ratio:.2f} ×", ratio <= 2))
-    yield "\n".join(lines)
+def _cache(one: resync.Resync) -> str:
+    return "warm" if one.cached else "cold"
 
 
-def _resync(run: Measurement) -> Iterator[str]:
-    if (sent := run.sent) is not None:
-        yield (
-            f"After {sent.dirtied / GIB:g} GiB was written with a member away, the resync reported "
-            f"{sent.told:,} bytes. The kernel counted {sent.out:,} to the member and {sent.back:,} "
-            f"back on the connection. It took {sent.seconds:.1f} s with no other client."
-        )
-    if (seen := run.latency) is not None:
-        yield (
-            "With the replica on its own processor, as it would be on another host, "
-            f"4 KiB writes at depth 1 have a p99 of {seen.before:,.0f} µs with both members, "
-            f"{seen.alone:,.0f} µs with one away, {seen.during:,.0f} µs during a resync of 1 GiB "
-            f"({seen.writes:,} writes in {seen.seconds:.0f} s, in which "
-            f"{100 * seen.share:.0f} % of it was done)."
-        )
+def _size(size: int) -> str:
+    if size >= 1024 * GIB:
+        return f"{size / 1024 / GIB:.3g} TiB"
+    return f"{size / GIB:.3g} GiB" if size >= GIB else f"{size / MIB:.0f} MiB"
 
 
-def _ratio(run: Measurement, load: str, field: str, ours: str, other: str) -> float | None:
-    found = run.results.get(load, {})
-    if not found.get(ours) or not found.get(other):
-        return None
-    value, against = (float(getattr(median(found[name]), field)) for name in (ours, other))
-    return value / against
-
-
-def _row(goal: str, found: str, met: bool) -> str:
-    return f"| {goal} | {found} | {'met' if met else '**missed**'} |"
+def _table(head: tuple[str, ...], rows: Iterable[tuple[str, ...]]) -> str:
+    lines = [f"| {' | '.join(row)} |" for row in (head, *rows)]
+    return "\n".join([lines[0], "|" + "---|" * len(head), *lines[1:]])

@@ -1,203 +1,166 @@
-"""What a resync sends, and what it costs the clients: two members of a sparse volume of 1 TiB.
-
-For what it costs, the replica has a processor of its own, as it has on another host: what clients
-would wait for there is the benchmark's, not the volume's.
-"""
+"""How long a standby takes to catch up, against a plain copy of the same data."""
 
 import os
-import re
-import subprocess
+import shutil
+import statistics
 import tempfile
 import threading
 import time
-from collections.abc import Callable
+from collections.abc import Iterator, Sequence
+from concurrent.futures import ThreadPoolExecutor
+from contextlib import contextmanager
 from pathlib import Path
 from random import Random
-from typing import TypeVar
 
 import msgspec
 
-from holdfast.storage_replication.engine.ports import MemberLost, ResyncDone, ResyncStarted
-from tests.benchmarks.volumes.servers import MIB, PATIENT, SETTLED_WITHIN, settled
-from tests.support.nbd_client import Client
-from tests.support.replicated import Volume, running
+from holdfast.storage_replication.engine.ports import ResyncDone, ResyncStarted
+from tests.benchmarks.volumes.copies import BLOCK, GIB, take_away, uri, when, write_back
+from tests.benchmarks.volumes.loads import fio
+from tests.benchmarks.volumes.servers import MIB, SETTLED_WITHIN
+from tests.support.replicated import PatientVolume, Volume
 
-T = TypeVar("T")
-
-SIZE = 1 << 40
-DIRTY = 1 << 30
-BLOCK = 4096
-FOREGROUND = 256 * MIB
-"""From the start of the volume: where the clients write meanwhile."""
-USUAL = 8.0
-"""Seconds for what is usual, without a resync: with both members, and with one."""
-LIMIT = 60.0
-"""Seconds for a resync with clients; what it did not reach is not measured."""
+FIRST, IDLE, BUSY = "first", "idle", "busy"
+CASES = (FIRST, IDLE, BUSY)
+COMMITS = 100
+"""A second, of the client in the case BUSY."""
+EMPTY_SIZE, EMPTY_PIECES = 500 * GIB, 64
+"""The almost empty volume, and how many pieces of 1 MiB are spread over it."""
 
 
-class Sent(msgspec.Struct, frozen=True):
-    """Of one resync, in bytes."""
+class Commits(msgspec.Struct, frozen=True):
+    """What the client saw; a commit is a write of 4 KiB and a flush."""
 
-    dirtied: int
-    told: int
-    """Data, says the event."""
-    out: int
-    back: int
-    """As the kernel counted them on the connection, until it was done."""
+    per_second: float
+    p50: float
+    """Milliseconds, as p99 and longest."""
+    p99: float
+    longest: float
+
+
+class Resync(msgspec.Struct, frozen=True):
+    """One catching up."""
+
+    case: str
+    cached: bool
+    """Whether the data was in the page cache at the start, also for the plain copy."""
+    size: int
+    sent: int
     seconds: float
+    plain: float
+    """Seconds of a plain copy: the mean of one before and one after."""
+    commits: Commits | None = None
 
 
-class Latency(msgspec.Struct, frozen=True):
-    """Of 4 KiB writes at depth 1, in microseconds."""
+class EmptyCopy(msgspec.Struct, frozen=True):
+    """The first copy of an almost empty volume."""
 
-    before: float
-    """p99 while both members have everything, as of the others."""
-    alone: float
-    """While one is away: nobody is waited for, as in a resync."""
-    during: float
-    writes: int
-    """During it."""
+    size: int
+    data: int
     seconds: float
-    share: float
-    """Of the resync that was done within LIMIT."""
+    allocated: int
+    """Bytes that the new copy takes on the disk."""
 
 
-class Equal(Volume):
-    """Two members with the same content from the start: nothing but holes."""
+def measure(folder: Path, size: int, cases: Sequence[str], caches: Sequence[bool]) -> list[Resync]:
+    """One volume for each state of the cache. Raises AssertionError: a resync does not end."""
+    found = []
+    for cached in caches:
+        with _standby_away(folder, size) as volume:
+            for case in (FIRST, *(case for case in cases if case != FIRST)):
+                if case != FIRST:
+                    take_away(volume, "b")
+                fill = f"--rw=write --bs=1m --iodepth=8 --refill_buffers --size={size}"
+                fio(uri(volume), f"{fill} --end_fsync=1", SETTLED_WITHIN)
+                found.append(_resync(volume, case, cached))
+    return found
 
-    def start(self, primary: str = "a") -> None:
-        """All of them in sync; one is promoted."""
-        for node in self.nodes.values():
-            node.launch()
-        self._renewer.start()
-        self.record.in_sync = set(self.nodes)
-        self.promote(primary)
+
+def empty_copy(folder: Path) -> EmptyCopy:
+    """A blank standby joins a large volume that holds little. Raises AssertionError."""
+    with _standby_away(folder, EMPTY_SIZE) as volume:
+        with volume.client() as client:
+            for piece in Random(1).sample(range(EMPTY_SIZE // MIB), EMPTY_PIECES):
+                assert client.write(piece * MIB, os.urandom(MIB)) == 0
+            assert client.flush() == 0
+        began = _returned(volume)
+        seconds = _in_sync(volume) - began
+        allocated = volume.nodes["b"].file.stat().st_blocks * 512
+    return EmptyCopy(EMPTY_SIZE, EMPTY_PIECES * MIB, seconds, allocated)
 
 
-def measure(folder: Path) -> tuple[Sent, Latency]:
-    """One after the other. Raises AssertionError: something does not happen."""
+@contextmanager
+def _standby_away(folder: Path, size: int) -> Iterator[Volume]:
+    """A primary whose blank standby has never been in sync."""
     with tempfile.TemporaryDirectory(dir=folder) as scratch:
-        volume = Equal(Path(scratch), size=SIZE, bounds=PATIENT)
-        with running(volume):
-            settled(volume)
-            sent, processors = _sent(volume), sorted(os.sched_getaffinity(0))
-            try:
-                return sent, _latency(volume, processors)
-            finally:
-                os.sched_setaffinity(0, processors)
+        volume = PatientVolume(Path(scratch), size=size)
+        try:
+            volume.start(away=("b",))
+            yield volume
+        finally:
+            volume.stop()
 
 
-def _sent(volume: Volume) -> Sent:
-    _dirty(volume, seed=1)
-    replica = volume.nodes["b"]
-    known = len(volume.primary.happened(ResyncDone))
-    began = time.monotonic()
-    replica.launch()
-    done = _next(volume, ResyncDone, known)
-    seconds = time.monotonic() - began
-    out, back = _counted(replica.port)
-    settled(volume)
-    return Sent(dirtied=DIRTY, told=done.bytes, out=out, back=back, seconds=seconds)
+def _resync(volume: Volume, case: str, cached: bool) -> Resync:
+    source, files = volume.primary.file, [node.file for node in volume.nodes.values()]
+    before = _plain_copy(source, cached)
+    _set_cache(files, cached)
+    began, ended = _returned(volume), threading.Event()
+    with ThreadPoolExecutor(1) as pool:
+        client = pool.submit(_commit, volume, ended) if case == BUSY else None
+        try:
+            seconds = _in_sync(volume) - began
+        finally:
+            ended.set()
+    sent = volume.primary.soon(ResyncDone)[-1].bytes
+    assert sent >= volume.size, f"only {sent} bytes differed"
+    plain = (before + _plain_copy(source, cached)) / 2
+    commits = client.result() if client else None
+    return Resync(case, cached, volume.size, sent, seconds, plain, commits)
 
 
-def _latency(volume: Volume, processors: list[int]) -> Latency:
-    primary, random = volume.primary, Random(2)
-    _apart(volume, processors)
-    with volume.client() as client:
-        before = _write(client, random, lambda began: time.monotonic() - began > USUAL)
-    _dirty(volume, seed=2)
-    with volume.client() as client:
-        alone = _write(client, random, lambda began: time.monotonic() - began > USUAL)
-    started = len(primary.happened(ResyncStarted))
-    ended = len(primary.happened(ResyncDone))
-    volume.nodes["b"].launch()
-    _apart(volume, processors)
-    with volume.client() as client:
-        _write(client, random, lambda _: len(primary.happened(ResyncStarted)) > started)
-        began = time.monotonic()
-        during = _write(
-            client,
-            random,
-            lambda began: (
-                len(primary.happened(ResyncDone)) > ended or time.monotonic() - began > LIMIT
-            ),
-        )
-        seconds, share = time.monotonic() - began, _share(volume)
-    return Latency(
-        before=_p99(before),
-        alone=_p99(alone),
-        during=_p99(during),
-        writes=len(during),
-        seconds=seconds,
-        share=share,
-    )
-
-
-def _apart(volume: Volume, processors: list[int]) -> None:
-    """The last one for the replica, the others for the primary and its clients: us."""
-    *ours, last = processors
-    for task in _tasks(volume.nodes["b"].pid) if ours else ():
-        os.sched_setaffinity(task, {last})
-    for task in (*_tasks(volume.primary.pid), threading.get_native_id()) if ours else ():
-        os.sched_setaffinity(task, ours)
-
-
-def _tasks(pid: int) -> list[int]:
-    return [int(task.name) for task in Path(f"/proc/{pid}/task").iterdir()]
-
-
-def _dirty(volume: Volume, seed: int) -> None:
-    """DIRTY bytes in pieces of a MiB all over the volume, while the replica is away."""
-    lost = len(volume.primary.happened(MemberLost))
-    volume.nodes["b"].end()
-    _next(volume, MemberLost, lost)
-    with volume.client() as client:
-        first = FOREGROUND // MIB
-        for piece in Random(seed).sample(range(first, SIZE // MIB), DIRTY // MIB):
-            assert client.write(piece * MIB, os.urandom(MIB)) == 0
-        assert client.flush() == 0
-
-
-def _write(client: Client, random: Random, enough: Callable[[float], bool]) -> list[float]:
-    """The seconds that each write took, one after the other, until it is enough."""
-    data, taken, began = os.urandom(BLOCK), list[float](), time.monotonic()
-    while not enough(began):
-        offset = random.randrange(FOREGROUND // BLOCK) * BLOCK
-        start = time.perf_counter()
-        assert client.write(offset, data) == 0
-        taken.append(time.perf_counter() - start)
-    return taken
-
-
-def _p99(taken: list[float]) -> float:
-    ordered = sorted(taken)
-    return ordered[len(ordered) * 99 // 100] * 1e6
-
-
-def _share(volume: Volume) -> float:
-    state = volume.primary.state
-    resync = state.members["b"].resync if state is not None else None
-    return resync.done / max(resync.total, 1) if resync is not None else 1.0
-
-
-def _next(volume: Volume, kind: type[T], known: int) -> T:
-    """The first of its kind after so many. Raises AssertionError."""
-    primary, deadline = volume.primary, time.monotonic() + SETTLED_WITHIN
+def _returned(volume: Volume) -> float:
+    """Start the standby; the time at which its resync began."""
+    primary = volume.primary
     with volume.changed:
-        while not (found := primary.happened(kind)[known:]):
-            left = deadline - time.monotonic()
-            assert left > 0, f"{kind.__name__}: {volume.standing()}"
-            volume.changed.wait(left)
-    return found[0]
+        primary.events.clear()
+    volume.nodes["b"].launch()
+    return when(volume, lambda: primary.happened(ResyncStarted), "the resync begins")
 
 
-def _counted(port: int) -> tuple[int, int]:
-    """Bytes that went to a member and came from it, over the connection to its port."""
-    command = ["ss", "--tcp", "--info", "--no-header", "state", "established", f"dport = :{port}"]
-    said = subprocess.run(command, capture_output=True, text=True, check=True).stdout
-    acked, received = (
-        re.findall(r"bytes_acked:(\d+)", said),
-        re.findall(r"bytes_received:(\d+)", said),
-    )
-    assert len(acked) == len(received) == 1, said
-    return int(acked[0]), int(received[0])
+def _in_sync(volume: Volume) -> float:
+    return when(volume, lambda: "b" in volume.record.in_sync, "the resync ends")
+
+
+def _set_cache(files: list[Path], cached: bool) -> None:
+    write_back(*files, forget=not cached)
+    for file in files if cached else ():
+        with file.open("rb", buffering=0) as opened:
+            # Read-ahead would leave large folios, which a data path never makes.
+            os.posix_fadvise(opened.fileno(), 0, 0, os.POSIX_FADV_RANDOM)
+            while opened.read(MIB):
+                pass
+
+
+def _plain_copy(source: Path, cached: bool) -> float:
+    _set_cache([source], cached)
+    target = source.with_name("plain-copy")
+    began = time.monotonic()
+    shutil.copyfile(source, target)
+    write_back(target)
+    seconds = time.monotonic() - began
+    target.unlink()
+    return seconds
+
+
+def _commit(volume: Volume, ended: threading.Event) -> Commits:
+    """Commit on a fixed schedule until the resync has ended; a late commit is made at once."""
+    random, taken, began = Random(2), list[float](), time.monotonic()
+    with volume.client() as client:
+        while not taken or not ended.wait(began + len(taken) / COMMITS - time.monotonic()):
+            offset, start = random.randrange(volume.size // BLOCK) * BLOCK, time.monotonic()
+            assert client.write(offset, os.urandom(BLOCK)) == client.flush() == 0
+            taken.append(1000 * (time.monotonic() - start))
+    rate = len(taken) / (time.monotonic() - began)
+    taken.sort()
+    return Commits(rate, statistics.median(taken), taken[len(taken) * 99 // 100], taken[-1])

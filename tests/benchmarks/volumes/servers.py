@@ -2,6 +2,7 @@
 
 import contextlib
 import os
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -12,17 +13,13 @@ from pathlib import Path
 
 import msgspec
 
-from holdfast.storage_replication.control import Bounds
-from holdfast.timing import PROFILES
 from tests.benchmarks.volumes import qemu
 from tests.support.nats import free_ports
-from tests.support.replicated import Volume, running
+from tests.support.replicated import PatientVolume, Volume, running
 
 WITHIN = 20.0
 SETTLED_WITHIN = 180.0
 """Seconds: a second copy is made equal first, as large as it is."""
-PATIENT = Bounds(member_timeout=PROFILES["standard"].stall)
-"""The default of a cluster."""
 SIZE = 512 << 20
 MIB = 1 << 20
 _TICK = os.sysconf("SC_CLK_TCK")
@@ -63,6 +60,11 @@ class Files:
                     made.write(os.urandom(MIB))
         self.settle()
 
+    def equalize(self) -> None:
+        """Give the second file the content of the first, so that a resync has nothing to send."""
+        with self.first.open("rb") as source, self.second.open("r+b") as target:
+            shutil.copyfileobj(source, target, MIB)
+
     def settle(self) -> None:
         """What was written so far is on the disk: nobody pays for what came before. OSError."""
         for file in (self.first, self.second):
@@ -78,7 +80,7 @@ def serving(name: str, files: Files) -> Iterator[Served]:
         if name in REPLICATED:
             served = stack.enter_context(_replicated(REPLICATED[name], files, folder))
         elif name in (MIRROR, QUORUM):
-            served = stack.enter_context(_doubled(name, files, folder))
+            served = stack.enter_context(doubled(name, files.first, files.second, folder))
         else:
             sock = folder / "s"
             pid = stack.enter_context(_started(_command(name, files.first, sock), sock))
@@ -129,11 +131,11 @@ def _started(command: list[str], path: Path) -> Iterator[int]:
 
 
 @contextmanager
-def _doubled(name: str, files: Files, folder: Path) -> Iterator[Served]:
+def doubled(name: str, first: Path, second: Path, folder: Path) -> Iterator[Served]:
     """Also to a second daemon over NBD and TCP, before a write is answered."""
     (port,) = free_ports(1)
     below = _qemu(
-        files.second,
+        second,
         folder / "t",
         f"addr.type=inet,addr.host=127.0.0.1,addr.port={port}",
         served="f",
@@ -144,7 +146,7 @@ def _doubled(name: str, files: Files, folder: Path) -> Iterator[Served]:
     nodes, served = [f"{other},export=v1"], "f"
     if name == QUORUM:
         nodes, served = [*nodes, f"{both},children.0=f,children.1=t"], "q"
-    above = _qemu(files.first, sock, f"addr.type=unix,addr.path={sock}", *nodes, served=served)
+    above = _qemu(first, sock, f"addr.type=unix,addr.path={sock}", *nodes, served=served)
     with _started(below, folder / "t.qmp") as target, _started(above, sock) as source:
         if name == MIRROR:
             qemu.mirror(folder / "s.qmp")
@@ -153,7 +155,8 @@ def _doubled(name: str, files: Files, folder: Path) -> Iterator[Served]:
 
 @contextmanager
 def _replicated(asynchronous: tuple[str, ...], files: Files, folder: Path) -> Iterator[Served]:
-    volume = Volume(folder, size=SIZE, asynchronous=asynchronous, bounds=PATIENT)
+    files.equalize()
+    volume = PatientVolume(folder, size=SIZE, asynchronous=asynchronous)
     for node, file in zip(volume.nodes.values(), (files.first, files.second), strict=True):
         node.file = file
     with running(volume):
