@@ -57,6 +57,7 @@ class Welcome(msgspec.Struct, frozen=True, kw_only=True):
     sole_answer: bool = False
     """It knows the flag SOLE_ANSWER. Version 0.2.0 neither sends nor reads this field."""
     version: int = 0
+    """The replica's `VERSION`; 0 from a release that does not send the field."""
     generation: Size = 0
     stale: bool = False
     """It has gone back in time. `active` then has all bits, which earlier versions heed, too."""
@@ -161,6 +162,11 @@ def _bits(extents: Iterable[int], count: int) -> bytearray:
 def pack_active(extents: Iterable[int], count: int) -> bytes:
     """The replica's side: its activity log for a WELCOME."""
     return zlib.compress(_bits(extents, count))
+
+
+def pack_all(count: int) -> bytes:
+    """As `pack_active`, with every extent active."""
+    return zlib.compress(((1 << count) - 1).to_bytes((count + 7) // 8, "little"))
 
 
 def parse_hello(payload: memoryview) -> Hello | None:

@@ -48,6 +48,7 @@ class Replica:
     ) -> None:
         self.disk = disk
         self._report, self._enlarge, self._slices = report, enlarge, slices
+        self._seed = seed_of(disk.superblock.uuid)
         self._link: Link | None = None
         self._begun = False
         self._queue: deque[tuple[Frame, bytes]] = deque()
@@ -104,6 +105,7 @@ class Replica:
     def _activate(self, frame: Frame) -> None:
         activity = self.disk.activity
         extents = self.disk.geometry.extents_of(frame.offset, frame.length)
+        activity.touch(extents, frame.sequence)
         if any(extent not in activity.active for extent in extents):
             activity.activate(extents, lambda: activity.touch(extents, frame.sequence))
 
@@ -171,11 +173,11 @@ class Replica:
         self.disk.activity.unsettle()
         own = self.disk.superblock
         count = own.geometry.extents(hello.size)
-        active = range(count) if own.stale else (e for e in self.disk.activity.active if e < count)
+        active = (extent for extent in self.disk.activity.active if extent < count)
         welcome = Welcome(
             intact=own.intact,
             resyncing=own.resyncing,
-            active=pack_active(active, count),
+            active=handshake.pack_all(count) if own.stale else pack_active(active, count),
             sole_answer=True,
             version=handshake.VERSION,
             generation=self.disk.generation.number,
@@ -276,7 +278,7 @@ class Replica:
     def _hash(self, frame: Frame) -> None:
         file, offset, block = self.disk.file, frame.offset, self.disk.geometry.block
         hole = file.hole(offset, frame.length)
-        seed = seed_of(self.disk.superblock.uuid) if frame.flags & FAST else None
+        seed = self._seed if frame.flags & FAST else None
         if frame.flags & HOLE:
             found = b"" if hole == frame.length else b"\1"
         elif hole == frame.length and not frame.flags & VERIFY:
