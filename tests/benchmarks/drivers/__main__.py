@@ -3,9 +3,11 @@
 import argparse
 import contextlib
 import json
+import re
 import statistics
 import tempfile
 import time
+from datetime import UTC, datetime
 from pathlib import Path
 
 from tests.benchmarks.drivers import pgbench
@@ -15,7 +17,6 @@ from tests.lab.cluster import KEPT
 from tests.lab.machines import SAN
 from tests.lab.shop import opened
 
-PAGE = Path("docs/benchmarks/drivers.md")
 BASE = "DRBD C"
 LOSSY = storages.drbd("A")
 KINDS = {
@@ -31,37 +32,46 @@ LOADS = {
     "4 KiB and fdatasync": "--rw=randwrite --bs=4k --fdatasync=1 --ioengine=psync",
     "128 KiB sequential": "--rw=write --bs=128k --iodepth=1",
 }
-GOALS = {"4 KiB synchronous, depth 1": 2.0, "4 KiB synchronous, depth 32": 1.5}
 RESYNC, FAILOVER = "resync of 12 MiB", "power cut to first write"
 FILL = "dd if=/dev/urandom of=load bs=1M count=12 conv=fsync,notrunc"
 FIO = (
     "fio --filename=load --direct=1 --ioengine=libaio --time_based --runtime=2 --output-format=json"
 )
-TEXT = """# Storage drivers side by side
+HEAD = """# Storage drivers side by side
 
-`make bench WHAT=drivers N={runs}`: {facts}.
+`make bench WHAT=drivers` runs a cluster for each driver.
+
+- The hosts are user-mode Linux with one processor each. A system call costs far more there than on
+  real hardware, which burdens Holdfast's data path, a process, and not the drivers in the kernel.
+  [What a write costs](data-path.md) counts them.
+- Holdfast encrypts its replication with TLS. The others send plain text.
+"""
+WRITES = """## Writes, resync and failover
+
+{facts}.
 
 Each figure is a time, and its ratio to DRBD with protocol C: lower is better.
 
 {table}
 
-{goals}
-
-Transactions a second of PostgreSQL on the volume: higher is better.
-
-{rates}
-
 - Writes are 2 s of fio with direct I/O into a file, on ext4 or NFS: seconds divided by writes,
   median of {runs}.
-- pgbench runs `simple-update` with prepared statements at scale 1 for {seconds} s, median of
-  {runs}. It shares the host's processor with PostgreSQL and the driver.
 - A resync counts from the moment the cable is back until the cluster has the copy in sync. It
   includes reconnecting. It and the failover are single runs.
 - The failover has no fence device and the profile `tolerant`, so 15 s of it are the lease.
-- The hosts are user-mode Linux with one processor each. A system call costs far more there than on
-  real hardware, which burdens Holdfast's data path, a process, and not the drivers in the kernel.
-  [What a write costs](data-path.md) counts them.
-- Holdfast encrypts its replication with TLS. The others send plain text.
+"""
+PGBENCH = """## PostgreSQL
+
+{facts}.
+
+Transactions a second with the whole database on the volume, and their ratio to DRBD with
+protocol C: higher is better.
+
+{table}
+
+pgbench runs `simple-update` with prepared statements at scale 1. Rates are the median and the
+range of {runs} runs of {seconds} s. pgbench shares the host's processor with PostgreSQL, the driver
+and the cluster's services.
 """
 
 
@@ -118,26 +128,16 @@ def markdown(head, rows):
     return "\n".join(f"| {' | '.join(row)} |" for row in (head, ["---"] * len(head), *rows))
 
 
-def page(found, rates, **about):
-    rows = [
-        [row, *(cell(one.get(row), base) for one in found.values())]
-        for row, base in found[BASE].items()
-    ]
-    goals = []
-    for row, most in GOALS.items():
-        met = found["Holdfast"][row] <= most * found[BASE][row]
-        goals.append([f"{row}: at most {most:g} × {BASE}", "met" if met else "**missed**"])
-    rate_rows = [
-        [row, *(f"{one[row]:,.0f}, {one[row] / base:.2f} ×" for one in rates.values())]
-        for row, base in rates[BASE].items()
-    ]
-    return TEXT.format(
-        table=markdown(["", *found], rows),
-        goals=markdown(["goal for Holdfast", ""], goals),
-        rates=markdown(["", *rates], rate_rows),
-        seconds=pgbench.SECONDS,
-        **about,
-    )
+def rate_cell(rates, base):
+    rate = statistics.median(rates)
+    return f"{rate:,.0f} ({min(rates):,.0f} to {max(rates):,.0f}), {rate / base:.2f} ×"
+
+
+def with_section(page: str, section: str) -> str:
+    """The page with this section in place of the one that has its heading."""
+    sections = re.split(r"^(?=## )", page, flags=re.MULTILINE)[1:]
+    by_heading = {one.partition("\n")[0]: one.strip() for one in (*sections, section)}
+    return "\n\n".join([HEAD.strip(), *by_heading.values()]) + "\n"
 
 
 @contextlib.contextmanager
@@ -146,21 +146,56 @@ def cluster(kind):
         yield shop
 
 
+def writes_section(given: argparse.Namespace, about: str) -> str:
+    found = {}
+    for name in given.drivers:
+        with cluster(KINDS[name]) as shop:
+            if KINDS[name] is storages.REPLICATED:
+                found["nbdkit, one copy"] = floor(shop, given.runs)
+            found[name] = measure(shop, given.runs)
+        print(name, found[name], flush=True)  # noqa: T201
+    rows = [
+        [row, *(cell(one.get(row), base) for one in found.values())]
+        for row, base in found[BASE].items()
+    ]
+    return WRITES.format(facts=about, table=markdown(["", *found], rows), runs=given.runs)
+
+
+def pgbench_section(given: argparse.Namespace, about: str) -> str:
+    rates = {}
+    for name in given.drivers:
+        with cluster(pgbench.roomy(KINDS[name])) as shop:
+            rates[name] = pgbench.transactions(shop.settled()[0], given.runs, given.clients)
+        print(name, rates[name], flush=True)  # noqa: T201
+    rows = [
+        [
+            str(clients),
+            *(rate_cell(one[clients], statistics.median(base)) for one in rates.values()),
+        ]
+        for clients, base in rates[BASE].items()
+    ]
+    table = markdown(["clients", *rates], rows)
+    return PGBENCH.format(facts=about, table=table, runs=given.runs, seconds=pgbench.SECONDS)
+
+
 def main():
+    sections = {"writes": writes_section, "pgbench": pgbench_section}
     parser = argparse.ArgumentParser(description=__doc__)
-    parser.add_argument("--runs", type=int, default=3)
-    runs = parser.parse_args().runs
-    about = ", ".join(f"{key} {value}" for key, value in facts().items())
-    found, rates = {}, {}
-    for name, kind in KINDS.items():
-        with cluster(kind) as shop:
-            if kind is storages.REPLICATED:
-                found["nbdkit, one copy"] = floor(shop, runs)
-            found[name] = measure(shop, runs)
-        with cluster(pgbench.roomy(kind)) as shop:
-            rates[name] = pgbench.transactions(shop.settled()[0], runs)
-        print(name, found[name], rates[name], flush=True)  # noqa: T201
-    PAGE.write_text(page(found, rates, runs=runs, facts=about))
+    add = parser.add_argument
+    add("--runs", type=int, default=3)
+    add("--only", choices=sections, help="measure this section, and keep the page's other one")
+    add("--drivers", nargs="+", choices=KINDS, default=KINDS, help=f"{BASE} is always measured")
+    add("--clients", nargs="+", type=int, default=(1, 8), help="of pgbench (1 8)")
+    add("--out", type=Path, default=Path("docs/benchmarks"))
+    given = parser.parse_args()
+    given.drivers = [name for name in KINDS if name == BASE or name in given.drivers]
+    given.out.mkdir(parents=True, exist_ok=True)
+    page = given.out / "drivers.md"
+    machine = ", ".join(f"{key} {value}" for key, value in facts().items())
+    about = f"{datetime.now(UTC):%Y-%m-%d}: {machine}"
+    for name in [given.only] if given.only else sections:
+        section = sections[name](given, about)
+        page.write_text(with_section(page.read_text() if page.exists() else "", section))
 
 
 if __name__ == "__main__":

@@ -1,7 +1,6 @@
 """pgbench's transactions a second, with the whole of PostgreSQL on a driver's volume."""
 
 import re
-import statistics
 from functools import partial
 
 from tests.lab import shared_disk, storages
@@ -9,8 +8,7 @@ from tests.lab.cluster import KEPT
 
 MIB = 192
 """Of the volume: the usual ones of the lab have no room for a database."""
-CLIENTS = {"pgbench, 1 client": 1, "pgbench, 8 clients": 8}
-SECONDS = 5
+SECONDS = 30
 _AS_POSTGRES = (
     "cd /tmp; runuser -u postgres -- env PGHOST=/tmp PGDATA=/srv/orders/pg LC_ALL=C "
     "PATH=$(ls -d /usr/lib/postgresql/*/bin | tail -n 1):/usr/bin:/bin sh -ec"
@@ -38,13 +36,13 @@ def roomy(kind):
     return kind if kind.share else kind._replace(reach=reach)
 
 
-def transactions(host, runs):
-    """The median rate, by row. The host's power is to be cut afterwards."""
+def transactions(host, runs, client_counts):
+    """Each run's rate, by number of clients. The host's power is to be cut afterwards."""
     host.run("pkill -STOP -f 'lab/writer[.]py'; install -d -m 700 -o postgres /srv/orders/pg")
     host.run(f"{_AS_POSTGRES} '{_START}'", within=600)
     found = {}
-    for row, clients in CLIENTS.items():
+    for clients in client_counts:
         load = f"pgbench -n -M prepared --builtin simple-update -c {clients} -T {SECONDS}"
-        said = "".join(host.run(f"{_AS_POSTGRES} '{load}'") for _ in range(runs))
-        found[row] = statistics.median(map(float, re.findall(r"^tps = (\S+)", said, re.MULTILINE)))
+        said = "".join(host.run(f"{_AS_POSTGRES} '{load}'", within=120) for _ in range(runs))
+        found[clients] = list(map(float, re.findall(r"^tps = (\S+)", said, re.MULTILINE)))
     return found

@@ -15,7 +15,7 @@ from msgspec.structs import replace
 from holdfast.clock import monotonic
 from tests.benchmarks.machine import facts
 from tests.benchmarks.volumes import failover, memory, resync, writes
-from tests.benchmarks.volumes.copies import GIB, in_memory
+from tests.benchmarks.volumes.copies import EXTENT, GIB, in_memory
 from tests.benchmarks.volumes.loads import LOADS, Result, measure
 from tests.benchmarks.volumes.report import Measurement, page
 from tests.benchmarks.volumes.servers import NAMES, Files, serving
@@ -59,7 +59,7 @@ def _arguments() -> argparse.Namespace:
     add("--runs", type=int, default=3, help="writes: rounds; the median counts (3)")
     add("--seconds", type=float, default=2, help="writes: of each turn (2)")
     add("--areas", type=_sizes, default="0.5,20,500", help="writes: GiB (0.5,20,500)")
-    add("--size", type=float, default=2, help="resync: GiB (2)")
+    add("--size", type=_size, default="2", help="resync: GiB (2)")
     add("--cases", type=_some(resync.CASES), default=resync.CASES, help="resync: first,idle,busy")
     add("--cache", type=_some(CACHES), default=CACHES, help="resync: cold,warm")
     add("--folder", type=Path, default="/var/tmp", help="on which disk (/var/tmp)")
@@ -79,8 +79,13 @@ def _some(known: Sequence[str]) -> Callable[[str], list[str]]:
     return chosen
 
 
+def _size(gib: str) -> int:
+    """Bytes, in whole extents."""
+    return max(1, round(float(gib) * GIB / EXTENT)) * EXTENT
+
+
 def _sizes(text: str) -> list[int]:
-    return sorted(int(float(size) * GIB) for size in text.split(","))
+    return sorted(map(_size, text.split(",")))
 
 
 def _measured(run: Measurement, part: str, given: argparse.Namespace) -> Measurement:
@@ -90,8 +95,8 @@ def _measured(run: Measurement, part: str, given: argparse.Namespace) -> Measure
             turns = writes.measure(folder, given.areas, given.runs, given.seconds)
             return replace(run, turns=turns)
         case "resync":
-            size, caches = int(given.size * GIB), [cache == "warm" for cache in given.cache]
-            return replace(run, resyncs=resync.measure(folder, size, given.cases, caches))
+            caches = [cache == "warm" for cache in given.cache]
+            return replace(run, resyncs=resync.measure(folder, given.size, given.cases, caches))
         case "empty":
             return replace(run, empty=resync.empty_copy(folder))
         case "failover":
