@@ -15,12 +15,7 @@ from tests.benchmarks.failover.results import (
     summary,
 )
 
-SUBJECT = "holdfast"
 PEER = "pacemaker"
-GOALS = {HOST: 0.4, APPLICATION: 0.1}
-BUSY = "holdfast-busy"
-BUSY_GOALS = (0.2, 0.3)
-"""Its median and its 95th percentile, as shares of the peer's median."""
 SLOW = "-slow-device"
 WITHOUT_PEER = "holdfast-postgres"
 HEADINGS = {
@@ -86,7 +81,7 @@ _SHARED = """\
 def page(measurement: Measurement) -> str:
     """The whole page in Markdown."""
     parts = [_INTRODUCTION, _facts(measurement)]
-    parts += [_section(fault, measurement.results) for fault in GOALS]
+    parts += [_section(fault, measurement.results) for fault in HEADINGS]
     parts += [_failures(measurement.results), _METHOD + _sharing(measurement.at_once)]
     return "\n".join(part for part in parts if part)
 
@@ -107,7 +102,6 @@ def _facts(measurement: Measurement) -> str:
 
 def _section(fault: str, results: Sequence[Result]) -> str:
     summaries = {one.name: summary(one.of(fault)) for one in results}
-    peer = summaries.get(PEER)
     lines = [
         f"## {HEADINGS[fault]}",
         f"| | runs | median | 95th percentile | least to most | {' | '.join(PHASES)} "
@@ -119,10 +113,8 @@ def _section(fault: str, results: Sequence[Result]) -> str:
         for one in results
         if (found := summaries[one.name]) is not None
     ]
-    lines += ["", _goal(fault, summaries.get(SUBJECT), peer)]
-    lines += [*_busy_goal(summaries.get(BUSY), peer), *_led(fault, results)]
-    lines += [*_notified(fault, results), ""]
-    return "\n".join(lines)
+    lines += ["", *_led(fault, results), *_notified(fault, results)]
+    return "\n".join(lines).rstrip() + "\n"
 
 
 def _peer_of(name: str) -> str:
@@ -145,26 +137,6 @@ def _row(title: str, found: Summary, peer: Summary | None) -> str:
         "" if share is None else f"{share:.2f}",
     ]
     return f"| {' | '.join(cells)} |"
-
-
-def _goal(fault: str, found: Summary | None, peer: Summary | None) -> str:
-    share, goal = ratio(found, peer), GOALS[fault]
-    if share is None:
-        return f"Goal: at most {goal} × Pacemaker. Not measured."
-    verdict = "reached" if share <= goal else "missed"
-    return f"Goal: at most {goal} × Pacemaker. Seen: {share:.3f}, {verdict}."
-
-
-def _busy_goal(found: Summary | None, peer: Summary | None) -> Iterator[str]:
-    if found is None or peer is None:
-        return
-    figures = {"median": found.median, "95th percentile": found.p95}
-    for (name, seconds), goal in zip(figures.items(), BUSY_GOALS, strict=True):
-        share = seconds / peer.median
-        yield (
-            f"- Goal for the {name} of three busy hosts: at most {goal} × Pacemaker's median. "
-            f"Seen: {share:.3f}, {'reached' if share <= goal else 'missed'}."
-        )
 
 
 def _notified(fault: str, results: Sequence[Result]) -> Iterator[str]:

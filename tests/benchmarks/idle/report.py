@@ -2,7 +2,6 @@
 
 from tests.benchmarks.idle.results import Cost, Measurement, Place, Result
 
-PROCESSOR_GOAL, MEMORY_GOAL, STATUS_GOAL = 2.5, 1.0, 0.4
 _METHOD = """\
 ## How it is measured
 - Both clusters run at the same time, on the nodes and with the service of the
@@ -45,26 +44,20 @@ def page(measured: Measurement) -> str:
 
 
 def _summary(measured: Measurement) -> list[str]:
-    lines = ["## A host", "| | Holdfast | Pacemaker | ratio | goal |", "|---|---|---|---|---|"]
-    for title, figure, digits, goal in (
-        ("% of a core", "percent", 2, PROCESSOR_GOAL),
-        ("wake-ups a second", "wakeups", 0, None),
-        ("memory, MiB", "mebibytes", 0, MEMORY_GOAL),
+    lines = ["## A host", "| | Holdfast | Pacemaker | ratio |", "|---|---|---|---|"]
+    for title, figure, digits in (
+        ("% of a core", "percent", 2),
+        ("wake-ups a second", "wakeups", 0),
+        ("memory, MiB", "mebibytes", 0),
     ):
         ours, theirs = measured.holdfast.of_a_host(figure), measured.pacemaker.of_a_host(figure)
-        verdict = f"at most {goal:g}: {_verdict(ours / theirs <= goal)}" if goal else ""
         cells = f"{ours:.{digits}f} | {theirs:.{digits}f} | **{ours / theirs:.2f}**"
-        lines.append(f"| {title} | {cells} | {verdict} |")
+        lines.append(f"| {title} | {cells} |")
     median, took = measured.status_median, measured.status
     status = (
-        f"`holdfast status` takes **{median:.2f} s** (median; {min(took):.2f} to {max(took):.2f}). "
-        f"Goal: under {STATUS_GOAL:g} s, {_verdict(median < STATUS_GOAL)}."
+        f"`holdfast status` takes **{median:.2f} s** (median; {min(took):.2f} to {max(took):.2f})."
     )
     return [*lines, "", status, ""]
-
-
-def _verdict(reached: bool) -> str:
-    return "reached" if reached else "not reached"
 
 
 def _details(result: Result) -> list[str]:

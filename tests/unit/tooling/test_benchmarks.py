@@ -317,24 +317,23 @@ def _page(*results: Result) -> str:
     return page(Measurement(taken="now", machine={"cores": "2"}, results=list(results)))
 
 
-def test_the_page_says_whether_a_goal_was_reached() -> None:
+def test_the_page_gives_the_ratio_to_the_peer_for_each_fault() -> None:
     peer = _result("pacemaker", _run(10.0), _run(4.0, APPLICATION))
     text = _page(_result("holdfast", _run(2.0, led="deciders"), _run(1.0, APPLICATION)), peer)
-    assert "Goal: at most 0.4 × Pacemaker. Seen: 0.200, reached." in text
-    assert "Goal: at most 0.1 × Pacemaker. Seen: 0.250, missed." in text
+    assert "| 2.00 to 2.00 |  |  |  |  | 0.20 |" in text
+    assert "| 1.00 to 1.00 |  |  |  |  | 0.25 |" in text
     assert "- Holdfast: the lost host also led (deciders) in 1 of 1." in text
     assert "| Holdfast | 1 | **2.00** | 2.00 | 2.00 to 2.00 |" in text
 
 
-def test_busy_hosts_have_goals_of_their_own_and_slow_devices_their_own_peer() -> None:
+def test_only_slow_devices_have_a_peer_of_their_own() -> None:
     text = _page(
         _result("holdfast-busy", _run(1.0), _run(1.5), _run(4.0)),
         _result("holdfast-slow-device", _run(3.0)),
         _result("pacemaker", _run(10.0)),
         _result("pacemaker-slow-device", _run(12.0)),
     )
-    assert "at most 0.2 × Pacemaker's median. Seen: 0.150, reached." in text
-    assert "at most 0.3 × Pacemaker's median. Seen: 0.400, missed." in text
+    assert "| 1.00 to 4.00 |  |  |  |  | 0.15 |" in text
     assert "| 3.00 to 3.00 |  |  |  |  | 0.25 |" in text
 
 
@@ -376,7 +375,7 @@ def test_the_plot_has_a_dot_for_every_lost_host() -> None:
 
 def test_the_page_hides_no_failure() -> None:
     text = _page(_result("holdfast", _run(2.0)), _result("pacemaker", failure="TimeoutError: no"))
-    assert "Goal: at most 0.4 × Pacemaker. Not measured." in text
+    assert "| 2.00 to 2.00 |  |  |  |  |  |" in text
     assert "- Pacemaker: TimeoutError: no" in text
     assert "Not measured to the end" not in _page(_result("holdfast", _run(2.0)))
 
