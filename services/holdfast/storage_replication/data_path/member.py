@@ -15,6 +15,7 @@ from holdfast.storage_replication.data_path.admission import Admission, admissio
 from holdfast.storage_replication.data_path.arguments import Settings
 from holdfast.storage_replication.data_path.completion import ended
 from holdfast.storage_replication.data_path.control_socket import ControlSocket, Service
+from holdfast.storage_replication.data_path.heap import keep_freed_memory
 from holdfast.storage_replication.data_path.link_listener import LinkListener
 from holdfast.storage_replication.data_path.nbd_listener import NbdListener
 from holdfast.storage_replication.data_path.node import TICK, Node
@@ -52,6 +53,7 @@ async def serve(settings: Settings) -> int:
     loop.set_exception_handler(unexpected)
     for number in (signal.SIGTERM, signal.SIGINT):
         loop.add_signal_handler(number, stopping.set)
+    keep_freed_memory()
     member = await Member.open(settings)
     sys.stdout.write(f"volume {settings.volume}: member at port {member.port}\n")
     sys.stdout.flush()

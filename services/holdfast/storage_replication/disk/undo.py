@@ -18,6 +18,8 @@ _ZEROES = b"HFUZ"
 """A record without data: `length` chunks held zeroes. Only its header takes space on the disk."""
 _AHEAD = 2048
 """Records; more than one `save` writes."""
+_JOINED = 16
+"""Records in one write, at most."""
 _END = (1 << 64) - 1
 """Instead of a chunk: not a record, but a word, where the next will be, of how many there are."""
 
@@ -97,9 +99,9 @@ class UndoLog:
         zeroes."""
         end = self._end
         try:
-            for record in self._packed(chunks):
-                self._file.pwrite(end, record)
-                end += self._record
+            for records in self._adjacent(self._packed(chunks)):
+                self._file.pwrite(end, b"".join(records))
+                end += len(records) * self._record
         except OSError as error:
             done(error.errno or 5)
             return
@@ -135,6 +137,17 @@ class UndoLog:
         for _, neighbours in groupby(enumerate(zeroes), lambda one: one[1] - one[0]):
             run = [chunk for _, chunk in neighbours]
             yield self._header(_ZEROES, run[0], len(run), b"")
+
+    def _adjacent(self, records: Iterable[bytes]) -> Iterator[list[bytes]]:
+        """Groups without a gap between their records: few large writes are cheaper."""
+        group: list[bytes] = []
+        for record in records:
+            group.append(record)
+            if len(record) < self._record or len(group) == _JOINED:
+                yield group
+                group = []
+        if group:
+            yield group
 
     def _mark(self, end: int) -> None:
         if end == self._end and end + self._record <= self._file.size:

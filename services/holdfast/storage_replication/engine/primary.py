@@ -143,8 +143,8 @@ class Primary:
         self._pattern.flushed()
         if self._ended:
             done(self._ended)
-        elif not self._held and not self._shut(self.now()):
-            self._flush(done)
+        elif not self._held and not self._shut(now := self.now()):
+            self._flush(done, now)
         elif not self._held.add_flush(partial(self._flush, done), done):
             done(errno.ENOBUFS)
 

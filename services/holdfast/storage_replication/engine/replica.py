@@ -329,7 +329,8 @@ class Replica:
             header = encode(
                 kind, epoch, seq, offset=offset, length=length, payload=payload, flags=flags
             )
-            self._link.send(header, payload)
+            # The primary compares one piece while this member works on the next.
+            self._link.send(header, payload, at_once=kind is Kind.HASHES and len(payload) > 1)
 
     def _failed(self, error: int) -> None:
         self._report(DiskFailed(error))

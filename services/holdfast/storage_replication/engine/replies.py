@@ -187,20 +187,16 @@ class Replies:
         if not pending or self._counted.blocked:
             return False
         committed = self._counted.committed()
-        if pending.first() > committed:
-            return False
-        now = self._now()
         moved = False
         while pending and pending.first() <= committed:
             # Asked each time: whoever is told may do anything, and the lease may end meanwhile.
-            if self._counted.blocked or now >= self.valid_until:
+            if self._counted.blocked or (now := self._now()) >= self.valid_until:
                 break
             _, _, _, done, began = pending.pop()
             moved = True
             if done is not None:
                 self._latency(began, now)
                 done(0)
-                now = self._now()
         return moved
 
     def answer_flushes(self) -> bool:
