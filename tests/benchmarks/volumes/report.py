@@ -84,10 +84,10 @@ def _writes(run: Measurement) -> Iterator[str]:
     yield "## Writes by size of the volume"
     yield (
         "Random 4 KiB writes at depth 1, without flushes, all over a sparse volume. The volumes "
-        f"take turns of {run.seconds:g} s. Before each of Holdfast's rounds, a warm-up writes once "
-        "to every 4 MiB of the volume, which puts all of it into the activity log. The cold turn "
-        "is the first on a new volume, without a warm-up. A load that returns to a place only "
-        "after the log has dropped it lies between the two. Skewed writes follow Zipf's law with "
+        f"take turns of {run.seconds:g} s. The cold turn is the first on a new volume. Holdfast "
+        f"then gets {writes.WARM_UP:,} uniform writes, which warm its activity log. The rounds "
+        "follow at once, so they hardly show the expiry of extents. Skewed writes follow Zipf's "
+        "law with "
         f"the exponent {writes.ZIPF}. Rates are the median and the range of "
         f"{len(rates[writes.UNIFORM, areas[0], SYNC])} rounds."
     )

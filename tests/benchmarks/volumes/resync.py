@@ -113,7 +113,8 @@ def _resync(volume: Volume, case: str, cached: bool) -> Resync:
         finally:
             ended.set()
     sent = volume.primary.soon(ResyncDone)[-1].bytes
-    assert sent >= volume.size, f"only {sent} bytes differed"
+    # What the client writes behind the comparison is equal before it is compared.
+    assert sent >= 0.99 * volume.size, f"only {sent} bytes differed"
     plain = (before + _plain_copy(source, cached)) / 2
     commits = client.result() if client else None
     return Resync(case, cached, volume.size, sent, seconds, plain, commits)

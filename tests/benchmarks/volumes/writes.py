@@ -7,12 +7,14 @@ from pathlib import Path
 
 import msgspec
 
-from tests.benchmarks.volumes.copies import sparse, touch_extents, uri, write_back
+from tests.benchmarks.volumes.copies import sparse, uri, write_back
 from tests.benchmarks.volumes.loads import fio
-from tests.benchmarks.volumes.servers import QUORUM, SYNC, doubled
+from tests.benchmarks.volumes.servers import QUORUM, SETTLED_WITHIN, SYNC, doubled
 
 COLD, UNIFORM, SKEWED = "uniform, cold", "uniform", "skewed"
 ZIPF = 0.99
+WARM_UP = 40_000
+"""Uniform writes before the rounds."""
 _SPREAD = {COLD: "random", UNIFORM: "random", SKEWED: f"zipf:{ZIPF}"}
 
 
@@ -34,22 +36,29 @@ class _Target(msgspec.Struct, frozen=True):
 
 
 def measure(folder: Path, areas: Sequence[int], rounds: int, seconds: float) -> list[Turn]:
-    """Each area is a sparse volume of its own on each server; the volumes take turns."""
-    with ExitStack() as stack:
-        targets = [
-            stack.enter_context(server(folder, area))
-            for area in areas
-            for server in (_holdfast, _quorum)
-        ]
-        turns = [_turn(target, COLD, seconds) for target in targets]
-        for _ in range(rounds):
+    """Each area is a sparse volume of its own; the volumes of one server take turns."""
+    turns = []
+    for server in (_holdfast, _quorum):
+        with ExitStack() as stack:
+            targets = [stack.enter_context(server(folder, area)) for area in areas]
+            turns += [_turn(target, COLD, seconds) for target in targets]
             for target in targets:
-                # Before each round, because the activity log forgets while the others run.
                 if target.server == SYNC:
-                    touch_extents(target.uri, target.area)
-                    write_back(*target.files)
-                turns += [_turn(target, pattern, seconds) for pattern in (UNIFORM, SKEWED)]
-        return turns
+                    _warm_up(target)
+            for _ in range(rounds):
+                for target in targets:
+                    turns += [_turn(target, pattern, seconds) for pattern in (UNIFORM, SKEWED)]
+    return turns
+
+
+def _warm_up(target: _Target) -> None:
+    fio(
+        target.uri,
+        f"--rw=randwrite --bs=4k --iodepth=32 --norandommap --size={target.area} "
+        f"--number_ios={WARM_UP}",
+        SETTLED_WITHIN,
+    )
+    write_back(*target.files)
 
 
 def _turn(target: _Target, pattern: str, seconds: float) -> Turn:
