@@ -57,11 +57,11 @@ def _arguments() -> argparse.Namespace:
     add = parser.add_argument
     add("--only", type=_some(PARTS), default=PARTS, help=f"of {','.join(PARTS)}")
     add("--runs", type=int, default=3, help="writes: rounds; the median counts (3)")
-    add("--seconds", type=float, default=2, help="writes: of each turn (2)")
+    add("--seconds", type=float, default=1.5, help="writes: of each turn (1.5)")
     add("--areas", type=_sizes, default="0.5,20,500", help="writes: GiB (0.5,20,500)")
     add("--size", type=_size, default="2", help="resync: GiB (2)")
     add("--cases", type=_some(resync.CASES), default=resync.CASES, help="resync: first,idle,busy")
-    add("--cache", type=_some(CACHES), default=CACHES, help="resync: cold,warm")
+    add("--cache", type=_some(CACHES), default=["cold"], help="resync: cold,warm (cold)")
     add("--folder", type=Path, default="/var/tmp", help="on which disk (/var/tmp)")
     add("--out", type=Path, default=Path("docs/benchmarks"))
     given = parser.parse_args()
