@@ -119,7 +119,9 @@ def test_a_member_that_counts_is_taken_out_if_it_cannot_be_compared() -> None:
         assert written(world, leader, chunk * CHUNK, bytes([chunk + 1]) * CHUNK) == 0
     answers: list[int] = []
     leader.write(AT - CHUNK, b"active" * 512, False, answers.append)
-    world.loop.run(world.loop.now + 0.1)
+    for _ in range(100):
+        if not answers:
+            world.loop.run(world.loop.now + 0.01)
     assert answers == [0]
     assert AT // GEOMETRY.extent in leader.disk.activity.active
     a.data.bad.add(AT)

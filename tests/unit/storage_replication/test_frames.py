@@ -44,7 +44,7 @@ def frames(draw: st.DrawFn) -> tuple[bytes, Frame, bytes]:
     kind = draw(st.sampled_from(Kind))
     epoch, sequence, offset = draw(numbers), draw(numbers), draw(numbers)
     payload = b""
-    length = draw(st.integers(1, MAX_LENGTH))
+    length = draw(st.integers(1, MAX_PAYLOAD if kind is Kind.FETCH else MAX_LENGTH))
     if kind is Kind.WRITE:
         payload = draw(st.binary(min_size=1, max_size=600))
         length = len(payload)
