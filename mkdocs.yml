@@ -54,6 +54,7 @@ nav:
       - Storage:
           - Choose a driver: docs/storage.md
           - Replicated volumes: docs/volumes.md
+          - Verify and repair: docs/verify.md
           - DRBD: docs/drbd.md
           - SAN: docs/shared-storage.md
           - NAS: docs/nas.md

@@ -114,18 +114,44 @@ async def test_a_volume_grows_while_it_is_used(cluster: VolumeCluster) -> None:
     assert (code, "nothing to grow" in said) == (1, True), said
 
 
-async def test_bit_rot_is_found_and_repaired(cluster: VolumeCluster) -> None:
-    _, other = await both(cluster)
+async def test_rot_on_the_primary_survives_a_wrong_repair(cluster: VolumeCluster) -> None:
+    owner, other = await both(cluster)
     rotten = LARGE - 8 * BLOCK
-    with cluster.device(other).open("r+b") as copy:
+    with cluster.device(owner).open("r+b") as copy:
         os.pwrite(copy.fileno(), b"rot", rotten + 100)
+
+    def damaged() -> set[str]:
+        found = set()
+        for host in HOSTS:
+            with cluster.device(host).open("rb") as copy:
+                found |= {host} if any(os.pread(copy.fileno(), BLOCK, rotten)) else set()
+        return found
+
+    async def run(*words: str) -> tuple[int, str]:
+        return await cluster.command("volume", words[0], VOLUME, *words[1:], "--wait")
+
+    async def marked(*nodes: str) -> None:
+        def shown(status: StatusReply) -> bool:
+            return {one.node for one in status.volumes if one.pulse.differs} == set(nodes)
+
+        await cluster.status_where(shown, f"the copies that differ are {nodes}")
+
     async with cluster.observed() as ledger:
-        assert await cluster.verified(other) == [f"{rotten}+{BLOCK}"]
-        assert await cluster.verified(other, "--repair") == [f"{rotten}+{BLOCK}"]
-        assert await cluster.verified(other) == []
+        code, said = await run("verify")
+        assert (code, f"{rotten}+{BLOCK}" in said) == (1, True), said
+        await marked(other)
+        code, said = await run("repair")
+        assert (code, "no majority" in said, damaged()) == (1, True, {owner}), said
+        code, said = await run("verify", other, "--repair")
+        assert (code, damaged()) == (0, {owner, other}), said
+        await marked()
+        code, said = await run("repair", "--undo")
+        assert (code, damaged()) == (0, {owner}), said
+        await marked(other)
+        code, said = await run("repair", "--from", other)
+        assert (code, damaged()) == (0, set()), said
+        await marked()
         assert await asyncio.to_thread(ledger.wait_acknowledged, 20, 20)
-    with cluster.device(other).open("rb") as copy:
-        assert os.pread(copy.fileno(), BLOCK, rotten) == bytes(BLOCK)
 
 
 async def test_the_page_of_volumes_is_a_session_that_works(cluster: VolumeCluster) -> None:

@@ -1,11 +1,14 @@
 """What a disk loses without a word: real processes over devices that rot."""
 
+import os
+import subprocess
 from pathlib import Path
 
 import pytest
 
 from holdfast.storage_replication.control import Failed, Verify
 from holdfast.storage_replication.engine.ports import Differences, MemberLost, Repaired
+from holdfast.storage_replication.shell import affected_files
 from tests.support.loop_device import loop_device
 from tests.support.replicated import MIB, Volume, running
 
@@ -55,3 +58,28 @@ def test_a_second_verify_is_refused(tmp_path: Path) -> None:
         assert "already" in second.problem
         volume.until(lambda: primary.happened(Differences), "compared")
         assert not primary.happened(MemberLost)
+
+
+@pytest.mark.parametrize("kind", ["ext4", "xfs"])
+async def test_the_files_in_a_range_are_named(tmp_path: Path, kind: str) -> None:
+    image, point = tmp_path / "image", tmp_path / "mnt"
+    point.mkdir()
+    image.touch()
+    os.truncate(image, 320 * MIB)
+    with loop_device(image) as device:
+        for words in ([f"mkfs.{kind}", "-q", device], ["mount", device, point]):
+            subprocess.run(words, check=True, timeout=60.0)
+        try:
+            (point / "folder").mkdir()
+            for name in ("sound", "damaged"):
+                with (point / "folder" / name).open("wb") as file:
+                    file.write(f"<{name}>".encode() * 9000)
+                    os.fsync(file.fileno())
+            with image.open("rb") as file:
+                at = file.read(256 * MIB).index(b"<damaged>" * 400)
+            found = await affected_files.find(str(point), [(at, 4096)])
+            assert found.files == [str(point / "folder" / "damaged")]
+            assert "no file" in (await affected_files.find(str(point), [(0, 1024)])).note
+        finally:
+            subprocess.run(["umount", point], check=True, timeout=60.0)
+    assert "not mounted" in (await affected_files.find(str(point), [(at, 4096)])).note

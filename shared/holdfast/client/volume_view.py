@@ -163,7 +163,8 @@ def switchover_warnings(
         copy = status.pulse
         meant = copy.volume in volumes and target in (None, status.node)
         if meant and copy.differs and copy.role != "primary":
-            yield f"volume {copy.volume} on {status.node}: {_difference(copy)}"
+            where = f"volume {copy.volume} on {status.node}"
+            yield f"{where}: {_difference(copy)}; a group that moves there may read damaged data"
 
 
 def degraded(statuses: list[VolumeStatus]) -> Iterator[str]:

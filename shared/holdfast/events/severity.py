@@ -9,6 +9,7 @@ from holdfast.events.incidents import IncidentOpened, IncidentUpdated
 from holdfast.events.ownership import FenceFinished, GroupHeld, MoveCompleted
 from holdfast.events.registry import EventData, event_name
 from holdfast.events.standings import VolumeState
+from holdfast.events.storage import VolumeRepaired, VolumeVerified
 from holdfast.events.system import ChannelState
 from holdfast.probes import ProbeName
 
@@ -47,6 +48,7 @@ WARNING = frozenset(
         "volume_fallback_lost",
         "volume_loss_accepted",
         "volume_member_lost",
+        "volume_range_recovered",
         "volume_refused",
         "volume_verify_cut",
     }
@@ -75,6 +77,10 @@ def severity(data: EventData) -> Severity:
         case ChannelState():
             return "info" if data.works else "warning"
         case ResourceStopped(killed=True) | MoveCompleted(failing=[_, *_]):
+            return "warning"
+        case VolumeVerified() if data.differences or data.unreadable:
+            return "warning"
+        case VolumeRepaired() if data.problem:
             return "warning"
         case GroupHeld(ordered=True) | GroupHeld(passing=True):
             return "info"

@@ -98,7 +98,7 @@ async def create(
         The node whose file or device has the content: default the first member, or the one that has
         it if the volume exists.
     overwrite
-        Start the others anyway: all that their files or devices hold is lost.
+        Overwrite the other copies, even if they hold data. That data is lost.
     timeout
         How long to wait until that copy is ready: seconds, or a duration such as 2m.
     """
@@ -143,7 +143,7 @@ async def members(
     node
         The node of the copy.
     overwrite
-        Start an added copy anyway: all that its file or device holds is lost.
+        Overwrite the added copy, even if it holds data. That data is lost.
     wait
         Show the progress until an added copy is in sync, as on a terminal. Exit code 1: it is not.
         Ctrl-C ends only the waiting.

@@ -13,6 +13,7 @@ from holdfast.events.health import CauseDiagnosed, HealthSignal
 from holdfast.events.ownership import FenceFinished
 from holdfast.events.severity import severity
 from holdfast.events.standings import GroupState
+from holdfast.events.storage import VolumeVerified
 from holdfast.probes import ProbeName
 from holdfast.timing import backoff
 
@@ -40,6 +41,7 @@ NOTABLE = frozenset(
         "volume_loss_accepted",
         "volume_disk_failed",
         "volume_data_path_ended",
+        "volume_range_recovered",
         "message_rejected",
         "spool_set_aside",
     }
@@ -128,6 +130,8 @@ def _serious(data: EventData) -> bool:
             return data.state is Health.FAILED and (data.layer in _BELOW or data.probe in _SERVICES)
         case FenceFinished():
             return data.outcome in ("failed", "timeout")
+        case VolumeVerified():
+            return bool(data.differences or data.unreadable)
         case _:
             return False
 

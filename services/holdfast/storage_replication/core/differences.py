@@ -13,8 +13,9 @@ from holdfast.volumes import VolumeRecord
 
 MONTH = 30 * 86_400.0
 
-Marks = dict[str, tuple[int, str]]
-"""By copy: in how many ranges it differs, and from which other copy."""
+Mark = tuple[int, str]
+"""In how many ranges a copy differs, and from which other copy."""
+Marks = dict[str, Mark]
 Range = tuple[int, int]
 
 
@@ -48,10 +49,10 @@ def suspects(primary: str, found: Mapping[str, Differences]) -> Marks:
     differing: set[str] = set()
     for (at, name, opens), (until, _, _) in pairwise(edges):
         (differing.add if opens else differing.discard)(name)
+        if at == until:
+            continue
         outvoted = 2 * len(differing) > len(found) + 1
-        for copy in (
-            ({primary, *found} - differing if outvoted else differing) if at < until else ()
-        ):
+        for copy in {primary, *found} - differing if outvoted else differing:
             blamed.setdefault(copy, []).append((at, until - at))
             other[copy] = min(differing) if outvoted else primary
     return {copy: (len(merged(ranges)), other[copy]) for copy, ranges in blamed.items() if ranges}
@@ -59,20 +60,31 @@ def suspects(primary: str, found: Mapping[str, Differences]) -> Marks:
 
 def note(record: VolumeRecord, compared: Collection[str], marks: Marks) -> VolumeRecord:
     """Replace what is known of differences among the `compared` copies with `marks`."""
-    compared = () if repairing(record) else compared
+    if len(compared) < len(record.members):
+        # Two copies cannot overrule a majority that blamed the other one of them.
+        marks = dict(_as_blamed(record, name, *one) for name, one in marks.items())
+    equal = () if repairing(record) else compared
+    cleared = {name: (0, "") for name in equal if known(record, name)[1] in ("", *compared)}
+    return mark(record, cleared | marks)
+
+
+def mark(record: VolumeRecord, marks: Marks) -> VolumeRecord:
+    """Store these marks. One that names no member is cleared."""
     members = dict(record.members)
-    for name, member in record.members.items():
-        count, other = marks.get(name, (0, ""))
-        if other in record.members:
-            instance = record.members[other].instance
-            members[name] = replace(member, differs=count, differs_from=instance)
-        elif name in compared and known(record, name)[1] in ("", *compared):
-            members[name] = replace(member, differs=0, differs_from="")
+    for name in marks.keys() & members.keys():
+        count, other = marks[name]
+        count, instance = (count, members[other].instance) if other in members else (0, "")
+        members[name] = replace(members[name], differs=count, differs_from=instance)
     return replace(record, members=members)
 
 
-def known(record: VolumeRecord, node: str) -> tuple[int, str]:
-    """As in `Marks`; (0, "") if no difference is known, or the other copy has been removed."""
+def _as_blamed(record: VolumeRecord, name: str, count: int, other: str) -> tuple[str, Mark]:
+    blames_other = known(record, other)[1] and not known(record, name)[1]
+    return (other, (count, name)) if blames_other else (name, (count, other))
+
+
+def known(record: VolumeRecord, node: str) -> Mark:
+    """The mark of a copy; (0, "") if no difference is known, or the other copy has been removed."""
     member = record.members.get(node)
     if member is not None and member.differs:
         for name, other in record.members.items():

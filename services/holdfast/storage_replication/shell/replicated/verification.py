@@ -135,7 +135,7 @@ class Verification:
         if job.repair is not None and differences.repairing(record) not in ("", self._node):
             raise self._refused(
                 f"a repair on {differences.repairing(record)} was interrupted",
-                f"move the group there, and run `holdfast volume repair {record.volume} --undo`",
+                "move the group there, where the copies' content is saved, and repeat the repair",
             )
         last = self._verified
         if isinstance(request, RepairVolume) and last is not None and not self._lost(last):
@@ -239,7 +239,7 @@ class Verification:
         )
         if result.undo and result.changed:
             marks = {name: (result.ranges, self._other(name, result)) for name in result.changed}
-            await self._record(partial(differences.note, compared=[], marks=marks))
+            await self._record(partial(differences.mark, marks=marks))
         elif job is not None and job.found and not (result.problem or result.undo):
             unread = result.source == self._node and any(f.unreadable for f in job.found.values())
             if unread or not all(found.complete for found in job.found.values()):
