@@ -130,7 +130,7 @@ async def test_the_largest_cluster_is_readable_and_its_text_stays_text(
         await browser.shows('[data-host="host-01"] [data-state="ok"]')
         assert len(await browser.texts("[data-group]")) == 64
         assert (await browser.texts("[data-group] .name"))[0] == GROUPS[34]
-        await browser.shows("#attention .progress", "37 % of 8.0 GiB, 4 min left")
+        await browser.shows("#volumes .details:has(progress)", "% of 8.0 GiB, 4 min left")
         await browser.shows("#layers", MARKUP.replace("`", ""))
         assert await browser.texts("main img, main script") == []
 
@@ -153,3 +153,4 @@ async def test_the_largest_cluster_is_readable_and_its_text_stays_text(
         replies.clear()
         await browser.shows(".verdict.unknown", "no decider answered")
         assert set(await browser.texts("#groups td[data-state]")) == {"unknown"}
+        assert await browser.texts("#volumes .word, #volumes progress") == ["unknown", "unknown"]

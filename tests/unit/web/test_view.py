@@ -117,6 +117,7 @@ def test_what_is_stale_is_unknown() -> None:
         None,
         None,
     )
+    assert late.copies is None
     now = world.now + STALE_AFTER["notices"] + 1
     heard.status = Heard(heard.status.value, now)
     shown = view(heard, world.file, now)

@@ -5,12 +5,13 @@ from typing import Generic, TypeVar
 
 import msgspec
 
-from holdfast.client import layers, volume_view
+from holdfast.client import layers
 from holdfast.client.findings import Finding, findings
 from holdfast.client.layers import NodeHealth, Scope
 from holdfast.config.model import ClusterFile
 from holdfast.structs import replace
 from holdfast.web.core.actions import Action, Offer, offer
+from holdfast.web.core.copies import Copy, copies
 from holdfast.web.core.incidents import IncidentLine, Record
 from holdfast.web.core.matrix import Matrix, matrix
 from holdfast.web.core.verdict import Verdict, verdict
@@ -51,18 +52,6 @@ class Known(msgspec.Struct, kw_only=True):
     record: Heard[Record] | None = None
 
 
-class Copy(msgspec.Struct, frozen=True, kw_only=True):
-    """A copy of a volume that is being resynchronised or verified."""
-
-    volume: str
-    node: str
-    work: str
-    share: float
-    size: str
-    left: float | None
-    """Seconds."""
-
-
 class Trouble(msgspec.Struct, frozen=True, kw_only=True):
     """What people are being reminded of, or have acknowledged."""
 
@@ -74,7 +63,6 @@ class Attention(msgspec.Struct, frozen=True, kw_only=True):
     """What is not well: the findings of `holdfast status`, the critical ones first."""
 
     findings: list[Finding]
-    copies: list[Copy]
     troubles: list[Trouble]
 
 
@@ -83,6 +71,7 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
 
     verdict: Verdict
     matrix: Matrix | None = None
+    copies: list[Copy] | None = None
     layers: list[NodeHealth] | None = None
     attention: Attention | None = None
     incidents: list[IncidentLine] | None = None
@@ -114,10 +103,10 @@ def view(known: Known, cluster: ClusterFile, now: float) -> View:
     return View(
         verdict=said,
         matrix=matrix(status, cluster, fresh("standbys", known.standbys)),
+        copies=copies(status.volumes),
         layers=_layers(status, cluster, fresh("layers", known.layers) or {}),
         attention=Attention(
             findings=sorted(found, key=lambda one: (not one.command, not one.wrong)),
-            copies=list(_copies(status)),
             troubles=list(_troubles(fresh("troubles", known.troubles) or [])),
         ),
         incidents=incidents,
@@ -135,21 +124,6 @@ def _layers(
         if node.state == "alive"
     }
     return layers.report(status, cluster, Scope(), live).nodes
-
-
-def _copies(status: StatusReply) -> Iterator[Copy]:
-    for copy in status.volumes:
-        seen = volume_view.as_seen(status.volumes, copy)
-        for name, work in (("resync", seen.resync), ("verify", seen.verify)) if seen else ():
-            if work is not None:
-                yield Copy(
-                    volume=copy.pulse.volume,
-                    node=copy.node,
-                    work=name,
-                    share=round(work.done / work.total, 3) if work.total else 1.0,
-                    size=volume_view.size(work.total),
-                    left=work.eta,
-                )
 
 
 def _troubles(troubles: list[OpenTrouble]) -> Iterator[Trouble]:

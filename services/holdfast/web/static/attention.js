@@ -1,6 +1,6 @@
-// Only what is not well: the findings of `holdfast status`, resyncs, and who is being reminded.
+// Only what is not well: the findings of `holdfast status`, and who is being reminded.
 
-import { Command, Section, Sentence, Sign, clock, duration, html, useState } from "./common.js";
+import { Command, Section, Sentence, Sign, clock, html, useState } from "./common.js";
 
 const MOST_SHOWN = 8;
 
@@ -11,15 +11,6 @@ const Finding = ({ text, wrong, command }) => html`<li>
     <span class="finding"><${Sentence} text=${text} /></span>
     ${command && html`<${Command} text=${command} />`}
   </div>
-</li>`;
-
-const Copy = ({ volume, node, work, share, size, left }) => html`<li>
-  <${Sign} tone="note" />
-  <label class="progress">
-    <span>${work} of volume <b>${volume}</b> on ${node}</span>
-    <progress value=${share}></progress>
-    <span>${Math.floor(100 * share)} % of ${size}${left !== null && `, ${duration(left)} left`}</span>
-  </label>
 </li>`;
 
 function Trouble({ trouble, offers, choose }) {
@@ -40,13 +31,12 @@ function Trouble({ trouble, offers, choose }) {
 export function Attention({ attention, age, choose }) {
   const [all, showAll] = useState(false);
   if (!attention) return null;
-  const { findings, copies, troubles } = attention;
-  if (!findings.length && !copies.length && !troubles.length) return null;
+  const { findings, troubles } = attention;
+  if (!findings.length && !troubles.length) return null;
   const notesOnly = !findings.some((one) => one.wrong) && !troubles.length;
   return html`<${Section} id="attention" title=${notesOnly ? "Notes" : "Needs attention"} age=${age}>
     <ul class="card list">
       ${troubles.map((one) => html`<${Trouble} key=${one.trouble.key} ...${one} choose=${choose} />`)}
-      ${copies.map((one) => html`<${Copy} ...${one} />`)}
       ${(all ? findings : findings.slice(0, MOST_SHOWN)).map((one) => html`<${Finding} ...${one} />`)}
       ${findings.length > MOST_SHOWN && html`<li><button class="quiet" aria-expanded=${all} onClick=${() => showAll(!all)}>
         ${all ? "Show fewer" : `Show ${findings.length - MOST_SHOWN} more`}</button></li>`}

@@ -7,6 +7,7 @@ import { STALE_AFTER, follow, signIn, signOut, since, state } from "./connection
 import { Incidents } from "./incidents.js";
 import { Layers } from "./layers.js";
 import { Matrix } from "./matrix.js";
+import { Volumes } from "./volumes.js";
 
 // The view as far as it can still be trusted.
 function current() {
@@ -40,7 +41,7 @@ function Header({ site, view, askToSignIn }) {
     <span class="brand"><img src="icon.svg" alt="" />Holdfast <b>${site?.cluster}</b></span>
     ${site && html`
       <nav aria-label="Sections">
-        ${jump("groups", "Groups")}${jump("layers", "Layers")}
+        ${jump("groups", "Groups")}${state.known.copies?.length > 0 && jump("volumes", "Volumes")}${jump("layers", "Layers")}
         ${problems > 0 && jump("attention", html`Attention <span class="count">${problems}</span>`)}${jump("incidents", "Incidents")}
       </nav>
       <span id="source" class="age">${view.lost ? "not connected" : html`served by ${place}`}</span>
@@ -82,6 +83,7 @@ function Page() {
     <main>
       <${Verdict} verdict=${view.verdict} />
       <${Matrix} matrix=${view.matrix} last=${state.known.matrix} age=${view.ages.status} choose=${choose} />
+      <${Volumes} copies=${view.copies} last=${state.known.copies} age=${view.ages.status} />
       <${Layers} hosts=${view.layers} last=${state.known.layers} age=${view.ages.layers} />
       <${Attention} attention=${view.attention} age=${view.ages.status} choose=${choose} />
       <${Incidents} incidents=${view.incidents} age=${view.ages.record} />
