@@ -106,7 +106,10 @@ def test_an_async_member_that_stands_still(tmp_path: Path) -> None:
 
 def test_a_member_that_does_not_count_and_takes_nothing(tmp_path: Path) -> None:
     """Clients wait for room on its link, until it is lost."""
-    bounds = Bounds(member_timeout=PATIENT, max_lag_bytes=MIB)
+    rate = 32 * MIB  # the resync must still run when the member is stopped
+    bounds = Bounds(
+        member_timeout=PATIENT, max_lag_bytes=MIB, resync_min_rate=rate, resync_max_rate=rate
+    )
     with running(Volume(tmp_path, size=256 * MIB, bounds=bounds)) as volume:
         volume.settled()
         replica = volume.nodes["b"]
@@ -136,6 +139,6 @@ def test_a_member_that_does_not_count_and_takes_nothing(tmp_path: Path) -> None:
 
 
 def _write(client: Client, amount: int, within: int) -> None:
-    """One after another, from the beginning again and again."""
+    """One after another, from the beginning again and again. Not zeroes, which cost nothing."""
     for offset in range(0, amount, PIECE):
-        assert client.write(offset % within, bytes([offset // within % 256]) * PIECE) == 0
+        assert client.write(offset % within, bytes([1 + offset // within % 255]) * PIECE) == 0
