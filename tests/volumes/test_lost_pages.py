@@ -8,7 +8,6 @@ import os
 import signal
 import socket
 import subprocess
-import time
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -20,7 +19,7 @@ from holdfast.storage_replication.shell.replicated.lost_pages import LostPages
 from holdfast.storage_replication.shell.replicated.supervisor import Supervisor, gone, kill
 from tests.support.lone_copy import Known, lead, lone_place, lone_record
 from tests.support.nbd_client import Client, request
-from tests.volumes.tools import need, need_devices, run
+from tests.volumes.nbdkit_device import nbdkit_device
 
 pytestmark = pytest.mark.volumes
 MIB = 1 << 20
@@ -28,13 +27,6 @@ SIZE = 16 * MIB
 LATE = 1.0
 """Seconds until the disk answers a write."""
 WITHIN = 20.0
-
-
-def _appears(path: Path) -> None:
-    deadline = time.monotonic() + WITHIN
-    while not path.exists():
-        assert time.monotonic() < deadline, path
-        time.sleep(0.05)
 
 
 class Disk:
@@ -46,27 +38,13 @@ class Disk:
 
 @pytest.fixture
 def disk(tmp_path: Path) -> Iterator[Disk]:
-    need("nbdkit", "nbdfuse", "losetup", "fusermount3")
-    need_devices("/dev/loop-control", "/dev/fuse")
-    sock, failing, mount = (tmp_path / name for name in ("disk.sock", "failing", "mount"))
-    mount.mkdir()
-    serve = (
-        "nbdkit", "--foreground", "--unix", sock, "--filter=delay", "--filter=error", "memory",
-        str(SIZE), f"delay-write={LATE:g}", "error-pwrite=EIO", "error-pwrite-rate=100%",
-        f"error-pwrite-file={failing}",
+    failing = tmp_path / "failing"
+    arguments = (
+        "--filter=delay", "--filter=error", "memory", str(SIZE), f"delay-write={LATE:g}",
+        "error-pwrite=EIO", "error-pwrite-rate=100%", f"error-pwrite-file={failing}",
     )  # fmt: skip
-    with subprocess.Popen([str(one) for one in serve]) as kit:
-        _appears(sock)
-        with subprocess.Popen(["nbdfuse", str(mount / "disk"), "--unix", str(sock)]) as fuse:
-            _appears(mount / "disk")
-            device = Path(run("losetup", "--find", "--show", mount / "disk").strip())
-            try:
-                yield Disk(device, failing)
-            finally:
-                run("losetup", "--detach", device)
-                run("fusermount3", "-u", mount)
-                fuse.wait(WITHIN)
-                kit.terminate()
+    with nbdkit_device(tmp_path, *arguments) as device:
+        yield Disk(device, failing)
 
 
 WRITE_AND_SYNC = """
