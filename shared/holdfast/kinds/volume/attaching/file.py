@@ -1,6 +1,8 @@
 """A volume as a file: nbdfuse, for a kernel without nbd, and for users who are not root."""
 
+import contextlib
 import os
+import resource
 import select
 import shutil
 import subprocess
@@ -12,7 +14,7 @@ from msgspec.structs import replace
 from holdfast.clock import monotonic
 from holdfast.kinds.volume.attaching.attachments import AttachError, Attachment
 from holdfast.kinds.volume.attaching.in_use import in_use, users
-from holdfast.local import block_device, pidfds, proctable
+from holdfast.local import block_device, child_log, pidfds, proctable
 from holdfast.local.files import private
 
 WITHIN = 20.0
@@ -47,8 +49,10 @@ def attach(attachment: Attachment) -> Attachment:
             stdout=output,
             stderr=output,
             process_group=0,
+            restore_signals=False,  # SIGXFSZ stays ignored, so a full log does not end nbdfuse
         )
     try:
+        _limit_log(process.pid)
         _until_mounted(path, process, log)
         done = replace(attachment, pid=process.pid, ticks=proctable.start_ticks(process.pid))
     except BaseException:
@@ -77,6 +81,12 @@ def detach(attachment: Attachment) -> None:
 
 def _log(path: Path) -> Path:
     return path.with_name(f".{path.name}.log")
+
+
+def _limit_log(pid: int) -> None:
+    """nbdfuse logs each failed request. The log is the only regular file that it writes."""
+    with contextlib.suppress(OSError):  # it has ended already, or has a lower limit
+        resource.prlimit(pid, resource.RLIMIT_FSIZE, (child_log.MAX_BYTES, child_log.MAX_BYTES))
 
 
 def _remove(path: Path) -> None:
