@@ -1,16 +1,21 @@
 """What `holdfast backup` saved brings back a voter without its disk, and a whole cluster."""
 
 import json
+import os
 import shutil
+import tempfile
 from pathlib import Path
 
 import pytest
 
 from holdfast.client.connection import Which
+from holdfast.console.commands.audit import audit_replay
 from holdfast.console.commands.backup import backup, restore
 from holdfast.console.commands.group import switchover
 from holdfast.console.sandbox.demo.processes import run
+from holdfast.errors import HoldfastError
 from tests.support.cluster import RunningCluster
+from tests.support.disk_room import only_reserve_left
 from tests.support.waiting import until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.chaos]
@@ -71,3 +76,21 @@ async def test_a_voter_that_lost_its_disk_votes_again(
     assert await switchover("ledger", to="beta", which=which) == 0, "its vote is needed for that"
     await local.place("witness").start()
     await cluster.healthy()
+
+
+async def test_no_copy_of_the_record_uses_the_reserve_of_the_disk(
+    cluster: RunningCluster, tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    which, file = Which(state=cluster.local.state), tmp_path / "backup"
+    assert await backup(file, which=which) == 0
+    saved = file.read_bytes()
+    only_reserve_left(monkeypatch, tmp_path)
+    monkeypatch.setattr(tempfile, "tempdir", str(tmp_path))
+    with pytest.raises(HoldfastError, match="reserve"):
+        await backup(file, which=which)
+    with pytest.raises(HoldfastError, match="reserve"):
+        await audit_replay(which=which)
+    assert (os.listdir(tmp_path), file.read_bytes()) == ([file.name], saved)
+    with pytest.raises(HoldfastError, match="reserve"):
+        restore(file, out=tmp_path / "all")
+    assert restore(file, out=tmp_path / "etc", place="beta") == 0

@@ -44,9 +44,9 @@ class Node:
             move_id="first",
         )
         self.task = self.config.task()
-        for point in (self.disk, self.store):
+        for point, size in ((self.disk, "64M"), (self.store, "32M")):
             point.mkdir()
-            run("mkfs.ext4", "-q", f"{point}.img", "32M")
+            run("mkfs.ext4", "-q", f"{point}.img", size)
             run("mount", "-o", "loop", f"{point}.img", point)
         self.reset()
 
@@ -320,4 +320,6 @@ def test_a_disk_without_room_for_the_volume_is_found_before_the_copy(node):
     assert reserve("8M").returncode == 0
     assert (node.disk / "copy.raw").stat().st_blocks >= (8 << 20) // 512
     assert "too full" in reserve("1G").stdout
+    all_but_a_megabyte = (8 << 20) + shutil.disk_usage(node.disk).free - (1 << 20)
+    assert "too full" in reserve(str(all_but_a_megabyte)).stdout, "the disk keeps its reserve"
     node.write("the service still has room")

@@ -3,6 +3,8 @@
 A small file is two: the one that counts, and one beside it, `.new`, over which the next state is
 written before they change places. Neither ever gives its blocks back. A file that grows has blocks
 beyond its end. File systems that write nothing in place, as btrfs and zfs, keep no such promise.
+
+The installer sends this file and `files.py` over ssh, so both use the standard library only.
 """
 
 import contextlib
@@ -18,6 +20,8 @@ LEAST = 16 * 1024
 RESERVE_PERCENT = 5
 MIN_RESERVE = 32 * 2**20
 MAX_RESERVE = 2**30
+STATE_FOLDERS = ("/var/lib/holdfast", "/var/lib/holdfast-bus")
+"""Of an installed place, unless HOLDFAST_STATE names another."""
 _EXCHANGE = 2
 _KEEP_SIZE = 1
 _HERE = -100
@@ -33,6 +37,20 @@ def room(path_or_fd: os.PathLike[str] | str | int) -> int:
     share = disk.f_blocks * disk.f_frsize * RESERVE_PERCENT // 100
     reserve = min(max(share, MIN_RESERVE), MAX_RESERVE)
     return max(0, disk.f_bavail * disk.f_frsize - reserve)
+
+
+def require(path: Path, count: int) -> None:
+    """Raise OSError unless the file system of an existing path has `room` for so many bytes."""
+    if room(path) < count:
+        problem = "too little space is left beyond the disk's reserve for votes and leases"
+        raise OSError(errno.ENOSPC, problem, str(path))
+
+
+def require_near_state(path: Path, count: int) -> None:
+    """As `require`, but only on a file system that holds a state folder of this machine."""
+    folders = filter(os.path.isdir, (*STATE_FOLDERS, os.environ.get("HOLDFAST_STATE", "")))
+    if path.stat().st_dev in {os.stat(folder).st_dev for folder in folders}:
+        require(path, count)
 
 
 def store_json(path: Path, content: bytes, *, sync: bool = True) -> None:

@@ -62,7 +62,7 @@ class Details(msgspec.Struct, frozen=True, kw_only=True):
     filled: list[str] = []
     """Those of the proposal's paths that are folders with something in them."""
     free: int = 0
-    """Bytes, on the disk of the proposal's `copy`."""
+    """Bytes, on the disk of the proposal's `copy`, less its reserve (since 0.3.0)."""
     has_copy: bool = False
     has_folder: bool = False
     """Whether that file exists, and its folder."""

@@ -21,7 +21,7 @@ from holdfast.console.deploy.bundle import read_package
 from holdfast.console.deploy.drivers import driver_for
 from holdfast.console.deploy.flags import Fencing
 from holdfast.console.deploy.home import Home, locked
-from holdfast.console.deploy.machine import as_text
+from holdfast.console.deploy.machine import Failed, as_text
 from holdfast.console.deploy.preflight import disturbed, health_problems, lost_copies
 from holdfast.console.provision import credentials
 from holdfast.errors import HoldfastError
@@ -29,6 +29,7 @@ from holdfast.events.policies import Scope
 from holdfast.lease.voter import NO_MEMORY
 from holdfast.structs import replace
 from holdfast.wire import MarkStatus
+from tests.support.disk_room import only_reserve_left
 from tests.support.documents import DOCS
 from tests.support.signals import signal
 from tests.unit.console.test_commands import GROUP, NODE, REPLY
@@ -284,6 +285,20 @@ async def test_a_step_runs_where_holdfast_is_not_installed(tmp_path, monkeypatch
         assert await run(installer.extends_leases, str(tmp_path)) is True
     with pytest.raises(HoldfastError, match="needs root" if os.geteuid() else "No such file"):
         await run(installer.extends_leases, str(tmp_path / "missing"))
+
+
+def test_a_release_is_not_installed_into_the_reserve_of_the_disk(tmp_path, monkeypatch):
+    monkeypatch.setattr(installer, "RELEASES", tmp_path / "releases")
+    only_reserve_left(monkeypatch, tmp_path)
+    package = installer.Package(release="new", wheel="", constraints="", wheels={})
+    with pytest.raises(Failed, match=r"needs 300 MiB .* reserve"):
+        installer.install(package, "new", host=True)
+    assert not list(installer.RELEASES.iterdir())
+    earlier = installer.RELEASES / "earlier"
+    (earlier / "bin").mkdir(parents=True)
+    (earlier / "bin/python").symlink_to(shutil.which("true"))
+    (earlier / "complete").touch()
+    installer.install(package, "earlier", host=True)  # going back needs no room
 
 
 @pytest.mark.skipif(not shutil.which("perl"), reason="needrestart's files are Perl")

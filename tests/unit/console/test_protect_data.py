@@ -17,6 +17,7 @@ from holdfast.kinds.folders.moving import side_of
 from holdfast.kinds.folders.task import Measured, Task
 from holdfast.recovery.shell.readiness import details
 from holdfast.wire.surveys import Details, Proposal, Surveyed
+from tests.support.disk_room import only_reserve_left
 from tests.unit.console.test_protect import CLUSTER, DRAFT, FILE, FOUND
 
 GIB = 1 << 30
@@ -146,3 +147,11 @@ def test_folders_are_separate_and_not_the_systems(path):
 def test_local_data_is_accepted_in_the_file():
     group = appended(FILE, replace(DRAFT, local_data=True).section()).cluster.groups["db"]
     assert group.resources["db-1"].local_data is True
+
+
+def test_a_node_does_not_offer_the_reserve_of_its_disk(tmp_path, monkeypatch):
+    proposal = Proposal(service=FOUND.service, copy=f"{tmp_path}/new/db.raw")
+    setup = details.Setup([], {}, [])
+    assert details.read(proposal, setup).free > 0
+    only_reserve_left(monkeypatch, tmp_path)
+    assert details.read(proposal, setup).free == 0

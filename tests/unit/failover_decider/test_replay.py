@@ -29,6 +29,7 @@ from tests.simulation.simulator import decider as simulated
 from tests.simulation.simulator.run import run
 from tests.support import decider_world
 from tests.support.decider_world import World, cluster
+from tests.support.disk_room import only_reserve_left
 from tests.support.recorded import Recordings, replayed
 
 SEEDS = range(40, 43)
@@ -209,6 +210,28 @@ async def test_a_full_disk_costs_recordings_only_and_is_said_once(tmp_path: Path
     assert replay.same
     assert [segment.steps for segment in replay.segments] == [1, 0, 0, 1]
     assert len(replay.emitted) == 4, "each begins anew"
+
+
+async def test_the_journal_pauses_while_the_disk_has_only_its_reserve(
+    tmp_path: Path, monkeypatch: pytest.MonkeyPatch
+) -> None:
+    monkeypatch.setattr(files, "TRY_AGAIN", 0.0)
+    said: list[str] = []
+    recorder = recording.Recorder(tmp_path, max_bytes=1 << 20, report=said.append)
+    state = World(cluster()).deciders["alpha"]
+    assert state is not None
+    for step, scarce in enumerate((False, True, True, False)):
+        with monkeypatch.context() as disk:
+            if scarce:
+                only_reserve_left(disk, tmp_path)
+            state, _ = recorder.decide(state, Tick(), 100.0 + step)
+            await recorder.write()
+    await recorder.close()
+    assert ("reserve" in said[0], said[1:]) == (True, [""])
+    replay = replayed(tmp_path)
+    assert replay.same
+    assert [segment.steps for segment in replay.segments] == [1, 1]
+    assert "reserve" in replay.segments[0].ended
 
 
 async def test_steps_without_room_are_counted_and_end_the_segment(tmp_path: Path) -> None:

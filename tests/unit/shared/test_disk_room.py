@@ -6,7 +6,7 @@ from pathlib import Path
 
 import pytest
 
-from holdfast.local.disk_reserve import room
+from holdfast.local.disk_reserve import require, require_near_state, room
 
 MIB = 2**20
 
@@ -39,3 +39,20 @@ def test_a_path_and_an_open_file_are_accepted(tmp_path: Path) -> None:
     assert room(tmp_path) > 0
     with pytest.raises(FileNotFoundError):
         room(tmp_path / "missing")
+
+
+def test_a_write_into_the_reserve_is_refused(monkeypatch: pytest.MonkeyPatch) -> None:
+    monkeypatch.setattr(os, "statvfs", lambda _: disk_of(2000 * MIB, 500 * MIB))
+    require(Path("/"), 400 * MIB)
+    with pytest.raises(OSError, match="reserve"):
+        require(Path("/"), 400 * MIB + 1)
+
+
+def test_an_operators_file_may_fill_a_disk_without_a_state_folder(
+    monkeypatch: pytest.MonkeyPatch, tmp_path: Path
+) -> None:
+    monkeypatch.setattr(os, "statvfs", lambda _: disk_of(2000 * MIB, 99 * MIB))
+    monkeypatch.setenv("HOLDFAST_STATE", str(tmp_path))
+    require_near_state(Path("/proc"), 1)
+    with pytest.raises(OSError, match="reserve"):
+        require_near_state(tmp_path.parent, 1)

@@ -22,6 +22,7 @@ from holdfast.errors import HoldfastError
 from holdfast.history import audit, event_log
 from holdfast.keys import operators
 from holdfast.keys.operators import Operators
+from holdfast.local.disk_reserve import require_near_state
 
 SAME, DIFFERENT, UNREADABLE = 0, 1, 2
 """Exit codes of `holdfast audit replay`."""
@@ -87,6 +88,10 @@ async def _exported_events(
         path = Path(folder) / "events.jsonl"
         try:
             await _export(bus, path)
+        except OSError as error:
+            problem = f"the events cannot be saved for the replay: {error.strerror}"
+            cure = "free space there, set TMPDIR to a folder on another disk, or give --offline"
+            raise HoldfastError(problem, place=tempfile.gettempdir(), cure=cure) from error
         finally:
             await bus.close()
         yield path
@@ -97,6 +102,7 @@ async def _export(bus: Bus, path: Path) -> None:
     with path.open("wb") as out:
         async for stored in event_log.read_stream(bus, span, lambda _done, _all: None):
             if DECIDER in stored.raw:
+                require_near_state(path, len(stored.raw))
                 out.write(stored.raw + b"\n")
 
 

@@ -37,6 +37,7 @@ from holdfast.console.provision.permissions import PEOPLE
 from holdfast.errors import HoldfastError
 from holdfast.history.event_log import extent, read_stream
 from holdfast.keys import operators, pins
+from holdfast.local.disk_reserve import require_near_state
 from holdfast.wire import StatusReply
 
 AUTHORITY = "ca"
@@ -162,6 +163,7 @@ async def _write_event_log(bus: Bus, path: Path) -> int:
     count = 0
     with path.open("wb") as file:
         async for stored in read_stream(bus, await extent(bus), lambda _read, _all: None):
+            require_near_state(path, len(stored.raw))
             file.write(stored.raw + b"\n")
             count += 1
     return count
@@ -205,6 +207,7 @@ def restore(file: Path, /, *, out: Path, place: str | None = None) -> int:
     if event_log is not None:
         with replacing(event_log) as written:
             for piece in event_log_of(file):
+                require_near_state(out, len(piece))
                 written.write(piece)
     _show_next_steps(found.manifest, out, place)
     return 0

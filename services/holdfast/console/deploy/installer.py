@@ -55,8 +55,11 @@ from holdfast.console.deploy.steps import (
     unpack,
     wait_until_ready,
 )
+from holdfast.local.disk_reserve import require_near_state
 
 KEPT_RELEASES = 3
+RELEASE_BYTES = 300 << 20
+"""A Python environment with every extra, and its wheels while they are installed."""
 _EXTRAS = {"web": "starlette", "snmp": "pysnmp", "apprise": "apprise"}
 """Each with a package by which a folder of wheels shows that it was built with that extra."""
 
@@ -105,6 +108,7 @@ def install(package: Package, release: str, host: bool) -> None:
     environment = RELEASES / release
     if (environment / "complete").exists() and holdfast_starts(environment):
         return
+    _require_room()
     # Where several Pythons are installed, take the one that the wheels were built for.
     built_for = re.search(r"-cp3(\d+)-cp3\1-", " ".join(package["wheels"]))
     python = (shutil.which(f"python3.{built_for[1]}") if built_for else None) or sys.executable
@@ -127,6 +131,15 @@ def install(package: Package, release: str, host: bool) -> None:
         )
     run("sync", "--file-system", environment)
     (environment / "complete").touch()
+
+
+def _require_room() -> None:
+    RELEASES.mkdir(parents=True, exist_ok=True)
+    try:
+        require_near_state(RELEASES, RELEASE_BYTES)
+    except OSError as error:
+        problem = f"a release needs {RELEASE_BYTES >> 20} MiB in {RELEASES}: {error.strerror}"
+        raise Failed(problem, "free space on that disk, and run the command again") from error
 
 
 def prune() -> None:

@@ -2,8 +2,8 @@
 
 Steps run on the place, as root, and every one can be repeated. `holdfast join` imports them; the
 other commands send them over ssh, to machines that have no Holdfast yet or another version. So
-these files import only each other and the standard library, and call the installed version through
-its command line.
+these files import only the standard library and what `remote.py` sends with them, and call the
+installed version through its command line.
 """
 
 import contextlib

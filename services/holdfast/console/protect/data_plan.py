@@ -24,7 +24,7 @@ GIB = 1 << 30
 PER_FILE = 16384
 """Bytes of an ext4 for each file that it can hold."""
 SPARE = GIB // 4
-"""Bytes that a copy must leave free on its disk, which may also be the service's."""
+"""Bytes that a copy must leave beyond its disk's reserve, for the service and for undo logs."""
 SWITCH_TAKES = 2.0
 """Seconds that Holdfast's own part of the restart takes."""
 BYTES_A_SECOND, FILES_A_SECOND = 150 << 20, 20_000
@@ -126,8 +126,9 @@ def problems(
             yield f"{node}: the folder of {path} does not exist: make it"
         if new and details.free < size + SPARE:
             yield (
-                f"{node}: {path} needs {spelled(size)}, and {spelled(details.free)} are free: make "
-                "room, or give --volume-folder or --size"
+                f"{node}: {path} needs {spelled(size)} and {spelled(SPARE)} to spare, and "
+                f"{spelled(details.free)} are free beyond the disk's reserve: make room, or give "
+                "--volume-folder or --size"
             )
         for source in draft.found.written:
             if source in home.mounts and source not in details.mounts:

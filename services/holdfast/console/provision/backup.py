@@ -19,6 +19,7 @@ import msgspec
 
 from holdfast.console.provision.files import replacing
 from holdfast.errors import HoldfastError
+from holdfast.local.disk_reserve import require_near_state
 
 FORMAT = 1
 MANIFEST = "manifest.json"
@@ -69,6 +70,7 @@ class BadBackup(HoldfastError):
 def save(path: Path, manifest: Manifest, files: Mapping[str, bytes], event_log: Path) -> None:
     """Replace `path` by a backup, durably. Raises HoldfastError, and leaves the old one then."""
     with replacing(path) as file, tarfile.open(fileobj=file, mode="w:gz") as tar:
+        require_near_state(path.parent, event_log.stat().st_size + sum(map(len, files.values())))
         os.fchmod(file.fileno(), 0o600)  # whoever could read the old one
         for name, content in {MANIFEST: msgspec.json.encode(manifest), **files}.items():
             tar.addfile(_entry(name, len(content)), io.BytesIO(content))

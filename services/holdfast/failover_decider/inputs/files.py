@@ -25,6 +25,7 @@ from holdfast.failover_decider.inputs.journal import (
     SegmentWriter,
     segments_of,
 )
+from holdfast.local import disk_reserve
 
 TRY_AGAIN = 30.0
 """Seconds after the disk refused."""
@@ -73,6 +74,7 @@ class InputFiles:
 
     def _try(self, steps: list[RecordedStep]) -> None:
         try:
+            self._require_room()
             for run in _runs(steps):
                 if run[0].lost:
                     self._end(f"{run[0].lost} steps after this found no room")
@@ -83,6 +85,15 @@ class InputFiles:
             self._give_up(str(error) or type(error).__name__)
         else:
             self._problem = ""
+
+    def _require_room(self) -> None:
+        """Nothing is deleted for room: earlier segments may explain an incident. Raises OSError."""
+        self._folder.mkdir(parents=True, exist_ok=True)
+        try:
+            disk_reserve.require(self._folder, 1)
+        except OSError:
+            self._end("the disk had only its reserve left")
+            raise
 
     def _end(self, reason: str) -> None:
         writer, self._writer = self._writer, None
@@ -102,7 +113,6 @@ class InputFiles:
             self._end("the next segment follows")
 
     def _begin(self, state: State) -> SegmentWriter:
-        self._folder.mkdir(parents=True, exist_ok=True)
         self._make_room()
         safe = without_secrets(state)
         head = Head(

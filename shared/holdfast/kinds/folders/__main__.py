@@ -15,6 +15,7 @@ from holdfast.kinds.filesystem.programs import PATH, log, run
 from holdfast.kinds.filesystem.task import Problem
 from holdfast.kinds.folders import copying, measuring, mounting, moving
 from holdfast.kinds.folders.task import TASK, Task, printable
+from holdfast.local import disk_reserve
 
 
 def _print(value: object) -> None:
@@ -25,9 +26,9 @@ def _reserve(file: str) -> None:
     """Allocate a sparse copy of the volume, so that a full disk cannot fail the last pass."""
     if not os.path.isfile(file):
         return
-    about, disk = os.stat(file), os.statvfs(file)
+    about = os.stat(file)
     # Checked first: an allocation that fails keeps what it got, and the disk may be the service's.
-    if about.st_size - 512 * about.st_blocks > disk.f_bavail * disk.f_frsize:
+    if about.st_size - 512 * about.st_blocks > disk_reserve.room(file):
         raise Problem(f"the disk of {file} is too full for the volume: make room there")
     run("fallocate", "--keep-size", f"--length={about.st_size}", file)  # not every disk can
 

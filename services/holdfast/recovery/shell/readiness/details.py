@@ -21,7 +21,7 @@ from holdfast.kinds.container.members import Members
 from holdfast.kinds.container.models import SERVICE
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.systemd.section import SystemdResource
-from holdfast.local import image
+from holdfast.local import disk_reserve, image
 from holdfast.wire.surveys import Details, Proposal
 
 MOST_FILES, MOST_BYTES = 300, 1 << 20
@@ -77,13 +77,13 @@ def read(proposal: Proposal, setup: Setup) -> Details:
     accounts = {f"user {one}": _name(pwd.getpwuid, one) for one in proposal.users}
     accounts |= {f"group {one}": _name(grp.getgrgid, one) for one in proposal.groups}
     copy = Path(root + proposal.copy)
-    disk = os.statvfs(next(filter(os.path.isdir, copy.parents))) if proposal.copy else None
+    disk = next(filter(os.path.isdir, copy.parents)) if proposal.copy else None
     return Details(
         settings=settings,
         accounts=accounts,
         mounts=setup.mounts,
         filled=[path for path in proposal.paths if _filled(root + path)],
-        free=disk.f_bavail * disk.f_frsize if disk else 0,
+        free=disk_reserve.room(disk) if disk else 0,
         has_copy=bool(disk) and os.path.lexists(copy),
         has_folder=bool(disk) and os.path.isdir(copy.parent),
     )
