@@ -7,7 +7,8 @@ import pytest
 
 from holdfast.config.model import ClusterFile
 from holdfast.failover_decider.core.placement.placement import choose
-from holdfast.failover_decider.core.state import NodeView, State, initial
+from holdfast.failover_decider.core.rules.starting import start_stopped
+from holdfast.failover_decider.core.state import Cause, NodeView, State, initial
 from holdfast.failover_decider.inputs.codec import Snapshot, decode_snapshot, encode_snapshot
 from holdfast.failover_decider.status.reply import status
 from holdfast.failover_decider.status.summary import VolumeSummary, summaries
@@ -202,3 +203,14 @@ def _without_alpha(made: State) -> State:
     """Silent now; what it said last of its members stays known."""
     silent = msgspec.structs.replace(made.nodes["alpha"], heard=NOW - 60.0)
     return msgspec.structs.replace(made, nodes={**made.nodes, "alpha": silent})
+
+
+@pytest.mark.parametrize(("since", "target"), [(NOW - 1, None), (NOW - 20, "beta")])
+def test_a_new_group_waits_a_while_for_the_copy_on_its_first_node(since, target):
+    starting = copy("in_sync", role="off", problem="its data path is being started")
+    made = state(cluster(), starting, copy("in_sync"))
+    seen = {"well_since": 1.0, "seen": Cause(incident="i", cause="c")}
+    nodes = {name: msgspec.structs.replace(one, **seen) for name, one in made.nodes.items()}
+    made = msgspec.structs.replace(made, nodes=nodes, buckets_checked=True, configured_at=since)
+    verdict = start_stopped(made, made.groups["g"], NOW)
+    assert (verdict and verdict.target) == target

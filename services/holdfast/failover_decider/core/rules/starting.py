@@ -7,7 +7,7 @@ None of its resources still runs as part of another group, as after a rename. An
 
 from holdfast.events.ownership import MoveKind
 from holdfast.failover_decider.core.nodes import proofs
-from holdfast.failover_decider.core.placement import constraints
+from holdfast.failover_decider.core.placement import constraints, copies
 from holdfast.failover_decider.core.placement.placement import choose
 from holdfast.failover_decider.core.placement.redundancy import homeless, placed_on
 from holdfast.failover_decider.core.rules import planned, reports, retry
@@ -102,6 +102,8 @@ def start_stopped(state: State, view: GroupView, now: float) -> Verdict:
         return None
     if record.epoch == 0 and not waited and _may_find_better(state, view.group, choice.target):
         return None
+    if record.epoch == 0 and not overdue and _copy_to_come(state, view.group, choice.target):
+        return None
     after = _what_it_waited_for(state, view) or state.nodes[choice.target].seen
     if after is None:
         return None
@@ -122,6 +124,17 @@ def _may_find_better(state: State, group: str, target: str) -> bool:
     ideal = target == nodes[0] and not constraints.misgivings(state, group, target)
     missing = not all(state.nodes[node].well_since for node in nodes)
     return (missing and not ideal) or bool(constraints.unplaced_companions(state, group))
+
+
+def _copy_to_come(state: State, group: str, target: str) -> bool:
+    """Whether a node that is preferred to the target has yet to start its copy of a volume."""
+    nodes = state.cluster.groups[group].nodes
+    found = (
+        state.nodes[node].copy(name)
+        for node in nodes[: nodes.index(target)]
+        for name, _ in copies.volumes(state, group)
+    )
+    return any(copy is None or copy.role == "off" for copy in found)
 
 
 def _requires(state: State, phase: Phase, missing: list[str]) -> Verdict:
