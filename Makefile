@@ -156,7 +156,8 @@ volumes: $(STAMP)
 	VOLUME_RUNS=$(RUNS) VOLUME_SEED=$(SEED) $(BIN)/pytest -m volumes tests/volumes
 
 # PostgreSQL under pgbench on ext4 on a volume: its host is killed N times from SEED on (Debian:
-# postgresql libnbd-bin fuse3 e2fsprogs nbdkit; root).
+# postgresql libnbd-bin fuse3 e2fsprogs nbdkit rsync; root). Then three outages under constant load,
+# whose size POSTGRES_TABLES_MIB, POSTGRES_VOLUME_GIB and POSTGRES_OFF_SECONDS set.
 postgres: N = 20
 postgres: $(STAMP)
 	POSTGRES_ROUNDS=$(N) POSTGRES_SEED=$(SEED) $(BIN)/pytest -m postgres -s tests/postgres
@@ -197,10 +198,12 @@ lab-all: $(STAMP)
 	$(BIN)/pytest -m lab tests/lab tests/integration/test_database_checks.py
 
 # One installed cluster through STEPS steps drawn from SEED, or through ONLY='step; step' (root; it
-# names the Debian packages that it lacks). docs/evidence/year.md has the method.
+# names the Debian packages that it lacks). docs/evidence/year.md has the method. It begins with the version
+# RELEASED, 0.1.0 or 0.2.0.
 STEPS ?= 100
+RELEASED ?= 0.1.0
 year: $(STAMP)
-	$(BIN)/python -m tests.year --seed $(SEED) --steps $(STEPS) --only '$(ONLY)'
+	$(BIN)/python -m tests.year --seed $(SEED) --steps $(STEPS) --released $(RELEASED) --only '$(ONLY)'
 
 # Move a database onto a volume, reboot each host, switch the room off.
 year-part: $(STAMP)

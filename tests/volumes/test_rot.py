@@ -1,5 +1,6 @@
 """What a disk loses without a word: real processes over devices that rot."""
 
+import asyncio
 import os
 import subprocess
 from pathlib import Path
@@ -61,7 +62,7 @@ def test_a_second_verify_is_refused(tmp_path: Path) -> None:
 
 
 @pytest.mark.parametrize("kind", ["ext4", "xfs"])
-async def test_the_files_in_a_range_are_named(tmp_path: Path, kind: str) -> None:
+def test_the_files_in_a_range_are_named(tmp_path: Path, kind: str) -> None:
     image, point = tmp_path / "image", tmp_path / "mnt"
     point.mkdir()
     image.touch()
@@ -77,9 +78,9 @@ async def test_the_files_in_a_range_are_named(tmp_path: Path, kind: str) -> None
                     os.fsync(file.fileno())
             with image.open("rb") as file:
                 at = file.read(256 * MIB).index(b"<damaged>" * 400)
-            found = await affected_files.find(str(point), [(at, 4096)])
+            found = asyncio.run(affected_files.find(str(point), [(at, 4096)]))
             assert found.files == [str(point / "folder" / "damaged")]
-            assert "no file" in (await affected_files.find(str(point), [(0, 1024)])).note
+            assert "no file" in asyncio.run(affected_files.find(str(point), [(0, 1024)])).note
         finally:
             subprocess.run(["umount", point], check=True, timeout=60.0)
-    assert "not mounted" in (await affected_files.find(str(point), [(at, 4096)])).note
+    assert "not mounted" in asyncio.run(affected_files.find(str(point), [(at, 4096)])).note
