@@ -8,7 +8,7 @@ from random import Random
 
 import pytest
 
-from holdfast.storage_replication.control import Failed, FallBack, Resize, Verify
+from holdfast.storage_replication.control import Bounds, Failed, FallBack, Resize, Verify
 from holdfast.storage_replication.engine.ports import Differences, Repaired, ResyncDone
 from tests.support.replicated import MIB, Volume, running
 from tests.volumes.tools import need, need_devices, run
@@ -19,7 +19,7 @@ BLOCK = 64 << 10
 
 
 @contextlib.contextmanager
-def on_devices(folder: Path) -> Iterator[Volume]:
+def on_devices(folder: Path, **options) -> Iterator[Volume]:
     """Two members, each on a loop device of a MiB more than the volume."""
     need_devices("/dev/loop-control")
     need("losetup")
@@ -31,7 +31,7 @@ def on_devices(folder: Path) -> Iterator[Volume]:
                 file.truncate(SIZE + MIB)
             devices[name] = Path(run("losetup", "--find", "--show", image).strip())
             attached.callback(run, "losetup", "--detach", devices[name])
-        with running(Volume(folder, size=SIZE, devices=devices)) as volume:
+        with running(Volume(folder, size=SIZE, devices=devices, **options)) as volume:
             volume.settled()
             yield volume
 
@@ -108,7 +108,8 @@ def test_a_growth_for_which_a_member_has_no_room_gives_way_to_a_smaller_one(tmp_
 
 
 def test_an_unfinished_resync_of_a_device_is_undone(tmp_path: Path) -> None:
-    with on_devices(tmp_path) as volume:
+    rate = 4 * MIB  # the resync must still run when the member is stopped
+    with on_devices(tmp_path, bounds=Bounds(resync_min_rate=rate, resync_max_rate=rate)) as volume:
         replica, old = volume.nodes["b"], _blocks(1, 512)
         with volume.client() as client:
             for number, data in enumerate(old):
