@@ -214,7 +214,7 @@ async def test_a_resync_that_is_cut_short_is_undone(cluster: VolumeCluster) -> N
 
 # Last: its chain of events goes back in time, too, which the audit rightly calls a fork.
 async def test_a_host_restored_from_a_snapshot_gets_its_copy_anew(cluster: VolumeCluster) -> None:
-    """Nobody can tell that it went back in time; so its copy is taken out before it starts."""
+    """The manual's way for a snapshot too recent to be noticed: the copy is removed first."""
     owner, other = await both(cluster)
     disk = cluster.device(other)
     state = cluster.local.place(other).state / "storage_replication"
