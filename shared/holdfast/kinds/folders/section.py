@@ -18,8 +18,12 @@ from holdfast.local.mounts import within
 from holdfast.sections import Positive
 
 MOST_PATHS = 32
+MOST_NAMES = 1024
+LAST_ID = 2**32 - 2
 PROGRAM = (sys.executable, "-I", "-m", "holdfast.kinds.folders")
 Folder = Annotated[str, Meta(pattern="^/", max_length=400)]
+Account = Annotated[str, Meta(pattern=r"^[^\x00-\x20\x7f:-][^\x00-\x1f\x7f:]*$", max_length=256)]
+Ids = Annotated[dict[Account, Annotated[int, Meta(ge=0, le=LAST_ID)]], Meta(max_length=MOST_NAMES)]
 
 
 class FoldersResource(
@@ -35,6 +39,8 @@ class FoldersResource(
     brings_data: ClassVar[bool] = True
     store: Folder
     paths: Annotated[list[Folder], Meta(min_length=1, max_length=MOST_PATHS)]
+    users: Ids = {}
+    groups: Ids = {}
     moving_from: Name | None = None
     move_id: Name | None = None
     start_timeout: Positive = 60.0
@@ -48,6 +54,8 @@ class FoldersResource(
             moving_from=self.moving_from or "",
             move_id=self.move_id or "",
             stop_timeout=self.stop_timeout,
+            users=self.users,
+            groups=self.groups,
         )
 
     def commands(self) -> CommandResource:
@@ -90,6 +98,9 @@ MEANINGS = {
     "FoldersResource": {
         "store": "the mount point of an earlier `filesystem` of the group, which holds the data",
         "paths": "where the service expects its folders; each is mounted from `STORE/files/PATH`",
+        "users": "the id that each user has on the volume, such as `{ postgres = 104 }`. A node"
+        " with other ids for these names translates them",
+        "groups": "the same for groups",
         "moving_from": "during `holdfast protect --move-data`: the node that has the originals",
         "move_id": "during that command: tells this move from an earlier one onto the same volume",
     },

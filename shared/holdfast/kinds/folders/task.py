@@ -29,6 +29,8 @@ class Task(msgspec.Struct, frozen=True, kw_only=True):
     moving_from: str = ""
     move_id: str = ""
     stop_timeout: float = 60.0
+    users: dict[str, int] = {}
+    groups: dict[str, int] = {}
 
 
 class Started(msgspec.Struct, frozen=True, kw_only=True):
