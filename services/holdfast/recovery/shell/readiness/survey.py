@@ -14,6 +14,7 @@ from holdfast.kinds.adoptable import Adoptable
 from holdfast.kinds.base import ActionFailed, Host
 from holdfast.kinds.registry import explain_absent
 from holdfast.kinds.section import TcpCheck
+from holdfast.kinds.setup import setup_of
 from holdfast.local.mounts import storage_of
 from holdfast.recovery.shell.readiness import details
 from holdfast.recovery.shell.readiness.inspection import package_of
@@ -59,7 +60,7 @@ class Surveyor:
             return Surveyed(unable=missing[:1000])
         probes = [TcpCheck(host="127.0.0.1", port=port) for port in proposal.ports]
         answers = await asyncio.gather(*map(checks.run, probes))
-        setup = await details.setup_of(service)
+        setup = await setup_of(service)
         return Surveyed(
             unable=await kind.unguardable(),
             running=await kind.running(),

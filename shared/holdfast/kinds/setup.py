@@ -1,0 +1,95 @@
+"""How a service is set up on this node: its configuration files, packages and images."""
+
+import contextlib
+import hashlib
+import os
+from collections.abc import Iterable, Iterator
+from itertools import islice
+from pathlib import Path
+from typing import NamedTuple
+
+import msgspec
+
+from holdfast.kinds.container.engine import find
+from holdfast.kinds.container.members import Members
+from holdfast.kinds.container.models import SERVICE
+from holdfast.kinds.container.section import ContainerResource
+from holdfast.kinds.systemd import configuration, packages
+from holdfast.kinds.systemd.section import SystemdResource
+from holdfast.local import image
+
+MOST_FILES, MOST_BYTES = 300, 1 << 20
+
+
+class Setup(NamedTuple):
+    """What the service's manager says of the service."""
+
+    files: list[str]
+    """The files and folders that configure the service. Some may not exist."""
+    settings: dict[str, str]
+    """What else the nodes should have alike, by a phrase such as `the image of db`."""
+    mounts: list[str]
+    packages: tuple[str, ...] = ()
+    """The packages of its units and of their programs."""
+
+
+async def setup_of(service: SystemdResource | ContainerResource) -> Setup:
+    """Asks systemd and the package manager, or the container engine. Raises ActionFailed."""
+    if isinstance(service, SystemdResource):
+        return await _of_unit(service.name)
+    settings, mounts = {}, set[str]()
+    for one in await Members(service).services(find(service.engine)):
+        name = one.labels.get(SERVICE, one.called)
+        settings[f"the image of {name}"] = one.image
+        settings[f"the command of {name}"] = _digest(msgspec.json.encode(one.config.cmd))
+        mounts |= {mount.source for mount in one.mounts or []}
+    files = (
+        [service.compose, str(Path(service.compose).with_name(".env"))] if service.compose else []
+    )
+    return Setup(files, settings, sorted(mounts))
+
+
+async def _of_unit(name: str) -> Setup:
+    # Recovery also runs without the extra `host`.
+    from holdfast.kinds.systemd import family
+    from holdfast.kinds.systemd.manager import manager
+
+    async with manager() as systemd:
+        needed = family.essential(await family.read(systemd, name))
+        units = [await systemd.properties(one.name) for one in needed]
+    fragments = [unit["FragmentPath"] for unit in units]
+    # A unit of the operator's own has no package, and the package of its program stands in.
+    owners = await packages.owning([*fragments, *configuration.programs(units)])
+    in_etc = configuration.in_etc(units, owners, await packages.contents(owners))
+    return Setup([*configuration.unit_files(units), *in_etc], {}, [], tuple(owners))
+
+
+def files_of(setup: Setup) -> list[str]:
+    """The regular files that exist of `setup.files`, at most MOST_FILES. May wait for a disk."""
+    return list(dict.fromkeys(islice(_walk(image.host_root(), setup.files), MOST_FILES)))
+
+
+def digests(setup: Setup) -> dict[str, str]:
+    """`setup.settings`, and a digest of each file by its path. May wait for a disk.
+
+    A password in a file can be guessed from its digest: never put one into an event or a log.
+    """
+    found = dict(setup.settings)
+    for file in files_of(setup):
+        with contextlib.suppress(OSError), open(image.host_root() + file, "rb") as opened:
+            found[ascii(file)[1:-1]] = _digest(opened.read(MOST_BYTES))
+    return found
+
+
+def _walk(root: str, paths: Iterable[str]) -> Iterator[str]:
+    for path in sorted(set(paths)):
+        if os.path.isfile(root + path):
+            yield path
+        for folder, inner, names in os.walk(root + path):
+            inner.sort()
+            found = (os.path.join(folder, name) for name in sorted(names))
+            yield from (one.removeprefix(root) for one in found if os.path.isfile(one))
+
+
+def _digest(content: bytes) -> str:
+    return hashlib.sha256(content).hexdigest()[:16]

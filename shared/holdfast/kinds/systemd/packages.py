@@ -1,0 +1,61 @@
+"""Asks dpkg or rpm about the packages of a service. Without either, no package is known."""
+
+from collections.abc import Iterable
+
+from holdfast.checks import command
+from holdfast.config.model import CommandCheck
+from holdfast.kinds.base import ActionFailed
+from holdfast.local import image
+from holdfast.local.environment import clean_environment
+
+WITHIN = 15.0
+_ASK = """root=$1 question=$2; shift 2
+exec 2>/dev/null
+if [ -s "$root/var/lib/dpkg/status" ]; then
+    ask() { nice dpkg-query --admindir="$root/var/lib/dpkg" "$@"; }
+    case $question in
+    owners) ask -S "$@" | sed -n '/^[^ ]*: \\//s/:.*//p' ;;
+    files) ask -L "$@" ;;
+    versions) ask -W -f '${db:Status-Status} ${Package} ${Version}\\n' "$@" |
+        sed -En '/^(not-installed|config-files) /!s/^[^ ]* //p' ;;
+    esac
+elif command -v rpm >/dev/null; then
+    ask() { nice rpm --root "${root:-/}" "$@"; }
+    case $question in
+    owners) ask -qf --qf '%{NAME}\\n' "$@" | grep -v ' ' ;;
+    files) ask -ql "$@" ;;
+    versions) ask -qa --qf '%{NAME} %{VERSION}-%{RELEASE}\\n' "$@" ;;
+    esac
+fi
+:"""
+
+
+async def owning(files: Iterable[str]) -> list[str]:
+    """The names of the packages that installed these files. Raises ActionFailed."""
+    # Where /lib is a link to /usr/lib, dpkg knows a file by only one of its two names.
+    short = {file.removeprefix("/usr") for file in files if file.startswith("/")}
+    return sorted(set(await _ask("owners", [*short, *(f"/usr{file}" for file in short)])))
+
+
+async def contents(packages: Iterable[str]) -> list[str]:
+    """The files and folders that these packages installed. Raises ActionFailed."""
+    return [line for line in await _ask("files", list(packages)) if line.startswith("/")]
+
+
+async def versions(patterns: Iterable[str]) -> dict[str, str]:
+    """The version of each installed package that matches, as in `nginx*`. Raises ActionFailed."""
+    lines = sorted(await _ask("versions", list(patterns)))
+    return {name: version for name, _, version in (line.partition(" ") for line in lines)}
+
+
+async def _ask(question: str, words: list[str]) -> list[str]:
+    words = sorted(word for word in words if not word.startswith("-"))
+    if not words:
+        return []
+    ask = ["/bin/sh", "-c", _ASK, "packages", image.host_root(), question, *words]
+    output = bytearray()
+    check = CommandCheck(command=ask, deadline=WITHIN)
+    result = await command.run(check, clean_environment(), output=output)
+    if not result.ok:
+        raise ActionFailed(f"the package manager does not answer: {result.reason}")
+    return output.decode(errors="replace").splitlines()
