@@ -1,8 +1,9 @@
 """Kinds whose resources can run before Holdfast manages them, and after: `managed = false`."""
 
-from typing import Protocol, Self, runtime_checkable
+import os
+from typing import Annotated, Protocol, Self, runtime_checkable
 
-from msgspec import UNSET, UnsetType
+from msgspec import UNSET, Meta, UnsetType
 
 from holdfast.kinds.base import Severable
 from holdfast.kinds.section import ResourceSection
@@ -11,16 +12,20 @@ from holdfast.structs import replace
 MEANINGS = {
     "managed": "`false`: it is watched, but never started or stopped, and its group has one node; "
     "see [protect](protect.md)",
-    "local_data": "`true`: each node may have data of its own in the volumes and folders of its "
-    "containers; [otherwise that is reported](storage.md#data-that-stays-on-a-node)",
+    "local_data": "the paths where each node may have data of its own, or `true` for all; "
+    "[other data that would stay is reported](storage.md#data-that-stays-on-a-node)",
 }
+MOST_STAYING = 64
+Staying = Annotated[
+    list[Annotated[str, Meta(pattern="^/", max_length=400)]], Meta(max_length=MOST_STAYING)
+]
 
 
 class AdoptableSection(ResourceSection, frozen=True, kw_only=True):
     """The section of such a kind. Changing one of these keys restarts nothing."""
 
     managed: bool = True
-    local_data: bool | UnsetType = UNSET
+    local_data: bool | Staying | UnsetType = UNSET
 
     def as_started(self) -> Self:
         """The section without the keys that count at once."""
@@ -57,12 +62,18 @@ def unmanaged(config: ResourceSection) -> bool:
 
 def needs_its_data(config: ResourceSection) -> bool:
     """Whether the file expects the resource to find the same data on every node."""
-    return not (isinstance(config, AdoptableSection) and config.local_data)
+    return not (isinstance(config, AdoptableSection) and config.local_data is True)
+
+
+def may_stay(config: ResourceSection) -> list[str]:
+    """The files and folders of which each node may have its own."""
+    given = config.local_data if isinstance(config, AdoptableSection) else None
+    return [os.path.normpath(path) for path in given] if isinstance(given, list) else []
 
 
 def stays_behind(group: str, resource: str, data: str) -> str:
     """The sentence about data that does not follow its group."""
     return (
         f"{resource} of group {group} keeps data in {data}, which a move would leave behind: put "
-        "it on a volume of the group, or set `local_data = true` if each node may have its own"
+        "it on a volume of the group, or name it in `local_data` if each node may have its own"
     )

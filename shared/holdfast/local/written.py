@@ -1,0 +1,214 @@
+"""Finds the files that a service writes on this host, and tells logs and caches from data."""
+
+import contextlib
+import os
+import re
+import stat
+from collections import deque
+from collections.abc import Callable, Collection, Iterable, Iterator, Sequence
+from dataclasses import dataclass
+from pathlib import Path, PurePosixPath
+from typing import Literal
+
+from holdfast import clock
+from holdfast.local import mounts
+from holdfast.local.mounts import Mount
+
+Nature = Literal["data", "log", "cache"]
+SYSTEM = ("/dev", "/proc", "/sys", "/run", "/var/run")
+LOGS = "/var/log"
+CACHES = ("/tmp", "/var/tmp", "/var/cache")  # noqa: S108
+SEARCH_WITHIN = 15.0
+MOST_FOUND = 1000
+_SOFTWARE = ("/boot", "/etc", "/usr/bin", "/usr/include", "/usr/lib", "/usr/share", "/usr/src")
+_NOT_SEARCHED = frozenset((*SYSTEM, *CACHES, *_SOFTWARE))
+_OF_HOLDFAST = re.compile(r"/(var/lib|opt)/holdfast(-\w+)?|.*\.(before-holdfast|holdfast-[\w-]+)")
+_DISKS = ("btrfs", "ext2", "ext3", "ext4", "f2fs", "overlay", "xfs", "zfs")
+_MEMORY = ("tmpfs", "ramfs", "hugetlbfs")
+_CACHE_NAME = re.compile(r".*\.(pid|lock)|\.\w+_history|\.lesshst|\.viminfo")
+_LOG_NAME = re.compile(r"(?i).*log.*|[^.]*(\.(err|out|txt|csv|json))?([.-]\d+)?(\.\w?z\w*)?")
+_COMPRESSED = (".gz", ".bz2", ".xz", ".zst")
+_SAMPLE = 4096
+
+
+@dataclass(frozen=True, slots=True)
+class Written:
+    """A file by its path on this host. `inside` is its path in the writer's mount namespace."""
+
+    path: str
+    nature: Nature
+    inside: str = ""
+
+
+@dataclass(frozen=True, slots=True)
+class Scan:
+    """One file for each folder and nature. Without `complete` a limit ended the search."""
+
+    files: list[Written]
+    complete: bool
+
+
+def nature_of(path: str, read_tail: Callable[[], bytes]) -> Nature:
+    """What a file evidently is; in doubt, data. Pure, but for `read_tail`.
+
+    A log must be text, since databases keep their transaction logs in /var/log, too.
+    """
+    *folders, name = PurePosixPath(path).parts
+    if _within(path, CACHES) or _CACHE_NAME.fullmatch(name) or {"cache", ".cache"} & {*folders}:
+        return "cache"
+    if not ({"log", "logs"} & {*folders} and _LOG_NAME.fullmatch(name)):
+        return "data"
+    if name.endswith(_COMPRESSED):
+        return "log" if mounts.within(path, LOGS) else "data"
+    tail = read_tail()
+    return "log" if b"\0" not in tail and (tail or mounts.within(path, LOGS)) else "data"
+
+
+def of_processes(pids: Iterable[int]) -> list[Written]:
+    """The files that processes have open or mapped for writing. Raises PermissionError.
+
+    A network file system, which may hang, is not touched.
+    """
+    found, ours = dict[tuple[str, str], Written | None](), mounts.read()
+    for process in (Path(f"/proc/{pid}") for pid in pids):
+        with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+            namespace, theirs = os.readlink(process / "ns/mnt"), _table(process)
+            for link, inside in _writable(process):
+                if (namespace, inside) not in found:
+                    found[namespace, inside] = _written(link, inside, theirs, ours)
+    return sorted(set(filter(None, found.values())), key=lambda one: one.path)
+
+
+def working_folder(pid: int) -> tuple[str, str] | None:
+    """A process's working directory as it sees it, and on this host. Raises PermissionError."""
+    process = Path(f"/proc/{pid}")
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        inside = os.readlink(process / "cwd")
+        if path := _on_host(inside, (process / "cwd").stat(), _table(process), mounts.read()):
+            return inside, path
+    return None
+
+
+def recently(uids: Collection[int], since: float, skip: Sequence[str] = ()) -> Scan:
+    """The files of these users on local disks that were changed after the time `since`.
+
+    The files and folders `skip` are left out. The search takes SEARCH_WITHIN seconds at most.
+    """
+    found = dict[tuple[str, Nature], Written]()
+    deadline = clock.monotonic() + SEARCH_WITHIN
+
+    def enter(path: str, about: os.stat_result) -> bool:
+        # This leaves out the containers' files, whose ids belong to other users.
+        others = stat.S_IXOTH | (stat.S_IXGRP if about.st_gid else 0)
+        return bool(about.st_uid in uids or about.st_mode & others) and path not in skip
+
+    for path, about in walk(enter) if uids else ():
+        if len(found) >= MOST_FOUND or clock.monotonic() > deadline:
+            return Scan(list(found.values()), complete=False)
+        recent = about.st_uid in uids and about.st_mtime > since and stat.S_ISREG(about.st_mode)
+        if recent and path not in skip:
+            nature = _nature(path, path)
+            found.setdefault((os.path.dirname(path), nature), Written(path, nature, path))
+    return Scan(list(found.values()), complete=True)
+
+
+def walk(
+    enter: Callable[[str, os.stat_result], bool], top: str = "/"
+) -> Iterator[tuple[str, os.stat_result]]:
+    """The entries of the local disks, the shallowest first, without software and Holdfast's own.
+
+    `enter` says which folders are listed. Links are not followed.
+    """
+    foreign = {one.point for one in mounts.read() if one.type not in _DISKS}
+    waiting = deque([top])
+    while waiting:
+        with contextlib.suppress(OSError), os.scandir(waiting.popleft()) as entries:
+            for entry in entries:
+                path = entry.path
+                if path in foreign or path in _NOT_SEARCHED:
+                    continue
+                with contextlib.suppress(OSError):
+                    about = entry.stat(follow_symlinks=False)
+                    yield path, about
+                    folder = stat.S_ISDIR(about.st_mode) and not _OF_HOLDFAST.fullmatch(path)
+                    if folder and enter(path, about):
+                        waiting.append(path)
+
+
+def _table(process: Path) -> list[Mount]:
+    try:
+        return mounts.read(process / "mountinfo")
+    except PermissionError:
+        raise
+    except OSError as error:  # EINVAL: a zombie
+        raise ProcessLookupError from error
+
+
+def _writable(process: Path) -> Iterator[tuple[Path, str]]:
+    """Each link of /proc that has write access, with the path that it names."""
+    for link in (*(process / "fd").iterdir(), *(process / "map_files").iterdir()):
+        with contextlib.suppress(FileNotFoundError):
+            if link.lstat().st_mode & stat.S_IWUSR:
+                inside = os.readlink(link)
+                if inside.startswith("/") and not inside.endswith(" (deleted)"):
+                    yield link, inside
+
+
+def _written(link: Path, inside: str, theirs: list[Mount], ours: list[Mount]) -> Written | None:
+    mount = mounts.holding(theirs, inside)
+    if _within(inside, SYSTEM) or (mount is not None and mount.type in _MEMORY):
+        return None
+    if mount is not None and mounts.is_shared_storage(mount.type):
+        candidates = _candidates(inside, theirs, ours)
+        return Written(next(iter(candidates), inside), nature_of(inside, lambda: b"\n"), inside)
+    try:
+        about = link.stat()
+    except (FileNotFoundError, PermissionError):  # following a mapping needs CAP_SYS_ADMIN
+        return None
+    if not stat.S_ISREG(about.st_mode):
+        return None
+    path = _on_host(inside, about, theirs, ours) or inside
+    return Written(path, _nature(inside, str(link)), inside)
+
+
+def _nature(path: str, file: str) -> Nature:
+    def read_tail() -> bytes:
+        try:
+            fd = os.open(file, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)
+        except OSError:
+            return b"\0"
+        try:
+            return os.pread(fd, _SAMPLE, max(0, os.fstat(fd).st_size - _SAMPLE))
+        except OSError:
+            return b"\0"
+        finally:
+            os.close(fd)
+
+    return nature_of(path, read_tail)
+
+
+def _on_host(inside: str, file: os.stat_result, theirs: list[Mount], ours: list[Mount]) -> str:
+    """The path of a process's file on this host; empty if it has none."""
+    for path in (inside, *_candidates(inside, theirs, ours)):
+        with contextlib.suppress(OSError):
+            if os.path.samestat(os.stat(path), file):
+                return path
+    return ""
+
+
+def _candidates(inside: str, theirs: list[Mount], ours: list[Mount]) -> list[str]:
+    """Where the mounts of this host show the same part of the same file system. Pure."""
+    mount = mounts.holding(theirs, inside)
+    if mount is None:
+        return []
+    within = PurePosixPath(mount.root, os.path.relpath(inside, mount.point))
+    found = [
+        str(PurePosixPath(one.point) / within.relative_to(one.root))
+        for one in ours
+        if one.device == mount.device and within.is_relative_to(one.root)
+    ]
+    return sorted(found, key=lambda path: path != inside)
+
+
+def _within(path: str, folders: Iterable[str]) -> bool:
+    return any(mounts.within(path, folder) for folder in folders)

@@ -1,0 +1,112 @@
+"""Which files a service writes, and which of them are evidently logs or caches."""
+
+import contextlib
+import os
+import subprocess
+import sys
+import time
+from functools import partial
+
+import pytest
+
+from holdfast.local import written
+
+needs_root = pytest.mark.skipif(os.geteuid() != 0, reason="needs root")
+PIPES = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+TEXT, BINARY = b"started\n", b"\xfebin\0\0"
+
+
+@pytest.fixture
+def disk(tmp_path, monkeypatch):
+    """A folder that counts as an ordinary one, although it may lie in /tmp."""
+    monkeypatch.setattr(written, "CACHES", ())
+    monkeypatch.setattr(written, "_MEMORY", ())
+    monkeypatch.setattr(written, "walk", partial(written.walk, top=str(tmp_path)))
+    return tmp_path
+
+
+@pytest.mark.parametrize(
+    ("path", "content", "nature"),
+    [
+        ("/var/log/mysql/error.log", TEXT, "log"),
+        ("/var/log/mysql/error.log", b"", "log"),
+        ("/var/log/samba/log.smbd", TEXT, "log"),
+        ("/var/log/nginx/access.log.2.gz", BINARY, "log"),
+        ("/opt/shop/logs/catalina.out", TEXT, "log"),
+        ("/var/log/mysql/mysql-bin.000001", BINARY, "data"),
+        ("/var/log/mysql/binlog.000001", BINARY, "data"),
+        ("/var/log/mysql/mysql-bin.index", TEXT, "data"),
+        ("/var/log/redis/appendonly.aof", TEXT, "data"),
+        ("/srv/kafka/logs/0000.log", BINARY, "data"),
+        ("/srv/kafka/logs/0000.log", b"", "data"),
+        ("/srv/shop/orders.log", TEXT, "data"),
+        ("/var/cache/nginx/1f", BINARY, "cache"),
+        ("/srv/shop/cache/page", TEXT, "cache"),
+        ("/srv/shop/server.pid", TEXT, "cache"),
+        ("/var/lib/postgresql/.psql_history", TEXT, "cache"),
+        ("/var/lib/cachet/db", BINARY, "data"),
+    ],
+)
+def test_only_text_is_evidently_a_log(path, content, nature):
+    assert written.nature_of(path, lambda: content) == nature
+
+
+def test_files_that_are_open_for_writing_are_found(disk):
+    (disk / "log").mkdir()
+    modes = {
+        "db": "r+b",
+        "log/server.log": "ab",
+        "log/journal.log": "ab",
+        "read": "rb",
+        "gone": "ab",
+    }
+    with contextlib.ExitStack() as opened:
+        for name, mode in modes.items():
+            (disk / name).write_bytes(TEXT if "server" in name else BINARY)
+            opened.enter_context((disk / name).open(mode))
+        (disk / "gone").unlink()
+        found = written.of_processes([os.getpid(), 1 << 22])
+    ours = {one.path.removeprefix(f"{disk}/"): one.nature for one in found if str(disk) in one.path}
+    assert ours == {"db": "data", "log/journal.log": "data", "log/server.log": "log"}
+
+
+@needs_root
+def test_a_file_that_is_only_mapped_is_found(disk):
+    (disk / "db").write_bytes(BINARY)
+    script = (
+        "import mmap, os, sys; mapped = mmap.mmap(os.open(sys.argv[1], os.O_RDWR), 0); "
+        "os.closerange(3, 100); print(flush=True); sys.stdin.read()"
+    )
+    with subprocess.Popen([sys.executable, "-c", script, disk / "db"], **PIPES) as service:
+        assert service.stdout.readline()
+        assert [one.path for one in written.of_processes([service.pid])] == [str(disk / "db")]
+
+
+@needs_root
+def test_a_file_behind_a_bind_mount_has_its_path_on_the_host(tmp_path):
+    script = 'mount -t tmpfs t /mnt; mkdir /mnt/data; mount --bind "$0" /mnt/data; cd /mnt/data; '
+    script += "exec 3>>/mnt/data/db 4>/mnt/private; echo; exec cat"
+    command = ["unshare", "--mount", "sh", "-ec", script, tmp_path]
+    with subprocess.Popen(command, cwd="/", **PIPES) as service:
+        assert service.stdout.readline()
+        found = written.of_processes([service.pid])
+        assert found == [written.Written(str(tmp_path / "db"), "data", "/mnt/data/db")]
+        assert written.working_folder(service.pid) == ("/mnt/data", str(tmp_path))
+
+
+def test_recent_files_of_a_user_are_found_once_for_each_folder(disk, monkeypatch):
+    names = ("uploads/a", "uploads/b", "old/a", "moved/a", "db.before-holdfast/a", "logs/a.log")
+    for name in names:
+        (disk / name).parent.mkdir(exist_ok=True)
+        (disk / name).write_bytes(TEXT)
+    os.utime(disk / "old/a", (1, 1))
+    (disk / "link").symlink_to("moved")
+    search = partial(written.recently, since=time.time() - 3600, skip=[str(disk / "moved")])
+
+    scan = search([os.geteuid()])
+    found = {(os.path.dirname(one.path), one.nature) for one in scan.files}
+    assert (len(scan.files), scan.complete) == (2, True)
+    assert found == {(str(disk / "uploads"), "data"), (str(disk / "logs"), "log")}
+    assert search([os.geteuid() + 1]).files == []
+    monkeypatch.setattr(written, "SEARCH_WITHIN", -1.0)
+    assert not search([os.geteuid()]).complete
