@@ -8,33 +8,22 @@
 """
 
 import asyncio
-import getpass
-from collections.abc import Callable
-from typing import Literal
 
 from rich.console import Console
 
-from holdfast.applied.signed import digest
 from holdfast.bus.bus import Bus
 from holdfast.client import configurations
 from holdfast.client.connection import Target
-from holdfast.client.leader import ask, status_where
-from holdfast.clock import monotonic
-from holdfast.console.config import verified
-from holdfast.console.config.sending import send
-from holdfast.console.config.validation import New
+from holdfast.console.protect.changing import AGAIN, GroupChange, stopped
 from holdfast.console.protect.draft import Draft, appended, as_new
 from holdfast.errors import HoldfastError
 from holdfast.kinds.adoptable import unmanaged
-from holdfast.wire import GroupRequest, GroupStatus, Refused, StatusReply
+from holdfast.wire import GroupStatus
 
-ASK_AGAIN = 2.0
-STORE_TRIES = 6
 UNDO_WITHIN = 30.0
-AGAIN = "run the same command again"
 
 
-class Takeover:
+class Takeover(GroupChange):
     """`base` is the cluster file without the group, `now` the one that the operator was shown."""
 
     def __init__(
@@ -48,11 +37,11 @@ class Takeover:
         now: configurations.Revision,
         reason: str,
     ) -> None:
-        self.bus, self._where, self.console = bus, where, console
-        self.draft, self._base, self._reason = draft, base, reason
+        super().__init__(
+            bus, where, console, group=draft.group, now=now, command="protect", reason=reason
+        )
+        self.draft, self._base = draft, base
         self._begun = now.cluster().groups.get(draft.group)
-        self._ours = {now.digest}
-        """The configurations that may be replaced: any other is another operator's work."""
 
     async def run(self, timeout: float) -> None:
         """`timeout` is for each step. Raises HoldfastError."""
@@ -96,43 +85,13 @@ class Takeover:
         self.console.print(f"{name}: {what}", style="bold")
         return name
 
-    async def ask_to_start(self) -> None:
-        """Ask once; a refusal is no error."""
-        if await self.until(lambda one: one.phase in ("held", "stopped"), ASK_AGAIN):
-            await ask(self.bus, self._request("start"))
-
-    def _request(self, action: Literal["start", "stop"]) -> GroupRequest:
-        who = getpass.getuser()
-        return GroupRequest(action=action, group=self.draft.group, operator=who, reason="protect")
-
     async def _step(self, number: int, what: str, section: str) -> None:
         name = self.announce(number, what)
-        await self._apply(appended(self._base, section), name)
-
-    async def _apply(self, new: New, step: str) -> None:
-        """Tried again if it is not stored: the store changes its leader when a group starts."""
-        why = ": ".join(filter(None, [f"protect {self.draft.group}, {step}", self._reason]))
-        self._ours.add(digest(new.text))
-        for attempt in range(STORE_TRIES):
-            now = await self._in_use()
-            if now.text == new.text:
-                if attempt:
-                    raise self.failed("the configuration is not seen in use on every node")
-                return
-            if await send(self.bus, self._where, new, now, why[:200], self.console):
-                return
-            await asyncio.sleep(ASK_AGAIN)
-        raise self.failed("the configuration is refused")
-
-    async def _in_use(self) -> configurations.Revision:
-        now = await verified.fetch(self.bus, self._where)
-        if now.digest not in self._ours:
-            raise self.failed(f"{now.name} was applied meanwhile")
-        return now
+        await self.apply(appended(self._base, section), name)
 
     async def start(self, timeout: float) -> None:
         """Start the group unless it runs. Raises HoldfastError."""
-        problem = await self._order("start", _active, timeout)
+        problem = await self.order("start", _active, timeout)
         if problem is None:
             return
         if not problem and (check := self.draft.check):
@@ -144,52 +103,13 @@ class Takeover:
         self.console.print(f"undoing it; {self.draft.found.title} is not touched", style="bold")
         try:
             # By another operator's file it may be managed, and a stop would end it.
-            if group not in (await self._in_use()).cluster().groups:
+            if group not in (await self.in_use()).cluster().groups:
                 return
-            await self._order("stop", _stopped, UNDO_WITHIN)
-            await self._apply(as_new(self._base), "undone")
+            await self.order("stop", stopped, UNDO_WITHIN)
+            await self.apply(as_new(self._base), "undone")
         except HoldfastError as error:
             self.console.print(f"{group} may still be in the cluster file: {error.problem}")
-
-    async def _order(
-        self, action: Literal["start", "stop"], done: Callable[[GroupStatus], bool], timeout: float
-    ) -> str | None:
-        """None when the group is as wanted; else why not, as far as is known.
-
-        A new group starts by itself, but not one whose name was stopped before.
-        """
-        deadline, refusal, begun = monotonic() + timeout, "", False
-        while not await self.until(done, ASK_AGAIN):
-            if monotonic() >= deadline:
-                last = await self.until(lambda _: True, ASK_AGAIN)
-                return refusal or (last.reason if last else "no decider answers")
-            if not begun:
-                reply = await ask(self.bus, self._request(action))
-                refusal = reply.reason if isinstance(reply, Refused) else ""
-                begun = not refusal
-        return None
-
-    async def until(
-        self, wanted: Callable[[GroupStatus], bool], timeout: float
-    ) -> GroupStatus | None:
-        """The group's status once it is as wanted; None after `timeout` seconds."""
-
-        def matching(status: StatusReply) -> list[GroupStatus]:
-            return [one for one in status.groups if one.group == self.draft.group and wanted(one)]
-
-        status = await status_where(self.bus, lambda one: bool(matching(one)), timeout)
-        return matching(status)[0] if status else None
-
-    def failed(self, problem: str) -> HoldfastError:
-        """The error about the group, with the way to resume."""
-        group = self.draft.group
-        cure = f"see `holdfast events --group {group}`, then {AGAIN}"
-        return HoldfastError(problem, place=f"group {group}", cure=cure)
 
 
 def _active(group: GroupStatus) -> bool:
     return group.runs
-
-
-def _stopped(group: GroupStatus) -> bool:
-    return group.owner is None and group.stopped_by_operator and not group.storing

@@ -1,0 +1,117 @@
+"""Moves a group's data to or from its volume: passes while the service runs, then one restart."""
+
+import asyncio
+
+import msgspec
+
+from holdfast.client.leader import POLL
+from holdfast.clock import boot_id, monotonic
+from holdfast.console.progress import Progress
+from holdfast.console.protect import folders
+from holdfast.console.protect.changing import GroupChange
+from holdfast.kinds import registry
+from holdfast.kinds.adoptable import Adoptable
+from holdfast.kinds.base import ActionFailed, Host
+from holdfast.kinds.folders import task as notes
+from holdfast.kinds.folders.task import Copying, Outcome, Request, Side, Task
+from holdfast.kinds.section import ResourceSection
+from holdfast.wire import GroupStatus
+
+MOST_PASSES = 8
+
+
+async def run_of(service: ResourceSection) -> list[str]:
+    """The ids of the service's present run on this host; none if it is down or cannot be asked."""
+    kind = registry.make(service, Host("", boot_id()))
+    try:
+        return await kind.running() if isinstance(kind, Adoptable) else []
+    except ActionFailed:
+        return []
+
+
+class Mover:
+    """On the node that runs the group. `service` is the resource that starts last."""
+
+    def __init__(
+        self, change: GroupChange, task: Task, service: ResourceSection, timeout: float
+    ) -> None:
+        self._change, self._task, self._service, self._timeout = change, task, service, timeout
+        self.side: Side | None = None
+        """Which side has the data; None while that is not known."""
+        self.took = 0.0
+        """Seconds from the last request until the service was seen to run."""
+
+    async def read_side(self) -> Side:
+        """From the record on the volume. Raises HoldfastError."""
+        said = await folders.run(self._task, "side")
+        self.side = "volume" if msgspec.json.decode(said) == "volume" else "local"
+        return self.side
+
+    async def copy(self, verb: str = "copy") -> float:
+        """Until the passes get no shorter; the seconds of the last. Raises HoldfastError."""
+        took = await self._pass(verb, 1)
+        for number in range(2, MOST_PASSES + 1):
+            before, took = took, await self._pass(verb, number)
+            if took < 2 or (number > 2 and took > 0.8 * before):
+                break
+        return took
+
+    async def _pass(self, verb: str, number: int) -> float:
+        began = monotonic()
+        with Progress(f"pass {number}") as progress:
+
+            def show(line: str) -> None:
+                now = msgspec.json.decode(line, type=Copying)
+                progress.update(now.done, now.total)
+
+            await folders.run(self._task, verb, hear=show)
+        took = monotonic() - began
+        self._change.console.print(f"pass {number} took {took:.1f} s")
+        return took
+
+    async def restart(self, to: Side, within: float) -> tuple[bool, str]:
+        """Have recovery move the data. Whether the service runs again, and what went wrong."""
+        task, before, known = self._task, await run_of(self._service), self.side
+        patience = self._timeout + self._service.stop_timeout
+        began, self.side = monotonic(), None
+        notes.remove(task, Outcome)
+        notes.write(task, Request(to=to, within=within, expires=began + patience))
+        try:
+            while notes.requested(task):
+                if to == "local":  # the group may have been given up
+                    await self._change.ask_to_start()
+                await asyncio.sleep(POLL)
+        finally:
+            if withdrawn := notes.remove(task, Request):
+                self.side = known
+        if withdrawn:
+            raise self._change.failed(f"recovery has not restarted it within {patience:g} s")
+        failure = await self._restarted(before, began, within)
+        outcome = notes.read(task, Outcome)
+        if not failure:
+            await self.read_side()
+        elif outcome is not None:
+            self.side = outcome.side
+        return not failure, (outcome.problem if outcome else "") or failure
+
+    async def _restarted(self, before: list[str], began: float, within: float) -> str:
+        """Why the service does not run again; "" once it does. `within` limits the copy."""
+        start_takes = self._timeout + self._service.start_timeout
+        deadline, reason = monotonic() + within + start_takes, "no decider answers"
+        while monotonic() < deadline:
+            if notes.read(self._task, Outcome):
+                deadline = min(deadline, monotonic() + start_takes)
+            group = await self._change.until(lambda _: True, self._timeout)
+            if group is not None and _given_up(group):
+                return group.reason or f"its group is {group.phase}"
+            reason, self.took = group.reason if group else reason, monotonic() - began
+            # A status may be from before the restart, so it counts only after the new run was seen.
+            new = group and group.runs and await run_of(self._service) not in ([], before)
+            if new and await self._change.until(lambda one: one.runs, POLL):
+                return ""
+            await asyncio.sleep(POLL)
+        return f"it has not started within {self.took:.0f} s: {reason}"
+
+
+def _given_up(group: GroupStatus) -> bool:
+    return group.phase in ("held", "stopped") and not group.storing
