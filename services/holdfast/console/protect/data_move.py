@@ -36,7 +36,9 @@ class DataMove:
         self._takeover, self._task, self._timeout, self._limit = takeover, task, timeout, limit
         self._draft, self._console = takeover.draft, takeover.console
         self._volume = (self._draft.data and self._draft.data.filesystem.volume) or takeover.group
-        self._mover = Mover(takeover, task, takeover.draft.found.service, timeout)
+        self._mover = Mover(
+            takeover, task, self._draft.found.service, self._draft.nodes[0], timeout
+        )
 
     async def run(self, copy: str) -> None:
         """`copy`: the file of the volume on this node. Raises HoldfastError."""

@@ -30,12 +30,13 @@ async def run_of(service: ResourceSection) -> list[str]:
 
 
 class Mover:
-    """On the node that runs the group. `service` is the resource that starts last."""
+    """On `node`, which runs the group. `service` is the resource that starts last."""
 
     def __init__(
-        self, change: GroupChange, task: Task, service: ResourceSection, timeout: float
+        self, change: GroupChange, task: Task, service: ResourceSection, node: str, timeout: float
     ) -> None:
         self._change, self._task, self._service, self._timeout = change, task, service, timeout
+        self._node = node
         self.side: Side | None = None
         """Which side has the data; None while that is not known."""
         self.took = 0.0
@@ -43,7 +44,7 @@ class Mover:
 
     async def read_side(self) -> Side:
         """From the record on the volume. Raises HoldfastError."""
-        said = await folders.run(self._task, "side")
+        said = await folders.run(self._task, "side", self._node)
         self.side = "volume" if msgspec.json.decode(said) == "volume" else "local"
         return self.side
 
@@ -64,7 +65,7 @@ class Mover:
                 now = msgspec.json.decode(line, type=Copying)
                 progress.update(now.done, now.total)
 
-            await folders.run(self._task, verb, hear=show)
+            await folders.run(self._task, verb, self._node, hear=show)
         took = monotonic() - began
         self._change.console.print(f"pass {number} took {took:.1f} s")
         return took

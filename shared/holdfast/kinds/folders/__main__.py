@@ -1,11 +1,12 @@
 """Works on the folders: `python -m holdfast.kinds.folders VERB`.
 
-Recovery runs `start`, `stop` and `probe`. `holdfast protect` runs the other verbs, which print
-JSON. After a failure the last line is the reason.
+Recovery runs `start`, `stop` and `probe`. `holdfast protect` and `unprotect` run the other verbs,
+which print JSON. After a failure the last line is the reason.
 """
 
 import os
 import sys
+from collections.abc import Callable
 
 import msgspec
 
@@ -13,7 +14,7 @@ from holdfast.kinds.filesystem import namespace
 from holdfast.kinds.filesystem.probe import Answer
 from holdfast.kinds.filesystem.programs import PATH, log, run
 from holdfast.kinds.filesystem.task import Problem
-from holdfast.kinds.folders import copying, measuring, mounting, moving
+from holdfast.kinds.folders import copying, measuring, mounting, moving, returning
 from holdfast.kinds.folders.task import TASK, Task, printable
 from holdfast.local import disk_reserve
 
@@ -33,6 +34,13 @@ def _reserve(file: str) -> None:
     run("fallocate", "--keep-size", f"--length={about.st_size}", file)  # not every disk can
 
 
+def _twice(live_pass: Callable[[], None]) -> None:
+    try:
+        live_pass()
+    except copying.Incomplete:
+        live_pass()
+
+
 def _act(task: Task, verb: str, arguments: list[str]) -> int:
     match verb:
         case "start":
@@ -43,14 +51,19 @@ def _act(task: Task, verb: str, arguments: list[str]) -> int:
             service = list(map(int, arguments))
             _print(measuring.measure(task.paths, service, follow=verb != "measure"))
         case "side":
-            _print(moving.side(task, task.moving_from))
+            _print(moving.side(task, task.moving_from or arguments[0]))
         case "reserve":
             _reserve(arguments[0])
         case "copy":
-            try:
-                moving.live_pass(task, _print)
-            except copying.Incomplete:
-                moving.live_pass(task, _print)
+            _twice(lambda: moving.live_pass(task, _print))
+        case "copy-back":
+            _twice(lambda: returning.live_pass(task, arguments[0], _print))
+        case "measure-back":
+            _print(returning.measure(task))
+        case "remove-mount-points":
+            returning.remove_mount_points(task)
+        case "remove-store":
+            returning.remove_store(task)
         case _:
             answer, why = mounting.state(task)
             log(why)

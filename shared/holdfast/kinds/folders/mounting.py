@@ -1,14 +1,16 @@
 """Starts, stops and probes the folders. A start first makes the move that was requested."""
 
+import contextlib
 import os
 import time
+from collections.abc import Iterator
 
 from holdfast.kinds.filesystem import mounting, probe, unmounting
 from holdfast.kinds.filesystem import task as filesystem
 from holdfast.kinds.filesystem.probe import Answer
 from holdfast.kinds.filesystem.programs import log
 from holdfast.kinds.filesystem.task import BIND, Problem
-from holdfast.kinds.folders import moving
+from holdfast.kinds.folders import moving, returning
 from holdfast.kinds.folders import task as notes
 from holdfast.kinds.folders.task import Outcome, Request, Started, Task
 from holdfast.local import mounts
@@ -21,12 +23,25 @@ def start(task: Task, node: str) -> None:
     if request is not None and notes.remove(task, Request):
         problem = _move(task, node, request)
         notes.write(task, Outcome(side=moving.settle(task, node), problem=problem))
-    binds = _binds(task) if moving.settle(task, node) == "volume" else []
+    mounted = _mount(task) if moving.settle(task, node) == "volume" else []
+    notes.write(task, Started(mounted=mounted))
+
+
+def _mount(task: Task) -> list[str]:
+    """The mount points."""
+    binds = _binds(task)
     for bind in binds:
         os.makedirs(os.path.dirname(bind.mountpoint), exist_ok=True)
         os.makedirs(bind.mountpoint, mode=0o700, exist_ok=True)
         mounting.start(bind)
-    notes.write(task, Started(mounted=[bind.mountpoint for bind in binds]))
+    return [bind.mountpoint for bind in binds]
+
+
+@contextlib.contextmanager
+def _mounted(task: Task) -> Iterator[None]:
+    _mount(task)
+    yield
+    stop(task)  # not after a failure: the service then starts on these mounts
 
 
 def _move(task: Task, node: str, request: Request) -> str:
@@ -34,8 +49,13 @@ def _move(task: Task, node: str, request: Request) -> str:
     move = moving.Move(task, time.monotonic() + request.within)
     try:
         with moving.locked(task):
-            for step in moving.STEPS[request.to] if moving.settle(task, node) != request.to else ():
-                step(move)
+            if moving.settle(task, node) == request.to:
+                return ""
+            if request.to == "local" and not task.moving_from:
+                returning.last_pass(task, node, move.deadline, _mounted(task))
+            else:
+                for step in moving.STEPS[request.to]:
+                    step(move)
     except (Problem, OSError) as error:
         log(f"the data is not moved: {(why := notes.printable(str(error)))}")
         return why

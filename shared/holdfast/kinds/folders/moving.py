@@ -11,6 +11,7 @@ the folders the names that fit the record:
 | none | PATH.before-holdfast | | nothing: the volume has lost its data |
 | written | PATH.holdfast-moving | PATH.before-holdfast | the volume |
 | written | PATH.before-holdfast, or removed | | the volume |
+| renamed to returned-NODE | | PATH.holdfast-returning becomes PATH | that copy, on NODE alone |
 
 The working directory is the volume's file system, so that it cannot be unmounted unnoticed.
 """
@@ -18,6 +19,7 @@ The working directory is the volume's file system, so that it cannot be unmounte
 import contextlib
 import fcntl
 import os
+import shutil
 import time
 from collections.abc import Callable, Iterator
 from dataclasses import dataclass, field
@@ -25,19 +27,26 @@ from pathlib import Path
 
 from holdfast.kinds.filesystem.task import Problem
 from holdfast.kinds.folders import copying, inspecting
-from holdfast.kinds.folders.task import KEPT, Copying, Side, Task, notes
+from holdfast.kinds.folders.task import KEPT, RETURNING, Copying, Side, Task, notes
+from holdfast.local import mounts
 from holdfast.local.files import replace_durably, sync_folder
 
 RECORD, LISTING, FILES = Path("moved"), Path("copied"), "./files"
 MOVING = ".holdfast-moving"
+RETURNED = "returned-"
+"""With the name of a node: the record once the data is on that node's disk for good."""
 LOCK_WITHIN = 30.0
 
 
-def side_of(task: Task, node: str, record: str | None, kept: list[str]) -> Side:
+def side_of(
+    task: Task, node: str, record: str | None, kept: list[str], returned_to: str = ""
+) -> Side:
     """Which side has the data. `kept`: originals that are set aside. Pure; raises Problem."""
     if record is not None and task.move_id in ("", record):
         return "volume"
-    if node != task.moving_from or not node:
+    if returned_to not in ("", node) and not task.moving_from:
+        raise Problem(f"`holdfast unprotect` has returned the data to {returned_to}: run it there")
+    if node != (task.moving_from or returned_to) or not node:
         raise Problem(
             f"{task.store} does not have the data: run `holdfast protect --move-data` again on the "
             "node that has it, or restore the volume"
@@ -58,7 +67,9 @@ def side(task: Task, node: str) -> Side:
         raise Problem(f"nothing is mounted at {task.store}: let its `filesystem` start before")
     sync_folder(Path())  # act only on a record that survives a loss of power
     record = RECORD.read_text("utf-8", "replace").strip() if RECORD.exists() else None
-    return side_of(task, node, record, [p + KEPT for p in task.paths if os.path.lexists(p + KEPT)])
+    kept = [path + KEPT for path in task.paths if os.path.lexists(path + KEPT)]
+    returned_to = next((one.name.removeprefix(RETURNED) for one in Path().glob(f"{RETURNED}*")), "")
+    return side_of(task, node, record, kept, returned_to)
 
 
 def settle(task: Task, node: str) -> Side:
@@ -69,7 +80,29 @@ def settle(task: Task, node: str) -> Side:
             if found == "local" and os.path.isdir(path) and os.listdir(path):
                 _rename(path, f"{path}.holdfast-stray-{time.time_ns()}")  # made by others meanwhile
             _rename(path + MOVING, path + KEPT if found == "volume" else path)
+    if found == "local" and not task.moving_from:
+        for path in map(mounts.resolve, task.paths):
+            if os.path.isdir(copy := f"{path}{RETURNING}/{FILES}{path}"):
+                set_aside(path, f"{path}.holdfast-stray")
+                _rename(copy, path)
+            shutil.rmtree(path + RETURNING, ignore_errors=True)
     return found
+
+
+def set_aside(folder: str, name: str) -> None:
+    """Rename a folder to `name` with the time, or remove it if it is empty. Raises OSError."""
+    if os.path.isdir(folder) and not os.path.islink(folder) and not os.listdir(folder):
+        os.rmdir(folder)
+    elif os.path.lexists(folder):
+        name += time.strftime("-%Y%m%d-%H%M%S")
+        while os.path.lexists(name):
+            name += "+"
+        _rename(folder, name)
+
+
+def record_return(node: str) -> None:
+    """From now on the copy on that node is the data. Raises OSError."""
+    os.rename(RECORD, RETURNED + node)
 
 
 @contextlib.contextmanager

@@ -18,6 +18,8 @@ TASK = "HOLDFAST_FOLDERS"
 NOTES = Path("/run/holdfast/folders")
 KEPT = ".before-holdfast"
 """The suffix of an original folder once the volume has its data."""
+RETURNING = ".holdfast-returning"
+"""The suffix of the copy that `holdfast unprotect` makes beside a folder."""
 Side = Literal["local", "volume"]
 
 
@@ -71,6 +73,15 @@ class Measured(msgspec.Struct, frozen=True, kw_only=True):
     warnings: list[str]
 
 
+class Returnable(msgspec.Struct, frozen=True, kw_only=True):
+    """The folders on the volume before their return. The fields are those of `Measured`."""
+
+    used: dict[str, int]
+    files: int
+    changing: int
+    problems: list[str]
+
+
 class Copying(msgspec.Struct, frozen=True, kw_only=True):
     """The progress of a pass, in bytes."""
 
@@ -116,5 +127,5 @@ def remove(task: Task, kind: type[_Note]) -> bool:
 
 def requested(task: Task) -> Request | None:
     """The request that is still valid. Raises OSError."""
-    found = read(task, Request) if task.moving_from else None
+    found = read(task, Request)
     return found if found is not None and clock.monotonic() < found.expires else None

@@ -35,7 +35,8 @@ class FoldersWatcher:
 
     def _look(self) -> tuple[Health, str]:
         if notes.requested(self._task):
-            return Health.FAILED, "`holdfast protect --move-data` asks for a restart, as planned"
+            command = "protect --move-data" if self._task.moving_from else "unprotect"
+            return Health.FAILED, f"`holdfast {command}` asks for a restart, as planned"
         started = notes.read(self._task, Started)
         if started is None:
             return Health.FAILED, "the folders are stopped"
