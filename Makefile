@@ -9,7 +9,7 @@ STAMP := $(VENV)/.installed
 # compiles some hundred files, while its lease runs out.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo compose-demo test test-loaded test-newest test-oldest constraints check soak-part lab-part models-part chaos-part operator-part trust web soak-all compose-part compose chaos drills fencing network network-soak volumes postgres causes causes-part lab lab-all year year-part traces simulation simulate crash crash-replay soak model bench generate docs docs-serve clean
+.PHONY: demo compose-demo test test-loaded test-newest test-oldest constraints check soak-part lab-part models-part chaos-part operator-part trust web soak-all compose-part compose chaos drills fencing network network-soak volumes postgres causes causes-part lab lab-all year year-part apps apps-part traces simulation simulate crash crash-replay soak model bench generate docs docs-serve clean
 
 $(STAMP): pyproject.toml constraints.txt
 	$(PYTHON) -m venv --clear $(VENV)
@@ -110,7 +110,7 @@ web: $(STAMP)
 
 # Every long suite in full, one after the other, some hours; or those named by SUITES. One that fails
 # stops no other; at the end it says how each went, and where its output is.
-SUITES ?= simulation crash model compose fencing network volumes postgres lab-all causes year drills chaos traces web
+SUITES ?= simulation crash model compose fencing network volumes postgres lab-all causes year apps drills chaos traces web
 soak-all: $(STAMP)
 	tests/soak-all $(SUITES)
 
@@ -208,6 +208,15 @@ year: $(STAMP)
 # Move a database onto a volume, reboot each host, switch the room off.
 year-part: $(STAMP)
 	$(BIN)/python -m tests.year --part
+
+# Applications from Debian's packages, on minimal Debian hosts that get only what the manual says:
+# protected, switched over, without power, unprotected. ONLY names one (root, a Debian mirror;
+# mmdebstrap systemd-container openssh-client e2fsprogs). tests/apps/README.md has the method.
+apps: $(STAMP)
+	$(BIN)/pytest -m apps -s tests/apps -k '$(ONLY)'
+
+apps-part:
+	$(MAKE) apps ONLY=redis
 
 # The safety core on virtual time: planted bugs and more seeds than `make test` has (0 to 399); one
 # seed as a timeline; N seeds from FIRST on in figures, also kept in a file FIGURES (.md or .json).

@@ -16,7 +16,7 @@ from tests.lab.machines import BOOTS_WITHIN, HERE, LAN, OUT, SAN
 from tests.lab.system_container import SystemContainer
 from tests.support import lab
 
-_BOOT = """
+BOOT = """
 root=$1; shift
 mount -t cgroup2 cgroup /sys/fs/cgroup; mount -t tmpfs run /run
 exec systemd-nspawn --directory="$root" --register=no --keep-unit --link-journal=no \
@@ -34,6 +34,8 @@ _BLOCKS = Path("/sys/devices/virtual/block")
 class ContainerHost(SystemContainer):
     """Use `new_disk` before the first boot, and `discard` at the end."""
 
+    loop_devices = 1
+
     def __init__(self, folder: Path, namespace: str, name: str, octet: int) -> None:
         super().__init__(folder, namespace, name, octet)
         self._room = folder / name
@@ -43,7 +45,7 @@ class ContainerHost(SystemContainer):
         """Folders of this machine, by where they appear in it."""
         self.powered = False
         self.boots = 0
-        self._loop: int | None = None
+        self._loops: list[int] = []
         self._mounts: int | None = None
         self._switch = threading.RLock()
 
@@ -57,21 +59,27 @@ class ContainerHost(SystemContainer):
         layers = f"lowerdir=/,upperdir={self._room}/up,workdir={self._room}/work"
         lab.run("mount", "-t", "overlay", "overlay", "-o", layers, str(self.root))
         lab.run("sh", str(HERE / "fresh-host"), str(self.root), self.name, str(self.octet))
+        self._give_loops()
+
+    def _give_loops(self) -> None:
         # Loop devices belong to the one kernel, and are told apart by paths that are the same in
-        # every container. So each sees only a device of its own, in /dev and in /sys/block.
-        self._loop = _add_loop()
-        loop = f"loop{self._loop}"
-        (self._room / "block" / loop).symlink_to(_BLOCKS / loop)
-        numbers = (_BLOCKS / loop / "dev").read_text()
-        (self.root / "etc/tmpfiles.d/loop.conf").write_text(f"b /dev/{loop} 0600 - - - {numbers}")
+        # every container. So each sees only devices of its own, in /dev and in /sys/block.
+        for _ in range(self.loop_devices):
+            self._loops.append(_add_loop())
+            loop = f"loop{self._loops[-1]}"
+            (self._room / "block" / loop).symlink_to(_BLOCKS / loop)
+            node = f"b /dev/{loop} 0600 - - - {(_BLOCKS / loop / 'dev').read_text()}"
+            (self.root / f"etc/tmpfiles.d/{loop}.conf").write_text(node)
 
     def discard(self) -> None:
         """Nothing of the machine is left."""
         self.cut_power()
-        if self._loop is not None:
+        while self._loops:
             with open("/dev/loop-control") as control, contextlib.suppress(OSError):
-                fcntl.ioctl(control, _LOOP_CTL_REMOVE, self._loop)  # refused while it is in use
-            self._loop = None
+                fcntl.ioctl(control, _LOOP_CTL_REMOVE, self._loops.pop())  # refused while in use
+        self._remove_disk()
+
+    def _remove_disk(self) -> None:
         if self._room.exists():
             lab.run("umount", "--recursive", "--lazy", str(self._room))
             self._room.rmdir()
@@ -87,14 +95,27 @@ class ContainerHost(SystemContainer):
         binds += [f"--bind-ro={source}:{target}" for target, source in shown.items()]
         with self._switch:
             self.powered, self.boots = True, self.boots + 1
-            self._start(_BOOT, self.root, *binds)
+            self._start(self._boot_script(), self.root, *binds)
+
+    def _boot_script(self) -> str:
+        return BOOT
 
     def booted(self) -> None:
         super().booted()
+        self._hold_mounts()
+
+    def _init(self) -> int:
+        return int((self._cgroup / "payload/init.scope/cgroup.procs").read_text().split()[0])
+
+    def _hold_mounts(self) -> None:
         # Held until all its processes are gone: the last one would otherwise unmount a file
         # system whose FUSE server it is itself, and hang.
-        init = (self._cgroup / "payload/init.scope/cgroup.procs").read_text().split()[0]
-        self._mounts = os.open(f"/proc/{init}/ns/mnt", os.O_RDONLY)
+        self._mounts = os.open(f"/proc/{self._init()}/ns/mnt", os.O_RDONLY)
+
+    def _release_mounts(self) -> None:
+        if self._mounts is not None:
+            os.close(self._mounts)
+            self._mounts = None
 
     def shut_down(self, *, within: float) -> None:
         """`reboot`, up to the moment at which the firmware takes over. It keeps its power."""
@@ -142,21 +163,20 @@ class ContainerHost(SystemContainer):
                 return
             self._on_ports("set", "nomaster")  # nobody hears that its connections are closed
             super().cut_power()
-            if self._mounts is not None:
-                os.close(self._mounts)
-                self._mounts = None
-            self._release_loop()
+            self._release_mounts()
+            for number in self._loops:
+                self._release_loop(number)
 
-    def _release_loop(self) -> None:
-        backing = _BLOCKS / f"loop{self._loop}/loop/backing_file"
+    def _release_loop(self, number: int) -> None:
+        backing = _BLOCKS / f"loop{number}/loop/backing_file"
         deadline = time.monotonic() + BOOTS_WITHIN
         while backing.exists():
             with contextlib.suppress(OSError):
                 # A file whose mount has ended has lost its folders. Any other is not ours to touch.
                 if backing.read_text().count("/") == 1:
-                    with open(f"/dev/loop{self._loop}", "rb", buffering=0) as device:
+                    with open(f"/dev/loop{number}", "rb", buffering=0) as device:
                         fcntl.ioctl(device, _LOOP_CLR_FD)
-            assert time.monotonic() < deadline, f"loop{self._loop} of {self.name} stays in use"
+            assert time.monotonic() < deadline, f"loop{number} of {self.name} stays in use"
             time.sleep(0.02)
 
 

@@ -29,6 +29,9 @@ _LIMITS = ("NOFILE", "MEMLOCK", "NPROC", "SIGPENDING")
 
 
 class SystemContainer(Machine):
+    sees_folder = True
+    """Whether the test's folder appears in the machine."""
+
     def boot(self) -> None:
         room = self._folder / self.name
         room.mkdir()
@@ -50,7 +53,9 @@ class SystemContainer(Machine):
         argv = ["sh", "-ec", 'echo $$ >"$0/cgroup.procs"; exec "$@"', self._cgroup]
         argv += ["unshare", "--cgroup", "--pid", "--fork", "--mount-proc"]
         argv += ["sh", "-ec", script, "boot", *arguments]
-        argv += [f"--machine={self.name}", f"--bind-ro={self._folder}:{self._folder}:norbind"]
+        argv.append(f"--machine={self.name}")
+        if self.sees_folder:
+            argv.append(f"--bind-ro={self._folder}:{self._folder}:norbind")
         for name in _LIMITS:  # no more than we have
             hard = resource.getrlimit(getattr(resource, f"RLIMIT_{name}"))[1]
             argv.append(f"--rlimit={name}={hard if hard >= 0 else 'infinity'}")

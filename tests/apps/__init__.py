@@ -1,0 +1,1 @@
+"""Applications on hosts that get only what the manual says. README.md has the method."""

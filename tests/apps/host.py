@@ -1,0 +1,185 @@
+"""A minimal Debian host on a disk of its own, which takes commands over ssh."""
+
+import contextlib
+import fcntl
+import os
+import shlex
+import shutil
+import struct
+import subprocess
+import time
+import uuid
+from collections.abc import Iterator
+from pathlib import Path
+
+from tests.apps import software
+from tests.lab.container_host import BOOT, ContainerHost
+from tests.lab.machines import HERE_OCTET, LAN, OUT
+from tests.support import lab
+
+WITHIN = 300.0
+INSTALL_WITHIN = 1200.0
+_EXT4_IOC_SHUTDOWN, _WITHOUT_FLUSH = 0x8004587D, struct.pack("I", 2)
+# The disk is mounted in the host's own namespace only, so that the mount ends with the host.
+_MOUNT = """
+mount -o loop "${1%/*}/disk.img" "$1"
+export SYSTEMD_NSPAWN_TMPFS_TMP=0 SYSTEMD_NSPAWN_API_VFS_WRITABLE=network
+"""
+# With a writable /proc/sys/net, which Docker needs, nspawn covers the host's own /sys/block.
+_INIT = """-- sh -ec 'umount /sys/block; exec /sbin/init "$@"' init"""
+_NETWORK = f"""\
+[Match]
+Name=eth{LAN}
+[Network]
+Address={{address}}/24
+Gateway=10.9.{LAN}.{HERE_OCTET}
+IPv6AcceptRA=no
+"""
+
+
+class DebianHost(ContainerHost):
+    """While the host runs, `files` is its root folder as seen from outside."""
+
+    loop_devices = 8
+    sees_folder = False
+
+    def __init__(self, folder: Path, namespace: str, name: str, octet: int) -> None:
+        super().__init__(folder, namespace, name, octet)
+        self._image = self._room / "disk.img"
+        self._keys = folder / "ssh"
+        self._login: subprocess.Popen[bytes] | None = None
+        self._disk_root: int | None = None
+
+    @property
+    def files(self) -> Path:
+        return Path(f"/proc/{self._init()}/root")
+
+    def new_disk(self) -> None:
+        """What an installer leaves: the base system with a name, an address and keys for ssh."""
+        self.discard()
+        for folder in (self.root, self._room / "block"):
+            folder.mkdir(parents=True)
+        self._base = software.base()
+        subprocess.run(["cp", "--sparse=always", self._base, self._image], check=True)
+        lab.run("tune2fs", "-U", "random", str(self._image))
+        with self.disk_mounted() as root:
+            for name, text in {
+                "hostname": f"{self.name}\n",
+                "hosts": f"127.0.0.1 localhost\n127.0.1.1 {self.name}\n",
+                "machine-id": f"{uuid.uuid4().hex}\n",
+                "resolv.conf": "",
+                "systemd/network/lan.network": _NETWORK.format(address=self.address()),
+            }.items():
+                (root / "etc" / name).unlink(missing_ok=True)
+                (root / "etc" / name).write_text(text)
+            lab.run("systemctl", f"--root={root}", "enable", "systemd-networkd")
+            for key in root.glob("etc/ssh/ssh_host_*"):
+                key.unlink()
+            shutil.copy(self._keys / "host", root / "etc/ssh/ssh_host_ed25519_key")
+            (root / "root/.ssh").mkdir(mode=0o700, exist_ok=True)
+            shutil.copy(self._keys / "user.pub", root / "root/.ssh/authorized_keys")
+            self._give_loops()
+
+    @contextlib.contextmanager
+    def disk_mounted(self) -> Iterator[Path]:
+        """The files of a host that is off."""
+        assert not self.powered
+        # In another process's mounts, which no host that boots meanwhile can inherit.
+        script = 'mount -o loop "$0" "$1"; echo mounted; read _ || umount "$1"'
+        argv = ["unshare", "--mount", "sh", "-ec", script, self._image, self.root]
+        mount_point, pipe = self.root, subprocess.PIPE
+        with subprocess.Popen(argv, stdin=pipe, stdout=pipe) as holder:
+            assert holder.stdout.readline(), f"the disk of {self.name} cannot be mounted"
+            self.root = Path(f"/proc/{holder.pid}/root{mount_point}")
+            try:
+                yield self.root
+            finally:
+                self.root = mount_point
+
+    def booted(self) -> None:
+        """Wait until root is logged in. All commands share that connection."""
+        deadline, control = time.monotonic() + WITHIN, self._room / "login"
+        control.unlink(missing_ok=True)
+        while not control.exists():
+            console = (self._folder / f"{self.name}.console").read_text(errors="replace")
+            assert self._process.poll() is None, f"{self.name} has ended:\n{console}"
+            assert time.monotonic() < deadline, f"no login on {self.name}:\n{console}"
+            if self._login is None or self._login.poll() is not None:
+                with lab.inside(self.namespace):
+                    self._login = subprocess.Popen(
+                        self._ssh("-M", "-N", "-q"), cwd=self._room, stdin=subprocess.DEVNULL
+                    )
+            time.sleep(0.2)
+        self._hold_mounts()
+        self._disk_root = os.open(self.files, os.O_RDONLY)
+
+    def run(self, command: str, *, within: float = WITHIN) -> str:
+        """What a script says. Each of its commands must succeed."""
+        return super().run(command, within=within)
+
+    def does(self, command: str, *, within: float = WITHIN) -> tuple[int, str]:
+        """Exit code and output of a script for `bash -e`. 255: the host has lost its power."""
+        if not self.powered:
+            return 255, f"{self.name} is off"
+        with lab.inside(self.namespace):
+            done = subprocess.run(
+                [*self._ssh(), f"COLUMNS=200 exec bash -ec {shlex.quote(command)} 2>&1"],
+                cwd=self._room,
+                stdin=subprocess.DEVNULL,
+                stdout=subprocess.PIPE,
+                stderr=subprocess.STDOUT,
+                timeout=within,
+            )
+        said = done.stdout.decode(errors="replace")
+        with (self._folder / f"{self.name}.session").open("a") as file:
+            file.write(f"{time.strftime('%T')} # {command}\n{said}[{done.returncode}]\n")
+        return done.returncode, said
+
+    def install(self, *packages: str) -> str:
+        """`apt-get install`, whose options may be among `packages`, such as `--reinstall`.
+
+        The host has no route to a mirror, so what its apt asks for is put into its archives first.
+        """
+        command = f"DEBIAN_FRONTEND=noninteractive apt-get install -y -q {shlex.join(packages)}"
+        asked = self.run(f"{command} --print-uris").splitlines()
+        names = [line.split()[1] for line in asked if line.startswith("'")]
+        for file in software.debs(self._base, names):
+            shutil.copy(file, self.files / "var/cache/apt/archives")
+        return self.run(command, within=INSTALL_WITHIN)
+
+    def _ssh(self, *options: str) -> list[str]:
+        # The socket's path is relative: a whole one may be too long for a socket.
+        options += ("-S", "login", "-T", "-oBatchMode=yes", "-oConnectTimeout=20")
+        return [str(self._keys / "ssh"), *options, f"root@{self.address(OUT)}"]
+
+    def _boot_script(self) -> str:
+        return _MOUNT + BOOT.replace("--boot --", _INIT)
+
+    def _release_mounts(self) -> None:
+        if self._login is not None:
+            self._login.kill()
+            self._login.wait()
+            self._login = None
+        if self._disk_root is not None:
+            # What no process has synced, and the kernel has not yet written by itself, is lost.
+            fcntl.ioctl(self._disk_root, _EXT4_IOC_SHUTDOWN, _WITHOUT_FLUSH)
+            os.close(self._disk_root)
+            self._disk_root = None
+        super()._release_mounts()
+
+    def _end(self) -> None:
+        with self._switch:
+            super()._end()
+            deadline = time.monotonic() + WITHIN
+            while self._image.exists() and _attached(self._image):
+                assert time.monotonic() < deadline, f"the disk of {self.name} stays in use"
+                time.sleep(0.05)
+
+    def _remove_disk(self) -> None:
+        if self._room.exists():
+            shutil.rmtree(self._room)
+
+
+def _attached(image: Path) -> bool:
+    argv = ["losetup", "--associated", image]
+    return bool(subprocess.run(argv, capture_output=True, check=True, timeout=WITHIN).stdout)

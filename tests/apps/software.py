@@ -1,0 +1,116 @@
+"""What is downloaded or built once and kept between runs: the base system, packages and wheels."""
+
+import contextlib
+import fcntl
+import hashlib
+import os
+import shutil
+import subprocess
+import sys
+import tempfile
+import time
+from collections.abc import Iterable, Iterator
+from pathlib import Path
+from urllib.parse import unquote
+
+from tests.apps import manual
+from tests.support.documents import ROOT
+
+CACHE = Path(os.environ.get("HOLDFAST_APPS_CACHE", "/var/cache/holdfast-apps"))
+KEPT_FOR = 2 * 24 * 3600
+"""Seconds. After that the mirror may no longer have the versions that the base system knows."""
+DISK = "16G"
+_BASE = (
+    "--variant=minbase",
+    "--include=systemd-sysv,dbus,libpam-systemd,openssh-server",
+    "--skip=cleanup/apt/lists",
+    "bookworm",
+)
+_NETWORK = os.open("/proc/self/ns/net", os.O_RDONLY)
+"""This machine's own network, which reaches the mirrors. The hosts' network does not."""
+
+
+def base() -> Path:
+    """An ext4 image of a minimal Debian 12. The folder `root` beside it has the same files."""
+    with _made(f"base-{_digest(*_BASE, DISK)}") as (folder, missing):
+        if missing:
+            root = folder / "root"
+            # Its own mounts, so that an interrupted run leaves no /dev in a folder that is deleted.
+            _run("unshare", "--mount", "mmdebstrap", "--quiet", *_BASE, root)
+            _run("chroot", root, "apt-cache", "gencaches")
+            options = ("-O", "metadata_csum_seed", "-E", "assume_storage_prezeroed=1")
+            _run("mkfs.ext4", "-q", *options, "-d", root, folder / "disk.img", DISK)
+    return folder / "disk.img"
+
+
+def debs(image: Path, names: Iterable[str]) -> list[Path]:
+    """Packages by the names of their files, in the versions that the base system `image` knows."""
+    folder = image.with_name("debs")
+    files = [folder / name for name in names]
+    with _locked("debs"):
+        if missing := [one.name.split("_") for one in files if not one.exists()]:
+            folder.mkdir(exist_ok=True)
+            wanted = [f"{package}={unquote(version)}" for package, version, _ in missing]
+            with tempfile.TemporaryDirectory(dir=folder) as room:
+                options = ("-o", f"Dir={image.with_name('root')}", "-o", "APT::Sandbox::User=root")
+                options += ("-o", "Dir::Cache::pkgcache=pkgcache.bin")
+                _run("apt-get", *options, "download", *wanted, folder=Path(room))
+                for one in Path(room).iterdir():
+                    one.rename(folder / one.name)
+    return files
+
+
+def wheels(target: Path) -> None:
+    """Fill the folder `target` as docs/install.md does, with Holdfast as it is in this checkout."""
+    build = manual.command("install.md", "pip wheel")
+    pinned = [(ROOT / name).read_text() for name in ("pyproject.toml", "constraints.txt")]
+    shutil.rmtree(target, ignore_errors=True)
+    pip = f"{sys.executable} -m pip --quiet"
+    with _made(f"wheels-{_digest(build, sys.version, *pinned)}") as (folder, missing):
+        if missing:
+            into = {"pip": pip, "--wheel-dir wheels": f"--wheel-dir {target}"}
+            _run("sh", "-c", manual.command("install.md", "pip wheel", into))
+            shutil.copytree(target, folder / "wheels", ignore=shutil.ignore_patterns("holdfast-*"))
+            return
+        shutil.copytree(folder / "wheels", target)
+    _run("sh", "-c", f"{pip} wheel --no-deps --wheel-dir {target} .")
+
+
+@contextlib.contextmanager
+def _made(name: str) -> Iterator[tuple[Path, bool]]:
+    """A folder of the cache, and whether the caller must fill it."""
+    kind, now = name.partition("-")[0], time.time()
+    # A new name for each period: a site that is running keeps the folder that it began with.
+    folder = CACHE / f"{name}-{int(now // KEPT_FOR)}"
+    with _locked(kind):
+        if missing := not (folder / "complete").exists():
+            for old in CACHE.glob(f"{kind}-*"):
+                if old == folder or old.stat().st_mtime < now - 2 * KEPT_FOR:
+                    _run("rm", "-rf", "--one-file-system", old)
+            folder.mkdir()
+        yield folder, missing
+        (folder / "complete").touch()
+
+
+@contextlib.contextmanager
+def _locked(name: str) -> Iterator[None]:
+    CACHE.mkdir(parents=True, exist_ok=True)
+    with (CACHE / f"{name}.lock").open("w") as lock:
+        fcntl.flock(lock, fcntl.LOCK_EX)
+        yield
+
+
+def _digest(*texts: str) -> str:
+    return hashlib.sha256("\0".join(texts).encode()).hexdigest()[:12]
+
+
+def _run(*argv: str | Path, folder: Path = ROOT) -> None:
+    done = subprocess.run(
+        ["nsenter", f"--net=/proc/{os.getpid()}/fd/{_NETWORK}", *argv],
+        cwd=folder,
+        stdin=subprocess.DEVNULL,
+        capture_output=True,
+        text=True,
+        timeout=1200,
+    )
+    assert done.returncode == 0, f"{argv}\n{done.stdout}{done.stderr}"
