@@ -137,6 +137,11 @@ class Manager:
             found = more | found
         return {key: one.value for key, one in found.items()}
 
+    async def loaded(self, pattern: str) -> list[str]:
+        """The names of the loaded units that match a pattern such as `*.timer`."""
+        (units,) = await self._ask(ROOT, MANAGER, "ListUnitsByPatterns", "asas", [], [pattern])
+        return [unit[0] for unit in units]
+
     async def start(self, name: str) -> str:
         """Start it; how the job ended: `done`, `failed`, `canceled`, `timeout`, …"""
         (job,) = await self._ask(ROOT, MANAGER, "StartUnit", "ss", name, "replace")

@@ -1,0 +1,134 @@
+"""Finds the timers and cron jobs of this host that belong to a service."""
+
+import asyncio
+import contextlib
+import os
+import re
+from collections.abc import Collection, Iterator, Mapping, Sequence
+from dataclasses import dataclass
+from pathlib import Path
+from typing import Any
+
+from holdfast.console.protect import crontabs
+from holdfast.kinds.setup import setup_of
+from holdfast.kinds.systemd import packages
+from holdfast.kinds.systemd.manager import booted, manager
+from holdfast.kinds.systemd.section import SystemdResource
+
+MOST_BYTES, MOST_SCRIPTS = 1 << 18, 8
+_PERIODS = ("hourly", "daily", "weekly", "monthly", "yearly")
+_SPOOLS = ("var/spool/cron/crontabs", "var/spool/cron/tabs", "var/spool/cron")
+_IGNORED = re.compile(r"\..*|.*(~|\.(dpkg|ucf)-\w+|\.rpm\w+)")
+_RUNS = ("ExecCondition", "ExecStartPre", "ExecStart", "ExecStartPost")
+_NAMES = (*_RUNS, "Wants", "Requires", "Requisite", "BindsTo", "PartOf", "WorkingDirectory")
+
+
+@dataclass(frozen=True, slots=True)
+class Job:
+    """A timer or a cron job. `text` is what the job runs, which may hold a password."""
+
+    title: str
+    file: str
+    user: str
+    text: str
+
+
+async def jobs_of(units: list[str], users: list[str], paths: list[str]) -> list[str]:
+    """A sentence for each job of the service with these units, users and data folders.
+
+    Raises ActionFailed if systemd or the package manager does not answer.
+    """
+    services = [SystemdResource(unit=one) for one in units]
+    names, jobs, installed = [one.name for one in services], [], []
+    if booted():
+        jobs = await _timers(besides=names)
+        owners = {name for one in services for name in (await setup_of(one)).packages}
+        installed = await packages.contents(owners)
+    jobs += await asyncio.to_thread(cron_jobs, Path("/"))
+    return list(sentences(jobs, names, users, paths, installed))
+
+
+def sentences(
+    jobs: Sequence[Job],
+    units: Sequence[str],
+    users: Collection[str],
+    paths: Sequence[str],
+    installed: Collection[str],
+) -> Iterator[str]:
+    """Why each job belongs to the service. `installed`: the files of its packages. Pure."""
+    packaged = {file.removeprefix("/usr") for file in installed}
+    for job in jobs:
+        unit = next((one for one in units if _names(job.text, one.removesuffix(".service"))), "")
+        if unit and _names(job.text, "is-active"):
+            continue  # the job has the condition that makes it follow the service
+        if named := next((one for one in paths if _names(job.text, one)), unit):
+            yield f"{job.title} names {named}"
+        elif job.user in users and job.user != "root":
+            yield f"{job.title} runs as {job.user}"
+        elif job.file.removeprefix("/usr") in packaged:
+            yield f"{job.title} comes from the service's package"
+
+
+def _names(text: str, name: str) -> bool:
+    return bool(re.search(rf"(?<![\w@.-]){re.escape(name)}(?![\w@-])", text))
+
+
+async def _timers(besides: Collection[str]) -> list[Job]:
+    found = []
+    async with manager() as systemd:
+        for name in sorted(set(await systemd.loaded("*.timer")) - set(besides)):
+            timer = await systemd.properties(name)
+            if timer["ActiveState"] == "active" or timer["UnitFileState"].startswith("enabled"):
+                found.append((timer, await systemd.properties(timer["Unit"])))
+    return [await asyncio.to_thread(_timer_job, *one) for one in found]
+
+
+def _timer_job(timer: Mapping[str, Any], started: Mapping[str, Any]) -> Job:
+    text = " ".join([started["Id"], *(repr(started.get(key, "")) for key in _NAMES)])
+    user = started.get("User") or "root"
+    return Job(
+        f"the timer {timer['Id']}", timer["FragmentPath"], user, _with_scripts(Path("/"), text)
+    )
+
+
+def cron_jobs(root: Path) -> list[Job]:
+    """Of the system's crontabs, the users' crontabs, and /etc/cron.daily and its like."""
+    tables: list[tuple[Path, str | None]] = [(root / "etc/crontab", None)]
+    tables += [(file, None) for file in _listed(root / "etc/cron.d")]
+    tables += [(file, file.name) for spool in _SPOOLS for file in _listed(root / spool)]
+    found = []
+    for file, owner in tables:
+        name = f"/{file.relative_to(root)}"
+        for line, user, command in crontabs.entries(_text(file), owner):
+            title = f"the cron job in line {line} of {name}"
+            found.append(Job(title, name, user, _with_scripts(root, command)))
+    for file in (one for period in _PERIODS for one in _listed(root / f"etc/cron.{period}")):
+        if os.access(file, os.X_OK):
+            name = f"/{file.relative_to(root)}"
+            found.append(Job(f"the cron job {name}", name, "root", _code(_text(file))))
+    return found
+
+
+def _with_scripts(root: Path, command: str) -> str:
+    """The command, and the scripts that it names."""
+    named = list(dict.fromkeys(re.findall(r"(?<![\w.])/([\w@.+/-]+)", command)))[:MOST_SCRIPTS]
+    texts = (_text(root / path.lstrip("/")) for path in named)
+    return "\n".join([command, *(_code(text) for text in texts if text.startswith("#!"))])
+
+
+def _code(script: str) -> str:
+    return "\n".join(line for line in script.split("\n") if not line.lstrip().startswith("#"))
+
+
+def _listed(folder: Path) -> list[Path]:
+    with contextlib.suppress(OSError):
+        return sorted(one for one in folder.iterdir() if not _IGNORED.fullmatch(one.name))
+    return []
+
+
+def _text(file: Path) -> str:
+    with contextlib.suppress(OSError):
+        if file.is_file() and file.stat().st_size:  # a file of /proc has no size, and may block
+            with file.open("rb") as opened:
+                return opened.read(MOST_BYTES).decode(errors="replace")
+    return ""
