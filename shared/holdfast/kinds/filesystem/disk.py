@@ -9,7 +9,7 @@ import os
 import time
 from pathlib import Path
 
-from holdfast.kinds.filesystem import notes
+from holdfast.kinds.filesystem import needs, notes
 from holdfast.kinds.filesystem.programs import last, run
 from holdfast.kinds.filesystem.task import SOCKET, Problem, Task
 from holdfast.kinds.volume.attaching import attach as attaching
@@ -49,6 +49,7 @@ class Disk:
     def attach(self) -> str:
         """The path of the device; the same if it is there. Raises Problem."""
         path = os.environ.get(SOCKET, "")
+        lacking = needs.for_attaching() if self.replicated else ""  # also loads the modules
         try:
             with self._store.locked(self.volume):
                 identity, export = self._identity(path), self.volume
@@ -58,10 +59,7 @@ class Disk:
         except AttachError as error:
             raise Problem(f"{error.place}: {error.problem}; {error.cure}") from error
         if known is None:
-            raise Problem(
-                "this node cannot attach a volume as a device: install nbd-client for a kernel "
-                "with nbd, else nbdfuse and fusermount3 (Debian: libnbd-bin, fuse3)"
-            )
+            raise Problem(f"this node cannot attach a volume as a device: {lacking}")
         found = self._loop(known.path) if known.how == "file" else known.path
         LINKS.mkdir(exist_ok=True)
         new = self.link.with_name(f".{self.volume}.{os.getpid()}")

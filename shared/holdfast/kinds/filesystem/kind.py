@@ -9,13 +9,12 @@ from pathlib import Path
 from holdfast.checks import command
 from holdfast.kinds.base import Kind, Trial
 from holdfast.kinds.command import kind
-from holdfast.kinds.filesystem import origin
+from holdfast.kinds.filesystem import needs, origin
 from holdfast.kinds.filesystem.disk import LINKS
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.filesystem.task import ALONE, FIRST
 from holdfast.kinds.section import CommandCheck
 from holdfast.kinds.site import Site
-from holdfast.kinds.volume.attaching import device, file
 from holdfast.local import block_device, image, mounts
 from holdfast.local.environment import of_resource
 
@@ -106,11 +105,8 @@ async def missing(config: FilesystemResource) -> str:
         return why
     if config.type and not await asyncio.to_thread(supported, config.type):
         return f"the kernel of this node has no file system `{config.type}`"
-    if config.volume and not await asyncio.to_thread(lambda: device.possible() or file.possible()):
-        return (
-            "it cannot attach a volume as a device: install nbd-client for a kernel with nbd, "
-            "else nbdfuse and fusermount3 (Debian: libnbd-bin, fuse3)"
-        )
+    if config.volume and (why := await asyncio.to_thread(needs.for_attaching)):
+        return f"it cannot attach a volume as a device: {why}"
     return ""
 
 

@@ -73,8 +73,11 @@ def damaged(task: Task, type: str, device: str, output: str) -> str:
     return f"the {type} of {task.name} is damaged and needs a decision: {cure} ({output})"
 
 
-def start(task: Task) -> None:
-    """Mounted when it returns. Raises Problem, OSError."""
+def start(task: Task, mount: Callable[[str, str], None] | None = None) -> None:
+    """Mounted when it returns. Raises Problem, OSError.
+
+    `mount` takes the source and the mount point, and replaces the program of that name.
+    """
     if _mounted_already(task):
         return
     if task.volume:
@@ -92,7 +95,10 @@ def start(task: Task) -> None:
     _announce(task, device)
     if hidden:
         log(f"{task.mountpoint} holds {hidden}, which the mount hides")
-    _mount(task, type, device)
+    if mount is None:
+        _mount(task, type, device)
+    else:
+        mount(device, task.mountpoint)
     if there := mounts.at(mounts.read(), task.mountpoint):
         origin.remember(task, there)
     _unlock(task)

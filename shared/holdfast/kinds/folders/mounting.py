@@ -4,15 +4,16 @@ import contextlib
 import os
 import time
 from collections.abc import Iterator
+from functools import partial
 
 from holdfast.kinds.filesystem import mounting, probe, unmounting
 from holdfast.kinds.filesystem import task as filesystem
 from holdfast.kinds.filesystem.probe import Answer
 from holdfast.kinds.filesystem.programs import log
 from holdfast.kinds.filesystem.task import BIND, Problem
-from holdfast.kinds.folders import moving, returning
+from holdfast.kinds.folders import idmap, ids, moving, points, returning
 from holdfast.kinds.folders import task as notes
-from holdfast.kinds.folders.task import Outcome, Request, Started, Task
+from holdfast.kinds.folders.task import Outcome, Request, Started, Task, Translation
 from holdfast.local import mounts
 
 
@@ -23,18 +24,28 @@ def start(task: Task, node: str) -> None:
     if request is not None and notes.remove(task, Request):
         problem = _move(task, node, request)
         notes.write(task, Outcome(side=moving.settle(task, node), problem=problem))
-    mounted = _mount(task) if moving.settle(task, node) == "volume" else []
-    notes.write(task, Started(mounted=mounted))
+    on_volume = moving.settle(task, node) == "volume"
+    notes.write(task, _mount(task) if on_volume else Started(mounted=[]))
 
 
-def _mount(task: Task) -> list[str]:
-    """The mount points."""
-    binds = _binds(task)
+def _mount(task: Task) -> Started:
+    binds, translation = _binds(task), _translation(task)
+    mount = partial(idmap.bind, task, translation) if translation.needed else None
     for bind in binds:
-        os.makedirs(os.path.dirname(bind.mountpoint), exist_ok=True)
-        os.makedirs(bind.mountpoint, mode=0o700, exist_ok=True)
-        mounting.start(bind)
-    return [bind.mountpoint for bind in binds]
+        points.make(bind.mountpoint)
+        mounting.start(bind, mount)
+        there = mounts.at(mounts.read(), bind.mountpoint)
+        if mount and there and "idmapped" not in there.options:
+            raise Problem(f"{there.point} was mounted without this node's ids: unmount it")
+    return Started(mounted=[bind.mountpoint for bind in binds], translation=translation)
+
+
+def _translation(task: Task) -> Translation:
+    """A mount's translation cannot change, and all folders must have the same."""
+    started, table = notes.read(task, Started), mounts.read()
+    if started and any(mounts.at(table, point) for point in started.mounted):
+        return started.translation
+    return ids.translation(task)
 
 
 @contextlib.contextmanager
@@ -51,6 +62,13 @@ def _move(task: Task, node: str, request: Request) -> str:
         with moving.locked(task):
             if moving.settle(task, node) == request.to:
                 return ""
+            if (
+                request.to == "volume" and ids.translation(task).needed
+            ):  # ids are copied as they are
+                raise Problem(
+                    "this node's ids are no longer those in `users` and `groups`: correct these "
+                    "keys with `holdfast config edit`"
+                )
             if request.to == "local" and not task.moving_from:
                 returning.last_pass(task, node, move.deadline, _mounted(task))
             else:

@@ -12,14 +12,13 @@ from holdfast.events.fields import Name
 from holdfast.kinds import claiming
 from holdfast.kinds.command.section import CommandResource
 from holdfast.kinds.filesystem.section import FilesystemResource
-from holdfast.kinds.folders.task import TASK, Task
+from holdfast.kinds.folders.task import LAST_ID, TASK, Task
 from holdfast.kinds.section import Claim, Fault, ResourceSection
 from holdfast.local.mounts import within
 from holdfast.sections import Positive
 
 MOST_PATHS = 32
 MOST_NAMES = 1024
-LAST_ID = 2**32 - 2
 PROGRAM = (sys.executable, "-I", "-m", "holdfast.kinds.folders")
 Folder = Annotated[str, Meta(pattern="^/", max_length=400)]
 Account = Annotated[str, Meta(pattern=r"^[^\x00-\x20\x7f:-][^\x00-\x1f\x7f:]*$", max_length=256)]

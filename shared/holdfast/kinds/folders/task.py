@@ -20,6 +20,7 @@ KEPT = ".before-holdfast"
 """The suffix of an original folder once the volume has its data."""
 RETURNING = ".holdfast-returning"
 """The suffix of the copy that `holdfast unprotect` makes beside a folder."""
+LAST_ID = 2**32 - 2
 Side = Literal["local", "volume"]
 
 
@@ -35,10 +36,23 @@ class Task(msgspec.Struct, frozen=True, kw_only=True):
     groups: dict[str, int] = {}
 
 
+class Translation(msgspec.Struct, frozen=True, kw_only=True):
+    """This node's ids by those on the volume, where they differ."""
+
+    users: dict[int, int] = {}
+    groups: dict[int, int] = {}
+
+    @property
+    def needed(self) -> bool:
+        """Whether any id differs."""
+        return bool(self.users or self.groups)
+
+
 class Started(msgspec.Struct, frozen=True, kw_only=True):
     """The resource runs. `mounted`: its mount points; none while the originals are in use."""
 
     mounted: list[str]
+    translation: Translation = msgspec.field(default_factory=Translation)
 
 
 class Request(msgspec.Struct, frozen=True, kw_only=True):

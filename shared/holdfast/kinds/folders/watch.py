@@ -1,20 +1,45 @@
 """Watches the mounts of the folders. The `filesystem` that holds them watches their disk."""
 
 import asyncio
+import contextlib
 
 from holdfast.events.fields import Health
 from holdfast.kinds.base import Report, ResourceState
+from holdfast.kinds.filesystem.task import Problem
+from holdfast.kinds.folders import ids
 from holdfast.kinds.folders import task as notes
 from holdfast.kinds.folders.section import FoldersResource
 from holdfast.kinds.folders.task import Started, Task
 from holdfast.local import mounts
 
 POLL_INTERVAL, WHILE_MOVING = 1.0, 0.25
+IDS_INTERVAL = 30.0
 
 
 def make(config: FoldersResource, known: ResourceState) -> "FoldersWatcher":
     """For the monitor."""
     return FoldersWatcher(config.task())
+
+
+def outdated(task: Task) -> str:
+    """How the mounts' ids no longer fit the accounts or the keys; "" if they fit.
+
+    That is no failure, since running processes keep their ids. Raises OSError, Unanswered.
+    """
+    started = notes.read(task, Started)
+    if started is None or not started.mounted:
+        return ""
+    try:
+        if ids.translation(task) == started.translation:
+            return ""
+    except ids.Unanswered:
+        raise
+    except Problem as error:
+        return f"the next start here would fail: {error}"
+    return (
+        "this node's ids, or `users` or `groups`, have changed since the folders were mounted: "
+        "restart the group, and do not change the owners of its files"
+    )
 
 
 class FoldersWatcher:
@@ -23,9 +48,21 @@ class FoldersWatcher:
 
     def __init__(self, task: Task) -> None:
         self._task = task
+        self._outdated = ""
 
     async def run(self, report: Report) -> None:
         """Report each look."""
+        async with asyncio.TaskGroup() as tasks:
+            tasks.create_task(self._compare_ids())
+            await self._poll(report)
+
+    async def _compare_ids(self) -> None:
+        while True:
+            with contextlib.suppress(OSError, ids.Unanswered):
+                self._outdated = await asyncio.to_thread(outdated, self._task)
+            await asyncio.sleep(IDS_INTERVAL)
+
+    async def _poll(self, report: Report) -> None:
         while True:
             try:
                 report(*self._look())
@@ -43,4 +80,6 @@ class FoldersWatcher:
         table = mounts.read(mounts.host_table()) if started.mounted else []
         if gone := [point for point in started.mounted if mounts.at(table, point) is None]:
             return Health.FAILED, f"{gone[0]} was unmounted"
+        if self._outdated:
+            return Health.DEGRADED, self._outdated
         return Health.OK, "mounted" if started.mounted else "the originals are in use"
