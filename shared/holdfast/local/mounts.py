@@ -33,6 +33,8 @@ class Mount:
     source: str
     parent: int = 0
     """The id of the mount that this one is mounted on."""
+    shared: str = ""
+    """The one of `peers` to which this mount passes on what is mounted below it."""
 
     @property
     def read_only(self) -> bool:
@@ -85,6 +87,7 @@ def parse(text: str) -> list[Mount]:
                 type=filesystem[0],
                 source=unescape(filesystem[1]),
                 parent=int(fields[1]) if fields[1].isdecimal() else 0,
+                shared=next((one[7:] for one in fields[6:] if one.startswith("shared:")), ""),
             )
         )
     return found

@@ -18,7 +18,8 @@ from holdfast.local.mounts import Mount
 
 PROC = Path("/proc")
 _LIBC = ctypes.CDLL(None)
-_STATX_SIZE, _STATX_DEVICE = 256, 136
+_STATX_SIZE, _STATX_INODE, _STATX_DEVICE = 256, 32, 136
+_ASK_INODE = 0x100
 _OF_FD_CACHED = 0x1000 | 0x4000  # AT_EMPTY_PATH, AT_STATX_DONT_SYNC
 _NEVER = re.compile(r"init|systemd.*|sshd.*|dbus-.*|nats-server|login|agetty|nbdfuse|nbd-client")
 _OURS = re.compile(
@@ -39,6 +40,15 @@ class User:
 
     def __str__(self) -> str:
         return f"{self.name} ({self.pid}: {self.how})"
+
+
+@dataclass(frozen=True, slots=True)
+class Opened:
+    """A file or folder that a process holds: the id of its mount, `major:minor`, and its inode."""
+
+    mount: int
+    device: str
+    inode: int
 
 
 def users(mount: Mount, *, alone: bool) -> list[User]:
@@ -88,7 +98,7 @@ def strays(is_ours: Callable[[int, str], bool]) -> list[User]:
         with contextlib.suppress(OSError):
             links = [process / "cwd", process / "root", process / "exe"]
             for link in (*links, *(process / "fd").iterdir()):
-                if (where := _unlisted(link, listed)) and is_ours(*where):
+                if (file := opened(link, listed)) and is_ours(file.mount, file.device):
                     name = (process / "comm").read_text(errors="replace").strip()
                     spared = int(entry) in above or spare(name, _command(process))
                     found.append(User(int(entry), name, f"has {os.readlink(link)} open", spared))
@@ -96,8 +106,8 @@ def strays(is_ours: Callable[[int, str], bool]) -> list[User]:
     return found
 
 
-def _unlisted(link: Path, listed: set[int]) -> tuple[int, str] | None:
-    """Mount id and device number of what a link of /proc leads to, unless that mount is listed."""
+def opened(link: Path, listed: set[int]) -> Opened | None:
+    """What a link of /proc leads to, unless the id of its mount is listed. Never waits."""
     with contextlib.suppress(OSError):
         if not os.readlink(link).startswith("/"):  # a socket or a pipe
             return None
@@ -106,9 +116,10 @@ def _unlisted(link: Path, listed: set[int]) -> tuple[int, str] | None:
             mount = _mount_id(Path(f"/proc/self/fdinfo/{fd}").read_text())
             about = ctypes.create_string_buffer(_STATX_SIZE)
             # Not fstat, which waits for a server that hangs.
-            if mount not in listed and not _LIBC.statx(fd, b"", _OF_FD_CACHED, 0, about):
+            if mount not in listed and not _LIBC.statx(fd, b"", _OF_FD_CACHED, _ASK_INODE, about):
                 major, minor = struct.unpack_from("=II", about, _STATX_DEVICE)
-                return mount, f"{major}:{minor}"
+                (inode,) = struct.unpack_from("=Q", about, _STATX_INODE)
+                return Opened(mount, f"{major}:{minor}", inode)
         finally:
             os.close(fd)
     return None

@@ -34,6 +34,8 @@ _EXACT_TIMES = ("--modify-window=-1",)
 _COUNTING = ("--info=progress2", "--no-human-readable")
 _PARTIAL, _VANISHED = 23, 24
 """Exit codes of rsync."""
+_HARMLESS = re.compile(r"^(file|directory) has vanished: | \(2\)$|^rsync \w+: some files")
+"""What rsync says of a file that vanishes (ENOENT is 2), and its summary."""
 _DIGEST = 16
 _LIBC = ctypes.CDLL(None, use_errno=True)
 
@@ -120,6 +122,8 @@ def copy(
             progress.done += count
             _check_time(deadline)
 
+        # Closed, since the data may have been safe from other users only by its parent's mode.
+        os.makedirs(target, mode=0o700, exist_ok=True)
         for path in paths:
             if deadline is None:
                 sync(path)  # a page of a mapped file changes the file's time only if it was clean
@@ -200,11 +204,15 @@ def rsync(
                 count(int(number[1]))
         code = process.wait()
         errors.seek(0)
-        lines = errors.read(65536).decode(errors="replace").splitlines()
-    if code == 0 or (code == _VANISHED and deadline is None):
+        lines = (raw.decode(errors="replace").strip() for raw in errors)
+        reason = next((one for one in lines if one and not _HARMLESS.search(one)), "")
+        errors.seek(0)
+        first = errors.readline(4096).decode(errors="replace").strip()
+    only_vanished = code == _VANISHED or (code == _PARTIAL and not reason)
+    if code == 0 or (only_vanished and deadline is None):
         return
     _check_time(deadline)
-    reason = next((one for one in lines if "vanished" not in one), f"rsync ended with {code}")
+    reason = reason or first or f"rsync ended with {code}"
     raise (Incomplete if code == _PARTIAL else Problem)(f"{source} is not copied: {reason}")
 
 

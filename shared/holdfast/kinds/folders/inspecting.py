@@ -2,17 +2,28 @@
 
 import contextlib
 import os
+import re
+import shlex
 import stat
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
 from holdfast.kinds.filesystem import users
+from holdfast.kinds.folders import reaching
 from holdfast.local import mounts
+from holdfast.local.mounts import Mount
 
 _SOFTWARE = ("/bin", "/boot", "/dev", "/etc", "/lib", "/proc", "/run", "/sbin", "/sys", "/usr")
 NOT_DATA = (*_SOFTWARE, "/tmp", "/var/cache", "/var/log", "/var/tmp")  # noqa: S108
 _SHARED = ("/home", "/mnt", "/opt", "/root", "/srv", "/usr/local", "/var/lib", "/var/spool")
 _HOLDFAST = ("/etc/holdfast", "/opt/holdfast", "/var/lib/holdfast", "/var/lib/docker/volumes")
+_RUNS_OTHERS = re.compile(
+    r"(holdfast.*|systemd-.*|sshd?(@.*)?|.*getty@.*|user@.*|crond?|anacron|atd|docker|containerd)"
+    r"\.service"
+)
+"""Units of the host, which must not move with a service."""
+_Held = dict[int, set[tuple[str, str]]]
+"""By inode: the device and the process of each file through which a process can write."""
 
 
 def unmovable(path: str) -> str:
@@ -37,58 +48,107 @@ def writers(paths: Sequence[str], but: Sequence[int] = ()) -> list[str]:
     `but`: processes whose control groups are left out.
     """
     own = tuple(filter(None, map(_cgroup, map(str, but))))
-    table, found = mounts.read(), []
-    places = [(path, *place) for path in paths if (place := _place(table, path))]
-    for pid, theirs in users.tables().values():
-        if pid != "self" and _cgroup(pid).startswith(own):
-            continue
-        for path, device, root in places:
-            found += [
-                f"{path} is also mounted at {one.point}" + f" for process {pid}" * (pid != "self")
-                for one in theirs
-                if one.device == device and mounts.within(one.root, root) and not one.read_only
-            ]
-    for pid in filter(str.isdecimal, os.listdir("/proc")):
-        with contextlib.suppress(OSError):  # it ended just now
-            used = (one for one in _writable(pid) for path in paths if _lies_in(pid, one, path))
-            if (file := next(used, "")) and not _cgroup(pid).startswith(own):
-                name = Path(f"/proc/{pid}/comm").read_text("utf-8", "replace").strip()
-                found.append(f"{name} (process {pid}) uses {file}")
-    return [f"{one}: end that first" for one in found]
+    host, tables = mounts.read(), dict(users.tables().values())
+    everywhere = [one for table in tables.values() for one in table]
+    homes = {path: home for path in paths if (home := mounts.holding(host, path))}
+    found = []
+    for path, home in homes.items():
+        following = reaching.following(home, everywhere)
+        for pid, table in tables.items():
+            if pid == "self" or not _cgroup(pid).startswith(own):
+                found += [
+                    _of_mount(path, home, one, pid)
+                    for one in reaching.bypasses(path, home, table, following)
+                    if not reaching.inherited(one, home, table, host)
+                ]
+    # Files on other file systems are not even looked at, since their server may be dead.
+    devices = {home.device for home in homes.values()}
+    harmless = {one.id for one in everywhere if one.device not in devices or one.read_only}
+    held = _held(own, harmless)
+    named = dict[str, str]()
+    for path in paths:
+        for file, pids in _among(path, held):
+            named |= {pid: file for pid in pids if pid not in named}
+    return found + [f"{_who(pid)} uses {file}: {_cure(pid)}" for pid, file in named.items()]
 
 
-def _lies_in(pid: str, file: str, path: str) -> bool:
-    """Whether a process's file is in a folder. A container has other files under the same names."""
-    return mounts.within(file, path) and os.path.samefile(f"/proc/{pid}/root{path}", path)
+def _of_mount(path: str, home: Mount, mount: Mount, pid: str) -> str:
+    where = mount.point if pid == "self" else f"{mount.point} for {_who(pid)}"
+    cure = "unmount that first" if pid == "self" else _cure(pid)
+    if mounts.within(mount.root, reaching.on_disk(path, home)):
+        return f"{path} is also mounted at {where}: {cure}"
+    return (
+        f"a folder above {path} is mounted at {where}, and would not show the volume: {cure}, or "
+        "make that mount read-only or `rslave`"
+    )
 
 
-def _place(table: list[mounts.Mount], path: str) -> tuple[str, str] | None:
-    """The device of a folder's file system, and the folder's path on it."""
-    mount = mounts.holding(table, path)
-    if mount is None:
-        return None
-    return mount.device, os.path.normpath(Path(mount.root, os.path.relpath(path, mount.point)))
+def _who(pid: str) -> str:
+    name, unit = _text(pid, "comm") or "a program", unit_of(_cgroup(pid))
+    return f"{name} (process {pid}{unit and f' of {unit}'})"
+
+
+def _cure(pid: str) -> str:
+    unit = unit_of(_cgroup(pid))
+    if not unit.endswith(".service") or _RUNS_OTHERS.fullmatch(unit):
+        return "end that first"
+    return f"add `--with {shlex.quote(unit)}` if it belongs to the service; else end that first"
+
+
+def unit_of(cgroup: str) -> str:
+    """The system's unit that a text of /proc/PID/cgroup names; "" if none. Pure."""
+    found = re.search(r"(?m)^\d+:(?:name=systemd)?:(?:/[^/\n]+\.slice)*/([^/\n]+)", cgroup)
+    return found[1] if found and found[1].endswith((".service", ".scope")) else ""
 
 
 def _cgroup(pid: str) -> str:
+    return (text := _text(pid, "cgroup")) and f"{text}/"
+
+
+def _text(pid: str, name: str) -> str:
     try:
-        return Path(f"/proc/{pid}/cgroup").read_text("utf-8", "replace").strip() + "/"
+        return Path("/proc", pid, name).read_text("utf-8", "replace").strip()
     except OSError:
         return ""
 
 
-def _writable(pid: str) -> Iterator[str]:
-    """Its working directory, and the files that it has open or mapped for writing.
+def _held(own: tuple[str, ...], harmless: set[int]) -> _Held:
+    found: _Held = {}
+    for pid in filter(str.isdecimal, os.listdir("/proc")):
+        if _cgroup(pid).startswith(own):
+            continue
+        with contextlib.suppress(OSError):  # it ended just now
+            for link in _writable(Path("/proc", pid)):
+                if file := users.opened(link, harmless):
+                    found.setdefault(file.inode, set()).add((file.device, pid))
+    return found
 
-    Only names are read, since any file system may hang.
-    """
-    process = Path("/proc", pid)
-    yield os.readlink(process / "cwd")
+
+def _writable(process: Path) -> Iterator[Path]:
+    """The links to its working and root folders, and to what it has open or mapped for writing."""
+    yield from (process / "cwd", process / "root")
     for link in (process / "fd").iterdir():
         with contextlib.suppress(FileNotFoundError):
             if link.lstat().st_mode & stat.S_IWUSR:
-                yield os.readlink(link)
-    for line in (process / "maps").read_text("utf-8", "surrogateescape").splitlines():
-        fields = line.split(maxsplit=5)
-        if len(fields) == 6 and fields[1][1::2] == "ws":
-            yield fields[5]
+                yield link
+    for span in re.finditer(rb"(?m)^(\w+)-(\w+) .w.s ", (process / "maps").read_bytes()):
+        yield process / f"map_files/{int(span[1], 16):x}-{int(span[2], 16):x}"
+
+
+def _among(path: str, held: _Held) -> Iterator[tuple[str, list[str]]]:
+    """The held files and folders within a folder, with their holders. Raises OSError."""
+    waiting, mounted = [path], {one.point for one in mounts.below(mounts.read(), path)}
+    while waiting:
+        with contextlib.suppress(FileNotFoundError, NotADirectoryError):
+            about = os.lstat(file := waiting.pop())
+            device = f"{os.major(about.st_dev)}:{os.minor(about.st_dev)}"
+            yield file, sorted(pid for on, pid in held.get(about.st_ino, ()) if on == device)
+            if stat.S_ISDIR(about.st_mode):
+                # The listing has the inodes, which spares the stopped service a stat of each file.
+                with os.scandir(file) as entries:
+                    waiting += [
+                        one.path
+                        for one in entries
+                        if one.path not in mounted
+                        and (one.inode() in held or one.is_dir(follow_symlinks=False))
+                    ]
