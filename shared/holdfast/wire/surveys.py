@@ -11,6 +11,8 @@ from msgspec import Meta
 from holdfast.events.fields import BootId, NodeName, Reason
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.container.section import ContainerResource
+from holdfast.kinds.filesystem.section import FilesystemResource
+from holdfast.kinds.folders.section import FoldersResource
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.sections import Port
 from holdfast.wire.message import Message
@@ -34,6 +36,10 @@ class Proposal(msgspec.Struct, frozen=True, kw_only=True):
     users: Annotated[list[int], Meta(max_length=MOST)] = []
     groups: Annotated[list[int], Meta(max_length=MOST)] = []
     """With `users`, the ids that own its data."""
+    needs: Annotated[list[FilesystemResource | FoldersResource], Meta(max_length=2)] = []
+    """The resources that would bring its data."""
+    places: Annotated[list[Annotated[str, Meta(max_length=4096)]], Meta(max_length=2 * MOST)] = []
+    """The paths for which it must be known where they lead."""
 
 
 class SurveyRequest(Message, frozen=True, kw_only=True, tag="survey_request"):
@@ -66,6 +72,10 @@ class Details(msgspec.Struct, frozen=True, kw_only=True):
     has_copy: bool = False
     has_folder: bool = False
     """Whether that file exists, and its folder."""
+    lacks: list[Reason] = []
+    """Why the node could not run the proposal's `needs`."""
+    places: dict[str, str] | None = None
+    """Equal values for paths that lead to the same folder. None from a version before 0.4.0."""
 
 
 class Surveyed(Message, frozen=True, kw_only=True, tag="surveyed"):

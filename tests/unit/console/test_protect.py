@@ -1,12 +1,9 @@
 """`holdfast protect`: what it finds, writes and refuses, and recovery's side of `managed`."""
 
-import contextlib
 import os
 import socket
-import subprocess
 from dataclasses import replace
 
-import psutil
 import pytest
 
 from holdfast.config.capacity import refused
@@ -133,32 +130,8 @@ def test_an_address_of_one_node_is_neither_checked_nor_taken_for_all():
 
 def test_a_port_that_the_kernel_chose_is_left_out():
     with socket.create_server(("127.0.0.1", 0)) as server:
-        listeners, _ = processes.inspect([os.getpid()])
+        listeners = processes.listeners([os.getpid()])
         assert server.getsockname()[1] not in [one.port for one in listeners]
-
-
-def test_data_are_what_is_open_for_writing_but_for_logs(tmp_path, monkeypatch):
-    files = [tmp_path / name / "file" for name in ("db", "db/wal", "log", "etc")]
-    monkeypatch.setattr(processes, "_EXPENDABLE", [str(tmp_path / "log")])
-    with contextlib.ExitStack() as opened:
-        for file, mode in zip(files, ("r+", "a", "a", "r"), strict=True):
-            file.parent.mkdir()
-            file.touch()
-            opened.enter_context(file.open(mode))
-        found = processes._folders(psutil.Process())
-    ours = [one for one in found if processes.below(one, [tmp_path])]
-    assert processes.outermost(ours) == [str(tmp_path / "db")]
-
-
-@pytest.mark.skipif(os.geteuid() != 0, reason="needs root for a mount namespace")
-def test_data_behind_a_bind_mount_are_found_by_their_path_on_the_host(tmp_path):
-    script = 'mount -t tmpfs t /mnt; mkdir /mnt/data; mount --bind "$0" /mnt/data; '
-    script += "exec 3>>/mnt/data/db 4>/mnt/private; echo; exec cat"
-    command = ["unshare", "--mount", "sh", "-ec", script, tmp_path]
-    pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
-    with subprocess.Popen(command, cwd="/", **pipes) as service:
-        assert service.stdout.readline()
-        assert processes.inspect([service.pid]) == ([], [str(tmp_path)])
 
 
 def group(*, managed):

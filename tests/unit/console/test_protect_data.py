@@ -10,11 +10,12 @@ from holdfast.config.problem import ConfigError
 from holdfast.console.commands.protect import Moving
 from holdfast.console.config.validation import claim_problems
 from holdfast.console.protect import data_plan, preflight
-from holdfast.console.protect.draft import appended
+from holdfast.console.protect.draft import Owners, appended
 from holdfast.errors import HoldfastError
 from holdfast.kinds.filesystem.task import Problem
 from holdfast.kinds.folders.moving import side_of
 from holdfast.kinds.folders.task import Measured, Task
+from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.recovery.shell.readiness import details
 from holdfast.wire.surveys import Details, Proposal, Surveyed
 from tests.support.disk_room import only_reserve_left
@@ -32,10 +33,11 @@ MEASURED = Measured(
     problems=[],
     warnings=[],
 )
-MOVED = replace(DRAFT, data=data_plan.new_data(DRAFT, MEASURED, OPTIONS))
-VOLUME = data_plan.new_volume(CLUSTER, MOVED, MEASURED, OPTIONS)
+OWNERS = Owners({"postgres": 101}, {"ssl-cert": 110})
+MOVED = replace(DRAFT, data=data_plan.new_data(DRAFT, "db", MEASURED, OPTIONS, OWNERS))
+VOLUME = data_plan.new_volume(CLUSTER, MOVED, "db", MEASURED, OPTIONS)
 BASE = appended(FILE, data_plan.volume_section("db", VOLUME))
-FIT = Details(free=100 * GIB, mounts=["/srv/db"])
+FIT = Details(free=100 * GIB, mounts=["/srv/db"], places={})
 
 
 def answers(**beta):
@@ -53,18 +55,21 @@ def test_each_step_is_a_valid_file_from_which_the_move_resumes():
     resources = appended(BASE.text, MOVED.section()).cluster.groups["db"].resources
     assert list(resources) == ["address", "volume", "filesystem", "folders", "db-1"]
     assert resources["folders"].moving_from is None
+    assert (resources["folders"].users, resources["folders"].groups) == OWNERS
     assert resources["folders"].ending() == MOVED.data.folders.ending()
 
 
 def test_a_volume_has_room_a_port_of_its_own_and_nobody_elses_name():
     assert VOLUME.size == "25GiB"
     many = structs.replace(MEASURED, used={"/srv/db": 1}, files=1_000_000)
-    assert data_plan.new_volume(CLUSTER, MOVED, many, OPTIONS).size == "31GiB"
-    second = data_plan.new_volume(BASE.cluster, replace(MOVED, group="b"), MEASURED, OPTIONS)
+    assert data_plan.new_volume(CLUSTER, MOVED, "db", many, OPTIONS).size == "31GiB"
+    second = data_plan.new_volume(BASE.cluster, MOVED, "b", MEASURED, OPTIONS)
     assert second.members["alpha"].port == VOLUME.members["alpha"].port + 1
-    assert data_plan.new_volume(BASE.cluster, MOVED, many, OPTIONS) == VOLUME
+    assert data_plan.new_volume(BASE.cluster, MOVED, "db", many, OPTIONS) == VOLUME
     with pytest.raises(HoldfastError, match="exists already"):
-        data_plan.new_volume(appended(BASE.text, MOVED.section()).cluster, MOVED, many, OPTIONS)
+        data_plan.new_volume(
+            appended(BASE.text, MOVED.section()).cluster, MOVED, "db", many, OPTIONS
+        )
 
 
 @pytest.mark.parametrize(
@@ -73,12 +78,17 @@ def test_a_volume_has_room_a_port_of_its_own_and_nobody_elses_name():
         (answers(free=25 * GIB), "are free"),
         (answers(has_copy=True), "db.raw exists"),
         (answers(mounts=["/srv/other"]), "do not mount /srv/db"),
-        (answers() | {"alpha": Surveyed()}, "holdfast upgrade"),
+        (answers(places=None), "holdfast upgrade"),
+        (answers(lacks=["install nbdfuse"]), "install nbdfuse"),
     ],
 )
 def test_a_node_that_could_not_take_the_data_is_refused(found, why):
-    assert not list(data_plan.problems(MOVED, MEASURED, VOLUME, answers(), new=True))
-    (problem,) = data_plan.problems(MOVED, MEASURED, VOLUME, found, new=True)
+    def problems(answered):
+        of_data = data_plan.problems(MOVED, MEASURED, VOLUME, answered, new=True)
+        return [*preflight.of_nodes(MOVED, answered, resumed=False), *of_data]
+
+    assert not problems(answers())
+    (problem,) = problems(found)
     assert problem.startswith("alpha: ")
     assert why in problem
 
@@ -96,9 +106,9 @@ def test_differing_files_and_ids_are_named(tmp_path):
     assert list(preflight.warnings(MOVED, found)) == [
         f"{tmp_path}/changed differs between beta and alpha",
         f"{tmp_path}/gone is missing on alpha",
-        "the data belongs to user 0, which is root on beta and toor on alpha: give it the same id "
-        "on both",
     ]
+    (problem,) = preflight.of_accounts(MOVED, found)
+    assert "give toor another id there, then run `usermod -u 0 root`" in problem
     assert here.filled == [str(tmp_path)]
     assert "secret" not in repr(here)
 
@@ -144,9 +154,27 @@ def test_folders_are_separate_and_not_the_systems(path):
         appended(BASE.text, MOVED.section().replace("paths = [", f'paths = ["{path}", '))
 
 
-def test_local_data_is_accepted_in_the_file():
-    group = appended(FILE, replace(DRAFT, local_data=True).section()).cluster.groups["db"]
-    assert group.resources["db-1"].local_data is True
+@pytest.mark.parametrize("given", [True, ["/srv/a b", '/srv/"c"']])
+def test_local_data_is_accepted_in_the_file(given):
+    group = appended(FILE, replace(DRAFT, local_data=given).section()).cluster.groups["db"]
+    assert group.resources["db-1"].local_data == given
+
+
+def test_further_units_start_between_the_folders_and_the_service():
+    php = replace(FOUND, name="folders", service=SystemdResource(unit="php"))
+    draft = replace(MOVED, found=replace(FOUND, companions=[php]))
+    step = appended(BASE.text, draft.section(alone=True, managed=False))
+    resources = step.cluster.groups["db"].resources
+    assert list(resources)[-3:] == ["folders", "service", "db-1"]
+    assert (resources["service"].managed, resources["service"].checks) == (False, [])
+
+
+def test_a_second_protection_does_not_take_the_name_of_the_first_volume():
+    def name(cluster, *, was_stopped):
+        return data_plan.volume_name(cluster, "db", was_stopped=was_stopped, number=7)
+
+    assert (name(CLUSTER, was_stopped=False), name(CLUSTER, was_stopped=True)) == ("db", "db-7")
+    assert name(BASE.cluster, was_stopped=True) == "db", "an undone attempt has left it"
 
 
 def test_a_node_does_not_offer_the_reserve_of_its_disk(tmp_path, monkeypatch):

@@ -1,8 +1,9 @@
 """`holdfast protect`: finds the named service, shows its group, and takes it over."""
 
 import asyncio
+import os
 import sys
-from dataclasses import dataclass
+from dataclasses import dataclass, replace
 from pathlib import Path
 from typing import Annotated, Literal
 
@@ -13,22 +14,22 @@ from holdfast.client.arguments import Reason, Timeout
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.client.terminal import Console
 from holdfast.config.model import Group
-from holdfast.config.volumes import COPIES, size_in_bytes
+from holdfast.config.volumes import COPIES
 from holdfast.console.commands.config_apply import confirmed
 from holdfast.console.config import verified
-from holdfast.console.progress import roughly
 from holdfast.console.protect import data_plan, preflight
 from holdfast.console.protect.data_move import LONGEST_MOVE, DataMove
 from holdfast.console.protect.data_plan import MoveOptions
 from holdfast.console.protect.draft import Draft, Found, as_name
-from holdfast.console.protect.proposal import GroupOptions, Proposed, propose, survey
+from holdfast.console.protect.plan_text import show
+from holdfast.console.protect.proposal import GroupOptions, propose, survey
 from holdfast.console.protect.takeover import Takeover
 from holdfast.errors import HoldfastError
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.adoptable import unmanaged
 from holdfast.kinds.base import ActionFailed, Unable
 from holdfast.kinds.folders.task import KEPT
-from holdfast.parsing.sizes import EXAMPLES, in_bytes, spelled
+from holdfast.parsing.sizes import EXAMPLES, in_bytes
 
 Sort = Literal["unit", "container", "compose"]
 
@@ -67,6 +68,45 @@ async def find(name: str, sort: Sort | None, engine: str | None) -> Found:
             "`docker ps` or `docker compose ls` shows",
         )
     return found[0]
+
+
+async def find_whole(service: str, which: "Selection") -> Found:
+    """The service with its further units, and all that it writes. Raises HoldfastError."""
+    engine = str(Path.cwd() / which.engine) if which.engine else None
+    found = await find(service, which.kind, engine)
+    more = {(one := await find(unit, "unit", engine)).title: one for unit in which.units}
+    more.pop(found.title, None)
+    found = replace(found, companions=list(more.values()))
+    if more and any(one.contained for one in found.members):
+        cure = "write the group with `holdfast config edit`"
+        raise HoldfastError("it joins only units without containers", place="--with", cure=cure)
+    from holdfast.console.protect import accounting  # `find` has seen that it is installed
+
+    try:
+        return await accounting.completed(found, which.left())
+    except ActionFailed as error:
+        raise HoldfastError(str(error), place=found.title, cure="correct that first") from error
+
+
+@Parameter(name="*")
+@dataclass(frozen=True, kw_only=True)
+class Selection:
+    """The options that say what belongs to the service."""
+
+    units: Annotated[tuple[str, ...], Parameter(name="--with", negative=())] = ()
+    """A further unit of the service, started before it. May be given several times."""
+    kind: Sort | None = None
+    """The kind of service, if the name matches several."""
+    engine: Path | None = None
+    """The socket of the container engine: default docker's, else podman's."""
+    leave: Annotated[tuple[Path, ...], Parameter(negative=())] = ()
+    """A path that does not move: each node has its own. May be given several times."""
+    local_data: bool = False
+    """Accept that data on a local disk does not move: each node has its own."""
+
+    def left(self) -> list[str]:
+        """The paths of --leave, absolute."""
+        return sorted({os.path.abspath(path) for path in self.leave})
 
 
 @Parameter(name="*")
@@ -110,7 +150,7 @@ class Moving:
         )
 
 
-STAYING = Moving()
+STAYING, WHOLE = Moving(), Selection()
 
 
 async def protect(
@@ -120,9 +160,7 @@ async def protect(
     address: str | None = None,
     group: str | None = None,
     nodes: str = "",
-    kind: Sort | None = None,
-    engine: Path | None = None,
-    local_data: bool = False,
+    selection: Selection = WHOLE,
     moving: Moving = STAYING,
     dry_run: bool = False,
     yes: Annotated[bool, Parameter(name=["--yes", "-y"])] = False,
@@ -146,12 +184,6 @@ async def protect(
         The name of the group: default that of the service.
     nodes
         The nodes that may run it, with commas: default all. This one comes first.
-    kind
-        The kind of service, if the name matches several.
-    engine
-        The socket of the container engine: default docker's, else podman's.
-    local_data
-        Accept that data on a local disk does not move: each node has its own.
     dry_run
         Show the group, and change nothing.
     yes
@@ -161,13 +193,13 @@ async def protect(
     timeout
         How long to wait for each step: seconds, or a duration such as 2m.
     """
-    options = _options(group, nodes, address, moving.checked(), local_data=local_data)
+    options = _options(group, nodes, address, moving.checked(), selection)
     if not (yes or dry_run or sys.stdin.isatty()):
         cure = "look at --dry-run, then give --yes"
         raise HoldfastError("it is not a terminal", place="standard input", cure=cure)
     console = Console(highlight=False, markup=False, soft_wrap=True)
     where = which.find()
-    found = await find(service, kind, str(Path.cwd() / engine) if engine else None)
+    found = await find_whole(service, selection)
     bus = await where.connect()
     try:
         now = await verified.fetch(bus, where)
@@ -175,11 +207,11 @@ async def protect(
         if (has := preflight.group_with(cluster, found.service)) and _whole(cluster.groups[has]):
             console.print(f"{found.title} is in the group {has} already: nothing is changed")
             if options.move and not data_plan.begun_data(cluster, has):
-                console.print("to move its data, stop protecting it first: see docs/protect.md")
+                console.print(f"to move its data, run `holdfast unprotect {has}` first")
                 return 1
             return 0
         proposed = await propose(bus, now, found, options)
-        _show(console, proposed)
+        show(console, proposed)
         if proposed.problems or dry_run:
             console.print("nothing is changed")
             return 1 if proposed.problems else 0
@@ -203,8 +235,7 @@ def _options(
     nodes: str,
     address: str | None,
     move: MoveOptions | None,
-    *,
-    local_data: bool,
+    selection: Selection,
 ) -> GroupOptions:
     if group is not None and group != as_name(group):
         raise HoldfastError("not a name", place=f"--group {group}", cure=f"try {as_name(group)}")
@@ -213,7 +244,12 @@ def _options(
         raise HoldfastError(fault.problem, place=f"--address {address}", cure=fault.cure)
     names = list(dict.fromkeys(nodes.replace(",", " ").split()))
     return GroupOptions(
-        group=group, nodes=names, address=resource, local_data=local_data, move=move
+        group=group,
+        nodes=names,
+        address=resource,
+        local_data=selection.local_data,
+        move=move,
+        leave=selection.left(),
     )
 
 
@@ -221,45 +257,6 @@ def _whole(group: Group) -> bool:
     """Whether it is more than a step of a takeover."""
     begun = len(group.nodes) == 1 and not group.redundant
     return not begun and not any(map(unmanaged, group.resources.values()))
-
-
-def _show(console: Console, proposed: Proposed) -> None:
-    draft, found = proposed.draft, proposed.draft.found
-    home, *others = draft.nodes
-    console.print(f"{found.title} runs on {home}", style="bold")
-    console.print(f"  ports: {', '.join(map(str, found.listeners)) or 'none found'}")
-    storage = proposed.answers[home].storage
-    for verb, paths in (("writes", found.written), ("reads", found.read)):
-        for path in paths:
-            console.print(f"  {verb}: {path}, on {storage.get(path, 'unknown storage')}")
-    if not found.written:
-        console.print("  writes: no data folder found")
-    console.print(f"\n{draft.section()}")
-    _show_move(console, proposed)
-    for warning in preflight.warnings(draft, proposed.answers):
-        console.print(f"! {warning}", style="yellow")
-    for problem in proposed.problems:
-        console.print(f"refused: {problem}", style="bold red")
-    if others and not proposed.problems:
-        console.print(f"{', '.join(others)} could run it")
-
-
-def _show_move(console: Console, proposed: Proposed) -> None:
-    draft, measured, volume = proposed.draft, proposed.measured, proposed.volume
-    if volume is None:
-        return
-    size, file = spelled(size_in_bytes(volume.size)), volume.members[draft.nodes[0]].path
-    console.print(f"the volume {draft.group}: {size}, in {file} on {', '.join(volume.members)}")
-    if measured is None:
-        console.print("the move of the data has begun, and is resumed")
-        return
-    for path, used in measured.used.items():
-        console.print(f"  gets {path}: {spelled(used)}")
-    console.print(f"  {measured.files} files; recently changed: {spelled(measured.changing)}")
-    downtime = roughly(data_plan.downtime(measured, draft.found.restart_takes))
-    console.print(f"estimated downtime: {downtime}, once, after the data is copied", style="bold")
-    for warning in data_plan.warnings(draft, measured, proposed.answers):
-        console.print(f"! {warning}", style="yellow")
 
 
 async def _conclude(bus: Bus, console: Console, draft: Draft) -> None:
@@ -276,3 +273,4 @@ async def _conclude(bus: Bus, console: Console, draft: Draft) -> None:
         console.print(f"the original is kept on {home} until you remove it: {path}{KEPT}")
     if others:
         console.print(f"to see it move: holdfast switchover {draft.group}")
+    console.print(f"to take it out of the cluster again: holdfast unprotect {draft.group}")

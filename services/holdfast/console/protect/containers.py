@@ -7,13 +7,14 @@ import re
 import psutil
 
 from holdfast.console.protect import processes
-from holdfast.console.protect.draft import Found, Listener
+from holdfast.console.protect.draft import Extra, Found, Listener
 from holdfast.errors import HoldfastError
 from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.container import clients
 from holdfast.kinds.container.engine import SOCKETS, Engine, find
 from holdfast.kinds.container.models import PROJECT, Container
 from holdfast.kinds.container.section import ContainerResource
+from holdfast.local.written import SYSTEM
 from holdfast.structs import replace
 
 FILES, FOLDER = f"{PROJECT}.config_files", f"{PROJECT}.working_dir"
@@ -89,6 +90,7 @@ def _found(title: str, name: str, service: ContainerResource, members: list[Cont
         listeners=sorted({listener for one in running for listener in _listeners(one)}),
         written=written,
         read=read,
+        extras=unmounted(running),
         pids=[one.state.pid for one in running],
         contained=True,
         restart_takes=1.0 + len(running),
@@ -114,15 +116,25 @@ def data(containers: list[Container]) -> tuple[list[str], list[str]]:
         mount
         for one in containers
         for mount in one.mounts or []
-        if mount.source.startswith("/") and not processes.below(mount.source, processes.SYSTEM)
+        if mount.source.startswith("/") and not processes.below(mount.source, SYSTEM)
     ]
     written = {mount.source for mount in mounts if mount.writable}
     return sorted(written), sorted({mount.source for mount in mounts} - written)
 
 
+def unmounted(containers: list[Container]) -> list[Extra]:
+    """What they have open for writing outside their mounts. Raises HoldfastError."""
+    return [
+        Extra(processes.around(file.inside), file.nature, file.inside, one.called)
+        for one in containers
+        for file in processes.files(processes.family(one.state.pid))
+        if not processes.below(file.inside, [mount.destination for mount in one.mounts or []])
+    ]
+
+
 def _listeners(one: Container) -> list[Listener]:
     if one.host_config.network_mode == "host":
-        return processes.inspect(processes.family(one.state.pid))[0]
+        return processes.listeners(processes.family(one.state.pid))
     return [
         Listener(int(bound.host_port), inside.rpartition("/")[2], bound.host_ip or "0.0.0.0")
         for inside, bindings in (one.host_config.port_bindings or {}).items()

@@ -1,5 +1,6 @@
 """The plan of `--move-data`: the volume, the downtime, and what speaks against the move. Pure."""
 
+import re
 import secrets
 from collections.abc import Iterator
 from dataclasses import dataclass
@@ -10,7 +11,7 @@ import tomlkit
 from holdfast.config import ClusterFile
 from holdfast.config.volume_check import copied, reached_by, replicated
 from holdfast.config.volumes import COPIES, ReplicatedVolume, VolumeMember, size_in_bytes
-from holdfast.console.protect.draft import Data, Draft
+from holdfast.console.protect.draft import Data, Draft, Owners
 from holdfast.console.protect.preflight import Answers
 from holdfast.errors import HoldfastError
 from holdfast.kinds.filesystem.section import FilesystemResource
@@ -52,16 +53,31 @@ def downtime(measured: Measured, restart: float) -> float:
     return SWITCH_TAKES + restart + last_pass
 
 
-def new_data(draft: Draft, measured: Measured, options: MoveOptions) -> Data:
+def volume_name(cluster: ClusterFile, group: str, *, was_stopped: bool, number: int) -> str:
+    """The name of the volume that an undone attempt has left, else a new one.
+
+    An earlier group of that name may have left its volume's record and files. The `number` of the
+    next configuration then tells the two apart.
+    """
+    pattern = re.compile(rf"{re.escape(group)}|{re.escape(group[:50])}-\d+")
+    left = (
+        one for one in cluster.volumes if pattern.fullmatch(one) and not reached_by(cluster, one)
+    )
+    return next(left, f"{group[:50]}-{number}") if was_stopped else group
+
+
+def new_data(
+    draft: Draft, volume: str, measured: Measured, options: MoveOptions, owners: Owners
+) -> Data:
     """The resources for a move that has not begun."""
     store = f"{MOUNTS}/{draft.group}"
     return Data(
-        filesystem=FilesystemResource(
-            volume=draft.group, mountpoint=store, type=options.filesystem
-        ),
+        filesystem=FilesystemResource(volume=volume, mountpoint=store, type=options.filesystem),
         folders=FoldersResource(
             store=store,
             paths=list(measured.used),
+            users=owners.users,
+            groups=owners.groups,
             moving_from=draft.nodes[0],
             move_id=secrets.token_hex(6),
         ),
@@ -78,10 +94,10 @@ def begun_data(cluster: ClusterFile, group: str) -> Data | None:
 
 
 def new_volume(
-    cluster: ClusterFile, draft: Draft, measured: Measured, options: MoveOptions
+    cluster: ClusterFile, draft: Draft, name: str, measured: Measured, options: MoveOptions
 ) -> ReplicatedVolume:
     """With room to grow, or the one that an undone attempt has left. Raises HoldfastError."""
-    name, path = draft.group, f"{options.folder.rstrip('/')}/{draft.group}.raw"
+    path = f"{options.folder.rstrip('/')}/{name}.raw"
     if name in cluster.volumes:
         left = replicated(cluster).get(name)
         paths = {node: one.path for node, one in left.members.items()} if left else {}
@@ -115,10 +131,7 @@ def problems(
         yield f"the volume has {spelled(size)}, and needs {spelled(needed(measured))}: raise --size"
     for node in draft.nodes:
         details, path = answers[node].details, volume.members[node].path
-        if answers[node].unable:
-            continue
-        if details is None or home is None:
-            yield f"{node}: its version cannot move data: run `holdfast upgrade` first"
+        if details is None or home is None:  # `preflight` says why
             continue
         if new and details.has_copy:
             yield f"{node}: {path} exists: remove it, or give another name with --group"

@@ -11,6 +11,7 @@ from typing import Any, NamedTuple
 import msgspec
 import tomlkit
 from tomlkit.exceptions import TOMLKitError
+from tomlkit.items import InlineTable
 
 from holdfast.config.load import understood
 from holdfast.console.config.validation import New
@@ -21,6 +22,7 @@ from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.folders.section import FoldersResource
 from holdfast.kinds.section import TcpCheck
 from holdfast.kinds.systemd.section import SystemdResource
+from holdfast.local.written import Nature
 from holdfast.parsing.text import decoded_loosely
 from holdfast.structs import replace
 
@@ -44,6 +46,16 @@ class Listener(NamedTuple):
         return f"{host}:{self.port}/{self.protocol}"
 
 
+class Extra(NamedTuple):
+    """A file that the service writes outside its known data, and the path to decide on."""
+
+    path: str
+    nature: Nature
+    file: str
+    container: str = ""
+    """The container whose own layer has the file."""
+
+
 @dataclass(frozen=True, kw_only=True)
 class Found:
     """`running` names this run of it, as `Adoptable.running` does."""
@@ -65,6 +77,27 @@ class Found:
     """It runs in containers, in which a link leads elsewhere than on the host."""
     restart_takes: float = 2.0
     """Estimated seconds."""
+    extras: list[Extra] = field(default_factory=list)
+    named: list[str] = field(default_factory=list)
+    """The paths in its settings."""
+    uids: frozenset[int] = frozenset()
+    """The users that it runs as, without root."""
+    notes: list[str] = field(default_factory=list)
+    """Sentences about what could not be found out."""
+    companions: list["Found"] = field(default_factory=list)
+    """Further units of the service."""
+
+    @property
+    def members(self) -> list["Found"]:
+        """All of its units, in the order of their start."""
+        return [*self.companions, self]
+
+
+class Owners(NamedTuple):
+    """The id that each name has on this host."""
+
+    users: dict[str, int]
+    groups: dict[str, int]
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -76,10 +109,12 @@ class Data:
 
     def resources(self, *, moving: bool) -> dict[str, Any]:
         """Their keys, by name."""
-        folders = FoldersResource(store=self.folders.store, paths=self.folders.paths)
+        given = self.folders
+        folders = FoldersResource(
+            store=given.store, paths=given.paths, users=given.users, groups=given.groups
+        )
         if moving:
-            origin, move = self.folders.moving_from, self.folders.move_id
-            folders = replace(folders, moving_from=origin, move_id=move)
+            folders = replace(folders, moving_from=given.moving_from, move_id=given.move_id)
         return {
             "volume": {"kind": "volume", "volume": self.filesystem.volume},
             "filesystem": _keys(self.filesystem),
@@ -97,24 +132,24 @@ class Draft:
     address: AddressResource | None
     check: TcpCheck | None
     data: Data | None = None
-    local_data: bool = False
+    local_data: bool | list[str] = False
+    """As the key of that name."""
 
     def section(self, *, alone: bool = False, managed: bool = True) -> str:
         """As TOML. `alone`: as a step of the takeover, with only the node where it runs."""
-        service = _keys(self.found.service)
-        if self.check is not None:
-            check = tomlkit.inline_table()
-            check.update(_keys(self.check))
-            service["checks"] = tomlkit.array()
-            service["checks"].append(check)
-        if not managed:
-            service["managed"] = False
-        if self.local_data and not alone:
-            service["local_data"] = True
         resources = {"address": _keys(self.address)} if self.address else {}
         resources |= self.data.resources(moving=alone) if self.data else {}
-        name = as_name(self.found.name)
-        resources["service" if name in resources else name] = service
+        for member in self.found.members:
+            keys = _keys(member.service)
+            if self.check is not None and member is self.found:
+                keys["checks"] = tomlkit.array()
+                keys["checks"].append(_inline(_keys(self.check)))
+            if not managed:
+                keys["managed"] = False
+            if self.local_data and not alone:
+                keys["local_data"] = self.local_data
+            names = (as_name(member.name), "service", *(f"service-{n}" for n in range(2, 99)))
+            resources[next(name for name in names if name not in resources)] = keys
         head: dict[str, Any] = {"nodes": self.nodes}
         if alone:
             head = {"nodes": self.nodes[:1], "redundant": False}
@@ -161,10 +196,16 @@ def _text(file: bytes) -> str:
     return decoded_loosely(file, NAME)[0]
 
 
+def _inline(keys: dict[str, Any]) -> InlineTable:
+    table = tomlkit.inline_table()
+    table.update(keys)
+    return table
+
+
 def _keys(section: msgspec.Struct) -> dict[str, Any]:
     """Its kind, and every key that does not have its default; time-outs last."""
     given = {
-        key.name: value
+        key.name: _inline(value) if isinstance(value, dict) else value
         for key in sorted(msgspec.structs.fields(section), key=lambda f: "timeout" in f.name)
         if (value := getattr(section, key.name)) and value != key.default
     }

@@ -1,5 +1,6 @@
 """The reasons to refuse a takeover, from the cluster file and the nodes' answers. Pure."""
 
+import shlex
 from collections.abc import Iterator, Mapping
 from ipaddress import ip_address, ip_interface
 from pathlib import PurePosixPath
@@ -44,6 +45,9 @@ def of_nodes(draft: Draft, answers: Answers, *, resumed: bool) -> Iterator[str]:
         answer, other = answers[node], node != draft.nodes[0]
         if answer.unable:
             yield f"{node}: {answer.unable}"
+        elif (draft.data or isinstance(draft.local_data, list)) and _places(answer) is None:
+            yield f"{node}: its version is too old for these options: run `holdfast upgrade` first"
+        yield from (f"{node}: {why}" for why in (answer.details.lacks if answer.details else []))
         if other and answer.running:
             yield f"{node}: {draft.found.title} runs there too: stop it there first"
         elif other and answer.ports_in_use:
@@ -52,6 +56,42 @@ def of_nodes(draft: Draft, answers: Answers, *, resumed: bool) -> Iterator[str]:
         if draft.address and answer.address_in_use and not resumed:
             taken = f"{draft.address.address} is in use, {answer.address_in_use}"
             yield f"{node}: {taken}: choose a free address"
+
+
+def _places(answer: Surveyed) -> dict[str, str] | None:
+    return answer.details.places if answer.details else None
+
+
+def of_aliases(draft: Draft, answers: Answers, aliases: Mapping[str, str]) -> Iterator[str]:
+    """Where a path that leads to the data on this node leads elsewhere on another."""
+    home, *others = draft.nodes
+    for node in others:
+        places = _places(answers[node]) or {}
+        for alias, target in aliases.items():
+            if places.get(alias) != places.get(target):
+                command = shlex.join(["ln", "-sT", target, alias])
+                yield (
+                    f"{node}: {alias} does not lead to {target}, as it does on {home}: move it "
+                    f"away there and run `{command}`, or give --leave {alias} if the service never "
+                    "uses it"
+                )
+
+
+def of_accounts(draft: Draft, answers: Answers) -> Iterator[str]:
+    """Where the ids that own data on shared storage mean other users, or nobody."""
+    home, *others = draft.nodes
+    here = answers[home].details
+    for node in others:
+        there = answers[node].details
+        for account, name in here.accounts.items() if here and there else ():
+            if name and there and (other := there.accounts.get(account, "")) != name:
+                kind, number = account.split()
+                free = f"give {other} another id there, then " if other else ""
+                yield (
+                    f"{node}: the shared data belongs to {account}, which is {name} on {home}: "
+                    f"{free}run `{kind}mod -{'u' if kind == 'user' else 'g'} {number} {name}` "
+                    "there, and give the files that have its old id the new one"
+                )
 
 
 def of_address(draft: Draft, cluster: ClusterFile) -> Iterator[str]:
@@ -89,7 +129,7 @@ def of_data(
             if draft.data is None:
                 yield (
                     f"{path} would not move with it: give --move-data to put it on a replicated "
-                    "volume, or --local-data if each node may have its own"
+                    f"volume, or --leave {path} or --local-data if each node may have its own"
                 )
         elif lacking:
             yield f"{path} is not on {local} on {', '.join(lacking)}: mount it there"
@@ -107,6 +147,7 @@ def _mounting(cluster: ClusterFile, path: str) -> str | None:
 def warnings(draft: Draft, answers: Answers) -> Iterator[str]:
     """What is worth a look, and no reason to refuse."""
     found, local = draft.found, draft.nodes[0]
+    yield from found.notes
     for node in draft.nodes[1:]:
         answer, ours = answers[node], answers[local].package
         if answer.package and ours and answer.package != ours:
@@ -133,9 +174,3 @@ def _differences(local: str, here: Details, node: str, there: Details) -> Iterat
             yield f"{name} is missing on {node if name in here.settings else local}"
     if len(differing) > MOST_NAMED:
         yield f"{len(differing) - MOST_NAMED} more files differ between {local} and {node}"
-    for account, name in here.accounts.items():
-        if (other := there.accounts.get(account, "")) != name:
-            yield (
-                f"the data belongs to {account}, which is {name or 'nobody known'} on {local} and "
-                f"{other or 'nobody known'} on {node}: give it the same id on both"
-            )

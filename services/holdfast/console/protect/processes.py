@@ -2,40 +2,87 @@
 
 import contextlib
 import os
+import re
 import socket
-import stat
-from collections.abc import Iterable
+from collections.abc import Iterable, Iterator
 from pathlib import Path, PurePosixPath
 
 import psutil
 
-from holdfast.console.protect.draft import Listener
+from holdfast.console.protect.draft import Extra, Listener
 from holdfast.errors import HoldfastError
-from holdfast.local import mounts
+from holdfast.local import written
 
-SYSTEM = ("/dev", "/proc", "/sys", "/run", "/var/run")
-_EXPENDABLE = (*SYSTEM, "/tmp", "/var/tmp", "/var/log", "/var/cache")  # noqa: S108
 _DATA = ("/var/lib", "/var/spool", "/srv")
+_COMMON = ("/var/lib", "/var/log", "/var/spool", "/usr/local")
 _RUNNERS = ("conmon", "docker", "docker-compose", "nerdctl", "podman", "podman-compose")
 _EPHEMERAL = Path("/proc/sys/net/ipv4/ip_local_port_range")
+_PEOPLE, _NOBODY = range(1000, 60_001), 65_534
 
 
-def inspect(pids: Iterable[int]) -> tuple[list[Listener], list[str]]:
-    """Their ports and their data folders. Raises HoldfastError."""
-    listeners, folders = set[Listener](), set[str]()
-    try:
-        for pid in pids:
-            with contextlib.suppress(psutil.NoSuchProcess):
-                process = psutil.Process(pid)
-                listeners.update(_listeners(process))
-                folders.update(_folders(process))
-    except psutil.AccessDenied as error:
-        raise HoldfastError(
-            "its open files cannot be read", place=f"process {error.pid}", cure="run this as root"
-        ) from error
+def listeners(pids: Iterable[int]) -> list[Listener]:
+    """The ports of these processes. Raises HoldfastError."""
+    with _as_root():
+        found = {one for process in _living(pids) for one in _listeners(process)}
     # A port that the kernel chose is another one after a restart.
     low, high = map(int, _EPHEMERAL.read_text("ascii").split())
-    return sorted(one for one in listeners if not low <= one.port <= high), outermost(folders)
+    return sorted(one for one in found if not low <= one.port <= high)
+
+
+def files(pids: Iterable[int]) -> list[written.Written]:
+    """The files that these processes can write now. Raises HoldfastError."""
+    with _as_root():
+        return written.of_processes(pids)
+
+
+def folders(pids: Iterable[int]) -> tuple[list[str], list[Extra]]:
+    """The data folders of these processes, and what else they write. Raises HoldfastError."""
+    found, extras, pids = list[str](), list[Extra](), list(pids)
+    for one in files(pids):
+        if one.nature == "data" and not below(one.inside, [written.LOGS]):
+            found.append(os.path.dirname(one.path))
+        else:
+            extras.append(Extra(around(one.path), one.nature, one.path))
+    # Some, Redis for one, open their files only to save, but work in their data folder.
+    with _as_root():
+        homes = filter(None, map(written.working_folder, pids))
+        found += [home[1] for home in homes if any(below(path, _DATA) for path in home)]
+    return outermost(found), extras
+
+
+def around(file: str) -> str:
+    """The folder of a file; the file itself where many programs share that folder. Pure."""
+    folder = os.path.dirname(file)
+    return file if folder in _COMMON or folder.count("/") < 2 else folder
+
+
+def accounts(pids: Iterable[int]) -> set[int]:
+    """The users that one unit runs as, but for root and those whom it only acts for."""
+    found = set[int]()
+    for process in _living(pids):
+        with contextlib.suppress(psutil.NoSuchProcess):
+            found.add(process.uids().real)
+    return {uid for uid in found - {0, _NOBODY} if 0 not in found or uid not in _PEOPLE}
+
+
+def commands(pids: Iterable[int]) -> str:
+    """The arguments of these processes, one on a line."""
+    found = dict[str, None]()
+    for process in _living(pids):
+        with contextlib.suppress(psutil.Error):
+            found |= dict.fromkeys(process.cmdline())
+    return "\n".join(found)
+
+
+def unit_of(pid: int) -> str:
+    """The system service that a process belongs to; empty if there is none."""
+    with contextlib.suppress(OSError):
+        groups = Path(f"/proc/{pid}/cgroup").read_text("utf-8", "replace")
+        if found := re.search(
+            r"(?m)^0::/system\.slice/(?:[^/]+\.slice/)*([^/]+?\.service)\b", groups
+        ):
+            return found[1]
+    return ""
 
 
 def family(pid: int) -> list[int]:
@@ -70,55 +117,29 @@ def outermost(paths: Iterable[str]) -> list[str]:
     return kept
 
 
+@contextlib.contextmanager
+def _as_root() -> Iterator[None]:
+    try:
+        yield
+    except (psutil.AccessDenied, PermissionError) as error:
+        raise HoldfastError(
+            "its open files cannot be read", place="the service", cure="run this as root"
+        ) from error
+
+
+def _living(pids: Iterable[int]) -> Iterator[psutil.Process]:
+    for pid in pids:
+        with contextlib.suppress(psutil.NoSuchProcess):
+            yield psutil.Process(pid)
+
+
 def _listeners(process: psutil.Process) -> list[Listener]:
+    try:
+        sockets = process.net_connections("inet")
+    except psutil.NoSuchProcess:
+        return []
     return [
         Listener(one.laddr.port, "udp" if one.type == socket.SOCK_DGRAM else "tcp", one.laddr.ip)
-        for one in process.net_connections("inet")
+        for one in sockets
         if one.status in (psutil.CONN_LISTEN, psutil.CONN_NONE) and one.laddr and not one.raddr
     ]
-
-
-def _folders(process: psutil.Process) -> list[str]:
-    """By this host's paths: the process may see its files elsewhere, in a mount namespace."""
-    proc = Path(f"/proc/{process.pid}")
-    try:
-        tables = mounts.read(proc / "mountinfo"), mounts.read()
-        files = [_paths(link, *tables) for link in (proc / "fd").iterdir() if _written(link)]
-    except PermissionError as error:
-        raise psutil.AccessDenied(process.pid) from error
-    except OSError as error:
-        raise psutil.NoSuchProcess(process.pid) from error
-    kept = [paths[-1] for paths in files if paths and not below(paths[0], _EXPENDABLE)]
-    found = [str(PurePosixPath(path).parent) for path in kept]
-    # Some, Redis for one, open their files only to save, but work in their data folder.
-    home = _paths(proc / "cwd", *tables)
-    return [*found, home[-1]] if any(below(path, _DATA) for path in home) else found
-
-
-def _written(link: Path) -> bool:
-    """Whether a descriptor is of a regular file that is open for writing."""
-    try:
-        return bool(link.lstat().st_mode & stat.S_IWUSR) and stat.S_ISREG(link.stat().st_mode)
-    except FileNotFoundError:  # closed meanwhile
-        return False
-
-
-def _paths(link: Path, theirs: list[mounts.Mount], ours: list[mounts.Mount]) -> list[str]:
-    """A file's path for its process, and its path on this host; empty if it has none here."""
-    try:
-        inside, file = str(link.readlink()), link.stat()
-    except FileNotFoundError:
-        return []
-    candidates = [inside]
-    if (mount := mounts.holding(theirs, inside)) is not None:
-        within = PurePosixPath(mount.root, os.path.relpath(inside, mount.point))
-        candidates += [
-            str(PurePosixPath(one.point) / within.relative_to(one.root))
-            for one in ours
-            if one.device == mount.device and within.is_relative_to(one.root)
-        ]
-    for path in candidates:
-        with contextlib.suppress(OSError):
-            if os.path.samestat(os.stat(path), file):
-                return [inside, path]
-    return []

@@ -1,8 +1,10 @@
 """Proposes a group for a service, and checks it on the nodes. Nothing is changed."""
 
 import asyncio
-from dataclasses import dataclass, replace
+import os
+from dataclasses import dataclass, field, replace
 from ipaddress import ip_interface
+from itertools import islice
 
 import msgspec
 
@@ -17,23 +19,25 @@ from holdfast.config.problem import did_you_mean
 from holdfast.config.volume_check import replicated
 from holdfast.config.volumes import MAX_MEMBERS, ReplicatedVolume
 from holdfast.console.config.validation import claim_problems
-from holdfast.console.protect import data_plan, folders, preflight
+from holdfast.console.protect import accounting, data_plan, folders, preflight
 from holdfast.console.protect.data_plan import MoveOptions
 from holdfast.console.protect.draft import (
     ANY,
     Draft,
     Found,
+    Owners,
     appended,
     as_name,
     as_new,
     local_checks,
     without,
 )
+from holdfast.console.protect.processes import below
 from holdfast.errors import HoldfastError
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.folders.task import Measured, Task
 from holdfast.kinds.section import TcpCheck
-from holdfast.local.mounts import is_shared_storage
+from holdfast.local.mounts import is_shared_storage, within
 from holdfast.wire.surveys import MOST, Proposal, SurveyReply, SurveyRequest
 
 SURVEY_WITHIN = 50.0
@@ -48,6 +52,7 @@ class GroupOptions:
     address: AddressResource | None
     local_data: bool
     move: MoveOptions | None = None
+    leave: list[str] = field(default_factory=list)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -62,6 +67,8 @@ class Proposed:
     volume: ReplicatedVolume | None = None
     measured: Measured | None = None
     """Of a move that has not begun."""
+    staying: list[str] = field(default_factory=list)
+    warnings: list[str] = field(default_factory=list)
 
 
 async def propose(
@@ -86,17 +93,29 @@ async def propose(
         address=options.address,
         check=await _check(found, options.address),
         # An earlier version would refuse the key, and does not report local data.
-        local_data=options.local_data and all(one.details for one in answers.values()),
+        local_data=(options.local_data and all(one.details for one in answers.values()))
+        or options.leave
+        or False,
     )
     base = without(now.text, group) if begun else now.text
     proposed = Proposed(draft=draft, base=base, answers=answers, problems=[])
     if options.move and begun:
-        data, volume = data_plan.begun_data(cluster, group), replicated(cluster).get(group)
-        proposed = replace(proposed, draft=replace(draft, data=data), volume=volume)
+        proposed = _with_begun_data(cluster, proposed, options.move)
     elif options.move:
-        proposed = await _with_data(bus, cluster, proposed, options, options.move)
+        name = data_plan.volume_name(
+            cluster, group, was_stopped=group in now.stopped, number=now.latest + 1
+        )
+        proposed = await _with_data(cluster, proposed, options, name, options.move)
+    proposed = await _accounted(bus, cluster, proposed, options)
+    for companion in found.companions:
+        proposed = await _with_companion(bus, as_new(base).cluster, proposed, companion)
     problems = await _problems(proposed, cluster, options, resumed=bool(begun))
-    return replace(proposed, problems=[*problems, *proposed.problems])
+    warnings = [*preflight.warnings(proposed.draft, proposed.answers), *proposed.warnings]
+    return replace(
+        proposed,
+        problems=list(dict.fromkeys([*problems, *proposed.problems])),
+        warnings=list(dict.fromkeys(warnings)),
+    )
 
 
 async def _problems(
@@ -120,41 +139,134 @@ async def _problems(
     return problems
 
 
+def _with_begun_data(cluster: ClusterFile, proposed: Proposed, move: MoveOptions) -> Proposed:
+    """The proposal with the volume of a move that is resumed."""
+    data = data_plan.begun_data(cluster, proposed.draft.group)
+    if data is None:
+        return proposed
+    problems = [
+        f"--data {path}: the move has begun without it: leave it out, or begin anew after "
+        f"`holdfast unprotect {proposed.draft.group}`"
+        for path in move.more
+        if not below(os.path.realpath(path), data.folders.paths)
+    ]
+    volume = replicated(cluster).get(data.filesystem.volume or "")
+    draft = replace(proposed.draft, data=data)
+    return replace(proposed, draft=draft, volume=volume, problems=problems)
+
+
 async def _with_data(
-    bus: Bus, cluster: ClusterFile, proposed: Proposed, options: GroupOptions, move: MoveOptions
+    cluster: ClusterFile, proposed: Proposed, options: GroupOptions, name: str, move: MoveOptions
 ) -> Proposed:
-    """The proposal with a volume for the service's local data. Raises HoldfastError."""
+    """The proposal with the volume `name` for the service's local data. Raises HoldfastError."""
     draft, found, base = proposed.draft, proposed.draft.found, proposed.base
     if not 2 <= len(draft.nodes) <= MAX_MEMBERS:
         cure = f"name 2 to {MAX_MEMBERS} nodes with --nodes"
         raise HoldfastError("each node gets a copy", place="--move-data", cure=cure)
-    storage = proposed.answers[draft.nodes[0]].storage
-    local = [path for path in found.written if not is_shared_storage(storage.get(path, ""))]
+    local = [path for path in found.written if path not in _shared(proposed)]
     verb = "measure" if found.contained else "measure-linked"
-    said = await folders.run(Task(store="", paths=local + move.more), verb, *map(str, found.pids))
+    pids = (str(pid) for one in found.members for pid in one.pids)
+    said = await folders.run(Task(store="", paths=local + move.more), verb, *pids)
     measured = msgspec.json.decode(said, type=Measured)
-    if not measured.used:
+    used = {path: size for path, size in measured.used.items() if path not in options.leave}
+    if not used:
         problem = "; ".join(["no data folder is found that can be moved", *measured.unmovable])
         cure = "name its folder with --data, or leave --move-data out"
         raise HoldfastError(problem, place=found.title, cure=cure)
-    draft = replace(draft, data=data_plan.new_data(draft, measured, move))
-    volume = data_plan.new_volume(cluster, draft, measured, move)
-    if new := draft.group not in cluster.volumes:
-        base = appended(base, data_plan.volume_section(draft.group, volume)).text
-    proposal = _proposal(found, draft.address)
-    proposal = structs.replace(
-        proposal,
-        paths=list(dict.fromkeys([*proposal.paths, *measured.used]))[:MOST],
-        copy=volume.members[draft.nodes[0]].path,
-        users=[] if found.contained else measured.users[:MOST],
-        groups=[] if found.contained else measured.groups[:MOST],
+    measured = structs.replace(measured, used=used)
+    owners = accounting.owners(found, measured.users, measured.groups)
+    draft = replace(draft, data=data_plan.new_data(draft, name, measured, move, owners))
+    volume = data_plan.new_volume(cluster, draft, name, measured, move)
+    if name not in cluster.volumes:
+        base = appended(base, data_plan.volume_section(name, volume)).text
+    unmovable = [] if options.local_data else measured.unmovable
+    problems = [f"{one}; or accept with --leave that it stays" for one in unmovable]
+    return replace(
+        proposed, draft=draft, base=base, problems=problems, volume=volume, measured=measured
     )
-    answers = await _ask(bus, proposal, draft.nodes)
-    problems = list(data_plan.problems(draft, measured, volume, answers, new=new))
-    if not options.local_data:
-        problems += [f"{one}; or give --local-data to leave it" for one in measured.unmovable]
-    return Proposed(
-        draft=draft, base=base, answers=answers, problems=problems, volume=volume, measured=measured
+
+
+def _shared(proposed: Proposed) -> list[str]:
+    """The service's data on shared storage."""
+    storage = proposed.answers[proposed.draft.nodes[0]].storage
+    return [one for one in proposed.draft.found.written if is_shared_storage(storage.get(one, ""))]
+
+
+def _linked(found: Found, moved: list[str]) -> list[str]:
+    """The service's folders that move, also those that a container mounts through a link."""
+    return [path for path in found.written if below(os.path.realpath(path), moved)]
+
+
+async def _accounted(
+    bus: Bus, cluster: ClusterFile, proposed: Proposed, options: GroupOptions
+) -> Proposed:
+    """The proposal with what stays, and with what the nodes say about the data that follows."""
+    draft, found, shared = proposed.draft, proposed.draft.found, _shared(proposed)
+    moved = draft.data.folders.paths if draft.data else []
+    following = [*moved, *shared]
+    account = accounting.account(found, [*following, *_linked(found, moved)], options.leave)
+    problems = [
+        f"--leave {path}: it lies in {folder}, which moves whole"
+        for path in options.leave
+        for folder in moved
+        if within(path, folder)
+    ]
+    accepted = options.local_data or len(draft.nodes) == 1
+    problems += [] if accepted else account.undecided
+    warnings = account.undecided if accepted else []
+    if following:
+        aliases = await asyncio.to_thread(accounting.aliases, found, following, options.leave)
+        aliases = dict(islice(aliases.items(), MOST))
+        answers = await _ask(bus, _data_proposal(proposed, following, aliases), draft.nodes)
+        problems += preflight.of_aliases(draft, answers, aliases)
+        problems += preflight.of_accounts(draft, answers)
+        if draft.data and proposed.measured and proposed.volume:
+            new = draft.data.filesystem.volume not in cluster.volumes
+            problems += data_plan.problems(
+                draft, proposed.measured, proposed.volume, answers, new=new
+            )
+            warnings += data_plan.warnings(draft, proposed.measured, answers)
+        proposed = replace(proposed, answers=answers)
+    problems = [*proposed.problems, *problems]
+    return replace(proposed, problems=problems, staying=account.staying, warnings=warnings)
+
+
+def _data_proposal(proposed: Proposed, following: list[str], aliases: dict[str, str]) -> Proposal:
+    draft, volume = proposed.draft, proposed.volume
+    proposal = _proposal(draft.found, draft.address)
+    # A volume's ids are translated on each node, but those on a share are not.
+    owners = accounting.owners(draft.found, [], []) if _shared(proposed) else Owners({}, {})
+    return structs.replace(
+        proposal,
+        paths=list(dict.fromkeys([*proposal.paths, *following]))[:MOST],
+        copy=volume.members[draft.nodes[0]].path if volume else "",
+        users=list(owners.users.values())[:MOST],
+        groups=list(owners.groups.values())[:MOST],
+        needs=[draft.data.filesystem, draft.data.folders] if draft.data else [],
+        places=[*aliases, *aliases.values()],
+    )
+
+
+async def _with_companion(
+    bus: Bus, others: ClusterFile, proposed: Proposed, companion: Found
+) -> Proposed:
+    """The proposal with what the nodes say about a further unit. `others`: the other groups."""
+    alone = replace(companion, written=[], read=[])
+    draft = Draft(
+        group=proposed.draft.group,
+        nodes=proposed.draft.nodes,
+        found=alone,
+        address=None,
+        check=None,
+    )
+    answers = await survey(bus, alone, None, draft.nodes)
+    problems = list(preflight.of_nodes(draft, answers, resumed=False))
+    if group := preflight.group_with(others, companion.service):
+        problems.append(f"{companion.title} is in the group {group}: a unit has one group")
+    return replace(
+        proposed,
+        problems=[*proposed.problems, *problems],
+        warnings=[*proposed.warnings, *preflight.warnings(draft, answers)],
     )
 
 

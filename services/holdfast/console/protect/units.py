@@ -29,12 +29,12 @@ async def find_unit(name: str, engine: str | None = None) -> Found | None:
     name = properties["Id"]  # not an alias
     pids = cgroup.named(unit.cgroup).pids()
     _check(name, properties, pids)
-    listeners, folders = processes.inspect(pids)
+    folders, extras = processes.folders(pids)
     runners = processes.container_runners(pids)
     inner = await containers.of_unit(name, runners, engine)
     written, read = containers.data(inner)
     if inner:  # what else its processes have open is the engine's, or within the container
-        folders = written
+        folders, extras = written, containers.unmounted(inner)
     declared = [f"/var/lib/{folder}" for folder in properties.get("StateDirectory", [])]
     return Found(
         title=name,
@@ -45,9 +45,10 @@ async def find_unit(name: str, engine: str | None = None) -> Found | None:
             stop_timeout=_seconds(properties["TimeoutStopUSec"]),
         ),
         running=[unit.invocation],
-        listeners=listeners,
+        listeners=processes.listeners(pids),
         written=processes.outermost([*folders, *declared]),
         read=read,
+        extras=extras,
         data_unknown=bool(runners) and not inner,
         pids=[*pids, *(one.state.pid for one in inner)],
         contained=bool(runners),

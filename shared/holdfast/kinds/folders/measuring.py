@@ -1,8 +1,9 @@
 """Measures the folders for the plan of a move, and finds further folders that belong to them."""
 
+import contextlib
 import os
-import shutil
 import stat
+import struct
 import time
 from collections.abc import Iterable, Iterator, Sequence
 from dataclasses import dataclass, field
@@ -15,8 +16,10 @@ from holdfast.local import mounts
 CHANGING_WITHIN = 120.0
 """Seconds: a file written more recently is expected to be a part of the last pass."""
 MOST_NAMED = 10
+_ACLS = ("system.posix_acl_access", "system.posix_acl_default")
+_ACL_USER, _ACL_GROUP = 0x02, 0x08
 _EXPENDABLE = ("/tmp", "/var/tmp", "/var/cache", "/var/log", "/usr/share", "/etc/timezone")  # noqa: S108
-"""What cannot be moved from these may stay on the node."""
+"""What a container mounts from these may stay on the node, unless it can be moved."""
 
 
 @dataclass
@@ -39,7 +42,7 @@ def measure(given: Sequence[str], service: Sequence[int], *, follow: bool) -> Me
         if _within(path, found):
             continue
         if why := inspecting.unmovable(path):
-            unmovable += [] if _within(path, _EXPENDABLE) else [why]
+            unmovable += [] if not follow and _within(path, _EXPENDABLE) else [why]
             continue
         found = {inner: one for inner, one in found.items() if not mounts.within(inner, path)}
         found[path] = _measured(path)
@@ -47,8 +50,6 @@ def measure(given: Sequence[str], service: Sequence[int], *, follow: bool) -> Me
         waiting += [target for link, target in links if _is_data(table, link, target)]
     problems = inspecting.writers(list(found), service)
     problems += [f"{p}{KEPT} exists: move it away" for p in found if os.path.lexists(p + KEPT)]
-    if shutil.which("rsync") is None:
-        problems.append("rsync is not installed on this node: install it")
     owners = {owner for one in found.values() for owner in one.owners}
     return Measured(
         used={path: found[path].used for path in sorted(found)},
@@ -64,17 +65,27 @@ def measure(given: Sequence[str], service: Sequence[int], *, follow: bool) -> Me
 
 def _measured(path: str) -> _Folder:
     top, recent = os.stat(path), time.time() - CHANGING_WITHIN
-    folder = _Folder(owners={(top.st_uid, top.st_gid)})
+    folder = _Folder(owners=set(_owners(path, top)))
     for name, about in walk(path):
         names = about.st_nlink if stat.S_ISREG(about.st_mode) else 1
         size = 512 * about.st_blocks // max(names, 1)
         folder.used += size
         folder.entries += 1
         folder.changing += size if about.st_ctime > recent else 0
-        folder.owners.add((about.st_uid, about.st_gid))
+        folder.owners.update(_owners(f"{path}/{name}", about))
         if stat.S_ISLNK(about.st_mode):
             folder.links.append(f"{path}/{name}")
     return folder
+
+
+def _owners(path: str, about: os.stat_result) -> Iterator[tuple[int, int]]:
+    """The user and group of a file, and each that its ACLs name, paired with root."""
+    yield about.st_uid, about.st_gid
+    with contextlib.suppress(OSError):
+        for name in set(os.listxattr(path, follow_symlinks=False)).intersection(_ACLS):
+            for tag, _, number in struct.iter_unpack("<HHI", os.getxattr(path, name)[4:]):
+                if tag in (_ACL_USER, _ACL_GROUP):
+                    yield (number, 0) if tag == _ACL_USER else (0, number)
 
 
 def _outward(links: list[str], moved: Iterable[str]) -> Iterator[tuple[str, str]]:

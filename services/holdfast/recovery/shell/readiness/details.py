@@ -7,21 +7,23 @@ import contextlib
 import grp
 import os
 import pwd
-from collections.abc import Callable
+from collections.abc import Callable, Sequence
 from pathlib import Path
 
 from holdfast.kinds.setup import Setup, digests
-from holdfast.local import disk_reserve, image
+from holdfast.local import disk_reserve, image, mounts
+from holdfast.local.places import place_of
 from holdfast.wire.surveys import Details, Proposal
 
 
-def read(proposal: Proposal, setup: Setup) -> Details:
+def read(proposal: Proposal, setup: Setup, lacks: Sequence[str] = ()) -> Details:
     """May wait for a disk."""
     root = image.host_root()
     accounts = {f"user {one}": _name(pwd.getpwuid, one) for one in proposal.users}
     accounts |= {f"group {one}": _name(grp.getgrgid, one) for one in proposal.groups}
     copy = Path(root + proposal.copy)
     disk = next(filter(os.path.isdir, copy.parents)) if proposal.copy else None
+    table = mounts.read(mounts.HOST if root else mounts.OWN)
     return Details(
         settings=digests(setup),
         accounts=accounts,
@@ -30,6 +32,8 @@ def read(proposal: Proposal, setup: Setup) -> Details:
         free=disk_reserve.room(disk) if disk else 0,
         has_copy=bool(disk) and os.path.lexists(copy),
         has_folder=bool(disk) and os.path.isdir(copy.parent),
+        lacks=[why[:1000] for why in lacks if why],
+        places={path: place_of(path, table, root) for path in proposal.places},
     )
 
 

@@ -12,9 +12,13 @@ from holdfast.kinds import registry
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.adoptable import Adoptable
 from holdfast.kinds.base import ActionFailed, Host
+from holdfast.kinds.filesystem.needs import for_new_volume
+from holdfast.kinds.filesystem.section import FilesystemResource
+from holdfast.kinds.folders.section import FoldersResource
 from holdfast.kinds.registry import explain_absent
 from holdfast.kinds.section import TcpCheck
 from holdfast.kinds.setup import setup_of
+from holdfast.local import image
 from holdfast.local.mounts import storage_of
 from holdfast.recovery.shell.readiness import details
 from holdfast.recovery.shell.readiness.inspection import package_of
@@ -51,7 +55,7 @@ class Surveyor:
 
     async def _survey(self, proposal: Proposal) -> Surveyed:
         service = proposal.service
-        for config in filter(None, [service, proposal.address]):
+        for config in filter(None, [service, proposal.address, *proposal.needs]):
             # On a busy node a first import takes seconds, in which the lease must be renewed.
             module = f"holdfast.kinds.{config.__struct_config__.tag}.kind"
             await asyncio.to_thread(importlib.import_module, module)
@@ -61,9 +65,11 @@ class Surveyor:
         probes = [TcpCheck(host="127.0.0.1", port=port) for port in proposal.ports]
         answers = await asyncio.gather(*map(checks.run, probes))
         setup = await setup_of(service)
+        running = await kind.running()
+        lacks = [await _lacks(one, copies=bool(running)) for one in proposal.needs]
         return Surveyed(
             unable=await kind.unguardable(),
-            running=await kind.running(),
+            running=running,
             address_in_use=await _in_use(proposal.address) if proposal.address else "",
             ports_in_use=[
                 one.port for one, result in zip(probes, answers, strict=True) if result.ok
@@ -71,7 +77,7 @@ class Surveyor:
             storage=await self._read(partial(storage_of, proposal.paths)),
             package=await package_of(service),
             local_data=await _local_data(proposal),
-            details=await self._read(partial(details.read, proposal, setup)),
+            details=await self._read(partial(details.read, proposal, setup, lacks)),
         )
 
     async def _read(self, reading: Callable[[], _T]) -> _T:
@@ -80,6 +86,16 @@ class Surveyor:
             await asyncio.wait({self._reading})
         self._reading = task = asyncio.create_task(asyncio.to_thread(reading))
         return await asyncio.shield(task)
+
+
+async def _lacks(config: FilesystemResource | FoldersResource, *, copies: bool) -> str:
+    """Why the node could not bring the data. `copies`: it has the originals."""
+    # A bundle's image has the programs, but for those of XFS, which it takes from the host.
+    if isinstance(config, FilesystemResource) and not image.host_root():
+        more = ["rsync"] if copies else []
+        if programs := await asyncio.to_thread(for_new_volume, config.type or "", *more):
+            return programs
+    return await registry.missing(config)
 
 
 async def _local_data(proposal: Proposal) -> str:

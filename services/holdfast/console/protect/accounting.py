@@ -1,0 +1,154 @@
+"""Accounts for all that a service writes: each path moves, stays, or needs a decision."""
+
+import asyncio
+import contextlib
+import grp
+import os
+import pwd
+import time
+from collections.abc import Iterable, Iterator, Sequence
+from dataclasses import dataclass, replace
+
+import psutil
+
+from holdfast.console.protect import named_paths, processes, questions
+from holdfast.console.protect.draft import Extra, Found, Owners
+from holdfast.console.protect.processes import below, outermost
+from holdfast.kinds.setup import files_of, setup_of
+from holdfast.local import written
+
+RECENT = 7 * 86_400.0
+"""Seconds for which a changed file counts as the service's."""
+_SOFTWARE = ("/bin", "/etc", "/lib", "/sbin", "/usr/bin", "/usr/lib", "/usr/sbin", "/usr/share")
+_NEVER_DATA = (*written.SYSTEM, *written.CACHES, *_SOFTWARE)
+_DYNAMIC = range(61_184, 65_536)
+"""The ids of systemd's dynamic users, and of nobody."""
+_NATURES = {"log": "logs", "cache": "a cache, or temporary files"}
+
+
+@dataclass(frozen=True, kw_only=True)
+class Account:
+    """Sentences about the paths that do not follow the group."""
+
+    staying: list[str]
+    undecided: list[str]
+
+
+async def completed(found: Found, leave: Sequence[str]) -> Found:
+    """The service with the files that it does not hold open now, and without the paths `leave`.
+
+    Raises HoldfastError, ActionFailed.
+    """
+    if found.contained:
+        paths = [*found.written, *found.read]
+        return replace(found, named=paths, written=[p for p in found.written if p not in leave])
+    setups = [await setup_of(one.service) for one in found.members]
+    files = [file for setup in setups for file in files_of(setup)]
+    return await asyncio.to_thread(_of_units, found, files, leave)
+
+
+def _of_units(found: Found, files: list[str], leave: Sequence[str]) -> Found:
+    pids = [pid for one in found.members for pid in one.pids]
+    uids = frozenset(uid for one in found.members for uid in processes.accounts(one.pids))
+    told, notes = questions.ask(pids)
+    named = [*named_paths.in_files(files), *named_paths.in_text(processes.commands(pids))]
+    data = [path for one in found.members for path in one.written]
+    data += [folder for path in told if (folder := _folder_of(path))]
+    data += [path for path in named if _is_own_folder(path, uids)]
+    left = {*leave, *map(os.path.realpath, leave)}
+    kept = outermost(real for path in data if (real := os.path.realpath(path)) not in left)
+    scan = written.recently(uids, time.time() - RECENT, [*kept, *left])
+    if not scan.complete:
+        notes.append("not every disk was searched for its files: add --data for what is missing")
+    recent = [Extra(_own_top(one.path, uids), one.nature, one.path) for one in scan.files]
+    return replace(
+        found,
+        written=kept,
+        extras=[*(extra for one in found.members for extra in one.extras), *recent],
+        named=[*data, *named],
+        uids=uids,
+        notes=[*notes, *_neighbours(uids, pids)],
+    )
+
+
+def _folder_of(path: str) -> str:
+    """The data folder that a server means by a folder, a file, or the beginning of files' names."""
+    if below(path, _NEVER_DATA) or (os.path.isfile(path) and os.access(path, os.X_OK)):
+        return ""
+    return next(filter(os.path.isdir, (path, os.path.dirname(path).rstrip("/"))), "")
+
+
+def _is_own_folder(path: str, uids: frozenset[int]) -> bool:
+    with contextlib.suppress(OSError):
+        if not below(path, (*_NEVER_DATA, written.LOGS)) and os.path.isdir(path):
+            return os.stat(path).st_uid in uids
+    return False
+
+
+def _own_top(file: str, uids: frozenset[int]) -> str:
+    """The outermost folder around a file that belongs to the service."""
+    top = processes.around(file)
+    with contextlib.suppress(OSError):
+        while top != "/" and os.stat(os.path.dirname(top)).st_uid in uids:
+            top = os.path.dirname(top)
+    return top
+
+
+def _neighbours(uids: frozenset[int], own: Sequence[int]) -> Iterator[str]:
+    """Other units that run as the service's users, as php-fpm does beside nginx."""
+    units = dict[str, int]()
+    for process in psutil.process_iter(["uids"]) if uids else ():
+        if (ids := process.info["uids"]) and ids.real in uids:
+            units[processes.unit_of(process.pid)] = ids.real
+    for unit in sorted(units.keys() - {"", *map(processes.unit_of, own)}):
+        with contextlib.suppress(KeyError):
+            user = pwd.getpwuid(units[unit]).pw_name
+            yield f"{unit} also runs as {user}: if it belongs to the service, add --with {unit}"
+
+
+def owners(found: Found, uids: Iterable[int], gids: Iterable[int]) -> Owners:
+    """The names of the service's users and of the ids that own its data.
+
+    A container's ids are those of its image, and systemd sets those of a dynamic user itself.
+    """
+    if found.contained:
+        return Owners({}, {})
+    users, groups = dict[str, int](), dict[str, int]()
+    for uid in sorted({*found.uids, *uids}.difference([0], _DYNAMIC)):
+        with contextlib.suppress(KeyError):
+            entry = pwd.getpwuid(uid)
+            users[entry.pw_name], gids = uid, [*gids, *[entry.pw_gid] * (uid in found.uids)]
+    for gid in sorted({*gids}.difference([0], _DYNAMIC)):
+        with contextlib.suppress(KeyError):
+            groups[grp.getgrgid(gid).gr_name] = gid
+    return Owners(users, groups)
+
+
+def aliases(found: Found, folders: Sequence[str], leave: Sequence[str]) -> dict[str, str]:
+    """The other paths by which the service may reach these folders, with their targets."""
+    paths = [*found.named, *([] if found.contained else named_paths.links(folders))]
+    pairs = named_paths.aliases(paths, folders).items()
+    return {alias: target for alias, target in pairs if not below(alias, leave)}
+
+
+def account(found: Found, following: Sequence[str], leave: Sequence[str]) -> Account:
+    """`following`: the folders that move or are shared. `leave`: the operator's decisions. Pure."""
+    staying = {path: path for path in found.written if not below(path, following)}
+    staying |= {path: f"{path}, as you asked" for path in leave}
+    undecided, known = dict[str, str](), [*following, *found.written]
+    extras = (one for one in found.extras if one.container or not below(one.file, known))
+    for extra in sorted(extras, key=lambda one: (one.nature != "data", one)):
+        place = (
+            f"{extra.path} in the container {extra.container}" if extra.container else extra.path
+        )
+        if below(extra.file, leave) or place in undecided:
+            continue
+        if extra.nature != "data":
+            staying.setdefault(place, f"{place}: {_NATURES[extra.nature]}")
+            continue
+        cure = "put it on a volume" if extra.container else f"move it with --data {extra.path}"
+        undecided[place] = (
+            f"{place} would stay on this node, and {extra.file} is no log or cache: {cure}, or "
+            f"accept that with --leave {extra.path}"
+        )
+    return Account(staying=sorted(staying.values()), undecided=sorted(undecided.values()))
