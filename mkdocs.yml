@@ -38,6 +38,7 @@ nav:
       - docs/uninstall.md
   - Protect:
       - A running service: docs/protect.md
+      - Stop protecting it: docs/unprotect.md
       - Resources: docs/resources.md
       - Kinds:
           - address: shared/holdfast/kinds/address/README.md

@@ -24,6 +24,11 @@ MEANINGS: dict[str, dict[str, str]] = {
         "telemetry": "",
         "audit": "",
         "web": "",
+        "unprotected": "former groups that a node has [yet to release](unprotect.md), by name",
+    },
+    "Unprotected": {
+        "nodes": "the nodes that are to release the service",
+        "resources": "the service and its folders, as they were in the group",
     },
     "Cluster": {
         "name": "used in the source of every event, and as nats-server's cluster name",

@@ -58,6 +58,10 @@ _COMMANDS = {
         "holdfast.console.commands.protect:protect",
         "Take over a service that runs on this host.",
     ),
+    "unprotect": (
+        "holdfast.console.commands.unprotect:unprotect",
+        "Return a protected service to this host, with its data.",
+    ),
     "lead": ("holdfast.console.commands.lead:lead", "Hand the deciders' leadership to a place."),
     "whatif": (
         "holdfast.console.commands.whatif:whatif",

@@ -35,6 +35,7 @@ from holdfast.recovery.shell.lease.watchdog_device import device
 from holdfast.recovery.shell.lifecycle import Booting, Leaving
 from holdfast.recovery.shell.maintenance import Maintenance
 from holdfast.recovery.shell.readiness.survey import Surveyor
+from holdfast.recovery.shell.releases import Releases
 from holdfast.recovery.shell.reporter import Reporter
 from holdfast.recovery.shell.roles import Roles
 from holdfast.service import Runtime
@@ -164,6 +165,7 @@ class Recovery:
         self._reporter.booting = lambda: self._booting.reason
         self._roles = Roles(rt, self._actors, self._lease, self._emitter)
         self._surveyor = Surveyor(Host(rt.place, rt.boot))
+        self._releases = Releases(lambda: rt.cluster, rt.place, self._groups.dropped)
         rt.reconfigured = self._reconfigured
         self._dead_man.start()
         self._ancestry.start()
@@ -184,6 +186,7 @@ class Recovery:
             self._rt.spawn(self._listen(), "listen"),
             self._rt.spawn(self._roles.run(), "changes of role"),
             self._rt.spawn(self._roles.answer(), "answers to load balancers"),
+            self._rt.spawn(self._releases.run(self._booting.over), "releases"),
             self._rt.spawn(names.keep_known(lambda: self._rt.cluster, self._rt.place), "names"),
         ]
         await self._rt.stopping.wait()
@@ -220,8 +223,10 @@ class Recovery:
         if isinstance(order, ObservationsRequest):
             return await self._ask_monitor(order)
         if isinstance(order, Survey):
-            ours = order.boot == self._rt.boot
-            return await self._surveyor.survey(order.proposal) if ours else None
+            if order.boot != self._rt.boot:
+                return None
+            surveyed = await self._surveyor.survey(order.proposal)
+            return replace(surveyed, unreleased=self._releases.pending())
         if isinstance(order, Suspend):
             self._maintenance.update(order, monotonic())
             return None
@@ -279,6 +284,7 @@ class Recovery:
     def _reconfigured(self) -> None:
         """The cluster file is another one now."""
         self._groups.reconfigured()
+        self._releases.reconfigured()
         self._roles.reconfigured()
         self._reporter.changed.set()
 

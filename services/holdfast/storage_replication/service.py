@@ -212,9 +212,9 @@ class Storage:
         return "", ""
 
     def _unknown(self, order: VolumeOrder) -> Acknowledged:
-        known = self._epoch_store.volumes.get(order.volume)
-        if order.action == "release" and known is not None and not known.active:
-            return Acknowledged(ok=True)  # a removed volume, and its release is repeated
+        known = self._epoch_store.of(order.volume)
+        if order.action == "release" and not (known.active and known.mark.boot == self._rt.boot):
+            return Acknowledged(ok=True)  # a removed volume, which this boot does not serve
         problem = (
             f"the configuration in use on {self._rt.place} has no volume {order.volume} for this "
             "node: `holdfast status` shows which configuration each place uses"

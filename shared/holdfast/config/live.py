@@ -12,11 +12,11 @@ import msgspec
 
 from holdfast.config.model import ClusterFile
 from holdfast.config.problem import Problem
-from holdfast.config.volumes import CopiedVolume, NasVolume, ReplicatedVolume
+from holdfast.config.volumes import DrbdVolume, NasVolume, ReplicatedVolume
 
 Key = tuple[str, ...]
 
-LIVE = ("groups", "notifications", "monitor", "web")
+LIVE = ("groups", "notifications", "monitor", "web", "unprotected")
 """The sections that only `config apply` changes, never a place's own file."""
 _OF_CLUSTER, _OF_PLACE = ("name", "voters", "next_voters"), ("address", "addresses", "bus")
 _WAYS = {
@@ -107,10 +107,10 @@ def read_at_start(cluster: ClusterFile, place: str, service: str) -> dict[str, o
 def needing_restart(started: Mapping[str, object], wanted: Mapping[str, object]) -> list[str]:
     """The keys of `read_at_start` for which a service must restart.
 
-    A shared volume that is taken out needs none: nothing runs for it once its group has stopped.
+    A volume that is taken out needs none, except of DRBD: the service lets go of it by itself.
     """
     return [
         key
         for key, value in started.items()
-        if (wanted[key] != value if key in wanted else isinstance(value, CopiedVolume))
+        if (wanted[key] != value if key in wanted else isinstance(value, DrbdVolume))
     ]

@@ -218,6 +218,13 @@ class Group(GroupPolicy, Section, frozen=True, kw_only=True):
     enabled: bool = True
 
 
+class Unprotected(Section, frozen=True, kw_only=True):
+    """`[unprotected.<g>]`: written by `holdfast unprotect`, until every node has released it."""
+
+    nodes: Annotated[list[Name], Meta(max_length=15)]
+    resources: Annotated[dict[Name, Resource], Meta(max_length=32)]
+
+
 class Thresholds(Section, frozen=True, kw_only=True):
     """`[monitor]`: when a host counts as degraded. Thresholds are in percent."""
 
@@ -274,6 +281,7 @@ class ClusterFile(Section, frozen=True, kw_only=True):
     telemetry: Telemetry = Telemetry()
     audit: Audit = Audit()
     web: Web | UnsetType = UNSET
+    unprotected: Annotated[dict[Name, Unprotected], Meta(max_length=64)] | UnsetType = UNSET
 
     def places(self) -> dict[str, Node | Witness]:
         """Every place with a nats-server, hosts first, in the file's order."""

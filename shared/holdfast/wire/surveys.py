@@ -94,6 +94,8 @@ class Surveyed(Message, frozen=True, kw_only=True, tag="surveyed"):
     """The data of its containers that would stay on the node."""
     details: Details | None = None
     """None from an earlier version."""
+    unreleased: dict[str, Reason] | None = None
+    """By entry of `[unprotected]`, why it is not released there; None from an earlier version."""
 
 
 class SurveyReply(Message, frozen=True, kw_only=True, tag="survey_reply"):

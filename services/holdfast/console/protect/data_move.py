@@ -80,7 +80,7 @@ class DataMove:
         runs, problem = await self._mover.restart("volume", self._limit)
         if not runs and self._mover.side != "local":
             self._console.print(f"it does not start on the volume: {problem}; moving the data back")
-            runs, why = await self._mover.restart("local", LONGEST_MOVE)
+            runs, why = await self._mover.restart("local", LONGEST_MOVE, start=True)
             problem = "; ".join(filter(None, [f"it did not start on the volume: {problem}", why]))
         if not runs or self._mover.side != "volume":
             raise self._takeover.failed(problem or "the last pass was interrupted")

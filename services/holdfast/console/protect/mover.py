@@ -70,8 +70,11 @@ class Mover:
         self._change.console.print(f"pass {number} took {took:.1f} s")
         return took
 
-    async def restart(self, to: Side, within: float) -> tuple[bool, str]:
-        """Have recovery move the data. Whether the service runs again, and what went wrong."""
+    async def restart(self, to: Side, within: float, *, start: bool = False) -> tuple[bool, str]:
+        """Have recovery move the data. Whether the service runs again, and what went wrong.
+
+        `start`: the group may have been given up, and is started then.
+        """
         task, before, known = self._task, await run_of(self._service), self.side
         patience = self._timeout + self._service.stop_timeout
         began, self.side = monotonic(), None
@@ -79,7 +82,7 @@ class Mover:
         notes.write(task, Request(to=to, within=within, expires=began + patience))
         try:
             while notes.requested(task):
-                if to == "local":  # the group may have been given up
+                if start:
                     await self._change.ask_to_start()
                 await asyncio.sleep(POLL)
         finally:

@@ -137,7 +137,11 @@ class Engine:
 
     async def never_restart(self, one: str) -> None:
         """From now on the engine starts it only when it is told to."""
-        policy = {"RestartPolicy": {"Name": "no"}}
+        await self.set_restart_policy(one, "no")
+
+    async def set_restart_policy(self, one: str, name: str, retries: int = 0) -> None:
+        """As `docker update --restart=NAME:RETRIES`."""
+        policy = {"RestartPolicy": {"Name": name, "MaximumRetryCount": retries}}
         await self._call("POST", f"/containers/{quote(one)}/update", policy)
 
     async def changes_policies(self) -> bool:

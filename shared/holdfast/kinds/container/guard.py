@@ -11,6 +11,7 @@ from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 
 from holdfast.kinds.base import ActionFailed
+from holdfast.kinds.container import policies
 from holdfast.kinds.container.connection import Refused
 from holdfast.kinds.container.engine import Engine, find
 from holdfast.kinds.container.footprint import of_containers, whole
@@ -137,14 +138,15 @@ async def calm(engine: Engine, containers: list[Container]) -> None:
         policy = one.host_config.restart_policy.name
         if policy in ("", "no"):
             continue
+        await asyncio.to_thread(policies.note, one, policies.present(one))
         with contextlib.suppress(Refused):
             await engine.never_restart(one.id)
         now = await engine.container(one.id)  # older versions of podman agree and do nothing
         if now is not None and now.host_config.restart_policy.name == policy:
             raise ActionFailed(fixed_policy(one))
         _log.warning(
-            "the restart policy of %s was %s and is `no` now, because Holdfast restarts it. When "
-            "Holdfast no longer protects it: docker update --restart=%s %s",
+            "the restart policy of %s was %s and is `no` now, because Holdfast restarts it. "
+            "`holdfast unprotect` restores it, as does: docker update --restart=%s %s",
             *(one.called, policy, policy, one.called),
         )
 

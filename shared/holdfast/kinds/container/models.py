@@ -63,6 +63,7 @@ class RestartPolicy(_Model):
     """What the engine does by itself when it ends."""
 
     name: str = ""
+    maximum_retry_count: int = 0
 
 
 class Binding(_Model):

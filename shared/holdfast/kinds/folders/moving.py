@@ -102,6 +102,8 @@ def set_aside(folder: str, name: str) -> None:
 
 def record_return(node: str) -> None:
     """From now on the copy on that node is the data. Raises OSError."""
+    for earlier in Path().glob(f"{RETURNED}*"):
+        earlier.unlink()
     os.rename(RECORD, RETURNED + node)
 
 

@@ -16,7 +16,7 @@ from pathlib import Path
 from holdfast.kinds.filesystem import notes as filesystem_notes
 from holdfast.kinds.filesystem import task as filesystem
 from holdfast.kinds.filesystem.task import Problem
-from holdfast.kinds.folders import copying, inspecting, moving
+from holdfast.kinds.folders import copying, inspecting, moving, points
 from holdfast.kinds.folders.task import KEPT, RETURNING, Copying, Returnable, Task, notes
 from holdfast.local import disk_reserve, mounts
 from holdfast.parsing.sizes import spelled
@@ -24,7 +24,7 @@ from holdfast.parsing.sizes import spelled
 CHANGING_WITHIN = 120.0
 """Seconds: a file written more recently is expected to be a part of the last pass."""
 MOUNT_POINT = 0, stat.S_IFDIR | 0o700
-"""The owner and mode of a mount point that Holdfast has made."""
+"""The owner and mode of a mount point that an earlier version has made, without a mark."""
 
 
 def measure(task: Task) -> Returnable:
@@ -93,11 +93,14 @@ def last_pass(
 
 def remove_mount_points(task: Task) -> None:
     """Remove the empty folders and the notes that the stopped group has left. Raises OSError."""
+    if not os.path.isdir(task.store):  # the group never ran here, or this is done
+        return
     for path in _paths(task):
         with contextlib.suppress(FileNotFoundError):
             about = os.lstat(path)
             if (about.st_uid, about.st_mode) == MOUNT_POINT and not os.listdir(path):
                 os.rmdir(path)
+        points.remove(path)
     remove_store(task)
 
 

@@ -11,6 +11,7 @@ import math
 import os
 from pathlib import Path
 
+from holdfast.kinds.systemd.manager import Unit
 from holdfast.local.files import replace_atomically
 from holdfast.workloads import logins
 
@@ -36,6 +37,12 @@ TimeoutStopSec={milliseconds}ms
 """
 
 
+def guardable(name: str, family: list[Unit]) -> set[str]:
+    """The units that get a drop-in. Only its socket can start the service of a connection. Pure."""
+    passing = {part for unit in family if unit.accepts for part in unit.parts}
+    return {name, *(unit.name for unit in family[1:] if unit.name not in passing)}
+
+
 class Guard:
     """The drop-in and the mark of one unit."""
 
@@ -43,6 +50,11 @@ class Guard:
         self._unit = unit
         self._file = units / f"{unit}.d" / "50-holdfast.conf"
         self._mark = marks / unit
+
+    @property
+    def installed(self) -> bool:
+        """Whether the drop-in exists."""
+        return self._file.exists()
 
     def install(self, *, confined: bool) -> bool:
         """Make the drop-in; whether it is new, so that systemd must be told. Raises OSError.
@@ -69,6 +81,8 @@ class Guard:
     def remove(self) -> bool:
         """Delete the drop-ins; whether there were any. Raises OSError."""
         deleted = [_delete(file) for file in self._file.parent.glob("50-holdfast*.conf")]
+        with contextlib.suppress(OSError):  # the folder has other drop-ins
+            self._file.parent.rmdir()
         return any(deleted)
 
     def allow(self) -> None:
@@ -94,5 +108,5 @@ def _write(file: Path, text: str) -> bool:
 def _delete(file: Path) -> bool:
     there = file.exists()
     if there:
-        file.unlink()
+        file.unlink(missing_ok=True)
     return there

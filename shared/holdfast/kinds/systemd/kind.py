@@ -21,7 +21,7 @@ from holdfast.kinds.container.engine import Engine
 from holdfast.kinds.container.footprint import of_containers
 from holdfast.kinds.container.models import KILLED, Container
 from holdfast.kinds.systemd import family
-from holdfast.kinds.systemd.guard import UNITS, Guard
+from holdfast.kinds.systemd.guard import UNITS, Guard, guardable
 from holdfast.kinds.systemd.manager import Manager, Unit, booted, manager
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.workloads.footprint import Footprint
@@ -108,7 +108,7 @@ class SystemdKind:
             return Footprint()
         async with manager() as systemd:
             units = await family.read(systemd, self._unit)
-        joined = self._guardable(units) - self._guards.keys()
+        joined = guardable(self._unit, units) - self._guards.keys()
         if joined and self._allowed and not self._guarding.locked():
             self._learn_later()
         return family.processes(units) | of_containers(
@@ -158,7 +158,7 @@ class SystemdKind:
             return
         try:
             async with manager() as systemd:
-                names = self._guardable(await family.read(systemd, self._unit))
+                names = guardable(self._unit, await family.read(systemd, self._unit))
                 self._guards = {name: Guard(name) for name in names}
                 removed = [guard.remove() for guard in self._guards.values()]
                 if any(removed):
@@ -177,18 +177,13 @@ class SystemdKind:
         except ActionFailed as error:
             _log.error("%s may be unguarded until its next start or stop: %s", self._unit, error)
 
-    def _guardable(self, units: list[Unit]) -> set[str]:
-        """Not the service of one connection: only its socket can start that."""
-        passing = {name for unit in units if unit.accepts for name in unit.parts}
-        return {self._unit, *(unit.name for unit in units[1:] if unit.name not in passing)}
-
     async def _guarded_family(self, systemd: Manager) -> list[Unit]:
         """Its units, each with its drop-in, and with a mark while the resource may run."""
         async with self._guarding:
             units = await family.read(systemd, self._unit)
             if units[0].loaded != "loaded":
                 return units
-            self._guards = {name: Guard(name) for name in self._guardable(units)}
+            self._guards = {name: Guard(name) for name in guardable(self._unit, units)}
             confined = {self._unit if u is units[0] else u.name for u in units if u.confined}
             try:
                 for name, guard in self._guards.items():

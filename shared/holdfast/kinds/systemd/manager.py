@@ -189,6 +189,14 @@ class Manager:
         """Read the unit files again."""
         await self._ask(ROOT, MANAGER, "Reload", "", timeout=60.0)
 
+    async def enable(self, names: list[str]) -> None:
+        """As `systemctl enable`, without the reload."""
+        await self._ask(ROOT, MANAGER, "EnableUnitFiles", "asbb", names, False, False)
+
+    async def disable(self, names: list[str]) -> None:
+        """As `systemctl disable`, without the reload."""
+        await self._ask(ROOT, MANAGER, "DisableUnitFiles", "asb", names, False)
+
     async def reset_failed(self, name: str) -> None:
         """Forget failures, which else would keep it from being started too often."""
         with contextlib.suppress(DBusError):

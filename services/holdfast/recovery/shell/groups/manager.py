@@ -156,6 +156,14 @@ class GroupManager:
             self._tasks[name] = self._rt.spawn(self._begin(new), f"group {name}")
         return True
 
+    def dropped(self, name: str) -> bool:
+        """Whether a group that the file lacks has no actor any more: it was seen stopped here."""
+        actor = self.actors.get(name)
+        if actor is not None and actor.rests and actor.state.all_stopped():
+            self._busy.add(name)
+            self.renewed(name)
+        return name not in self.actors
+
     async def _begin(self, actor: Actor) -> None:
         """A slow disk keeps this group waiting, and not the lease."""
         await asyncio.to_thread(store_plan, self._journal, actor.plan)

@@ -1,0 +1,160 @@
+"""`holdfast unprotect`: shows how a group's service is returned to this host, and returns it."""
+
+import asyncio
+import glob
+import os
+import sys
+from typing import Annotated
+
+from cyclopts import Parameter
+
+from holdfast.bus.bus import Bus
+from holdfast.client import configurations
+from holdfast.client.arguments import Reason, Timeout
+from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.leader import status_where
+from holdfast.client.terminal import Console
+from holdfast.clock import boot_id
+from holdfast.console.commands.config_apply import confirmed
+from holdfast.console.config import verified
+from holdfast.console.protect.changing import AGAIN, GroupChange
+from holdfast.console.protect.data_move import LONGEST_MOVE
+from holdfast.console.unprotect import plan as plans
+from holdfast.console.unprotect.plan import Local, Plan
+from holdfast.errors import HoldfastError
+from holdfast.kinds.folders.task import KEPT, printable
+
+
+async def unprotect(
+    group: str,
+    /,
+    *,
+    max_downtime: Timeout = 600.0,
+    dry_run: bool = False,
+    yes: Annotated[bool, Parameter(name=["--yes", "-y"])] = False,
+    reason: Reason = "",
+    timeout: Timeout = 60.0,
+    which: Which = DEFAULT_CLUSTER,
+) -> int:
+    """Return a group's service to this host, with its present data, and remove the group.
+
+    It shows a plan, and asks you to confirm. Data on a volume is copied back while the service
+    runs, which is then stopped once. No data is deleted. If the command is interrupted, run it
+    again. Exit code 0: it is returned; 1: refused, or a node could not release it; 2: an error.
+
+    Parameters
+    ----------
+    group
+        A group that `holdfast protect` has made.
+    max_downtime
+        Give the last pass up after this time, and start the service on the volume again.
+    dry_run
+        Show the plan, and change nothing.
+    yes
+        Do not ask.
+    reason
+        Why, for the record and for `config history`.
+    timeout
+        How long to wait for each step: seconds, or a duration such as 2m.
+    """
+    _check(max_downtime, asks=not (yes or dry_run))
+    console = Console(highlight=False, markup=False, soft_wrap=True)
+    try:
+        from holdfast.console.unprotect.steps import Steps
+    except ImportError as error:
+        cure = "pip install 'holdfast[host]'"
+        raise HoldfastError("it is not installed", place=str(error.name), cure=cure) from error
+    where = which.find()
+    bus = await where.connect()
+    try:
+        now = await verified.fetch(bus, where)
+        plan = await _plan(bus, now, group, timeout)
+        problems = list(plans.problems(plan))
+        _show(console, plan, problems)
+        if problems or dry_run:
+            console.print("nothing is changed")
+            return 1 if problems else 0
+        if not yes and not await asyncio.to_thread(confirmed, console, "Stop protecting it?"):
+            return 1
+        change = GroupChange(
+            bus, where, console, group=group, now=now, command="unprotect", reason=reason
+        )
+        left = await Steps(change, plan, timeout=timeout, limit=max_downtime).run()
+    finally:
+        await bus.close()
+    _conclude(console, plan, left)
+    return 1 if any(left.values()) else 0
+
+
+def _check(max_downtime: float, *, asks: bool) -> None:
+    if not 0 < max_downtime <= LONGEST_MOVE:
+        cure = f"give at most {LONGEST_MOVE / 60:.0f}m"
+        raise HoldfastError("nothing, or too long", place="--max-downtime", cure=cure)
+    if asks and not sys.stdin.isatty():
+        cure = "look at --dry-run, then give --yes"
+        raise HoldfastError("it is not a terminal", place="standard input", cure=cure)
+
+
+async def _plan(bus: Bus, now: configurations.Revision, group: str, timeout: float) -> Plan:
+    from holdfast.console.unprotect import host, steps
+
+    cluster = now.cluster()
+    parts = plans.parts_of(cluster, group)
+    status = await status_where(bus, lambda _: True, timeout)
+    if status is None:
+        cure = f"see `holdfast status`, then {AGAIN}"
+        raise HoldfastError("no decider answers", place=cluster.cluster.name, cure=cure)
+    node = next((one.node for one in status.nodes if one.boot == boot_id()), "")
+    local, outdated = Local(), []
+    if group in cluster.groups and not parts.foreign:
+        if not node or os.geteuid():
+            cure = "run this as root on the node that is to keep the service"
+            problem = "you are not root" if node else "this machine is no running node"
+            raise HoldfastError(problem, place=f"group {group}", cure=cure)
+        if node in cluster.groups[group].nodes:
+            local = await host.inspect(parts)
+        alive = [one.node for one in status.nodes if one.state == "alive"]
+        answers = await steps.unreleased(bus, next(iter(parts.services.values())), alive)
+        outdated = [name for name, one in answers.items() if one is None]
+    return Plan(
+        text=now.text,
+        cluster=cluster,
+        status=status,
+        group=group,
+        node=node,
+        parts=parts,
+        local=local,
+        outdated=outdated,
+    )
+
+
+def _show(console: Console, plan: Plan, problems: list[str]) -> None:
+    if plan.removed:
+        console.print(f"{plan.group} is removed already; this finishes that", style="bold")
+    elif not plan.parts.foreign:
+        console.print(f"the service of {plan.group} returns to {plan.node}", style="bold")
+    if plan.removed or not plan.parts.foreign:
+        for sentence in plans.sentences(plan):
+            console.print(f"  {printable(sentence)}")
+        for warning in plans.warnings(plan):
+            console.print(f"! {warning}", style="yellow")
+    for problem in problems:
+        console.print(f"refused: {problem}", style="bold red")
+
+
+def _conclude(console: Console, plan: Plan, left: dict[str, str]) -> None:
+    runs = "" if plan.removed else f", and runs on {plan.node}"
+    console.print(f"{plan.group} is no longer protected{runs}", style="green")
+    for path in plan.parts.folders.paths if plan.parts.folders else []:
+        for suffix in (KEPT, ".holdfast-"):
+            for old in sorted(glob.glob(f"{glob.escape(path)}{suffix}*")):
+                console.print(f"older data stays until you delete it: {printable(old)}")
+    for sentence in plans.kept(plan):
+        console.print(sentence)
+    for warning in plans.warnings(plan):
+        console.print(f"! {warning}", style="yellow")
+    for node, why in left.items():
+        if why:
+            console.print(f"{node} has not released it: {why}; then {AGAIN}", style="bold red")
+        else:
+            console.print(f"{node} is down, and releases it when it returns")

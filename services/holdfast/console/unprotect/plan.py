@@ -1,0 +1,266 @@
+"""The plan of `holdfast unprotect`: what a group consists of, refusals, and sentences. Pure."""
+
+from collections.abc import Iterator, Mapping
+from dataclasses import dataclass, field
+
+from holdfast.config import ClusterFile
+from holdfast.config.model import VolumeResource
+from holdfast.config.ordering import starting_order
+from holdfast.config.volume_check import replicated
+from holdfast.config.volumes import ReplicatedVolume
+from holdfast.console.progress import roughly
+from holdfast.console.protect.data_plan import BYTES_A_SECOND, FILES_A_SECOND, MOUNTS, SWITCH_TAKES
+from holdfast.console.unprotect.files import Files
+from holdfast.errors import HoldfastError
+from holdfast.kinds.address.section import AddressResource
+from holdfast.kinds.adoptable import unmanaged
+from holdfast.kinds.container.section import ContainerResource
+from holdfast.kinds.filesystem.section import FilesystemResource
+from holdfast.kinds.folders.section import FoldersResource
+from holdfast.kinds.folders.task import KEPT, Returnable
+from holdfast.kinds.systemd.section import SystemdResource
+from holdfast.local.mounts import within
+from holdfast.parsing.sizes import spelled
+from holdfast.wire import StatusReply
+
+Service = SystemdResource | ContainerResource
+BY_HAND = "docs/uninstall.md has the steps by hand"
+RESTART_TAKES = 2.0
+"""Estimated seconds for one service to stop and start."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Parts:
+    """The resources of a group, or of its entry in `[unprotected]`. Services in starting order."""
+
+    services: dict[str, Service]
+    addresses: list[str]
+    folders: FoldersResource | None
+    volume: str
+    foreign: list[str]
+    """Why the group is not one that `holdfast protect` writes."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Local:
+    """What this host says of the service."""
+
+    measured: Returnable | None = None
+    """None while the folders are not mounted here."""
+    policies: Mapping[str, str] = field(default_factory=dict)
+    """By container, the restart policy that it gets."""
+    not_at_boot: list[str] = field(default_factory=list)
+    """Units that nothing would start at boot."""
+
+
+@dataclass(frozen=True, kw_only=True)
+class Plan:
+    """For the group `group`, which the node `node` is to keep."""
+
+    text: bytes
+    cluster: ClusterFile
+    status: StatusReply
+    group: str
+    node: str
+    parts: Parts
+    local: Local
+    outdated: list[str] = field(default_factory=list)
+    """Nodes whose version cannot release a service."""
+
+    @property
+    def removed(self) -> bool:
+        """Whether only the release on other nodes is left."""
+        return self.group not in self.cluster.groups
+
+    @property
+    def let_go(self) -> bool:
+        """Whether Holdfast does not manage the service, whose data is then on the local disk."""
+        return any(map(unmanaged, self.parts.services.values()))
+
+    @property
+    def owner(self) -> str | None:
+        """Where the group runs."""
+        return next((one.owner for one in self.status.groups if one.group == self.group), None)
+
+    @property
+    def volume(self) -> ReplicatedVolume | None:
+        """The one that holds the data."""
+        return replicated(self.cluster).get(self.parts.volume)
+
+    @property
+    def others(self) -> list[str]:
+        """The nodes that may have the service blocked."""
+        entry = (self.cluster.unprotected or {}).get(self.group)
+        nodes = list(entry.nodes) if entry else []
+        if self.removed:
+            return [one for one in nodes if one in self.cluster.nodes]
+        listed = self.cluster.groups[self.group].nodes
+        # A node that was taken out of the group by hand still has the drop-in.
+        nodes += listed if len(listed) > 1 or entry else self.cluster.nodes
+        return [one for one in self.cluster.nodes if one in nodes and one != self.node]
+
+    @property
+    def down(self) -> list[str]:
+        """Those of `others` that are not heard."""
+        alive = {one.node for one in self.status.nodes if one.state == "alive"}
+        return [one for one in self.others if one not in alive]
+
+    @property
+    def files(self) -> Files:
+        """The cluster files of the steps."""
+        group, volume = self.group, self.parts.volume
+        return Files(text=self.text, group=group, node=self.node, others=self.others, volume=volume)
+
+    def downtime(self, last_pass: float) -> float:
+        """Estimated seconds of the restart, with a last pass of so many seconds."""
+        return SWITCH_TAKES + RESTART_TAKES * len(self.parts.services) + last_pass
+
+
+def parts_of(cluster: ClusterFile, group: str) -> Parts:
+    """Raises HoldfastError if the cluster file has no such group."""
+    source = cluster.groups.get(group) or (cluster.unprotected or {}).get(group)
+    if source is None:
+        cure = f"name one of: {', '.join(cluster.groups)}" if cluster.groups else "none is needed"
+        raise HoldfastError("there is no such group", place=group, cure=cure)
+    found = {name: source.resources[name] for name in starting_order(source.resources)}
+    folders = next((one for one in found.values() if isinstance(one, FoldersResource)), None)
+    store = folders.store if folders and within(folders.store, MOUNTS) else None
+    files = [one for one in found.values() if isinstance(one, FilesystemResource)]
+    volume = next((one.volume or "" for one in files if one.mountpoint == store), "")
+    services, addresses, foreign = dict[str, Service](), [], []
+    for name, one in found.items():
+        if isinstance(one, Service):
+            services[name] = one
+        elif isinstance(one, AddressResource):
+            addresses.append(one.address)
+        elif not isinstance(one, VolumeResource | FilesystemResource | FoldersResource):
+            foreign.append(f"`{name}` is a {one.__struct_config__.tag}, which only Holdfast runs")
+        elif volume not in replicated(cluster) or not (
+            one is folders or getattr(one, "volume", None) == volume
+        ):
+            foreign.append(f"`{name}` brings data that `protect --move-data` has not moved")
+    if not services:
+        foreign.append("it has no systemd unit and no container")
+    return Parts(
+        services=services, addresses=addresses, folders=folders, volume=volume, foreign=foreign
+    )
+
+
+def problems(plan: Plan) -> Iterator[str]:
+    """Why the service cannot be returned to this node."""
+    if plan.removed:
+        return
+    group, parts = plan.cluster.groups[plan.group], plan.parts
+    yield from (f"{why}: {BY_HAND}" for why in parts.foreign)
+    if plan.node not in group.nodes:
+        yield f"{plan.node} is not a node of the group: run this on {' or '.join(group.nodes)}"
+    if not group.enabled and not plan.let_go:
+        yield "the group is disabled: set `enabled = true`, so that it can start here"
+    if parts.folders and plan.let_go:
+        ours = parts.folders.moving_from or plan.group in (plan.cluster.unprotected or {})
+        if plan.local.measured or not ours:
+            yield "its data is on the volume, and it has `managed = false`: remove that key"
+    for mark in plan.status.marks:
+        about = mark.scope == "cluster" or mark.name in (plan.group, plan.node, plan.owner)
+        if mark.kind == "maintenance" and about and not mark.drained:
+            yield f"{mark.name} is in maintenance: end that with `holdfast maintenance off`"
+    for node in plan.outdated:
+        yield f"{node} does not answer, or runs an earlier version: run `holdfast upgrade` first"
+    yield from plan.local.measured.problems if plan.local.measured else ()
+    if not parts.foreign and plan.node in group.nodes:
+        try:
+            plan.files.alone(managed=False)
+            plan.files.removed(plan.others)
+        except HoldfastError as error:
+            for one in error.each():
+                yield f"without the group, {one.place}: {one.problem}: {one.cure}"
+
+
+def sentences(plan: Plan) -> Iterator[str]:
+    """What the command does."""
+    if not plan.removed:
+        yield from _of_service(plan)
+        yield from _of_data(plan)
+        own = plan.cluster.nodes[plan.node].address
+        for address in plan.parts.addresses:
+            yield (
+                f"the address {address} is removed at the end: clients must then use {own}, and "
+                "the service must not listen on the old address alone"
+            )
+        for name, policy in plan.local.policies.items():
+            if policy != "no":
+                yield f"{name} gets its restart policy back: {policy}"
+    yield from _of_others(plan)
+    yield from kept(plan)
+
+
+def _of_service(plan: Plan) -> Iterator[str]:
+    if plan.let_go:
+        yield "Holdfast does not manage it now; it is started if it does not run"
+    elif plan.owner is None:
+        yield f"it does not run: it is started on {plan.node} first"
+    elif plan.owner != plan.node:
+        yield f"it runs on {plan.owner}: a switchover to {plan.node} comes first, with one stop"
+    elif plan.parts.folders is None:
+        yield "it keeps running: no downtime"
+
+
+def _of_data(plan: Plan) -> Iterator[str]:
+    folders, measured = plan.parts.folders, plan.local.measured
+    if folders is None or plan.let_go:
+        return
+    if measured is None and plan.owner == plan.node:
+        yield "its data is on the local disk already, unless the group is just starting"
+        return
+    if measured is None:
+        yield f"{', '.join(folders.paths)}: copied from the volume while it runs, if there is room"
+        yield "downtime: one more stop, for the last pass; its length is estimated before that"
+    else:
+        for path, used in measured.used.items():
+            yield f"{path} gets its present data from the volume: {spelled(used)}"
+        last_pass = measured.changing / BYTES_A_SECOND + 2 * measured.files / FILES_A_SECOND
+        downtime = roughly(plan.downtime(last_pass))
+        yield f"estimated downtime: {downtime}, once, after the data is copied"
+    yield (
+        f"older files of this node in these folders, and FOLDER{KEPT}, are renamed and kept: "
+        "`rm -r` deletes them"
+    )
+
+
+def _of_others(plan: Plan) -> Iterator[str]:
+    others, services = ", ".join(plan.others), plan.parts.services.values()
+    if not others:
+        return
+    if units := ", ".join(one.name for one in services if isinstance(one, SystemdResource)):
+        yield (
+            f"on {others}, {units} is unblocked and disabled, so that no boot starts it on old "
+            "data; it can be started there by hand"
+        )
+    if any(isinstance(one, ContainerResource) for one in services):
+        yield (
+            f"on {others}, its containers can be started by hand again; they keep the restart "
+            "policy `no`, so that no boot starts them on old data"
+        )
+    for node in plan.down:
+        yield f"{node} is down: it is released when it returns"
+
+
+def kept(plan: Plan) -> Iterator[str]:
+    """The files of the volume."""
+    for node, member in plan.volume.members.items() if plan.volume else ():
+        yield f"the volume's copy stays on {node}; to delete it afterwards: rm {member.path}"
+
+
+def warnings(plan: Plan) -> Iterator[str]:
+    """What the operator may have to do."""
+    for unit in plan.local.not_at_boot:
+        yield f"{unit} does not start at boot on {plan.node}: `systemctl enable {unit}`"
+    for name, policy in plan.local.policies.items():
+        if policy == "no":
+            yield (
+                f"no earlier restart policy of {name} is known, so it does not start at boot: "
+                f"`docker update --restart=unless-stopped {name}`"
+            )
+    moves = not plan.removed and plan.owner not in (None, plan.node)
+    if moves and any(one.local_data for one in plan.parts.services.values()):
+        yield f"its `local_data` on {plan.owner} does not come along: to keep that, run this there"

@@ -1,0 +1,38 @@
+"""Notes of the settings that Holdfast has changed on this node, which `unprotect` restores."""
+
+import os
+from pathlib import Path
+from typing import TypeVar
+from urllib.parse import quote
+
+import msgspec
+
+from holdfast.local import image
+from holdfast.local.files import replace_durably
+
+_Note = TypeVar("_Note", bound=msgspec.Struct)
+
+
+def _file(kind: type[msgspec.Struct], name: str) -> Path:
+    state = Path(os.environ.get("HOLDFAST_STATE") or image.STATE)
+    return state / "recovery" / "changed" / f"{kind.__name__}.{quote(name, safe='@')}"
+
+
+def read(kind: type[_Note], name: str) -> _Note | None:
+    """The note about a unit or a container; None if there is none that can be read."""
+    try:
+        return msgspec.json.decode(_file(kind, name).read_bytes(), type=kind)
+    except (OSError, msgspec.DecodeError):
+        return None
+
+
+def write(name: str, note: msgspec.Struct) -> None:
+    """Durable when it returns. Raises OSError."""
+    file = _file(type(note), name)
+    file.parent.mkdir(exist_ok=True)
+    replace_durably(file, msgspec.json.encode(note))
+
+
+def remove(kind: type[msgspec.Struct], name: str) -> None:
+    """Raises OSError."""
+    _file(kind, name).unlink(missing_ok=True)
