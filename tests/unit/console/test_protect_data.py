@@ -160,12 +160,13 @@ def test_local_data_is_accepted_in_the_file(given):
     assert group.resources["db-1"].local_data == given
 
 
-def test_further_units_start_between_the_folders_and_the_service():
+def test_further_units_start_before_the_service_and_timers_after_it():
     php = replace(FOUND, name="folders", service=SystemdResource(unit="php"))
-    draft = replace(MOVED, found=replace(FOUND, companions=[php]))
+    timer = replace(FOUND, title="a.timer", name="a.timer", service=SystemdResource(unit="a.timer"))
+    draft = replace(MOVED, found=replace(FOUND, companions=[timer, php]))
     step = appended(BASE.text, draft.section(alone=True, managed=False))
     resources = step.cluster.groups["db"].resources
-    assert list(resources)[-3:] == ["folders", "service", "db-1"]
+    assert list(resources)[-4:] == ["folders", "service", "db-1", "a-timer"]
     assert (resources["service"].managed, resources["service"].checks) == (False, [])
 
 

@@ -74,6 +74,9 @@ async def find_whole(service: str, which: "Selection") -> Found:
     """The service with its further units, and all that it writes. Raises HoldfastError."""
     engine = str(Path.cwd() / which.engine) if which.engine else None
     found = await find(service, which.kind, engine)
+    if found.title.endswith(".timer"):
+        cure = "name the service that it belongs to, and give the timer with --with"
+        raise HoldfastError("it is not a service", place=found.title, cure=cure)
     more = {(one := await find(unit, "unit", engine)).title: one for unit in which.units}
     more.pop(found.title, None)
     found = replace(found, companions=list(more.values()))
@@ -94,7 +97,7 @@ class Selection:
     """The options that say what belongs to the service."""
 
     units: Annotated[tuple[str, ...], Parameter(name="--with", negative=())] = ()
-    """A further unit of the service, started before it. May be given several times."""
+    """A further unit of the service, or one of its timers. May be given several times."""
     kind: Sort | None = None
     """The kind of service, if the name matches several."""
     engine: Path | None = None

@@ -13,8 +13,11 @@ import psutil
 
 from holdfast.console.protect import named_paths, processes, questions
 from holdfast.console.protect.draft import Extra, Found, Owners
+from holdfast.console.protect.jobs import jobs_of
 from holdfast.console.protect.processes import below, outermost
+from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.setup import files_of, setup_of
+from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.local import written
 
 RECENT = 7 * 86_400.0
@@ -45,6 +48,19 @@ async def completed(found: Found, leave: Sequence[str]) -> Found:
     setups = [await setup_of(one.service) for one in found.members]
     files = [file for setup in setups for file in files_of(setup)]
     return await asyncio.to_thread(_of_units, found, files, leave)
+
+
+async def jobs(found: Found, folders: Sequence[str]) -> list[str]:
+    """A sentence for each timer and cron job of the service that would not follow its group."""
+    sections = (one.service for one in found.members)
+    units = [one.name for one in sections if isinstance(one, SystemdResource)]
+    try:
+        phrases = await jobs_of(
+            units, list(owners(found, [], []).users), [*found.written, *folders]
+        )
+    except ActionFailed as error:
+        return [f"its timers and cron jobs are not known: {error}"]
+    return [f"{one}, and does not follow the group: see docs/jobs.md" for one in phrases]
 
 
 def _of_units(found: Found, files: list[str], leave: Sequence[str]) -> Found:

@@ -90,7 +90,7 @@ class Found:
     @property
     def members(self) -> list["Found"]:
         """All of its units, in the order of their start."""
-        return [*self.companions, self]
+        return sorted([*self.companions, self], key=lambda one: one.title.endswith(".timer"))
 
 
 class Owners(NamedTuple):

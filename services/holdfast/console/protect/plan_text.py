@@ -13,7 +13,7 @@ def show(console: Console, proposed: Proposed) -> None:
     """What was found, the group, and what speaks against it. A file's name may hold any bytes."""
     draft, found = proposed.draft, proposed.draft.found
     home, *others = draft.nodes
-    titles = [one.title for one in reversed(found.members)]
+    titles = [one.title for one in (found, *found.companions)]
     console.print(f"{' with '.join(titles)} runs on {home}", style="bold")
     ports = sorted({port for one in found.members for port in one.listeners})
     console.print(f"  ports: {', '.join(map(str, ports)) or 'none found'}")

@@ -213,7 +213,7 @@ async def _accounted(
     ]
     accepted = options.local_data or len(draft.nodes) == 1
     problems += [] if accepted else account.undecided
-    warnings = account.undecided if accepted else []
+    warnings = [*account.undecided * accepted, *await accounting.jobs(found, following)]
     if following:
         aliases = await asyncio.to_thread(accounting.aliases, found, following, options.leave)
         aliases = dict(islice(aliases.items(), MOST))

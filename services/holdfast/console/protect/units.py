@@ -27,6 +27,17 @@ async def find_unit(name: str, engine: str | None = None) -> Found | None:
             return None
         properties = await systemd.properties(wanted.name)
     name = properties["Id"]  # not an alias
+    if name.endswith(".timer"):
+        return Found(
+            title=name,
+            name=name,
+            service=SystemdResource(unit=name),
+            running=[unit.invocation],
+            listeners=[],
+            written=[],
+            read=[],
+            restart_takes=0.0,
+        )
     pids = cgroup.named(unit.cgroup).pids()
     _check(name, properties, pids)
     folders, extras = processes.folders(pids)
