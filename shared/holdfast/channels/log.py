@@ -11,6 +11,7 @@ from holdfast.channels.section import ChannelSection
 from holdfast.events import Envelope
 from holdfast.events.sentences import describe
 from holdfast.events.severity import command
+from holdfast.local.disk_reserve import require_near_state
 
 MEANINGS = {"path": "a file, or `-`"}
 DEADLINE = 5.0
@@ -90,4 +91,5 @@ class Log:
             return
         # Unbuffered: one write, so that lines of two writers never mix.
         with Path(self._path).open("ab", buffering=0) as file:
+            require_near_state(Path(self._path), len(text))
             file.write(text)

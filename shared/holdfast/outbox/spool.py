@@ -27,6 +27,8 @@ SEGMENT_BYTES = 1024 * 1024
 ROOM = 2 * SEGMENT_BYTES
 """Of the disk, kept for the current segment: it grows on when others have filled the rest."""
 SPOOL_BYTES = 64 * 1024 * 1024
+RESERVE_LEFT = 0.5
+"""The part of the disk's reserve that a backlog leaves: without room the bus cannot come back."""
 
 
 class _Slot(msgspec.Struct, frozen=True):
@@ -176,6 +178,10 @@ class Spool:
                 disk_reserve.keep(self._file, ROOM)
             if current.size + size <= SEGMENT_BYTES:
                 return current
+        if len(self.segments) > 1 and not self._may_grow():
+            if self.segments[-1].size + size <= ROOM:
+                return self.segments[-1]
+            raise unusable(self.folder, OSError(errno.ENOSPC, os.strerror(errno.ENOSPC)))
         path = self.folder / f"{self._number + 1:08d}.seg"
         file = self._open(path)
         if (
@@ -191,6 +197,12 @@ class Spool:
         self._number += 1
         self.segments.append(Segment(path, 0, 0))
         return self.segments[-1]
+
+    def _may_grow(self) -> bool:
+        try:
+            return disk_reserve.room(self.folder, leaving=RESERVE_LEFT) >= ROOM
+        except OSError as error:
+            raise unusable(self.folder, error) from error
 
     def _open(self, path: Path) -> int:
         try:
