@@ -1,16 +1,17 @@
 """Copies catch up while the volume is not in use, and after they were restored from a snapshot."""
 
 import asyncio
-import shutil
 
 import pytest
 
 from holdfast import clock
 from holdfast.bus.errors import BusTimeout
 from holdfast.bus.store import ensure_streams
+from holdfast.events.system import OperatorRequest
 from holdfast.storage_replication.core.pulse import pulse
 from holdfast.structs import replace
 from holdfast.volumes import VolumeStore
+from tests.support.disks import Snapshot
 from tests.support.volume_agents import WITHIN, hosts
 from tests.support.waiting import until
 
@@ -51,32 +52,18 @@ def shown(host):
     return pulse(host.place, host.agent.record, host.agent.supervisor.state, "", clock.wall_time())
 
 
-class Snapshot:
-    """Of an idle host: its state folder and its data, which is restored in place."""
-
-    def __init__(self, host):
-        self._host, self._data = host, host.disk.read_bytes()
-        self.generation = host.agent.supervisor.state.generation
-        self._folder = host.folder.with_suffix(".snapshot")
-        shutil.copytree(host.folder, self._folder, ignore=shutil.ignore_patterns("*.sock"))
-
-    def restore(self):
-        shutil.rmtree(self._host.folder)
-        shutil.copytree(self._folder, self._host.folder)
-        self._host.disk.write_bytes(self._data)
-
-
 async def restored(alpha, beta, victim):
     """The victim returns without an acknowledged write, and no data path has seen it before."""
     await release(alpha)
     await at_rest(alpha, beta)
-    snapshot = Snapshot(victim)
+    snapshot = Snapshot(victim.folder.with_suffix(".snapshot"), victim.disk, victim.folder)
+    generation = victim.agent.supervisor.state.generation
     await alpha.lead(1)
     await alpha.counts("alpha", "beta")
     await asyncio.to_thread(alpha.write, 9 * MIB, b"later" * 1000)
     await release(alpha)
     await until(
-        lambda: alpha.record.members[victim.node].generation > snapshot.generation,
+        lambda: alpha.record.members[victim.node].generation > generation,
         within=WITHIN,
         what="the record has a later generation",
     )
@@ -143,10 +130,12 @@ async def test_copies_that_missed_writes_catch_up_as_they_return(
         await write_without(alpha, beta, gamma)
         await release(alpha)
         assert alpha.record.in_sync == ["alpha"]
+        before = len(alpha.events)
         beta.start()
         await at_rest(alpha, beta)
         gamma.start()
         await at_rest(alpha, beta, gamma)
+        assert not any(isinstance(one.data, OperatorRequest) for one in alpha.events[before:])
         await gamma.lead(2)
 
 

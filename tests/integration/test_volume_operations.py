@@ -2,7 +2,6 @@
 
 import asyncio
 import os
-import shutil
 import signal
 from collections.abc import AsyncIterator
 
@@ -13,6 +12,7 @@ from holdfast.clock import wall_time
 from holdfast.wire import StatusReply
 from tests.support.cluster import HOSTS, eventually
 from tests.support.cluster_fixture import running
+from tests.support.disks import Snapshot
 from tests.support.documents import DOCS, blocks, run_session
 from tests.support.nbd_client import Client
 from tests.support.volume_cluster import VOLUME, VolumeCluster
@@ -24,14 +24,16 @@ pytestmark = [
     pytest.mark.timeout(300),
 ]
 MIB = 1 << 20
-SMALL, LARGE = 64 * MIB, 256 * MIB
+SMALL, LARGE = 256 * MIB, 320 * MIB
 BLOCK = 4096
 
 
 @pytest_asyncio.fixture(scope="module", loop_scope="module")
 async def cluster(tmp_path_factory: pytest.TempPathFactory) -> AsyncIterator[VolumeCluster]:
     """One cluster for all tests of the module."""
-    made = VolumeCluster(tmp_path_factory.mktemp("o"))
+    made = VolumeCluster(tmp_path_factory.mktemp("o"), size="256MiB")
+    config, section = made.local.config, f"[volumes.{VOLUME}]\n"
+    config.write_text(config.read_text().replace(section, f'{section}resync_max_rate = "32MiB"\n'))
     async with running(made):
         yield made
 
@@ -83,7 +85,7 @@ async def test_a_volume_grows_while_it_is_used(cluster: VolumeCluster) -> None:
         assert client.size == SMALL
     config = cluster.local.config
     async with cluster.observed() as ledger:
-        config.write_text(config.read_text().replace('size = "64MiB"', 'size = "256MiB"'))
+        config.write_text(config.read_text().replace('size = "256MiB"', 'size = "320MiB"'))
         for host in HOSTS:
             old = cluster.send(host, "storage_replication", signal.SIGTERM)
             await cluster.restarted(host, "storage_replication", old)
@@ -116,7 +118,7 @@ async def test_a_volume_grows_while_it_is_used(cluster: VolumeCluster) -> None:
 
 async def test_rot_on_the_primary_survives_a_wrong_repair(cluster: VolumeCluster) -> None:
     owner, other = await both(cluster)
-    rotten = LARGE - 8 * BLOCK
+    rotten = SMALL - 8 * BLOCK
     with cluster.device(owner).open("r+b") as copy:
         os.pwrite(copy.fileno(), b"rot", rotten + 100)
 
@@ -178,7 +180,7 @@ async def test_a_resync_that_is_cut_short_is_undone(cluster: VolumeCluster) -> N
     assert code == 1, said
     await cluster.lead_from("witness")
     await cluster.keep_streams_off(owner)
-    start, length = 64 * MIB, 160 * MIB  # 5 s at the pace at which a resync begins
+    start, length = 64 * MIB, 160 * MIB  # 5 s at `resync_max_rate`
     await fill(cluster, owner, b"old", start, length)
     began = await cluster.kill_host(other)
     await cluster.seen("volume_set_changed", since=began, change="taken_out", member=other)
@@ -212,16 +214,15 @@ async def test_a_resync_that_is_cut_short_is_undone(cluster: VolumeCluster) -> N
     await cluster.audit()
 
 
-# Last: its chain of events goes back in time, too, which the audit rightly calls a fork.
 async def test_a_host_restored_from_a_snapshot_gets_its_copy_anew(cluster: VolumeCluster) -> None:
     """The manual's way for a snapshot too recent to be noticed: the copy is removed first."""
     owner, other = await both(cluster)
     disk = cluster.device(other)
-    state = cluster.local.place(other).state / "storage_replication"
+    # Without the spool: a chain of events that went back would fail the audits of other tests.
+    state = cluster.local.place(other).state / "storage_replication" / VOLUME
     await cluster.lead_from("witness")
     await cluster.kill_host(other)
-    data, files = disk.read_bytes(), cluster.folder / "files"
-    shutil.copytree(state, files, ignore=shutil.ignore_patterns("*.sock"))
+    snapshot = Snapshot(cluster.folder / "snapshot", disk, state)
     began = wall_time()
     await cluster.local.place(other).start()
     async with cluster.observed() as ledger:
@@ -230,10 +231,9 @@ async def test_a_host_restored_from_a_snapshot_gets_its_copy_anew(cluster: Volum
         await cluster.in_sync()
         assert await asyncio.to_thread(ledger.wait_acknowledged, 40, 40)
         await cluster.kill_host(other)
-        assert disk.read_bytes() != data
-        disk.write_bytes(data)
-        shutil.rmtree(state)
-        shutil.copytree(files, state)
+        later = disk.read_bytes()
+        snapshot.restore()
+        assert disk.read_bytes() != later
         code, said = await cluster.command("volume", "members", "remove", VOLUME, other)
         assert code == 0, said
         began = wall_time()

@@ -58,7 +58,9 @@ def _pieces_with_data(descriptor: int) -> Iterator[int]:
 
 
 def _mirror(source: Path, target: Path) -> None:
-    _run("rsync", "--archive", "--sparse", "--delete", "--ignore-times", f"{source}/", target)
+    target.mkdir(exist_ok=True)
+    _run("find", target, "-mindepth", "1", "-delete")
+    _run("cp", "--archive", "--sparse=always", f"{source}/.", target)
 
 
 def _run(*command: str | Path) -> None:
