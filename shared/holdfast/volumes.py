@@ -109,6 +109,10 @@ class VolumeRecord(msgspec.Struct, frozen=True, kw_only=True):
         """Whether the primary must not go on without that member before the record says so."""
         return node in self.in_sync or node in self.following
 
+    def trusted_by(self, node: str) -> list[str]:
+        """The in-sync set without the other copies that have reported going back in time."""
+        return [name for name in self.in_sync if name == node or not self.members[name].stale]
+
 
 class VolumeStore:
     """The bucket `ha_volumes`: one record per volume."""

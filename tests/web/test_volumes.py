@@ -67,6 +67,7 @@ async def test_the_page_follows_a_copy_through_a_resync_and_a_verify(tmp_path: P
         await eventually(under_way, "the bar shows a part of the resync")
         await browser.shows(f"{BETA} .details", " left")
         assert await browser.texts(f"{BETA} .word") == ["resyncing"]
+        await browser.shows(".verdict", "being resynced")
         await browser.picture("resync", height=980)
         await browser.picture("resync-phone", width=375, height=1100, scheme="dark")
         await browser.shows(f"{BETA} .word", "in sync")

@@ -5,6 +5,7 @@ from collections.abc import Iterator
 from rich.markup import escape
 
 from holdfast.client.tables import Table
+from holdfast.events.sentences.words import number
 from holdfast.wire.volumes import Comparing, MemberPulse, VolumePulse, VolumeStatus, split_brain
 
 _OWNED = {"san": "only this node may write", "nas": "mounted here"}
@@ -82,7 +83,7 @@ def details(copy: VolumePulse, seen: MemberPulse | None) -> Iterator[str]:
         who = _OWNED[copy.driver] if copy.role == "primary" else "within reach"
         yield f"{size(copy.size)}, {who}" if copy.size else who
     elif copy.role == "primary" and copy.driver not in _OWNED:
-        use = copy.socket if copy.driver == "drbd" else f"{copy.clients} clients"
+        use = copy.socket if copy.driver == "drbd" else number(copy.clients, "client")
         yield f"{size(copy.size)}, {use}"
     if seen is None:
         return
@@ -102,7 +103,7 @@ def details(copy: VolumePulse, seen: MemberPulse | None) -> Iterator[str]:
 
 
 def _difference(copy: VolumePulse) -> str:
-    ranges = f"{copy.differs} range{'' if copy.differs == 1 else 's'}"
+    ranges = number(copy.differs, "range")
     return (
         f"it differs from the copy on {copy.differs_from} in {ranges}; "
         f"see `holdfast volume repair {copy.volume}`"
@@ -133,14 +134,14 @@ def size(count: int) -> str:
 
 def complaints(statuses: list[VolumeStatus]) -> Iterator[tuple[str, str]]:
     """Everything about volumes that is not as it should be: of which node, and a sentence."""
+    for volume, node in unreported(statuses):
+        yield node, f"volume {volume} on {node} is not heard: it has not reported yet"
     for status in statuses:
         copy, node = status.pulse, status.node
         where = f"volume {copy.volume} on {node}"
         if not status.heard:
             yield node, f"{where} is not heard: the state of that copy is unknown"
             continue
-        if copy.role == "primary":
-            yield from _unknown(statuses, copy)
         if copy.problem:
             yield node, f"{where}: {copy.problem}"
         elif copy.stale:
@@ -172,10 +173,7 @@ def degraded(statuses: list[VolumeStatus]) -> Iterator[str]:
     return (text for _, text in complaints(statuses))
 
 
-def _unknown(statuses: list[VolumeStatus], primary: VolumePulse) -> Iterator[tuple[str, str]]:
-    """Of members whose node never said anything to the leading decider."""
-    reported = {status.node for status in statuses if status.pulse.volume == primary.volume}
-    for member in primary.members:
-        if member.node not in reported:
-            where = f"volume {primary.volume} on {member.node}"
-            yield member.node, f"{where} is not heard: it has not reported yet"
+def unreported(statuses: list[VolumeStatus]) -> list[tuple[str, str]]:
+    """Volume and node of the members that a primary names, and the leading decider never heard."""
+    named = {(one.pulse.volume, member.node) for one in statuses for member in one.pulse.members}
+    return sorted(named - {(one.pulse.volume, one.node) for one in statuses})

@@ -148,7 +148,7 @@ def test_a_snapshot_has_only_the_fields_of_a_copy_that_0_2_0_reads() -> None:
     world = World(cluster())
     raw = encode_snapshot(Snapshot(state=made, voter=world.voters["alpha"], now=NOW))
     (plain,) = msgspec.msgpack.decode(raw)["state"]["nodes"]["alpha"]["volumes"]
-    assert list(plain) == released.split(" ")
+    assert set(plain) <= set(released.split(" "))
     assert decode_snapshot(raw).state.nodes["beta"].volumes == (marked,)
 
 

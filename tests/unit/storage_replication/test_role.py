@@ -9,7 +9,7 @@ import pytest
 
 from holdfast.config.volumes import ReplicatedVolume, VolumeMember
 from holdfast.events import Draft
-from holdfast.storage_replication.control import Done, Order, Promote, State
+from holdfast.storage_replication.control import Demote, Done, Order, Promote, State
 from holdfast.storage_replication.core import membership
 from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.storage_replication.shell.record_store import RecordStore
@@ -35,12 +35,14 @@ class Paths:
         self.ready = asyncio.Event()
         self.ready.set()
         self.told: list[Promote] = []
+        self.demoted = False
 
     async def order(self, make: Callable[[int], Order], *, within: float) -> Done:
         """Kept."""
         order = make(1)
-        assert isinstance(order, Promote)
-        self.told.append(order)
+        if isinstance(order, Promote):
+            self.told.append(order)
+        self.demoted = self.demoted or isinstance(order, Demote)
         return Done(id=1)
 
 
@@ -87,6 +89,18 @@ async def test_a_lost_answer_does_not_lose_what_the_maps_are_of() -> None:
     taking = await role(bucket, paths, "beta")
     await taking.take(3, None)
     assert [one.kept_from for one in paths.told] == [1]
+
+
+@pytest.mark.parametrize("epoch", [1, 2])
+async def test_an_unreported_role_without_clients_ends_unless_the_epoch_rises(epoch: int) -> None:
+    bucket = Bucket()
+    bucket.record = led("alpha", by="alpha", epoch=1)
+    paths = Paths(replace(STATE, primary="alpha"))
+    taking = await role(bucket, paths, "beta")
+    await taking.take(1, None, serve=False)
+    paths.demoted = False
+    await taking.take(epoch, None)
+    assert paths.demoted == (epoch == 1)
 
 
 async def test_nobody_leads_who_does_not_know_where_one_is_that_counts() -> None:

@@ -11,7 +11,7 @@ from holdfast.events import Draft, Health
 from holdfast.events.health import HealthSignal
 from holdfast.storage_replication.control import DataPathEvent, MemberState
 from holdfast.storage_replication.core.pulse import lacking
-from holdfast.storage_replication.engine.ports import MemberLost, MemberSilent
+from holdfast.storage_replication.engine.ports import MemberLost, MemberSilent, ResyncStarted
 from holdfast.storage_replication.shell.replicated.events import publish_event
 from holdfast.storage_replication.shell.replicated.local_copy import local_copy_of
 from holdfast.storage_replication.shell.reports import Reports
@@ -25,7 +25,7 @@ RECORD = VolumeRecord(
 )  # fmt: skip
 
 
-def _happened(number: int, what: MemberSilent | MemberLost) -> DataPathEvent:
+def _happened(number: int, what: MemberSilent | MemberLost | ResyncStarted) -> DataPathEvent:
     return DataPathEvent(number=number, time="2026-01-01T00:00:00Z", epoch=3, what=what)
 
 
@@ -56,6 +56,17 @@ def test_a_loss_after_a_silence_is_of_the_same_incident() -> None:
     publish_event(reports, "v", "alpha", _happened(2, MemberLost("beta", "silent for 5.8 s")))
     signal, lost = drafts
     assert (lost.incident, lost.cause) == (signal.id, signal.id)
+
+
+def test_the_signal_of_a_member_follows_its_loss_and_return() -> None:
+    drafts: list[Draft] = []
+    reports = Reports("alpha", drafts.append, lambda: None)
+    lost, back = MemberLost("beta", "connection lost"), ResyncStarted("beta", 4096, False)
+    for what, reason in (lost, "connection lost"), (back, "being resynced"), (lost, "lost"):
+        publish_event(reports, "v", "alpha", _happened(1, what))
+        reports.member("v", 3, "beta", "it does not have all writes")
+        (signal,) = reports.failing
+        assert (signal.event, signal.reason.endswith(reason)) == (drafts[0].id, True)
 
 
 def test_what_a_primary_says_against_a_member() -> None:

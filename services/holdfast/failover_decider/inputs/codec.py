@@ -17,10 +17,9 @@ from holdfast.failover_decider.core.messages import Effect, Emit, Input
 from holdfast.failover_decider.core.state import State
 from holdfast.lease import VoterState
 from holdfast.wire import MAX_SNAPSHOT_BYTES, Refused, SnapshotReply
+from holdfast.wire.volumes import VolumePulse
 
 MAX_UNPACKED = 16 * 1024 * 1024
-_LATER_OF_COPIES = ("stale", "differs", "differs_from")
-"""Fields of `VolumePulse` that a snapshot has only while they are set."""
 
 
 class UnknownShape(HoldfastError):
@@ -81,6 +80,10 @@ _STORED_NAMES = {kind: name for name, kind in (INPUTS | EFFECTS).items()}
 _decoders = {name: msgspec.msgpack.Decoder(kind) for name, kind in INPUTS.items()}
 _state_decoder = msgspec.msgpack.Decoder(State)
 _snapshot_decoder = msgspec.msgpack.Decoder(Snapshot)
+_COPY_DEFAULTS = {
+    field.name: field.default_factory() if callable(field.default_factory) else field.default
+    for field in msgspec.structs.fields(VolumePulse)
+}
 _encoder = msgspec.msgpack.Encoder()
 # Sets have no order of their own: without this, equal effects could be different bytes.
 _canonical = msgspec.msgpack.Encoder(order="deterministic")
@@ -118,14 +121,20 @@ def decode_state(raw: bytes) -> State:
 
 def encode_snapshot(snapshot: Snapshot) -> bytes:
     """A snapshot without its secrets, and without fields that earlier consoles would refuse."""
-    state = msgspec.structs.replace(without_secrets(snapshot.state), books_fence_wait=msgspec.UNSET)
-    plain = msgspec.msgpack.decode(_encoder.encode(msgspec.structs.replace(snapshot, state=state)))
-    for node in plain["state"]["nodes"].values():
-        for copy in node["volumes"]:
-            del copy["undoes_repairs"]  # no rule reads it
-            for key in [key for key in _LATER_OF_COPIES if not copy[key]]:
-                del copy[key]
-    return _encoder.encode(plain)
+    nodes = {
+        name: msgspec.structs.replace(node, volumes=[_without_defaults(c) for c in node.volumes])
+        for name, node in snapshot.state.nodes.items()
+    }
+    state = msgspec.structs.replace(
+        without_secrets(snapshot.state), nodes=nodes, books_fence_wait=msgspec.UNSET
+    )
+    return _encoder.encode(msgspec.structs.replace(snapshot, state=state))
+
+
+def _without_defaults(copy: VolumePulse) -> dict[str, Any]:
+    """The fields that are set. An earlier console then meets a new one only where it matters."""
+    fields = msgspec.structs.asdict(copy) | {"undoes_repairs": False}  # no rule reads it
+    return {name: value for name, value in fields.items() if value != _COPY_DEFAULTS[name]}
 
 
 def decode_snapshot(raw: bytes) -> Snapshot:

@@ -360,3 +360,8 @@ class State(Message, frozen=True, kw_only=True, tag="state"):
     def leads(self) -> bool:
         """Whether the copy is a primary, with clients or without."""
         return self.role == "primary" or self.resync_only
+
+    @property
+    def streaming(self) -> list[str]:
+        """Of a primary: the members that have everything, sorted."""
+        return sorted(name for name, one in self.members.items() if one.phase == "streaming")

@@ -52,7 +52,7 @@ def pulse(
         record=record.epoch if record else 0,
         size=record.size if record else 0,
         frozen=state.frozen[:200] if state else "",
-        in_sync=_in_sync(record, node) if record else [],
+        in_sync=record.trusted_by(node) if record else [],
         following=record.following if record else [],
         members=[
             _member(name, one, _behind_since(record, name), now)
@@ -63,11 +63,6 @@ def pulse(
         socket=str(copy.socket) if served else "",
         export=volume if served else "",
     )
-
-
-def _in_sync(record: VolumeRecord, node: str) -> list[str]:
-    """Without the other copies that have reported going back in time."""
-    return [name for name in record.in_sync if name == node or not record.members[name].stale]
 
 
 def copy_status(record: VolumeRecord | None, node: str, now: str) -> CopyStatus:

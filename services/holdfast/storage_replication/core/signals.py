@@ -2,6 +2,7 @@
 
 from dataclasses import dataclass, replace
 
+from holdfast import structs
 from holdfast.events import Draft, Health, Layer
 from holdfast.events.fields import volume_entity
 from holdfast.events.health import HealthSignal
@@ -73,6 +74,14 @@ class Signals:
             instance=instance,
         )
         return replace(self, failing=(*others, summary)), draft
+
+    def reword(self, volume: str, probe: str, reason: str) -> "Signals":
+        """Replace the reason of a signal. Its state is the same, so there is no event."""
+        known = self.of(volume, probe)
+        failing = tuple(
+            structs.replace(s, reason=reason) if s is known else s for s in self.failing
+        )
+        return replace(self, failing=failing)
 
     def of(self, volume: str, probe: str) -> SignalSummary | None:
         """What is wrong with a volume as that probe sees it."""

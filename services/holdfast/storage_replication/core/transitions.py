@@ -124,8 +124,7 @@ def complete(record: VolumeRecord, node: str, epoch: int, members: list[str]) ->
 
 def go_on(record: VolumeRecord, node: str) -> None:
     """The primary's disk failed at this very epoch, and it would go on. Raises ChangeRefused."""
-    whole = (name for name in record.in_sync if not record.members[name].stale)
-    others = ", ".join(name for name in whole if name != node)
+    others = ", ".join(name for name in record.trusted_by(node) if name != node)
     if others:
         raise ChangeRefused(
             f"its disk has failed since it was promoted: it may lack what {others} has",

@@ -59,6 +59,13 @@ class Reports:
         )
         return self.publish(record.volume, data, cause)
 
+    def member_changed(self, record: VolumeRecord, node: str, change: str, member: str) -> None:
+        """As `set_changed`, caused by the member's signal, which is raised if there is none."""
+        cause = self.member(record.volume, record.epoch, member, "it does not have all writes")
+        self.set_changed(record, node, change, member, cause)
+        if change == "taken_in":
+            self.member(record.volume, record.epoch, member, "")
+
     def observe(self, seen: Observation, problem: str) -> Cause | None:
         """One look; where its signal stands, if it is or just became not ok, or ok again."""
         before = self.signals.of(seen.volume, seen.probe)
@@ -84,6 +91,10 @@ class Reports:
             ),
             problem,
         )
+
+    def reword(self, volume: str, member: str, reason: str) -> None:
+        """Give a member's signal, if there is one, the reason that pulses carry from now on."""
+        self.signals = self.signals.reword(volume, ProbeName.REPLICA.of(member), reason[:1000])
 
     def only_members(self, volume: str, epoch: int, members: Collection[str]) -> None:
         """What is known of others ends: they were removed."""

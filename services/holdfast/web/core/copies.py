@@ -1,7 +1,5 @@
 """The table of the volumes' copies, in the words of `holdfast volume status`."""
 
-from collections.abc import Iterator
-
 import msgspec
 
 from holdfast.client import volume_view
@@ -29,7 +27,11 @@ class Copy(msgspec.Struct, frozen=True, kw_only=True):
 
 def copies(statuses: list[VolumeStatus]) -> list[Copy]:
     """By volume and node. Volumes with a copy that needs attention come first."""
-    rows = [_copy(statuses, one) for one in (*statuses, *_unreported(statuses))]
+    unreported = (
+        VolumeStatus(node=node, heard=False, pulse=_unknown(volume))
+        for volume, node in volume_view.unreported(statuses)
+    )
+    rows = [_copy(statuses, one) for one in (*statuses, *unreported)]
     troubled = {row.volume for row in rows if row.tone != "ok"}
     return sorted(rows, key=lambda row: (row.volume not in troubled, row.volume, row.node))
 
@@ -51,13 +53,6 @@ def _copy(statuses: list[VolumeStatus], status: VolumeStatus) -> Copy:
         details=list(volume_view.details(pulse, seen)),
         share=None if work is None else round(work.done / work.total, 3) if work.total else 1.0,
     )
-
-
-def _unreported(statuses: list[VolumeStatus]) -> Iterator[VolumeStatus]:
-    """Members that a primary names, and whose node this leading decider has never heard."""
-    named = {(one.pulse.volume, member.node) for one in statuses for member in one.pulse.members}
-    for volume, node in named - {(one.pulse.volume, one.node) for one in statuses}:
-        yield VolumeStatus(node=node, heard=False, pulse=_unknown(volume))
 
 
 def _unknown(volume: str) -> VolumePulse:

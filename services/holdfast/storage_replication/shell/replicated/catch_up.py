@@ -18,10 +18,11 @@ from holdfast.storage_replication.shell.record_store import RecordStore
 from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
 from holdfast.storage_replication.shell.replicated.role import Role, reachable
 from holdfast.storage_replication.shell.replicated.supervisor import Supervisor
+from holdfast.timing import backoff
 from holdfast.volumes import VolumeRecord
 
-LOOK_EVERY = 1.0
-"""Seconds."""
+LOOK_EVERY, LOOK_AT_LEAST_EVERY = 1.0, 8.0
+"""Seconds. The pause grows while the members that are behind are unreachable."""
 PAUSES = (5.0, 10.0, 30.0, 60.0)
 """Seconds before an attempt: the first lets a move of the group finish, and the others follow
 attempts that left a member behind."""
@@ -40,8 +41,7 @@ def behind(record: VolumeRecord, state: State, now: str) -> list[str]:
         if name != state.member and one.instance and name not in record.went_back
     }
     if state.resync_only:
-        done = {name for name, one in state.members.items() if one.phase == "streaming"}
-        return [name for name in others if name not in done]
+        return [name for name in others if name not in state.streaming]
     return [name for name, one in others.items() if one.stale or name not in record.in_sync]
 
 
@@ -60,7 +60,7 @@ class CatchUp:
         self._copy, self._record_store, self._supervisor = copy, record_store, supervisor
         self._role, self._lock, self._in_use = role, lock, in_use
         self._news = asyncio.Event()
-        self._attempts = 0
+        self._attempts = self._unanswered = 0
         self._since = clock.monotonic()
         """When the volume was last in use, or the last attempt ended."""
 
@@ -70,7 +70,7 @@ class CatchUp:
 
     def postpone(self) -> None:
         """The volume's group has just used it."""
-        self._attempts, self._since = 0, clock.monotonic()
+        self._attempts, self._unanswered, self._since = 0, 0, clock.monotonic()
 
     async def run(self) -> None:
         """Until cancelled."""
@@ -82,7 +82,7 @@ class CatchUp:
                 continue
             names = behind(record, state, clock.wall_time())
             if not names and not state.resync_only:
-                self._attempts = 0
+                self._attempts = self._unanswered = 0
                 continue
             try:
                 if state.resync_only:
@@ -91,15 +91,19 @@ class CatchUp:
                     await self._begin_if_due(record, state, names)
             except HoldfastError as error:
                 _log.warning("volume %s does not catch up yet: %s", record.volume, error.problem)
-            await asyncio.sleep(LOOK_EVERY)
+            await asyncio.sleep(backoff(LOOK_EVERY, LOOK_AT_LEAST_EVERY, self._unanswered))
 
     def _due(self) -> bool:
         pause = PAUSES[min(self._attempts, len(PAUSES) - 1)]
         return not self._in_use() and clock.monotonic() >= self._since + pause
 
     async def _begin_if_due(self, record: VolumeRecord, state: State, names: list[str]) -> None:
-        if not self._due() or not await reachable(self._copy, names):
+        if not self._due():
             return
+        if not await reachable(self._copy, names):
+            self._unanswered += 1
+            return
+        self._unanswered = 0
         if not state.version:
             self._supervisor.replace_earlier = True
             return

@@ -72,18 +72,19 @@ class Role:
         self._copy, self._volume = copy, copy.volume
         self._record_store, self._supervisor, self._reports = record_store, supervisor, reports
         self._valid_until, self._void = valid_until, void
-        self._resync_only = False
-        """The last promotion was without clients; the data path may not have reported that yet."""
 
     async def take(self, epoch: int, cause: Cause | None, *, serve: bool = True) -> None:
         """Become the primary; without `serve`, only to resync the other copies. Raises
         HoldfastError: it is none then."""
         state = await self._healthy()
-        if state.resync_only or self._resync_only:
-            await self.leave(INTERRUPT_WITHIN)  # the earlier role must ask for nothing more
+        seen = self._record_store.record(self._volume)
+        # A role without clients may not be reported yet. The record refuses its later requests
+        # only if the epoch rises.
+        same_epoch = seen is not None and seen.epoch == epoch
+        if state.resync_only or (same_epoch and state.role == "replica"):
+            await self.leave(INTERRUPT_WITHIN)
             state = await self._healthy()
         self._void()
-        self._resync_only = not serve
         record, kept_from = await self._recorded(epoch, state, cause)
         client = self._supervisor.client
         if client is None:
@@ -182,7 +183,6 @@ class Role:
     async def leave(self, deadline: float = DEMOTE_WITHIN - 1.0) -> list[str]:
         """On return nothing is served here; the async members that have everything. Raises
         DataPathFailed if that is not sure. `deadline`: seconds for the last flush."""
-        self._resync_only = False
         client = self._supervisor.client
         if client is None:
             await self._end_unheard()
@@ -215,7 +215,8 @@ class Role:
 
     async def complete(self, epoch: int, members: list[str], cause: Cause | None) -> None:
         """Nothing is written any more, so async members that have everything are in sync: whoever
-        is promoted next loses nothing. If it cannot be recorded, only an operator promotes them."""
+        is promoted next loses nothing. If it cannot be recorded, only an operator promotes them.
+        Without a `cause`, each member's signal is the cause."""
         if not members:
             return
         node = self._copy.node
@@ -228,9 +229,11 @@ class Role:
         except HoldfastError as error:
             _log.warning("volume %s: %s has all, unrecorded: %s", self._volume, members, error)
             return
-        cause = cause or self._reports.asked(self._volume, "configuration", "resync_volume")
         for member in members:
-            self._reports.set_changed(record, node, "taken_in", member, cause)
+            if cause is None:
+                self._reports.member_changed(record, node, "taken_in", member)
+            else:
+                self._reports.set_changed(record, node, "taken_in", member, cause)
 
 
 def _require_known(copy: LocalCopy, record: VolumeRecord) -> None:

@@ -16,7 +16,7 @@ from holdfast.storage_replication.shell.record_store import ChangeUnknown, Recor
 from holdfast.storage_replication.shell.replicated.client import Client
 from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
 from holdfast.storage_replication.shell.replicated.supervisor import Supervisor
-from holdfast.storage_replication.shell.reports import Cause, Reports
+from holdfast.storage_replication.shell.reports import Reports
 from holdfast.structs import replace
 from holdfast.volumes import VolumeRecord
 
@@ -116,7 +116,8 @@ class SetChanges:
         except (ChangeRefused, ChangeUnknown) as error:
             return Answer(ask=ask.ask, agreed=False, reason=error.problem)
         if record != before[0]:
-            self._publish(record, ask)
+            change = "taken_out" if ask.change == "take_out" else "taken_in"
+            self._reports.member_changed(record, node, change, ask.member)
         return Answer(ask=ask.ask, agreed=True)
 
     def _require_asked(self, question: _Question) -> None:
@@ -134,13 +135,3 @@ class SetChanges:
         state = self._supervisor.state
         known = state.members.get(member) if state is not None else None
         return max(known.lag_seconds, known.silent) if known is not None else 0.0
-
-    def _publish(self, record: VolumeRecord, ask: Ask) -> None:
-        """With the signal about that member as its cause; there is one, or there is now."""
-        cause: Cause | None = self._reports.member(
-            self._volume, ask.epoch, ask.member, "it does not have all writes"
-        )
-        change = "taken_out" if ask.change == "take_out" else "taken_in"
-        self._reports.set_changed(record, self._node, change, ask.member, cause)
-        if change == "taken_in":
-            self._reports.member(self._volume, ask.epoch, ask.member, "")

@@ -11,7 +11,7 @@ from holdfast import clock
 from holdfast.config.model import ClusterFile
 from holdfast.errors import HoldfastError
 from holdfast.kinds.filesystem.section import mounting
-from holdfast.storage_replication.control import DataPathEvent, Repair, State, Verify
+from holdfast.storage_replication.control import DataPathEvent, Repair, Verify
 from holdfast.storage_replication.core import differences
 from holdfast.storage_replication.core.recoveries import Recoveries
 from holdfast.storage_replication.core.transitions import ChangeRefused
@@ -113,7 +113,7 @@ class Verification:
                 "it is being compared or repaired already",
                 "wait until that has ended: `holdfast volume status` shows how far it is",
             )
-        job = _Job(client, state.epoch, _streaming(state), cause)
+        job = _Job(client, state.epoch, state.streaming, cause)
         if isinstance(request, RepairVolume):
             named = request.source
             job.repair = Repair(id=0, source=request.source, undo=request.undo)
@@ -124,7 +124,7 @@ class Verification:
         if named not in ("", self._node, *state.members):
             raise self._refused(f"{named} is not a member", "see `holdfast volume status`")
         alone = not job.members and not job.undoes
-        if alone or named not in ("", self._node, *_streaming(state)):
+        if alone or named not in ("", self._node, *state.streaming):
             who = "no other copy is" if named in ("", self._node) else f"{named} is not"
             raise self._refused(f"{who} in sync", "wait: `holdfast volume status --wait`")
         if job.repair is not None and not state.version:
@@ -196,10 +196,10 @@ class Verification:
         every = differences.period(record, self._agent.copy.config.verify_every)
         resyncs = any(member.resync for member in state.members.values())
         free = not (resyncs or self._node_busy()) and now >= self._not_before
-        if free and _streaming(state) and differences.due(record, every, clock.wall_time()):
+        if free and state.streaming and differences.due(record, every, clock.wall_time()):
             self._not_before = now + min(every, AGAIN_AFTER)
             try:
-                await self._start(_Job(client, state.epoch, _streaming(state), None))
+                await self._start(_Job(client, state.epoch, state.streaming, None))
             except HoldfastError as error:
                 _log.warning("the verify of %s has not begun: %s", record.volume, error)
 
@@ -209,7 +209,7 @@ class Verification:
         marks = differences.suspects(self._node, found)
         await self._record(partial(differences.note, compared=[self._node, *found], marks=marks))
         state = self._agent.supervisor.state
-        if state is not None and found.keys() >= set(_streaming(state)):
+        if state is not None and found.keys() >= set(state.streaming):
             await self._record(lambda record: replace(record, verified_at=clock.wall_time()))
         ended = job is not None and job.left == [result.member]
         data = events.verified(
@@ -296,7 +296,3 @@ class Verification:
 
     def _refused(self, problem: str, cure: str) -> ChangeRefused:
         return ChangeRefused(problem, place=f"volume {self._agent.volume}", cure=cure)
-
-
-def _streaming(state: State) -> list[str]:
-    return sorted(name for name, member in state.members.items() if member.phase == "streaming")
