@@ -38,6 +38,7 @@ nav:
       - docs/uninstall.md
   - Protect:
       - A running service: docs/protect.md
+      - docs/applications.md
       - Stop protecting it: docs/unprotect.md
       - Resources: docs/resources.md
       - Kinds:
@@ -123,6 +124,7 @@ nav:
           - docs/evidence/volumes-proof.md
           - Drills: docs/evidence/drills.md
           - docs/evidence/year.md
+          - docs/evidence/applications.md
           - docs/evidence/causes.md
       - Benchmarks:
           - Failover: docs/benchmarks/failover.md

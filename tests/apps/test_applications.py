@@ -1,0 +1,53 @@
+"""Each application through the scenario: `make apps`."""
+
+import contextlib
+import os
+from collections.abc import Iterator
+
+import pytest
+
+from tests.apps import results
+from tests.apps.applications import APPLICATIONS
+from tests.apps.scenario import Scenario, prepare
+from tests.apps.site import Site, opened
+
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(3600)]
+
+
+class Sites(contextlib.ExitStack):
+    """One site serves one application after the other, until a failure leaves it unusable."""
+
+    def __init__(self, folders: pytest.TempPathFactory) -> None:
+        super().__init__()
+        self._folders, self._site = folders, None
+
+    @contextlib.contextmanager
+    def lent(self) -> Iterator[Site]:
+        with self.pop_all() as stack:
+            site, self._site = self._site, None
+            if site is None:
+                site = stack.enter_context(opened(self._folders.mktemp("site")))
+                prepare(site)
+            yield site
+            self._site = site
+            self.enter_context(stack.pop_all())
+
+
+@pytest.fixture(scope="module")
+def sites(tmp_path_factory):
+    with Sites(tmp_path_factory) as made:
+        yield made
+
+
+@pytest.mark.parametrize("name", APPLICATIONS)
+def test_no_promised_write_is_lost(name, sites):
+    result = results.Result()
+    with sites.lent() as site:
+        scenario = Scenario(site, APPLICATIONS[name](), result)
+        try:
+            scenario.play()
+        finally:
+            result.load = round(os.getloadavg()[1], 1)
+            if os.environ.get("CI") != "true":
+                results.keep(name, result)
+        scenario.remove()
