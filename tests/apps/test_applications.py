@@ -14,28 +14,29 @@ from tests.apps.site import Site, opened
 pytestmark = [pytest.mark.apps, pytest.mark.timeout(3600)]
 
 
-class Sites(contextlib.ExitStack):
+class Sites:
     """One site serves one application after the other, until a failure leaves it unusable."""
 
     def __init__(self, folders: pytest.TempPathFactory) -> None:
-        super().__init__()
+        self.kept = contextlib.ExitStack()
         self._folders, self._site = folders, None
 
     @contextlib.contextmanager
     def lent(self) -> Iterator[Site]:
-        with self.pop_all() as stack:
+        with self.kept.pop_all() as stack:
             site, self._site = self._site, None
             if site is None:
                 site = stack.enter_context(opened(self._folders.mktemp("site")))
                 prepare(site)
             yield site
             self._site = site
-            self.enter_context(stack.pop_all())
+            self.kept.enter_context(stack.pop_all())
 
 
 @pytest.fixture(scope="module")
 def sites(tmp_path_factory):
-    with Sites(tmp_path_factory) as made:
+    made = Sites(tmp_path_factory)
+    with made.kept:
         yield made
 
 
