@@ -16,7 +16,7 @@ from holdfast.client.findings import degradations
 from holdfast.config.live import fixed
 from holdfast.console import cli
 from holdfast.console.config import copies
-from holdfast.console.deploy import bundle, cluster_file, installer, remote
+from holdfast.console.deploy import bundle, cluster_file, installer, remote, rollout
 from holdfast.console.deploy.bundle import read_package
 from holdfast.console.deploy.drivers import driver_for
 from holdfast.console.deploy.flags import Fencing
@@ -267,6 +267,17 @@ async def test_a_step_runs_with_a_python_that_is_new_enough(
     else:
         with pytest.raises(HoldfastError, match=r"no Python 3\.11"):
             await step
+
+
+async def test_all_machines_without_python_are_named_with_the_install_command(
+    tmp_path, monkeypatch
+):
+    (tmp_path / "ssh").write_text('#!/bin/sh\nfor last; do :; done; exec /bin/sh -c "$last"\n')
+    (tmp_path / "ssh").chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    machines = [remote.Remote(name, "127.0.0.1", "root") for name in ("alpha", "beta")]
+    with pytest.raises(remote.NoAnswer, match=r"(?s)alpha, beta: has no Python.*apt-get.*dnf"):
+        await rollout._all(one.run(installer.prune) for one in machines)
 
 
 async def test_a_step_runs_where_holdfast_is_not_installed(tmp_path, monkeypatch):

@@ -57,6 +57,14 @@ class Systemd:
     def __init__(self, package: Path | None) -> None:
         self._package = read_package(package) if package else None
 
+    async def require(self, place: Place, *, upgrade: bool) -> None:
+        """Refuses a machine that lacks what `provide` needs. Changes nothing."""
+        found, package = place.found, self._package
+        if package is None or (found["environment"] and found["text"] and not upgrade):
+            return
+        if not any(one.startswith(package["release"]) for one in found["releases"]):
+            await place.remote.run(installer.require_python, list(package["wheels"]))
+
     async def provide(self, place: Place, *, upgrade: bool, host: bool) -> str:
         """The environment that the place is to run, installed if need be."""
         found, package = place.found, self._package
@@ -100,6 +108,9 @@ class Compose:
         self._home, self._image = home, image
         self._settings = replace(home.settings(), image=image)
         self._settings.check(image_flag=image)
+
+    async def require(self, place: Place, *, upgrade: bool) -> None:
+        """`inspect_machine` has checked the engine."""
 
     async def provide(self, place: Place, *, upgrade: bool, host: bool) -> str:
         """The image that the place is to run, pulled if need be."""

@@ -103,17 +103,25 @@ def _environment() -> str:
     return program[1] if program else ""
 
 
+def require_python(wheels: list[str]) -> str:
+    """The Python for wheels of these names. Refuses one that cannot make an environment."""
+    # Where several Pythons are installed, take the one that the wheels were built for.
+    built_for = re.search(r"-cp3(\d+)-cp3\1-", " ".join(wheels))
+    python = (shutil.which(f"python3.{built_for[1]}") if built_for else None) or sys.executable
+    if not run(python, "-I", "-c", "import venv, ensurepip; print('found')", codes=(0, 1)):
+        name = Path(python).resolve().name
+        cure = f"run `apt-get install {name}-venv` there, or `dnf install {name}-pip`"
+        raise Failed(f"{name} cannot make an environment: its venv module is missing", cure)
+    return python
+
+
 def install(package: Package, release: str, host: bool) -> None:
     """A Python environment beside those that are there."""
     environment = RELEASES / release
     if (environment / "complete").exists() and holdfast_starts(environment):
         return
     _require_room()
-    # Where several Pythons are installed, take the one that the wheels were built for.
-    built_for = re.search(r"-cp3(\d+)-cp3\1-", " ".join(package["wheels"]))
-    python = (shutil.which(f"python3.{built_for[1]}") if built_for else None) or sys.executable
-    cure = "install Python's venv module (Debian: python3-venv), or free space"
-    run("nice", python, "-m", "venv", "--clear", environment, cure=cure)
+    run("nice", require_python(list(package["wheels"])), "-m", "venv", "--clear", environment)
     names = {wheel.partition("-")[0] for wheel in package["wheels"]}
     extras = [extra for extra, sign in _EXTRAS.items() if sign in names or len(names) == 1]
     wanted = ",".join([*extras, "host"] if host else extras)
@@ -215,7 +223,10 @@ def _check_machine(manifest: Manifest, environment: str) -> None:
 
 def _check_fencing(file: Path, environment: str) -> None:
     command = (f"{environment}/bin/holdfast", "config", "check", "--json", file)
-    cure = "install it on every voter (Debian: fence-agents)"
+    cure = (
+        "install it on every voter; the usual agents come with `apt-get install fence-agents`, "
+        "or `dnf install fence-agents-all`"
+    )
     judge_fencing(run(*command, codes=(0, 2)), STATE, cure)
 
 

@@ -4,6 +4,7 @@ import asyncio
 import contextlib
 import inspect
 import json
+import re
 import shlex
 from collections.abc import Callable
 from dataclasses import dataclass
@@ -33,7 +34,13 @@ for name, source in {[(one.__name__, inspect.getsource(one)) for one in _MODULES
 sys.modules[{steps.__name__!r}].serve()"""
 _OPTIONS = ("-T", "-oBatchMode=yes", "-oConnectTimeout=30", "-oServerAliveInterval=15")
 _LOADER = "import json, sys; exec(json.loads(sys.stdin.readline()))"
-_TOO_OLD = ["has no Python 3.11 or later", "install one (RHEL 9: `dnf install python3.12`)"]
+_TOO_OLD = [
+    "has no Python 3.11 or later",
+    "run `apt-get install python3-venv` there (Debian 12, Ubuntu 24.04 or later), "
+    "or `dnf install python3.12 python3`",
+]
+_NO_PYTHON = re.compile(r"python3: (command )?not found|not found: python3|No module named 'json'")
+"""From a shell or sudo; the last from Debian's python3-minimal."""
 # RHEL 9 keeps python3 at 3.9, and calls newer ones python3.N. One line, for any login shell.
 _CHOOSER = (
     "import os, shutil, sys; "
@@ -104,4 +111,6 @@ class Remote:
             await ssh.wait()
 
     def _no_answer(self, why: str) -> NoAnswer:
+        if _NO_PYTHON.search(why):
+            return NoAnswer(_TOO_OLD[0], place=self.place, cure=_TOO_OLD[1])
         return NoAnswer(f"no answer over ssh: {why}", place=self.place, cure=self.cure)

@@ -176,6 +176,7 @@ class Rollout:
             if machine.WORKLOADS in place.stale and not (upgrade and self._options.move):
                 place.stale.remove(machine.WORKLOADS)
 
+        await _all(self.driver.require(place, upgrade=upgrade) for place in self.places)
         # A command that is resumed meets this text on some places, and nobody has signed it.
         copies.note_seen(self.home.path, machine.as_bytes(self.text))
         await self._on_each("preparing", one, self.places)
@@ -429,8 +430,20 @@ def _votes(place: Place, text: str) -> bool:
 async def _all(steps: Iterable[Awaitable[T]]) -> list[T]:
     """Side by side, and each to its end: a step would go on there if its ssh were ended."""
     results = []
-    for outcome in await asyncio.gather(*steps, return_exceptions=True):
+    outcomes = await asyncio.gather(*steps, return_exceptions=True)
+    for outcome in outcomes:
         if isinstance(outcome, BaseException):
-            raise outcome
+            raise _with_all_places(outcome, outcomes)
         results.append(outcome)
     return results
+
+
+def _with_all_places(error: BaseException, outcomes: Iterable[object]) -> BaseException:
+    """The error, naming every place that has the same one, so that one round cures them all."""
+    if not isinstance(error, HoldfastError):
+        return error
+    errors = (one for one in outcomes if isinstance(one, HoldfastError))
+    places = [one.place for one in errors if (one.problem, one.cure) == (error.problem, error.cure)]
+    if len(set(places)) == 1 or type(error) not in (HoldfastError, NoAnswer):
+        return error
+    return type(error)(error.problem, place=", ".join(places), cure=error.cure)
