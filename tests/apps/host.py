@@ -19,7 +19,7 @@ from tests.support import lab
 
 WITHIN = 300.0
 INSTALL_WITHIN = 1200.0
-_EXT4_IOC_SHUTDOWN, _WITHOUT_FLUSH = 0x8004587D, struct.pack("I", 2)
+_EXT4_IOC_SHUTDOWN, _WITH_FLUSH, _WITHOUT_FLUSH = 0x8004587D, 0, 2
 # The disk is mounted in the host's own namespace only, so that the mount ends with the host.
 _MOUNT = """
 mount -o loop "${1%/*}/disk.img" "$1"
@@ -84,6 +84,7 @@ class DebianHost(ContainerHost):
     def disk_mounted(self) -> Iterator[Path]:
         """The files of a host that is off."""
         assert not self.powered
+        self._await_disk()
         # In another process's mounts, which no host that boots meanwhile can inherit.
         script = 'mount -o loop "$0" "$1"; echo mounted; read _ || umount "$1"'
         argv = ["unshare", "--mount", "sh", "-ec", script, self._image, self.root]
@@ -95,6 +96,19 @@ class DebianHost(ContainerHost):
                 yield self.root
             finally:
                 self.root = mount_point
+
+    def switch_on(self) -> None:
+        self._await_disk()
+        super().switch_on()
+
+    def cut_power(self) -> None:
+        """`powered` is false once nothing runs. The kernel takes some seconds more to clean up."""
+        with self._switch:
+            if self._guest is not None:
+                self._on_ports("set", "nomaster")
+                (self._cgroup / "cgroup.kill").write_text("1")
+            self.powered = False
+            super().cut_power()
 
     def booted(self) -> None:
         """Wait until root is logged in. All commands share that connection."""
@@ -161,15 +175,16 @@ class DebianHost(ContainerHost):
             self._login.wait()
             self._login = None
         if self._disk_root is not None:
-            # What no process has synced, and the kernel has not yet written by itself, is lost.
-            fcntl.ioctl(self._disk_root, _EXT4_IOC_SHUTDOWN, _WITHOUT_FLUSH)
+            # Without power, what neither a process nor the kernel has synced is lost. Before a
+            # reboot, systemd would sync, but leaves that out in a container.
+            how = _WITH_FLUSH if self.powered else _WITHOUT_FLUSH
+            fcntl.ioctl(self._disk_root, _EXT4_IOC_SHUTDOWN, struct.pack("I", how))
             os.close(self._disk_root)
             self._disk_root = None
         super()._release_mounts()
 
-    def _end(self) -> None:
+    def _await_disk(self) -> None:
         with self._switch:
-            super()._end()
             deadline = time.monotonic() + WITHIN
             while self._image.exists() and _attached(self._image):
                 assert time.monotonic() < deadline, f"the disk of {self.name} stays in use"

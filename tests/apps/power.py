@@ -19,9 +19,8 @@ def switch(hosts: Mapping[str, DebianHost], switched_off: list[str]) -> Iterator
     class Handler(BaseHTTPRequestHandler):
         def do_PUT(self) -> None:
             _, plug, action = self.path.split("/")
-            if action == "off":
-                if hosts[plug].powered:
-                    switched_off.append(plug)
+            if action == "off" and hosts[plug].powered:
+                switched_off.append(plug)
                 hosts[plug].cut_power()
             with contextlib.suppress(OSError):  # the sender has lost its power
                 self.send_response_only(200)

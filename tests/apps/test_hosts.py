@@ -37,4 +37,8 @@ def test_deploy_names_what_is_missing_and_the_first_example_fails_over(tmp_path)
         site.until("beta serves", lambda: served_by() == "beta")
         site.alpha.boot()
         assert site.alpha.run("touch unsynced; cat synced unsynced") == "kept\n"
+        site.alpha.run("echo kept >unsynced")
+        site.alpha.shut_down(within=300)
+        site.alpha.boot()
+        assert site.alpha.run("cat unsynced") == "kept\n"
         site.desk.status()
