@@ -115,8 +115,8 @@ def _neighbours(uids: frozenset[int], own: Sequence[int]) -> Iterator[str]:
     units = dict[str, int]()
     for process in psutil.process_iter(["uids"]) if uids else ():
         if (ids := process.info["uids"]) and ids.real in uids:
-            units[processes.unit_of(process.pid)] = ids.real
-    for unit in sorted(units.keys() - {"", *map(processes.unit_of, own)}):
+            units[processes.service_of(process.pid)] = ids.real
+    for unit in sorted(units.keys() - {"", *map(processes.service_of, own)}):
         with contextlib.suppress(KeyError):
             user = pwd.getpwuid(units[unit]).pw_name
             yield f"{unit} also runs as {user}: if it belongs to the service, add --with {unit}"

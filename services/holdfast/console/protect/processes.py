@@ -2,7 +2,6 @@
 
 import contextlib
 import os
-import re
 import socket
 from collections.abc import Iterable, Iterator
 from pathlib import Path, PurePosixPath
@@ -11,6 +10,7 @@ import psutil
 
 from holdfast.console.protect.draft import Extra, Listener
 from holdfast.errors import HoldfastError
+from holdfast.kinds.folders.inspecting import unit_of
 from holdfast.local import written
 
 _DATA = ("/var/lib", "/var/spool", "/srv")
@@ -74,14 +74,11 @@ def commands(pids: Iterable[int]) -> str:
     return "\n".join(found)
 
 
-def unit_of(pid: int) -> str:
+def service_of(pid: int) -> str:
     """The system service that a process belongs to; empty if there is none."""
     with contextlib.suppress(OSError):
-        groups = Path(f"/proc/{pid}/cgroup").read_text("utf-8", "replace")
-        if found := re.search(
-            r"(?m)^0::/system\.slice/(?:[^/]+\.slice/)*([^/]+?\.service)\b", groups
-        ):
-            return found[1]
+        unit = unit_of(Path(f"/proc/{pid}/cgroup").read_text("utf-8", "replace"))
+        return unit if unit.endswith(".service") else ""
     return ""
 
 
