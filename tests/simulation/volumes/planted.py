@@ -157,6 +157,26 @@ def undo_after_the_overwrite() -> Any:
     return patch.object(UndoLog, "save", save)
 
 
+def overwritten_while_the_next_batch_is_saved() -> Any:
+    """Frames go on during a save, also those whose old content that save holds."""
+    real = replica.Replica._ready
+
+    def ready(self: Any, frame: Any) -> bool:
+        saving = self._gate.preparing and self.disk.ready(frame.offset, frame.length or 1)
+        return saving or real(self, frame)
+
+    return patch.object(replica.Replica, "_ready", ready)
+
+
+def frame_overtakes_those_that_wait_for_a_batch() -> Any:
+    """A frame that needs no preparation is taken at once."""
+
+    def must_queue(self: Any, frame: Any) -> bool:
+        return bool(self._gate.closed or self._resting or not self._ready(frame))
+
+    return patch.object(replica.Replica, "_must_queue", must_queue)
+
+
 def resync_does_not_wait_for_a_flush() -> Any:
     """The record counts on a member that has it all in memory only."""
 
@@ -401,6 +421,8 @@ BUGS: tuple[Bug, ...] = (
     epoch_not_stored,
     superblock_not_synced,
     undo_after_the_overwrite,
+    overwritten_while_the_next_batch_is_saved,
+    frame_overtakes_those_that_wait_for_a_batch,
     resync_does_not_wait_for_a_flush,
     freeze_forgotten,
     read_of_what_may_be_taken_back,

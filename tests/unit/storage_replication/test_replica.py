@@ -113,6 +113,37 @@ def test_an_undo_log_that_lost_something_is_given_up_whoever_is_followed_then(
     assert b.reports == [FallbackLost()]
 
 
+def test_the_next_batch_is_saved_while_the_last_one_is_applied(
+    monkeypatch: pytest.MonkeyPatch,
+) -> None:
+    b = Follower()
+    wire = b.hello(2)
+    b.take(wire, Kind.BEGIN, 2, 0)
+    b.disk.generation.withdraw([(0, SIZE)], lambda: None)  # or both writes wait for that together
+    b.pass_time()
+    undo, chunk, data = b.disk.undo, b.disk.geometry.chunk, b"data" * 256
+    assert undo is not None
+    save, ends, seen = undo.save, list[Callable[[], None]](), list[tuple[list[int], list[int]]]()
+
+    def written() -> list[int]:
+        return [at for at in range(2) if b.disk.file.pread(at * chunk, len(data)) == data]
+
+    def held_save(old: dict[int, bytes], done: Done) -> None:
+        seen.append((list(old), written()))
+        ends.append(lambda: save(old, done))
+
+    monkeypatch.setattr(undo, "save", held_save)
+    for at in range(2):
+        frame = Frame(Kind.WRITE, 0, 2, at + 1, at * chunk, len(data))
+        b.replica.frame_received(wire, frame, memoryview(data))
+    for expected in ([0], [0, 1]):
+        b.pass_time()
+        ends.pop()()
+        b.pass_time()
+        assert written() == expected
+    assert seen == [([0], []), ([1], [])]
+
+
 def test_frames_without_data_that_wait_are_bounded_too(monkeypatch: pytest.MonkeyPatch) -> None:
     monkeypatch.setattr(replicas, "MAX_QUEUE", 16 << 10)
     b = Follower()

@@ -97,8 +97,7 @@ class Replica:
             self._queued += _FRAME + len(payload)
             if frame.kind is Kind.HASH and frame.flags == FAST:
                 self.disk.file.prefetch(frame.offset, frame.length)
-            if not self._resting:
-                self._run()
+            self._run()
         else:
             self._take(frame, payload)
 
@@ -110,7 +109,7 @@ class Replica:
             activity.activate(extents, lambda: activity.touch(extents, frame.sequence))
 
     def _must_queue(self, frame: Frame) -> bool:
-        waits = self._gate.closed or self._resting or frame.kind is Kind.ZERO
+        waits = bool(self._queue) or self._gate.closed or frame.kind is Kind.ZERO
         return waits or not self._ready(frame)
 
     def link_down(self, link: Link) -> None:
@@ -214,9 +213,11 @@ class Replica:
     def _run(self) -> None:
         """Take frames until there are none, or one has to wait."""
         queue = self._queue
-        while queue and not self._gate.closed and not self.disk.failed:
+        while queue and not (self._gate.closed or self._resting or self.disk.failed):
             frame, payload = queue[0]
             if not self._ready(frame):
+                if self._gate.preparing:
+                    return
                 self._gate.prepare(queue)
                 continue
             if frame.kind is Kind.ZERO and not self._slices.spend(frame.length, self._rested):
@@ -228,7 +229,8 @@ class Replica:
 
     def _rested(self) -> None:
         self._resting = False
-        self._opened()
+        self._run()
+        self.acknowledge()
 
     def _ready(self, frame: Frame) -> bool:
         changes = frame.kind is Kind.WRITE or frame.kind is Kind.ZERO
@@ -311,6 +313,9 @@ class Replica:
 
     def _opened(self) -> None:
         """What the frames waited for is durable."""
+        if self.disk.undo is not None:
+            # The disk saves the next batch while this one is applied.
+            self._gate.prepare(self._queue)
         self._run()
         self.acknowledge()
 

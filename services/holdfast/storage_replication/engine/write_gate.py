@@ -12,8 +12,8 @@ from holdfast.storage_replication.disk.undo import UndoLog
 from holdfast.storage_replication.engine.frames import Frame, Kind
 from holdfast.storage_replication.engine.ports import Event, FallbackLost
 
-_BATCH = 256
-"""Chunks prepared at a time."""
+_BATCH = 128
+"""Chunks prepared at a time: half of a resync's window, so that the other half is applied."""
 
 
 def prepared(disk: MemberDisk, frame: Frame) -> bool:
@@ -28,20 +28,23 @@ def prepared(disk: MemberDisk, frame: Frame) -> bool:
 
 
 class WriteGate:
-    """Closed while that becomes durable; frames wait. `opened` is called when it is over."""
+    """Prepares one batch of writes at a time, and calls `opened` after each."""
 
     def __init__(
         self, disk: MemberDisk, report: Callable[[Event], None], opened: Callable[[], None]
     ) -> None:
         self._disk, self._report, self._opened = disk, report, opened
         self.closed = False
+        """All frames wait: the state to go back to is not durable yet."""
+        self.preparing = False
+        """A batch is under way. Frames before it may be taken meanwhile."""
         self.generation = 0
         """Rises with each primary that is accepted; what began in an earlier one is void."""
 
     def reset(self) -> None:
         """Another primary is accepted, or nobody is followed any more."""
         self.generation += 1
-        self.closed = False
+        self.closed = self.preparing = False
 
     def begin(self, in_place: bool) -> None:
         """A comparison begins; unless it is in place, behind an undo log."""
@@ -66,7 +69,8 @@ class WriteGate:
             except OSError as failed:
                 disk.fail(failed.errno or 5)
                 return
-            self._open()
+            self.closed = False
+            self._opened()
 
     def settled(self, seq: int) -> None:
         """We have everything, and the record counts on us. Raises OSError."""
@@ -75,10 +79,13 @@ class WriteGate:
         self._disk.activity.settle(seq)
 
     def prepare(self, queue: Iterable[tuple[Frame, bytes]]) -> None:
-        """For the first frames of those that wait, which is not prepared."""
-        self.closed = True
-        generation = self.generation
+        """Begin a batch with the first waiting writes that are not prepared, if there are any."""
+        if self.closed or self.preparing:
+            return
         extents, chunks, sampled = _wanted(self._disk, queue)
+        if not chunks:
+            return
+        self.preparing, generation = True, self.generation
         if sampled:
             self._disk.generation.withdraw(sampled, lambda: self._activated(generation, []))
         elif extents:
@@ -123,7 +130,7 @@ class WriteGate:
         self._report(FallbackLost())
 
     def _open(self) -> None:
-        self.closed = False
+        self.preparing = False
         self._opened()
 
 
@@ -137,7 +144,7 @@ def _wanted(
     chunks: dict[int, None] = {}
     geometry = disk.geometry
     for frame, _ in queue:
-        if frame.kind not in (Kind.WRITE, Kind.ZERO):
+        if frame.kind not in (Kind.WRITE, Kind.ZERO) or prepared(disk, frame):
             continue
         if len(chunks) >= _BATCH:
             break
