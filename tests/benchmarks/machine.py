@@ -21,6 +21,13 @@ def facts() -> dict[str, str]:
     }
 
 
+def others_seconds() -> float:
+    """A counter of the processor time in user mode, without this process and its ended children."""
+    user, niced = map(int, _first("/proc/stat", "cpu ", "0 0").split()[:2])
+    own = os.times()
+    return (user + niced) / os.sysconf("SC_CLK_TCK") - own.user - own.children_user
+
+
 def _first(path: str, start: str, default: str) -> str:
     for line in Path(path).read_text().splitlines():
         if line.startswith(start):

@@ -13,7 +13,7 @@ import msgspec
 from msgspec.structs import replace
 
 from holdfast.clock import monotonic
-from tests.benchmarks.machine import facts
+from tests.benchmarks.machine import facts, others_seconds
 from tests.benchmarks.volumes import failover, memory, resync, writes
 from tests.benchmarks.volumes.copies import EXTENT, GIB, in_memory
 from tests.benchmarks.volumes.loads import LOADS, Result, measure
@@ -22,7 +22,7 @@ from tests.benchmarks.volumes.servers import NAMES, Files, serving
 
 FAILED = (OSError, EOFError, RuntimeError, AssertionError, subprocess.SubprocessError)
 """Of one part or server: the others are measured all the same."""
-PARTS = ("writes", "resync", "empty", "failover", "memory", "loads")
+PARTS = ("writes", "resync", "empty", "failover", "loads", "memory")
 CACHES = ("cold", "warm")
 LOAD_SECONDS = 1.0
 
@@ -38,12 +38,15 @@ def main() -> int:
         load_seconds=LOAD_SECONDS,
     )
     for part in given.only:
-        began = monotonic()
+        began, before = monotonic(), others_seconds()
         try:
             run = _measured(run, part, given)
         except FAILED as error:
             run = replace(run, failures={**run.failures, part: _why(error)})
-        _say(f"{part}: {monotonic() - began:.0f} s")
+        seconds = monotonic() - began
+        cores = round(max(0.0, others_seconds() - before) / seconds, 2)
+        run = replace(run, others={**run.others, part: cores})
+        _say(f"{part}: {seconds:.0f} s, while other programs used {cores} cores")
     given.out.mkdir(parents=True, exist_ok=True)
     data = msgspec.json.format(msgspec.json.encode(run), indent=1)
     (given.out / "volumes.json").write_bytes(data + b"\n")
@@ -113,11 +116,13 @@ def _loads(run: Measurement, files: Files) -> Measurement:
     found: dict[str, dict[str, Result]] = {load: {} for load in LOADS}
     failures = dict(run.failures)
     for name in NAMES:
+        began = monotonic()
         try:
             for load, result in _one(name, files, run.load_seconds):
                 found[load][name] = result
         except FAILED as error:
             failures[name] = _why(error)
+        _say(f"loads, {name}: {monotonic() - began:.0f} s {failures.get(name, '')}")
     return replace(run, results=found, failures=failures)
 
 

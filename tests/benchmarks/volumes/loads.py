@@ -47,10 +47,15 @@ def fio(uri: str, options: str, seconds: float) -> dict[str, Any]:
     return dict(job)
 
 
+def lasting(seconds: float) -> str:
+    """fio's options for a job of that duration. fio would cut off a fraction of seconds."""
+    return f"--time_based --runtime={round(seconds * 1000)}ms"
+
+
 def measure(served: Served, load: str, seconds: float) -> Result:
     """Run fio. Raises CalledProcessError, TimeoutExpired."""
     before = served.cpu()
-    limits = f"--size={SIZE} --time_based --runtime={seconds}"
+    limits = f"--size={SIZE} {lasting(seconds)}"
     job = fio(served.uri, f"{LOADS[load]} {limits}", seconds)
     side = job["read" if "read" in load else "write"]
     percentile = side["clat_ns"]["percentile"]

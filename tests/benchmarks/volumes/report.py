@@ -11,8 +11,8 @@ from tests.benchmarks.volumes.loads import Result
 from tests.benchmarks.volumes.memory import Memory
 from tests.benchmarks.volumes.servers import MIB, QUORUM, SIZE, SYNC
 
-BUSY = 1.0
-"""Load average before, per core, above which figures say little."""
+BUSY = 0.1
+"""The share of the cores, used by other programs, above which times say little."""
 CASES = {
     resync.FIRST: "blank",
     resync.IDLE: "older data",
@@ -36,6 +36,8 @@ class Measurement(msgspec.Struct, frozen=True, kw_only=True):
     memory: Memory | None = None
     results: dict[str, dict[str, Result]] = {}
     """By load and server."""
+    others: dict[str, float] = {}
+    """By part: the cores that other programs used meanwhile, in user mode."""
     failures: dict[str, str] = {}
     """By part or server: why it was not measured."""
 
@@ -48,17 +50,20 @@ def page(run: Measurement) -> str:
     return "\n\n".join(parts) + "\n"
 
 
-def busy(run: Measurement) -> bool:
-    """Whether the machine did much else."""
-    load, cores = float(run.machine["load before"]), int(run.machine["cores"])
-    return load > BUSY * cores
+def busy(run: Measurement) -> list[str]:
+    """The parts during which the machine did much else."""
+    most = BUSY * int(run.machine["cores"])
+    return [part for part, cores in run.others.items() if cores > most]
 
 
 def _head(run: Measurement) -> Iterator[str]:
     facts = ", ".join(f"{name} {value}" for name, value in run.machine.items())
     yield f"`make bench WHAT=volumes`, {run.time}: {facts}."
-    if busy(run):
-        yield "**The machine was busy with other work: the figures say that it works, no more.**"
+    if run.others:
+        used = ", ".join(f"{part} {cores:.2f}" for part, cores in run.others.items())
+        yield f"Cores that other programs used during each part: {used}."
+    if parts := busy(run):
+        yield f"**The machine was busy during {', '.join(parts)}: times there say little.**"
     yield (
         "The data paths are real, and the benchmark plays their services. All copies are files on "
         "one disk, and all processes share the machine's cores. A volume has two synchronous "

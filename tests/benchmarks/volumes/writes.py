@@ -8,7 +8,7 @@ from pathlib import Path
 import msgspec
 
 from tests.benchmarks.volumes.copies import sparse, uri, write_back
-from tests.benchmarks.volumes.loads import fio
+from tests.benchmarks.volumes.loads import fio, lasting
 from tests.benchmarks.volumes.servers import QUORUM, SETTLED_WITHIN, SYNC, doubled
 
 COLD, UNIFORM, SKEWED = "uniform, cold", "uniform", "skewed"
@@ -65,7 +65,7 @@ def _turn(target: _Target, pattern: str, seconds: float) -> Turn:
     job = fio(
         target.uri,
         f"--rw=randwrite --bs=4k --iodepth=1 --norandommap --size={target.area} "
-        f"--random_distribution={_SPREAD[pattern]} --time_based --runtime={seconds}",
+        f"--random_distribution={_SPREAD[pattern]} {lasting(seconds)}",
         seconds,
     )
     write_back(*target.files)  # or the next turn pays for these writes

@@ -61,6 +61,6 @@ def test_a_part_that_was_not_measured_is_named_and_has_no_section() -> None:
 
 
 def test_a_busy_machine_is_said() -> None:
-    loaded = replace(NOTHING, machine={**NOTHING.machine, "load before": "2.01"})
-    assert "**The machine was busy" in page(loaded)
+    loaded = replace(NOTHING, others={"writes": 0.02, "resync": 0.5})
+    assert "**The machine was busy during resync:" in page(loaded)
     assert "**The machine was busy" not in page(NOTHING)
