@@ -113,6 +113,8 @@ def test_the_plan_names_the_downtime_the_address_the_other_nodes_and_what_is_kep
         assert words in text
     assert "switchover" not in text
     assert "a switchover to alpha comes first" in said(planned(owner="beta", local=Local()))
+    tight = Local(prospect=Returnable(used={}, files=0, changing=0, problems=[], free=1 << 20))
+    assert "may not fit" in said(planned(owner="beta", local=tight))
     assert "started on alpha first" in said(planned(owner=None, local=Local()))
 
 

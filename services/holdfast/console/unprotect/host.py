@@ -25,11 +25,13 @@ from holdfast.kinds.systemd.manager import manager
 
 async def inspect(parts: Parts) -> Local:
     """Changes nothing. Raises HoldfastError."""
-    measured, earlier, not_at_boot = None, dict[str, str](), []
+    measured, prospect, earlier, not_at_boot = None, None, dict[str, str](), []
     if parts.folders is not None:
         started = notes.read(task := parts.folders.task(), Started)
         if started is not None and started.mounted:
             measured = msgspec.json.decode(await folders.run(task, "measure-back"), type=Returnable)
+        elif started is None:
+            prospect = msgspec.json.decode(await folders.run(task, "prospect"), type=Returnable)
     for name, service in parts.services.items():
         with _about(name):
             if isinstance(service, ContainerResource):
@@ -38,7 +40,7 @@ async def inspect(parts: Parts) -> Local:
                 earlier |= {called: str(policy) for called, policy in found.items()}
             elif not await release.starts_at_boot(service.name):
                 not_at_boot.append(service.name)
-    return Local(measured=measured, policies=earlier, not_at_boot=not_at_boot)
+    return Local(measured=measured, prospect=prospect, policies=earlier, not_at_boot=not_at_boot)
 
 
 async def restore(parts: Parts) -> None:

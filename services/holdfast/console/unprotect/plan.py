@@ -7,7 +7,7 @@ from holdfast.config import ClusterFile
 from holdfast.config.model import VolumeResource
 from holdfast.config.ordering import starting_order
 from holdfast.config.volume_check import replicated
-from holdfast.config.volumes import ReplicatedVolume
+from holdfast.config.volumes import ReplicatedVolume, size_in_bytes
 from holdfast.console.progress import roughly
 from holdfast.console.protect.data_plan import BYTES_A_SECOND, FILES_A_SECOND, MOUNTS, SWITCH_TAKES
 from holdfast.console.unprotect.files import Files
@@ -47,6 +47,8 @@ class Local:
 
     measured: Returnable | None = None
     """None while the folders are not mounted here."""
+    prospect: Returnable | None = None
+    """In its place, while the group does not run here."""
     policies: Mapping[str, str] = field(default_factory=dict)
     """By container, the restart policy that it gets."""
     not_at_boot: list[str] = field(default_factory=list)
@@ -166,7 +168,8 @@ def problems(plan: Plan) -> Iterator[str]:
             yield f"{mark.name} is in maintenance: end that with `holdfast maintenance off`"
     for node in plan.outdated:
         yield f"{node} does not answer, or runs an earlier version: run `holdfast upgrade` first"
-    yield from plan.local.measured.problems if plan.local.measured else ()
+    if not plan.let_go and (found := plan.local.measured or plan.local.prospect):
+        yield from found.problems
     if not parts.foreign and plan.node in group.nodes:
         try:
             plan.files.alone(managed=False)
@@ -261,6 +264,12 @@ def warnings(plan: Plan) -> Iterator[str]:
                 f"no earlier restart policy of {name} is known, so it does not start at boot: "
                 f"`docker update --restart=unless-stopped {name}`"
             )
+    prospect, size = plan.local.prospect, size_in_bytes(plan.volume.size) if plan.volume else 0
+    if prospect and prospect.free < size and not plan.let_go:
+        yield (
+            f"the data may not fit: {plan.node} has {spelled(prospect.free)} of room, and the "
+            f"volume holds up to {spelled(size)}. That is checked once it runs here"
+        )
     moves = not plan.removed and plan.owner not in (None, plan.node)
     if moves and any(one.local_data for one in plan.parts.services.values()):
         yield f"its `local_data` on {plan.owner} does not come along: to keep that, run this there"

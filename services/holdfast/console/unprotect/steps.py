@@ -22,7 +22,9 @@ from holdfast.console.protect.mover import Mover
 from holdfast.console.unprotect import host
 from holdfast.console.unprotect.plan import Plan, Service
 from holdfast.errors import HoldfastError
+from holdfast.kinds.folders import task as notes
 from holdfast.kinds.folders.section import FoldersResource
+from holdfast.kinds.folders.task import Started, Task
 from holdfast.structs import replace
 from holdfast.wire import GroupStatus
 from holdfast.wire.surveys import Proposal, SurveyReply, SurveyRequest
@@ -81,9 +83,9 @@ class Steps:
         self._state = f"{plan.group} may have no other node now"
         await self._change.apply(self._files.alone(unmoved=self._unmoved), step)
         await self._run_here()  # it may have failed over before that
-        if mover is not None:
+        if mover is not None and section is not None:
             self._announce("stop it, copy the rest, and start it on the local disk")
-            await self._switch(mover)
+            await self._switch(mover, section.task())
 
     async def _run_here(self) -> None:
         change, node = self._change, self._plan.node
@@ -119,16 +121,21 @@ class Steps:
         self._console.print(f"expected downtime, by the last pass: {roughly(expected)}")
         return mover
 
-    async def _switch(self, mover: Mover) -> None:
+    async def _switch(self, mover: Mover, task: Task) -> None:
         alone = f"{self._plan.group} has no other node now"
         self._state = f"{alone}. Holdfast starts it on whichever side has all the data"
+        # The pass onto the volume copies ids as they are.
+        started = notes.read(task, Started)
+        same_ids = started is not None and not started.translation.needed
         runs, problem = await mover.restart("local", self._limit)
-        if not runs and mover.side == "local":
+        if not runs and mover.side == "local" and same_ids:
             self._console.print(f"it does not start on the local disk: {problem}; moving it back")
             runs, why = await mover.restart("volume", LONGEST_MOVE, start=True)
             problem = "; ".join(filter(None, [f"it did not start on the disk: {problem}", why]))
         if mover.side == "volume":
             self._state = f"{alone}, and its data is on the volume (`holdfast config rollback`)"
+        elif mover.side == "local":
+            self._state = f"{alone}, and all its data is on the local disk"
         if not runs or mover.side != "local":
             raise self._change.failed(problem or "the last pass was interrupted")
         self._console.print(f"it runs on the local disk; the restart took {mover.took:.1f} s")

@@ -191,6 +191,7 @@ class Journal:
     def forget_plan(self, group: str) -> None:
         """All of it was seen to be stopped, and the file does not have it run here."""
         self._plan(group).unlink(missing_ok=True)
+        (self._groups / f"{group}.accepted").unlink(missing_ok=True)
         for path in self._groups.glob(f"{group}.*.footprint*"):
             path.unlink(missing_ok=True)
 

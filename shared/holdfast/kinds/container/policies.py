@@ -12,7 +12,7 @@ from holdfast.kinds.container.models import Container
 NONE = ("", "no")
 LOG_WITHIN = 30.0
 _LOGGED = r"the restart policy of (\S+) was ([a-z-]+) and is `no` now"
-"""Versions up to 0.2.0 kept the policy only in this line of their log."""
+"""Versions up to 0.3.0 kept the policy only in this line of their log."""
 
 
 class Policy(msgspec.Struct, frozen=True, kw_only=True):

@@ -60,6 +60,8 @@ def _act(task: Task, verb: str, arguments: list[str]) -> int:
             _twice(lambda: returning.live_pass(task, arguments[0], _print))
         case "measure-back":
             _print(returning.measure(task))
+        case "prospect":
+            _print(returning.prospect(task))
         case "remove-mount-points":
             returning.remove_mount_points(task)
         case "remove-store":

@@ -13,6 +13,7 @@ from collections import Counter
 from collections.abc import Callable
 from pathlib import Path
 
+from holdfast.kinds.filesystem import needs
 from holdfast.kinds.filesystem import notes as filesystem_notes
 from holdfast.kinds.filesystem import task as filesystem
 from holdfast.kinds.filesystem.task import Problem
@@ -48,9 +49,16 @@ def measure(task: Task) -> Returnable:
                 f"the copy of {', '.join(paths)} needs {spelled(missing[disk])} more, and "
                 f"{spelled(free)} are free beyond the disk's reserve: make room"
             )
-    if shutil.which("rsync") is None:
-        problems.append("rsync is not installed on this node: install it")
+    problems += filter(None, [needs.installation(["rsync"])])
     return Returnable(used=used, files=files, changing=changing, problems=problems)
+
+
+def prospect(task: Task) -> Returnable:
+    """What can be said while the folders are mounted on another node. Raises OSError."""
+    problems = [*(_obstacle(path, ours=0) for path in _paths(task)), needs.installation(["rsync"])]
+    parents = (next(filter(Path.is_dir, Path(path).parents)) for path in _paths(task))
+    free = min(map(disk_reserve.room, parents))
+    return Returnable(used={}, files=0, changing=0, problems=[*filter(None, problems)], free=free)
 
 
 def live_pass(task: Task, node: str, report: Callable[[Copying], None]) -> None:

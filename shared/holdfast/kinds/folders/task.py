@@ -94,6 +94,8 @@ class Returnable(msgspec.Struct, frozen=True, kw_only=True):
     files: int
     changing: int
     problems: list[str]
+    free: int = 0
+    """Bytes beyond the reserve, on the fullest of the disks that would get a folder."""
 
 
 class Copying(msgspec.Struct, frozen=True, kw_only=True):
