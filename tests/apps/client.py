@@ -39,15 +39,19 @@ class Client:
     def promised(self) -> set[int]:
         return {number for number, _ in self._acknowledged[:]} - self._excused
 
-    def power_is_cut(self) -> None:
-        """The application does not promise to keep the writes that it has not saved yet."""
-        if unsaved := self._application.unsaved:
-            self._excused.update(number for number, _ in self._acknowledged[-unsaved:])
+    def power_was_cut(self, since: int) -> None:
+        """Of the writes before the longest gap, excuse those that may not have been saved yet."""
+        before = self._acknowledged[: self._gap(since)[1]]
+        self._excused.update(n for n, _ in before[len(before) - self._application.unsaved :])
 
     def longest_gap(self, since: int) -> float:
         """Seconds without an acknowledged write, since `count` was that number."""
-        times = [at for _, at in self._acknowledged[since - 1 :]]
-        return max(later - earlier for earlier, later in itertools.pairwise(times))
+        return self._gap(since)[0]
+
+    def _gap(self, since: int) -> tuple[float, int]:
+        """The length of the longest gap, and the `count` during it."""
+        times = [at for _, at in self._acknowledged[:]]
+        return max((times[n] - times[n - 1], n) for n in range(since, len(times)))
 
     def _write(self, ended: threading.Event) -> None:
         application, connected = self._application, self.address

@@ -82,13 +82,16 @@ class Scenario:
         with self._step("switchover"):
             self.site.holdfast(f"switchover {self.group}")
             self._moved()
+        _say(self.site.holdfast(f"why {self.group}").rpartition("Where the time went: ")[2])
         self._check_findings()
 
     def cut_power(self) -> None:
         with self._step("power cut"):
+            before = self.client.count()
             self.owner.cut_power()
-            self.client.power_is_cut()
             self._moved()
+            self._await_writes()
+            self.client.power_was_cut(before)
         with self._step("return of the host"):
             self.standby.boot()
             self.site.desk.status()
