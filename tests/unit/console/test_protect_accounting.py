@@ -181,7 +181,8 @@ FORMS = ("dir {}", "dir={}", "root {};", 'a "{}/"', "a = '{}'  # b", "cp %p {}/%
 @given(PATH, st.sampled_from(FORMS), st.sampled_from(["\n", "\r\n"]), st.text(max_size=40))
 def test_a_path_is_found_however_a_setting_is_written(path, form, end, noise):
     line = form.format(path)
-    found = named_paths.in_text(f"{noise}{end}\t{line}{end}")
+    found = named_paths.in_text(f"{noise}{end}\t{line}{end}", templates=True)
     assert path in found
+    assert (path in named_paths.in_text(line)) == ("%f" not in form)
     assert all(one == os.path.normpath(one) and one.isprintable() for one in found)
     assert not named_paths.in_text(f"  # {line}{end}; {line}{end}url http://host{path}")

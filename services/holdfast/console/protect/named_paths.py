@@ -15,18 +15,23 @@ MOST_BYTES, MOST_PATHS, LONGEST_PATH = 1 << 20, 2000, 400
 LINK_DEPTH, MOST_ENTRIES = 4, 200_000
 """The bounds of the search for links. /var/lib/postgresql/15 has the depth 4."""
 _HOMES = ("/home", "/root")
-_BARE = re.compile(r"(?<![\w:/.$}~)*@+-])/[\w@+.-][\w@+./-]*")
+_BARE = re.compile(r"(?<![\w:/.$}~)*@+-])(/[\w@+.-][\w@+./-]*)([%$]?)")
 _QUOTED = re.compile(r'"(/[^"]+)"' r"|'(/[^']+)'")
 
 
-def in_text(text: str) -> list[str]:
-    """The absolute paths in settings or a command, each up to its first variable. Pure."""
+def in_text(text: str, *, templates: bool = False) -> list[str]:
+    """The absolute paths in settings or a command. Pure.
+
+    `templates`: also the beginning of a path with a variable. In a unit that is often the folder
+    of all instances, as in /var/lib/postgresql/%I.
+    """
     found = []
     for line in map(str.strip, text.splitlines()):
         if not line.startswith(("#", ";")):
             quoted = [double or single for double, single in _QUOTED.findall(line)]
             value = line.rpartition("=")[2].strip()  # may hold blanks without quotes
-            found += [*_BARE.findall(line), *quoted, *[value] * value.startswith("/")]
+            bare = [path for path, variable in _BARE.findall(line) if templates or not variable]
+            found += [*bare, *quoted, *[value] * value.startswith("/")]
     usable = (one for one in found if len(one) <= LONGEST_PATH and one.isprintable())
     return list(dict.fromkeys("/" + os.path.normpath(one).lstrip("/") for one in usable))
 

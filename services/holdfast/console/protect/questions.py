@@ -98,7 +98,7 @@ def paths_in(answer: str, prefix: str = "") -> list[str]:
     """The paths in an answer, whose columns are separated by tabs. Pure."""
     lines = (line.strip() for line in answer.splitlines())
     values = (line.rpartition("\t")[2] for line in lines if line.startswith(prefix))
-    return named_paths.in_text("\n".join(values))
+    return named_paths.in_text("\n".join(values), templates=True)
 
 
 def _run(question: Question, server: psutil.Process) -> tuple[str, str]:
