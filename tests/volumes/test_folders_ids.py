@@ -1,5 +1,6 @@
 """The kind `folders` on a node whose user and group ids differ from the volume's."""
 
+import asyncio
 import grp
 import os
 import pwd
@@ -9,6 +10,7 @@ from pathlib import Path
 
 import pytest
 
+from holdfast.events.fields import Health
 from holdfast.kinds.filesystem.task import Problem
 from holdfast.kinds.folders import idmap, points, watch
 from holdfast.structs import replace
@@ -87,13 +89,23 @@ def test_a_unit_gets_the_mount_and_a_stop_ends_its_use(standby):
             unit.kill()
 
 
+async def degraded(task):
+    """The reason, once the watcher reports that."""
+    reports = asyncio.Queue()
+    watching = asyncio.create_task(watch.FoldersWatcher(task).run(lambda *a: reports.put_nowait(a)))
+    while (report := await reports.get())[0] != Health.DEGRADED:
+        assert report[0] == Health.OK
+    watching.cancel()
+    return report[1]
+
+
 def test_changed_ids_are_reported_and_used_from_the_next_start_on(standby):
     standby.start("beta")
     assert watch.outdated(standby.task) == ""
     assert "no user gone" in watch.outdated(replace(standby.task, users={"gone": 4711}))
     standby.task = replace(standby.task, users={}, groups={})
     standby.start("beta")
-    assert "restart the group" in watch.outdated(standby.task)
+    assert "restart the group" in asyncio.run(asyncio.wait_for(degraded(standby.task), 60))
     assert owner(standby.data) == (DAEMON, MAIL)
     standby.stop()
     standby.start("beta")
