@@ -40,6 +40,7 @@ nav:
       - A running service: docs/protect.md
       - docs/applications.md
       - Stop protecting it: docs/unprotect.md
+      - Timers and cron jobs: docs/jobs.md
       - Resources: docs/resources.md
       - Kinds:
           - address: shared/holdfast/kinds/address/README.md

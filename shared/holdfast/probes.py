@@ -81,6 +81,10 @@ class ProbeName(StrEnum):
         "No resource runs without a recorded order; one that did was stopped.")
     READINESS = ("readiness", "application", "recovery",
         "The node could run a group that is stopped there.")
+    LOCAL_DATA = ("local-data", "application", "recovery",
+        "The units of a group with a volume write no data to the node's own disks.")
+    SETUP = ("setup", "application", "recovery",
+        "A standby's packages, units, images and configuration files are like the owner's.")
 
     # What slows or kills a resource
     NEIGHBOUR = ("neighbour-<resource>", "host_os", "monitor",

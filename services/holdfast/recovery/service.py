@@ -3,7 +3,7 @@
 import asyncio
 import logging
 from collections.abc import Callable
-from typing import Literal
+from typing import Any, Literal
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import BusError
@@ -34,6 +34,7 @@ from holdfast.recovery.shell.lease.watchdog import Watchdog
 from holdfast.recovery.shell.lease.watchdog_device import device
 from holdfast.recovery.shell.lifecycle import Booting, Leaving
 from holdfast.recovery.shell.maintenance import Maintenance
+from holdfast.recovery.shell.readiness import settings
 from holdfast.recovery.shell.readiness.survey import Surveyor
 from holdfast.recovery.shell.releases import Releases
 from holdfast.recovery.shell.reporter import Reporter
@@ -50,6 +51,8 @@ from holdfast.wire import (
     SignalSummary,
     Suspend,
 )
+from holdfast.wire.comparisons import Compared, Describe
+from holdfast.wire.message import Message
 from holdfast.wire.observations import MONITOR_WITHIN, ObservationsReply, ObservationsRequest
 from holdfast.wire.surveys import Survey, Surveyed
 from holdfast.workloads.deadman import DeadMan
@@ -206,7 +209,18 @@ class Recovery:
         await self._rt.bus.ready.wait()
         await self._rt.bus.subscribe(subjects.pulse(self._rt.place), Pulse, self._on_pulse)
         requests = Order | Suspend | PreflightRequest | Survey | ObservationsRequest
-        await self._rt.bus.serve(self._subject, requests, self._on_request)
+        await self._rt.bus.serve(self._subject, requests | Describe | Compared, self._on_any)
+
+    async def _on_any(self, request: Any) -> Message | None:
+        if not isinstance(request, Describe | Compared):
+            return await self._on_request(request)
+        actor = self._actors.get(request.group)
+        if actor is None or request.boot != self._rt.boot:
+            return None
+        if isinstance(request, Describe):
+            return await settings.describe(actor.plan, self._rt.state)
+        actor.readiness.compared(request.differs)
+        return await settings.keep(self._rt.state, request)
 
     async def _ask_monitor(self, request: ObservationsRequest) -> ObservationsReply:
         bus, node = self._rt.bus, self._rt.place

@@ -24,6 +24,7 @@ from holdfast.wire import (
     SignalSummary,
     StatusReply,
 )
+from holdfast.wire.comparisons import with_cure
 
 MOST_ALIKE = 3
 """Findings of explanatory probes that get a line each, for one node and layer."""
@@ -239,6 +240,8 @@ def _group(group: GroupStatus) -> Iterator[Finding]:
     why = f": {group.reason}" if group.reason else ""
     for node, obstacle in group.unready.items():
         yield Finding(f"{node} is not ready for group {group.group}: {obstacle}", wrong=False)
+    for text in group.differing.values():
+        yield Finding(f"group {group.group}: {with_cure(group.group, text)}", wrong=False)
     for text in group.failed_starts.values():
         yield Finding(f"group {group.group}: {text}", wrong=False)
     for text in kills(group):

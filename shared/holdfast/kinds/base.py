@@ -201,6 +201,8 @@ class Data:
 
     path: str
     name: str
+    inside: str = ""
+    """Where a container sees the path, if that is known."""
 
 
 UNHEALTHY = "the health check of"

@@ -2,8 +2,6 @@
 
 import contextlib
 import hashlib
-import os
-from collections.abc import Iterable, Iterator
 from itertools import islice
 from pathlib import Path
 from typing import NamedTuple
@@ -16,7 +14,7 @@ from holdfast.kinds.container.models import SERVICE
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.systemd import configuration, packages
 from holdfast.kinds.systemd.section import SystemdResource
-from holdfast.local import image
+from holdfast.local import file_trees, image
 
 MOST_FILES, MOST_BYTES = 300, 1 << 20
 
@@ -37,16 +35,20 @@ async def setup_of(service: SystemdResource | ContainerResource) -> Setup:
     """Asks systemd and the package manager, or the container engine. Raises ActionFailed."""
     if isinstance(service, SystemdResource):
         return await _of_unit(service.name)
-    settings, mounts = {}, set[str]()
-    for one in await Members(service).services(find(service.engine)):
+    settings, engine = {}, find(service.engine)
+    containers = await Members(service).services(engine)
+    for one in [] if service.image else containers:
         name = one.labels.get(SERVICE, one.called)
         settings[f"the image of {name}"] = one.image
         settings[f"the command of {name}"] = _digest(msgspec.json.encode(one.config.cmd))
-        mounts |= {mount.source for mount in one.mounts or []}
+    mounts = {mount.source for one in containers for mount in one.mounts or []}
+    # Such a container is made anew at each start, so what exists of it says nothing.
+    if service.image and (present := await engine.image(service.image)):
+        settings[f"the image {service.image}"] = present.id
     files = (
         [service.compose, str(Path(service.compose).with_name(".env"))] if service.compose else []
     )
-    return Setup(files, settings, sorted(mounts))
+    return Setup([*files, *filter(None, [service.env_file])], settings, sorted(mounts))
 
 
 async def _of_unit(name: str) -> Setup:
@@ -66,7 +68,7 @@ async def _of_unit(name: str) -> Setup:
 
 def files_of(setup: Setup) -> list[str]:
     """The regular files that exist of `setup.files`, at most MOST_FILES. May wait for a disk."""
-    return list(dict.fromkeys(islice(_walk(image.host_root(), setup.files), MOST_FILES)))
+    return [path for path, _ in islice(file_trees.files(setup.files), MOST_FILES)]
 
 
 def digests(setup: Setup) -> dict[str, str]:
@@ -79,16 +81,6 @@ def digests(setup: Setup) -> dict[str, str]:
         with contextlib.suppress(OSError), open(image.host_root() + file, "rb") as opened:
             found[ascii(file)[1:-1]] = _digest(opened.read(MOST_BYTES))
     return found
-
-
-def _walk(root: str, paths: Iterable[str]) -> Iterator[str]:
-    for path in sorted(set(paths)):
-        if os.path.isfile(root + path):
-            yield path
-        for folder, inner, names in os.walk(root + path):
-            inner.sort()
-            found = (os.path.join(folder, name) for name in sorted(names))
-            yield from (one.removeprefix(root) for one in found if os.path.isfile(one))
 
 
 def _digest(content: bytes) -> str:

@@ -89,13 +89,15 @@ def working_folder(pid: int) -> tuple[str, str] | None:
     return None
 
 
-def recently(uids: Collection[int], since: float, skip: Sequence[str] = ()) -> Scan:
+def recently(
+    uids: Collection[int], since: float, skip: Sequence[str] = (), within: float = SEARCH_WITHIN
+) -> Scan:
     """The files of these users on local disks that were changed after the time `since`.
 
-    The files and folders `skip` are left out. The search takes SEARCH_WITHIN seconds at most.
+    The files and folders `skip` are left out. The search takes `within` seconds at most.
     """
     found = dict[tuple[str, Nature], Written]()
-    deadline = clock.monotonic() + SEARCH_WITHIN
+    deadline = clock.monotonic() + within
 
     def enter(path: str, about: os.stat_result) -> bool:
         # This leaves out the containers' files, whose ids belong to other users.

@@ -97,7 +97,10 @@ class GroupReport(msgspec.Struct, frozen=True, kw_only=True):
     obstacle: Reason = ""
     """Why a start there is likely to fail: a port is taken, say. Other nodes come first."""
     local_data: Annotated[dict[Name, Reason], Meta(max_length=32)] = {}
-    """By resource, the data of its containers that would stay on the node."""
+    """By resource, the data that would stay on the node."""
+    differs: Reason | msgspec.UnsetType | None = msgspec.UNSET
+    """How the node has come to differ from the owner, as the leader told it. None: it waits for a
+    comparison. Unset: it has nothing to compare, or is of an earlier version."""
     resumable: bool = False
     """Stopped, and by nothing but the end of the lease or an orderly shutdown of the machine."""
     unmanaged: Annotated[list[Name], Meta(max_length=64)] = []

@@ -61,7 +61,9 @@ class GroupStatus(msgspec.Struct, frozen=True, kw_only=True):
     unready: dict[Name, str] = {}
     """By node, why a start there would or might fail."""
     local_data: dict[Name, str] = {}
-    """By resource, the data of its containers that a move would leave behind."""
+    """By resource, the data that a move would leave behind."""
+    differing: dict[Name, str] = {}
+    """By standby, how its setup has come to differ from the owner's."""
     kills: dict[Name, Kill] = {}
     """By node, where its last stop had to kill."""
     failed_starts: dict[Name, str] = {}
@@ -168,6 +170,8 @@ class Tried(msgspec.Struct, frozen=True, kw_only=True):
     runs: bool = False
     obstacles: list[Reason] = []
     versions: dict[Name, Reason] = {}
+    differs: Reason | None = ""
+    """How its setup has come to differ from the owner's; None if they could not be compared."""
 
 
 class TryReply(Message, frozen=True, kw_only=True, tag="try_reply"):

@@ -408,3 +408,32 @@ def test_every_type_of_event_can_be_read_and_gives_valid_messages() -> None:
             assert msgspec.json.decode(msgspec.json.encode(notice), type=NoticeIssued) == notice
             people.told.append(notice)
     assert people.told
+
+
+def of_group(people: Listener, probe: str, state: Health) -> None:
+    data = HealthSignal(
+        layer=Layer.APPLICATION,
+        node="beta",
+        observer="beta",
+        probe=probe,
+        state=state,
+        previous=Health.DEGRADED if state is Health.OK else Health.OK,
+        reason="/etc/db.conf",
+    )
+    people.hear(data, "group/db", source="/test/beta/recovery")
+
+
+def test_a_standby_that_differs_during_an_upgrade_is_no_news(people: Listener) -> None:
+    of_group(people, "setup", Health.DEGRADED)
+    people.wait(HOUR - 60, step=60)
+    of_group(people, "setup", Health.OK)
+    people.wait(HOUR, step=60)
+    assert people.told == []
+
+
+@pytest.mark.parametrize("probe", ["setup", "local-data"])
+def test_a_lasting_difference_or_local_data_is_told_once(people: Listener, probe: str) -> None:
+    of_group(people, probe, Health.DEGRADED)
+    people.wait(48 * HOUR, step=600)
+    (told,) = people.told
+    assert "/etc/db.conf" in told.title

@@ -130,7 +130,8 @@ async def list_(*, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
 async def clear_group(group: str, /, *, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
     """Forget a group's failures. Its quarantine ends, and it may run on any of its nodes again.
 
-    Recovery tries again to restore a `guest_service` that it has given up.
+    Recovery tries again to restore a `guest_service` that it has given up. Differences between the
+    group's nodes are accepted, and no longer reported.
 
     Exit code 0: done; 1: refused, or not stored in time; 2: no decider answers.
 

@@ -10,6 +10,7 @@ from holdfast.client.tables import Table
 from holdfast.client.terminal import Console
 from holdfast.client.trials import differing
 from holdfast.wire import Refused, Tried, TryReply, TryRequest
+from holdfast.wire.comparisons import with_cure
 
 TIMEOUT = 20.0
 
@@ -51,7 +52,7 @@ async def try_(
     if json:
         console.out(msgspec.json.encode(tried).decode())
     else:
-        _show(console, tried)
+        _show(console, group, tried)
     return 1 if any(one.unable for one in tried) else 0
 
 
@@ -69,12 +70,13 @@ async def _ask(bus: Bus, group: str) -> TryReply | Refused:
     return reply
 
 
-def _show(console: Console, tried: list[Tried]) -> None:
+def _show(console: Console, group: str, tried: list[Tried]) -> None:
     table = Table("node", "could run it", "")
     for one in tried:
         yes = "[yellow]yes, but[/]" if one.obstacles else "[green]yes[/]"
         able = "[red]no[/]" if one.unable else "[green]runs it[/]" if one.runs else yes
         table.add_row(one.node, able, escape("\n".join(filter(None, [one.unable, *one.obstacles]))))
     console.print(table)
-    for text in differing(tried):
+    setups = [with_cure(group, one.differs) for one in tried if one.differs]
+    for text in setups or differing(tried):
         console.print(f"[yellow]![/] {escape(text)}")

@@ -40,6 +40,7 @@ CHECKS: dict[str, Check] = {
     "power": cluster_checks.fence_power,
     "health": cluster_checks.health,
     "try": cluster_checks.groups,
+    "setup": cluster_checks.setup,
     "moved": cluster_checks.moved,
     "notify": cluster_checks.notifications,
     "upgrade": cluster_checks.rollout,

@@ -114,12 +114,29 @@ def groups(evidence: Evidence) -> Iterator[Verdict]:
             cure = f"correct that, then {again}"
             if one.unable:
                 problems.append(Verdict("fail", f"cannot run {name}: {one.unable}", cure, one.node))
+            about = f"runs {name}, but" if one.runs else f"may not start {name}:"
             problems += [
-                Verdict("warn", f"may not start {name}: {text}", cure, one.node)
-                for text in one.obstacles
+                Verdict("warn", f"{about} {text}", cure, one.node) for text in one.obstacles
             ]
     well = Verdict("pass", "every group could run on each of its nodes")
     yield from problems or [well if enabled else Verdict("skip", "no group is enabled")]
+
+
+def setup(evidence: Evidence) -> Iterator[Verdict]:
+    """Whether a standby has come to differ from the owner, as the leader has just found."""
+    if evidence.running is None:
+        yield _not_running(evidence)
+        return
+    problems = []
+    for name, tried in evidence.running.tried.items():
+        for one in tried:
+            if one.differs is None:
+                text, cure = f"its setup of {name} could not be compared", "see its log of recovery"
+                problems.append(Verdict("skip", text, cure, one.node))
+            elif one.differs:
+                cure = f"make them alike, or accept that with `holdfast clear group {name}`"
+                problems.append(Verdict("warn", f"in {name}, {one.differs}", cure))
+    yield from problems or [Verdict("pass", "no standby is seen to have come to differ")]
 
 
 def moved(evidence: Evidence) -> Iterator[Verdict]:

@@ -35,6 +35,7 @@ from holdfast.failover_decider.core.messages import (
 from holdfast.failover_decider.core.placement.placement import alive, failed_start, why_not
 from holdfast.failover_decider.core.state import NodeView, State
 from holdfast.failover_decider.inputs.codec import Snapshot, pack
+from holdfast.failover_decider.shell.comparisons import Comparisons
 from holdfast.failover_decider.shell.configurations import Configurations
 from holdfast.failover_decider.shell.voter import Voter
 from holdfast.failover_decider.status.reply import status
@@ -134,21 +135,23 @@ async def observations(bus: Bus, node: str) -> ObservationsReply:
 
 
 async def try_group(
-    state: Callable[[], State], request: TryRequest, ask: Ask
+    state: Callable[[], State], request: TryRequest, ask: Ask, comparisons: Comparisons
 ) -> TryReply | Refused:
     """What every node of the group says, and what else speaks against it there."""
     group = state().cluster.groups.get(request.group)
     if group is None:
         return Refused(reason=f"there is no group {request.group} in the cluster file")
     nodes = [state().nodes[name] for name in group.nodes]
-    replies = await asyncio.gather(
-        *(_preflight(state(), request.group, node, ask) for node in nodes)
+    replies, differs = await asyncio.gather(
+        asyncio.gather(*(_preflight(state(), request.group, node, ask) for node in nodes)),
+        comparisons.afresh(request.group),
     )
     found = zip(group.nodes, replies, strict=True)
     tried = [
         _tried(state(), request.group, name, preflight_reply or UNANSWERED)
         for name, preflight_reply in found
     ]
+    tried = [replace(one, differs=differs.get(one.node, "")) for one in tried]
     return TryReply(group=request.group, nodes=tried)
 
 
@@ -237,11 +240,13 @@ class Admin:
         self._state, self._feed, self._answers = state, feed, answers
         self._run_preflight, self._configurations = preflight, configurations
         self._numbers = itertools.count(1)
+        self._comparisons = Comparisons(runtime.bus, state)
 
     async def serve(self) -> None:
         """Begin to listen."""
         gate = Gate(self._rt, self._addressed)
         await self._rt.bus.serve(subjects.admin("decider"), AdminRequest, self.asked, gate)
+        self._rt.spawn(self._comparisons.run(), "comparisons")
 
     def _addressed(self, request: AdminRequest) -> bool:
         if isinstance(request, SnapshotRequest | PlaceRequest):
@@ -273,14 +278,12 @@ class Admin:
                 number, wall = next(self._numbers), datetime.now(UTC).timestamp()
                 return self._answer(number, ScheduleAsked(number, request, wall))
             case TryRequest():
-                return await try_group(
-                    self._state, request, partial(self._run_preflight, thorough=True)
-                )
+                ask = partial(self._run_preflight, thorough=True)
+                return await try_group(self._state, request, ask, self._comparisons)
             case SurveyRequest():
                 return await survey(self._rt.bus, self._state(), request)
             case MaintenanceRequest() | ClearRequest():
-                number = next(self._numbers)
-                return self._answer(number, OverrideAsked(number, request))
+                return self._override(request)
             case FenceRequest():
                 return self._fence(request)
             case ApplyRequest():
@@ -309,6 +312,18 @@ class Admin:
             if alive(state, node, clock.monotonic())
         ]
         await asyncio.gather(*asked)
+
+    def _override(self, request: MaintenanceRequest | ClearRequest) -> Begun | Refused:
+        """`clear group` also accepts how the group's nodes differ."""
+        number = next(self._numbers)
+        reply = self._answer(number, OverrideAsked(number, request))
+        clears = isinstance(request, ClearRequest) and request.scope == "group"
+        if clears and isinstance(reply, Begun):
+            self._rt.spawn(self._accept_differences(request.name), f"accept {request.name}")
+        return reply
+
+    async def _accept_differences(self, group: str) -> None:
+        await self._comparisons.compare(group, everything=True)
 
     def _fence(self, request: FenceRequest) -> Begun | Refused:
         """An operator's request about a fence counts only with a valid signature."""

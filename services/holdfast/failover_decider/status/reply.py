@@ -216,6 +216,7 @@ def _group(state: State, view: GroupView, now: float) -> GroupStatus:
         unmanaged=report.unmanaged if report else [],
         unready=_unready(state, view.group, now),
         local_data=_local_data(state, view.group, now),
+        differing=_differing(state, view.group, now),
         kills={
             name: there.kill
             for name, node in state.nodes.items()
@@ -228,6 +229,11 @@ def _unready(state: State, group: str, now: float) -> dict[str, str]:
     reports = {n: view.report(group) for n, view in state.nodes.items() if alive(state, view, now)}
     reasons = {name: one.unable or one.obstacle for name, one in reports.items() if one is not None}
     return {name: why[:300] for name, why in reasons.items() if why}
+
+
+def _differing(state: State, group: str, now: float) -> dict[str, str]:
+    reports = {n: view.report(group) for n, view in state.nodes.items() if alive(state, view, now)}
+    return {name: one.differs for name, one in reports.items() if one and one.differs}
 
 
 def _local_data(state: State, group: str, now: float) -> dict[str, str]:

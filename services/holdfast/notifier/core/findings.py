@@ -8,7 +8,7 @@ from holdfast.events.health import HealthSignal
 from holdfast.events.severity import severity
 from holdfast.events.standings import GroupState, NodeState, VolumeState
 from holdfast.notifier.core.faults import TOGETHER, Step
-from holdfast.notifier.core.notifications import notable
+from holdfast.notifier.core.notifications import OF_A_GROUP_ON_A_NODE, notable
 from holdfast.notifier.core.troubles import Absence, Copies, Fault
 from holdfast.probes import ProbeName
 
@@ -22,6 +22,9 @@ UNSURE = 120.0
 """A standby that is not ready, or a check that cannot tell: both pass while a group is set up."""
 REBOOT = 600.0
 """A host or a service that was stopped in order."""
+UPGRADE = 3600.0
+"""A standby that differs from the owner: hosts are upgraded and configured one after another."""
+_OF_A_STANDBY = (ProbeName.READINESS, ProbeName.SETUP)
 
 
 def host(step: Step, data: NodeState) -> None:
@@ -66,7 +69,7 @@ def signal(step: Step, data: HealthSignal) -> None:
         if (fault := step.known.fault(name)) is not None:
             fault.doubted = None
         return
-    shared = data.layer is not Layer.HARDWARE and family != ProbeName.READINESS
+    shared = data.layer is not Layer.HARDWARE and family not in OF_A_GROUP_ON_A_NODE
     fault = Fault(
         name=name,
         kind="signal",
@@ -91,6 +94,8 @@ def signal(step: Step, data: HealthSignal) -> None:
 def _settle(step: Step, data: HealthSignal) -> float | None:
     if data.probe == ProbeName.REDUNDANCY and not data.command:
         return None  # its causes are told, and a new volume or a drained node is none
+    if data.probe == ProbeName.SETUP:
+        return UPGRADE
     if step.envelope.subject in step.known.stopped:
         return REBOOT
     if data.probe == ProbeName.READINESS or data.state is Health.UNKNOWN:
@@ -107,9 +112,9 @@ def group(step: Step, data: GroupState) -> None:
     for fault in list(step.known.faults()):
         if fault.kind != "signal" or fault.group != data.group:
             continue
-        if fault.probe != ProbeName.READINESS and fault.node != data.node:
+        if fault.probe not in _OF_A_STANDBY and fault.node != data.node:
             step.end(fault.name, f"{data.group} no longer runs on {fault.node}")
-        elif fault.probe == ProbeName.READINESS and fault.node == serves_on:
+        elif fault.probe in _OF_A_STANDBY and fault.node == serves_on:
             step.end(fault.name, f"{data.group} runs on {fault.node}")
     name = f"request/{data.group}"
     if data.command and data.state in ("active", "stopped"):

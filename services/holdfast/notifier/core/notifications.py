@@ -59,6 +59,7 @@ _BELOW = frozenset({Layer.HARDWARE, Layer.HYPERVISOR, Layer.STORAGE})
 _SERVICES = frozenset({ProbeName.VOTE, ProbeName.VOTERS, ProbeName.MONITOR})
 """A voter that is silent, a place that votes among others than its cluster file names, a node of
 which only recovery sends pulses."""
+OF_A_GROUP_ON_A_NODE = (ProbeName.READINESS, ProbeName.LOCAL_DATA, ProbeName.SETUP)
 _SPACE = frozenset({ProbeName.DISK, ProbeName.FILESYSTEM})
 """Probes that say `degraded` of a file system that is nearly full."""
 _NEED_A_PERSON = frozenset(
@@ -125,7 +126,7 @@ def _serious(data: EventData) -> bool:
                 return data.state is Health.DEGRADED
             if data.probe.startswith(CHECK_PROBES):  # no restart follows that would be notified
                 return data.state is Health.UNKNOWN
-            if data.probe in (ProbeName.CERTIFICATES, ProbeName.READINESS):
+            if data.probe in (ProbeName.CERTIFICATES, *OF_A_GROUP_ON_A_NODE):
                 return data.state in (Health.DEGRADED, Health.FAILED)
             return data.state is Health.FAILED and (data.layer in _BELOW or data.probe in _SERVICES)
         case FenceFinished():

@@ -52,30 +52,30 @@ class ReadinessSignals:
 
     def __init__(self, node: str, emit: Callable[[Draft], object]) -> None:
         self._node, self._emit = node, emit
-        self._published: dict[str, tuple[Health, Draft]] = {}
-        """The last signal about each group that this node is not ready for."""
+        self._published: dict[tuple[str, ProbeName], tuple[Health, Draft]] = {}
+        """By group and probe, the last signal, unless that was ok."""
 
     def see(self, groups: Mapping[str, Readiness]) -> None:
         """How every group stands now."""
         self._published = {
-            name: published for name, published in self._published.items() if name in groups
+            key: published for key, published in self._published.items() if key[0] in groups
         }
         for name, readiness in groups.items():
-            self._see(name, readiness.health, readiness.reason)
+            for signal in readiness.signals():
+                self._see(name, *signal)
 
-    def _see(self, group: str, health: Health, why: str) -> None:
-        previous, before = self._published.get(group, (Health.OK, None))
+    def _see(self, group: str, probe: ProbeName, health: Health, reason: str) -> None:
+        previous, before = self._published.get((group, probe), (Health.OK, None))
         if health in (previous, Health.UNKNOWN):
             return
-        ready = f"is not ready to run it: {why}" if why else "is ready to run it again"
         signal = HealthSignal(
             layer=Layer.APPLICATION,
             node=self._node,
             observer=self._node,
-            probe=ProbeName.READINESS,
+            probe=probe,
             state=health,
             previous=previous,
-            reason=f"{self._node} {ready}"[:1000],
+            reason=reason[:1000],
         )
         draft = Draft(
             id=uuid7(),
@@ -85,10 +85,10 @@ class ReadinessSignals:
             cause=before.id if before else None,
         )
         self._emit(draft)
-        if why:
-            self._published[group] = health, draft
+        if health is not Health.OK:
+            self._published[group, probe] = health, draft
         else:
-            del self._published[group]
+            del self._published[group, probe]
 
 
 class WatchdogSignals:

@@ -50,13 +50,13 @@ def mounts_in(argv: Sequence[str]) -> Iterator[Mount]:
 async def written(engine: Engine | None, mounts: Iterable[Mount], *, podman: bool) -> list[Data]:
     """What the mounts let containers write on this node. podman may have no `engine` to ask."""
     found, volumes = [], PODMAN_VOLUMES if podman else DOCKER_VOLUMES
-    for source in dict.fromkeys(one.source for one in mounts if not one.read_only):
+    for source, inside in {one.source: one.target for one in mounts if not one.read_only}.items():
         if not source.startswith("/"):
             if path := await _folder_of(engine, source, volumes):
                 name = source[:12] if re.fullmatch("[0-9a-f]{64}", source) else source
-                found.append(Data(path, f"the volume {name}"))
+                found.append(Data(path, f"the volume {name}", inside))
         elif not any(map(PurePosixPath(source).is_relative_to, _NO_DATA)):
-            found.append(Data(source, source))
+            found.append(Data(source, source, inside))
     return found
 
 

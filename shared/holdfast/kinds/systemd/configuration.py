@@ -34,6 +34,13 @@ def stem(unit: str) -> str:
     return unit.rpartition(".")[0].partition("@")[0]
 
 
+def related(unit: str, packages: Sequence[str]) -> list[str]:
+    """Patterns for a unit's packages and their like: postgresql-15 beside postgresql-common."""
+    word = stem(unit).partition("-")[0]
+    is_family = any(one.partition("-")[0] == word for one in packages)
+    return [*packages, *([word, f"{word}-*"] if is_family else [])]
+
+
 def in_etc(
     units: Sequence[Properties], packages: Sequence[str], contents: Iterable[str]
 ) -> list[str]:

@@ -218,6 +218,7 @@ class Actor:
             unable=self.readiness.unable,
             obstacle=self.readiness.obstacle,
             local_data=dict(list(self.readiness.local_data.items())[:MOST_LOCAL_DATA]),
+            differs=self.readiness.differs,
             resumable=state.phase == "stopped" and state.resumable,
             unmanaged=list(state.unmanaged),
             unrestored=list(state.unrestored),

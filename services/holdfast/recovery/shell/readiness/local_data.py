@@ -6,10 +6,11 @@ from collections.abc import Mapping, Sequence
 from pathlib import PurePosixPath
 
 from holdfast.kinds import registry
-from holdfast.kinds.adoptable import needs_its_data
+from holdfast.kinds.adoptable import may_stay, needs_its_data
 from holdfast.kinds.base import ActionFailed, Data
 from holdfast.kinds.section import ResourceSection
 from holdfast.local import mounts
+from holdfast.local.file_trees import is_below
 
 WITHIN = 6.0
 MOST_NAMED = 3
@@ -27,13 +28,19 @@ async def left_behind(
         async with asyncio.timeout(WITHIN):
             for name, config in resources.items():
                 data = await registry.data(config) if needs_its_data(config) else []
-                if data and (local := await asyncio.to_thread(_local, data, moving)):
-                    more = len(local) - MOST_NAMED
-                    named = ", ".join(local[:MOST_NAMED])[:150]
-                    found[name] = f"{named} and {more} more" if more > 0 else named
+                own = may_stay(config)
+                data = [one for one in data if not is_below(one.inside, own)]
+                if data and (local := await asyncio.to_thread(_local, data, [*moving, *own])):
+                    found[name] = listed(local)
     except (TimeoutError, ActionFailed, OSError):
         return None
     return found
+
+
+def listed(names: Sequence[str]) -> str:
+    """The first few, and how many more there are."""
+    named, more = ", ".join(names[:MOST_NAMED])[:150], len(names) - MOST_NAMED
+    return f"{named} and {more} more" if more > 0 else named
 
 
 def _local(data: list[Data], moving: Sequence[str]) -> list[str]:

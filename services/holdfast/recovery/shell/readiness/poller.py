@@ -2,22 +2,30 @@
 
 import asyncio
 import logging
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
+
+from msgspec import UNSET, UnsetType
 
 from holdfast import clock
 from holdfast.events import Health
 from holdfast.kinds.adoptable import stays_behind
+from holdfast.probes import ProbeName
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import GroupState
-from holdfast.recovery.shell.readiness import ability, inspection
+from holdfast.recovery.shell.readiness import ability, inspection, settings
 from holdfast.recovery.shell.readiness.local_data import left_behind
+from holdfast.recovery.shell.readiness.written_data import WrittenData
+from holdfast.structs import replace
 from holdfast.wire import PreflightReply
+from holdfast.wire.comparisons import with_cure
 
 POLL_INTERVAL = 60.0
 """Seconds between two checks of what is certain, and of obstacles for as long as there are any."""
 INSPECT_EVERY = 86_400.0
 BACKGROUND_WITHIN = 6.0
 """Seconds for a check that no move waits for."""
+SEARCH_WITHIN = 15.0
+"""Seconds for which `holdfast try` waits for the search for written data."""
 _log = logging.getLogger("holdfast.recovery")
 
 
@@ -32,8 +40,39 @@ class Readiness:
         self._obstacle: str | None = None
         """None until it was inspected."""
         self._inspect_at = clock.monotonic() + POLL_INTERVAL
-        self.local_data: dict[str, str] = {}
+        self._of_containers: dict[str, str] = {}
+        self._written = WrittenData(plan, changed)
+        self._differs: str | UnsetType | None = None if settings.comparable(plan) else UNSET
+
+    @property
+    def local_data(self) -> dict[str, str]:
         """By resource, the data that would stay on this node."""
+        return self._written.found | self._of_containers
+
+    @property
+    def differs(self) -> str | UnsetType | None:
+        """As `GroupReport.differs`."""
+        return "" if self._differs and not self._stopped else self._differs
+
+    def compared(self, differs: str | None) -> None:
+        """Take the leader's result. With None the last one stands."""
+        self._differs = (self._differs or "") if differs is None else differs
+        self._changed()
+
+    def signals(self) -> Iterator[tuple[ProbeName, Health, str]]:
+        """The state of each probe that recovery reports about the group, with its reason."""
+        group, node = self._plan.group, self._plan.node
+        why = self.reason
+        ready = f"is not ready to run it: {why}" if why else "is ready to run it again"
+        yield ProbeName.READINESS, self.health, f"{node} {ready}"
+        if written := next(iter(self._written.found.items()), None):
+            yield ProbeName.LOCAL_DATA, Health.DEGRADED, stays_behind(group, *written)
+        elif self._written.known or self._stopped:
+            yield ProbeName.LOCAL_DATA, Health.OK, f"it writes no data to the disks of {node}"
+        if self.differs:
+            yield ProbeName.SETUP, Health.DEGRADED, with_cure(group, self.differs)
+        elif self.differs is not None:
+            yield ProbeName.SETUP, Health.OK, f"no difference of {node} is reported any more"
 
     @property
     def unable(self) -> str:
@@ -48,7 +87,7 @@ class Readiness:
     @property
     def reason(self) -> str:
         """Why `health` is not well."""
-        behind = (stays_behind(self._plan.group, *one) for one in self.local_data.items())
+        behind = (stays_behind(self._plan.group, *one) for one in self._of_containers.items())
         return self.unable or self.obstacle or (next(behind, "") if self._stopped else "")
 
     @property
@@ -70,6 +109,15 @@ class Readiness:
 
     async def inspect(self, *, idle: bool) -> PreflightReply:
         """For `holdfast try`. `idle`: the group runs on no node."""
+        if self._state().phase != "active":
+            return await self._inspect(idle=idle)
+        reply, searched = await asyncio.gather(
+            self._inspect(idle=idle), self._written.search_now(SEARCH_WITHIN)
+        )
+        late = [] if searched else [f"where it writes {inspection.too_slow(SEARCH_WITHIN)}"]
+        return replace(reply, obstacles=[*reply.obstacles, *late][:32])
+
+    async def _inspect(self, *, idle: bool) -> PreflightReply:
         found = await self._ability(BACKGROUND_WITHIN)
         obstacles = await self._obstacles(idle=idle)
         if found is None:
@@ -79,6 +127,7 @@ class Readiness:
 
     async def refresh(self) -> None:
         """What is due, every POLL_INTERVAL and when the group's phase has changed."""
+        self._written.refresh(active=self._state().phase == "active")
         if not self._stopped:
             self._unable, self._obstacle = "", None
             self._inspect_at = clock.monotonic() + POLL_INTERVAL
@@ -117,8 +166,8 @@ class Readiness:
         if plan.moving is not None:
             resources = {name: plan.resources[name] for name in plan.startable}
             found = await left_behind(resources, plan.moving)
-            if found is not None and found != self.local_data:
-                self.local_data = found
+            if found is not None and found != self._of_containers:
+                self._of_containers = found
                 self._changed()
 
     def _rested(self, before: GroupState) -> bool:

@@ -1,0 +1,39 @@
+"""Runs the program `reading` for recovery."""
+
+import sys
+from typing import TypeVar
+
+import msgspec
+
+from holdfast.checks import command
+from holdfast.config.model import CommandCheck
+from holdfast.kinds.adoptable import may_stay
+from holdfast.kinds.base import ActionFailed
+from holdfast.local import image
+from holdfast.local.environment import clean_environment
+from holdfast.recovery.core.plan import GroupPlan
+from holdfast.recovery.shell.readiness import reading
+
+WITHIN = 60.0
+_T = TypeVar("_T")
+
+
+def own_paths(plan: GroupPlan) -> list[str]:
+    """The paths that `local_data` names anywhere in the group: its services may share files."""
+    return [path for name in plan.startable for path in may_stay(plan.resources[name])]
+
+
+async def run(task: reading.Task, result: type[_T]) -> _T:
+    """The program's result. Raises ActionFailed."""
+    environment = clean_environment() | {reading.TASK: msgspec.json.encode(task).decode()}
+    if image.host_root():
+        environment[image.OUTLIVED] = "1"
+    output = bytearray()
+    program = CommandCheck(command=[sys.executable, "-I", "-m", reading.__name__], deadline=WITHIN)
+    ended = await command.run(program, environment, output=output)
+    if not ended.ok:
+        raise ActionFailed(f"the disks could not be read: {ended.reason}")
+    try:
+        return msgspec.json.decode(output.rpartition(b"\n")[2], type=result)
+    except msgspec.DecodeError as error:
+        raise ActionFailed(f"the disks could not be read: {error}") from error

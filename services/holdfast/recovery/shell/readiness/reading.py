@@ -1,0 +1,173 @@
+"""The program that reads the disks for the readiness of a group, at low priority.
+
+As a process of its own it cannot stall recovery's event loop, and is killed if a disk hangs. Its
+task is JSON in the variable TASK, and its result is the last line of its output.
+"""
+
+import contextlib
+import hashlib
+import os
+import re
+import sys
+from collections.abc import Iterable, Iterator, Sequence
+from itertools import islice
+
+import msgspec
+
+from holdfast.local import cgroup, file_trees, image, mounts, proctable, written
+from holdfast.local.file_trees import is_below
+
+TASK = "HOLDFAST_READING"
+NICENESS = 10
+MOST_FILES, MOST_BYTES, MOST_PATHS, MOST_FOUND = 300, 1 << 20, 2000, 20
+SEARCH_WITHIN = 8.0
+_HOMES_OF_DATA = ("/home", "/opt", "/srv", "/var", "/var/lib", "/var/spool", "/var/www")
+_LEFT_OVER = re.compile(r".*(~|\.(bak|old|orig|swp|(dpkg|ucf)-\w+|rpm(new|save|orig)))")
+_COMPILED = (".db", ".cdb", ".lmdb")
+_PATH = re.compile(rb"(?<![\w./])/[\w@.+/-]+")
+_CONTAINER_RUNNERS = {"conmon", "docker", "docker-compose", "nerdctl", "podman", "podman-compose"}
+
+
+class Task(msgspec.Struct, frozen=True, kw_only=True, tag=True):
+    """`moving`: the folders that follow the group. `own`: the paths that each node has its own."""
+
+    moving: Sequence[str]
+    own: Sequence[str]
+
+
+class ReadFiles(Task, frozen=True, kw_only=True):
+    """By resource, the files and folders that configure it. Result: `Files` by resource."""
+
+    paths: dict[str, list[str]]
+
+
+class Files(msgspec.Struct, frozen=True):
+    """The configuration of one resource."""
+
+    digests: dict[str, tuple[str, int]]
+    """By file: the digest of its content, and the sum of its lines' digests."""
+    links: dict[str, str]
+    """By link, the moving folder that it leads to."""
+    complete: bool
+
+
+class Service(msgspec.Struct, frozen=True):
+    """A running resource. `known`: what an earlier search found since the wall time `began`."""
+
+    cgroups: list[str]
+    began: float
+    known: list[str]
+
+
+class FindData(Task, frozen=True, kw_only=True):
+    """Result: by resource, the files with data that it writes on this node's own disks."""
+
+    services: dict[str, Service]
+
+
+def read_files(paths: list[str], task: Task) -> Files:
+    """Nothing on a volume or a file server is touched."""
+    avoided, digests, named = _following(task), {}, set[str]()
+    files = list(islice(file_trees.files(paths, avoided), MOST_FILES))
+    sources = {path for path, _ in files}
+    for path, real in files:
+        source, ending = os.path.splitext(path)
+        compiled = ending in _COMPILED and source in sources
+        if not (compiled or _LEFT_OVER.fullmatch(path) or is_below(path, task.own)):
+            with contextlib.suppress(OSError), open(real, "rb") as opened:
+                content = opened.read(MOST_BYTES)
+                lines = sum(int(_digest(line)[:8], 16) for line in content.splitlines())
+                digests[_printable(path)] = _digest(content), lines
+                named.update(map(os.fsdecode, _PATH.findall(content)))
+    homes = [home for home in _HOMES_OF_DATA if not is_below(home, avoided)]
+    usual = [one for home in homes for one in file_trees.entries(home, image.host_root() + home)]
+    ways = (file_trees.follow(one, avoided) for one in [*sorted(named)[:MOST_PATHS], *usual])
+    links = {
+        _printable(way.link): way.target
+        for way in ways
+        if way.link and is_below(way.target, task.moving) and not is_below(way.link, task.own)
+    }
+    return Files(digests, links, complete=len(files) < MOST_FILES)
+
+
+def find_data(task: FindData) -> dict[str, list[str]]:
+    """What the services have open for writing, and what their users changed since their start."""
+    fine, services = [*_following(task), *task.own], task.services
+    pids = {name: _pids(one.cgroups) for name, one in services.items()}
+    # The mounts of containers are known from their engine.
+    pids = {name: one for name, one in pids.items() if not _CONTAINER_RUNNERS & _names(one)}
+    ours = {pid for one in pids.values() for pid in one}
+    # A file of a user that other services have, too, may be theirs.
+    shared = {0, *_users(pid for pid in proctable.pids() if pid not in ours and _is_service(pid))}
+    users = {name: _users(one) - shared for name, one in pids.items() if not image.host_root()}
+    since = min(one.began for one in services.values())
+    uids = {uid for one in users.values() for uid in one}
+    changed = written.recently(uids, since, fine, within=SEARCH_WITHIN).files
+    found = {}
+    for name, processes in pids.items():
+        theirs = [one for one in changed if _owner(one.path) in users[name]]
+        files = [*written.of_processes(processes), *theirs]
+        paths = {one.path for one in files if one.nature == "data"}
+        paths |= {path for path in services[name].known if _owner(path) is not None}
+        local = sorted(_printable(path) for path in paths if not is_below(path, fine))
+        found[name] = list({os.path.dirname(path): path for path in local}.values())[:MOST_FOUND]
+    return found
+
+
+def _following(task: Task) -> list[str]:
+    """The folders in which every node finds the same."""
+    table = mounts.read(mounts.host_table())
+    return [*task.moving, *(one.point for one in table if mounts.is_shared_storage(one.type))]
+
+
+def _pids(cgroups: list[str]) -> set[int]:
+    return {pid for name in cgroups for pid in cgroup.named(name).pids()}
+
+
+def _names(pids: Iterable[int]) -> set[str]:
+    return {stat.name for stat in map(proctable.read, pids) if stat is not None}
+
+
+def _users(pids: Iterable[int]) -> set[int]:
+    lines = (line for pid in pids for line in _lines(f"/proc/{pid}/status"))
+    return {int(line.split()[2]) for line in lines if line.startswith("Uid:")}
+
+
+def _is_service(pid: int) -> bool:
+    return any("/system.slice/" in line for line in _lines(f"/proc/{pid}/cgroup"))
+
+
+def _lines(path: str) -> Iterator[str]:
+    with contextlib.suppress(OSError), open(path, encoding="utf-8", errors="replace") as file:
+        yield from file
+
+
+def _owner(path: str) -> int | None:
+    try:
+        return os.lstat(image.host_root() + path).st_uid
+    except OSError:
+        return None
+
+
+def _printable(path: str) -> str:
+    return "".join(letter if letter.isprintable() else "?" for letter in path)
+
+
+def _digest(content: bytes) -> str:
+    return hashlib.sha256(content).hexdigest()[:12]
+
+
+def main() -> None:
+    """Carry out the task."""
+    with contextlib.suppress(PermissionError):  # the priority is lower already
+        os.setpriority(os.PRIO_PROCESS, 0, NICENESS)
+    task = msgspec.json.decode(os.environ[TASK], type=ReadFiles | FindData)
+    if isinstance(task, FindData):
+        result: object = find_data(task)
+    else:
+        result = {name: read_files(paths, task) for name, paths in task.paths.items()}
+    sys.stdout.buffer.write(b"\n" + msgspec.json.encode(result))
+
+
+if __name__ == "__main__":
+    main()

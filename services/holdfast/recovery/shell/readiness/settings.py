@@ -1,0 +1,126 @@
+"""This node's part in the comparison of a group's nodes: its settings, and what was accepted."""
+
+import asyncio
+import contextlib
+import logging
+from pathlib import Path
+
+import msgspec
+
+from holdfast.kinds import registry
+from holdfast.kinds.container.section import ContainerResource
+from holdfast.kinds.setup import Setup, setup_of
+from holdfast.kinds.systemd import configuration, packages
+from holdfast.kinds.systemd.section import SystemdResource
+from holdfast.local.files import replace_durably
+from holdfast.recovery.core.plan import GroupPlan
+from holdfast.recovery.shell.readiness import reader
+from holdfast.recovery.shell.readiness.reading import Files, ReadFiles
+from holdfast.wire import Acknowledged
+from holdfast.wire.comparisons import (
+    LINK,
+    MOST_ACCEPTED,
+    PACKAGE,
+    SETTINGS_BYTES,
+    Accepted,
+    Compared,
+    Described,
+    Setting,
+    Settings,
+)
+
+WITHIN = 14.0
+"""Seconds; the leader waits a little longer."""
+_log = logging.getLogger("holdfast.recovery")
+
+
+def comparable(plan: GroupPlan) -> dict[str, SystemdResource | ContainerResource]:
+    """The resources whose setup is compared; none if the group has one node."""
+    return {
+        name: config
+        for name in (plan.startable if plan.moving is not None else ())
+        if isinstance(config := plan.resources[name], SystemdResource | ContainerResource)
+    }
+
+
+async def describe(plan: GroupPlan, state: Path) -> Described:
+    """Without resources if they cannot be read in time. `state` is recovery's folder."""
+    accepted = []
+    try:
+        async with asyncio.timeout(WITHIN):
+            accepted = await asyncio.to_thread(_load, _file(state, plan.group))
+            return Described(resources=fitting(await _settings(plan)), accepted=accepted)
+    except Exception as error:  # a question must not end the service that holds the lease
+        _log.warning("group %s: its setup is not known: %r", plan.group, error)
+        return Described(accepted=accepted)
+
+
+async def keep(state: Path, result: Compared) -> Acknowledged:
+    """Store the differences that are newly accepted."""
+    file = _file(state, result.group)
+    try:
+        await asyncio.to_thread(_add, file, result.accepted)
+    except OSError as error:
+        _log.warning("%s cannot be written: %s", file, error.strerror)
+        return Acknowledged(ok=False)
+    return Acknowledged(ok=True)
+
+
+def fitting(resources: dict[str, Settings]) -> dict[str, Settings]:
+    """The settings that fit into one message. The smallest resources take their share first."""
+    found, room = dict[str, Settings](), SETTINGS_BYTES
+    for name, settings in sorted(resources.items(), key=lambda one: len(one[1].named)):
+        share, kept = room // (len(resources) - len(found)), {}
+        for item in settings.named.items():
+            if (size := len(msgspec.json.encode(item))) <= share:
+                kept[item[0]] = item[1]
+                share, room = share - size, room - size
+        found[name] = Settings(kept, settings.complete and len(kept) == len(settings.named))
+    return found
+
+
+async def _settings(plan: GroupPlan) -> dict[str, Settings]:
+    services = comparable(plan)
+    found = await asyncio.gather(*map(_setup, services.values()))
+    setups = {name: one for name, one in zip(services, found, strict=True) if one is not None}
+    paths = {name: setup.files for name, (setup, _) in setups.items()}
+    task = ReadFiles(moving=plan.moving or (), own=reader.own_paths(plan), paths=paths)
+    resources = {}
+    for name, files in (await reader.run(task, dict[str, Files])).items():
+        setup, versions = setups[name]
+        named = {LINK + link: Setting(target) for link, target in files.links.items()}
+        named |= {what: Setting(value) for what, value in setup.settings.items()}
+        named |= {PACKAGE + package: Setting(version) for package, version in versions.items()}
+        named |= {path: Setting(*digests) for path, digests in files.digests.items()}
+        resources[name] = Settings(named, files.complete)
+    return resources
+
+
+async def _setup(
+    service: SystemdResource | ContainerResource,
+) -> tuple[Setup, dict[str, str]] | None:
+    """With the versions of its packages. None if it is not installed, which `ability` reports."""
+    if await registry.missing(service):
+        return None
+    setup = await setup_of(service)
+    if isinstance(service, ContainerResource):
+        return setup, {}
+    return setup, await packages.versions(configuration.related(service.name, setup.packages))
+
+
+def _file(state: Path, group: str) -> Path:
+    return state / "groups" / f"{group}.accepted"
+
+
+def _add(file: Path, accepted: list[str]) -> None:
+    """The leader may not have heard of all that this node keeps."""
+    if not set(accepted) <= set(kept := _load(file)):
+        both = list(dict.fromkeys([*accepted, *kept]))[:MOST_ACCEPTED]
+        replace_durably(file, msgspec.json.encode(both))
+
+
+def _load(file: Path) -> list[str]:
+    with contextlib.suppress(FileNotFoundError, msgspec.DecodeError):
+        accepted: list[str] = msgspec.json.decode(file.read_bytes(), type=Accepted)
+        return accepted
+    return []

@@ -1,0 +1,65 @@
+"""The leader compares how a group's services are set up on its nodes.
+
+A password can be guessed from the digest of its file, so these messages are neither journalled nor
+logged. They are sent only to a recovery whose report has `GroupReport.differs`.
+"""
+
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta
+
+from holdfast.events.fields import BootId, GroupName, Name, Reason
+from holdfast.wire.message import Message
+
+PACKAGE, LINK = "the package ", "the link "
+"""How the names of these two kinds of setting begin. The name of a file is its path."""
+MOST_ACCEPTED = 1500
+SETTINGS_BYTES = 40_000
+"""With MOST_ACCEPTED, a `Described` fits into one message."""
+Accepted = Annotated[list[Annotated[str, Meta(max_length=8)]], Meta(max_length=MOST_ACCEPTED)]
+"""A short digest of each difference that is not reported. Every node of the group keeps them."""
+
+
+def with_cure(group: str, differs: str) -> str:
+    """The sentence for people about a standby that differs."""
+    return f"{differs}: make them alike, or accept that with `holdfast clear group {group}`"
+
+
+class Setting(msgspec.Struct, frozen=True, array_like=True):
+    """A version, an id, or the digest of a file."""
+
+    value: str
+    lines: int = 0
+    """Of a file, the sum of its lines' digests: one edit changes that alike on every node."""
+
+
+class Settings(msgspec.Struct, frozen=True):
+    """Of one resource on one node. Unless `complete`, some were left out for their number."""
+
+    named: dict[str, Setting]
+    complete: bool = True
+
+
+class Describe(Message, frozen=True, kw_only=True, tag="describe"):
+    """From the leader to recovery on each node of the group."""
+
+    group: GroupName
+    boot: BootId
+
+
+class Described(Message, frozen=True, kw_only=True, tag="described"):
+    """A resource whose settings could not be read is left out."""
+
+    resources: dict[Name, Settings] = {}
+    accepted: Accepted = []
+
+
+class Compared(Message, frozen=True, kw_only=True, tag="compared"):
+    """The leader's result for one node, which reports it from then on. Answer: `Acknowledged`."""
+
+    group: GroupName
+    boot: BootId
+    accepted: Accepted
+    differs: Reason | None
+    """How the node differs from the owner. None: that is not known, and the last result stands."""
