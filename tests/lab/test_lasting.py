@@ -7,16 +7,17 @@ import pytest
 
 from tests.lab.machines import need
 from tests.lab.moving_site import PACKAGE, UNIT, running
-from tests.lab.test_move_data import TOOLS
+from tests.lab.test_move_data import DATA, TOOLS
 from tests.support.documents import ROOT
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(1200)]
 
 GROUP, TIMER, JOB = "postgresql-15-main", "pg_dump@15-main.timer", "pg_dump@15-main.service"
+GIVEN_TIMER = "pg_basebackup@15-main.timer"
 CONF = "/etc/postgresql/15/main/postgresql.conf"
 SETUP = f"""{PACKAGE}
 echo "cluster_name = '$(cat /etc/machine-id)'" >>{CONF}
-systemctl enable {TIMER}
+systemctl enable {TIMER} {GIVEN_TIMER}
 """
 TABLESPACE = """install -d -o postgres /srv/space
 runuser -u postgres -- psql -c "create tablespace s location '/srv/space'" \\
@@ -62,8 +63,9 @@ def differences_are_reported(site):
 
 def jobs_follow(site, owner, standby):
     site.until("the timer runs", lambda: owner.does(f"systemctl is-active {TIMER}")[0] == 0)
+    owner.run(f"systemctl is-active {GIVEN_TIMER}")
     standby.run(f"systemctl start {TIMER}; systemctl start {JOB} || true")
-    assert standby.does(f"systemctl is-active {TIMER} {UNIT}")[0] != 0
+    assert standby.does(f"systemctl is-active {TIMER} {GIVEN_TIMER} {UNIT}")[0] != 0
     user, command = re.search(r"\* \* \* (\w+) (.*)", PAGE).groups()
     as_cron = f"cd /; runuser -u {user} -- sh -c '{command}'"
     assert (owner.does(as_cron), standby.does(as_cron)) == ((0, ""), (3, ""))
@@ -75,11 +77,12 @@ def test_what_changes_after_protect_is_reported_and_jobs_follow(tmp_path):
         alpha, beta = site.alpha, site.beta
         alpha.run(f"systemctl start {UNIT}")
         site.fill(1)
-        site.protect(UNIT, 0, "is protected")
+        said = site.protect(f"{UNIT} --data {DATA} --with {GIVEN_TIMER}", 0, "is protected")
+        assert f"the timer {TIMER} names" in " ".join(said.split())
         differences_are_reported(site)
 
         alpha.run(f"systemctl start {JOB}")
-        timer = re.search(r"```toml\n(.*?)```", PAGE, re.DOTALL)[1]
+        timer = re.search(r"\[[^\n]*\.dump\]\n[^`]*", PAGE)[0]
         edit(site, f"cat >>\"$1\" <<'TOML'\n\n{timer}TOML")
         jobs_follow(site, alpha, beta)
         site.until("the periodic search", lambda: "/var/backups/postgresql/" in status(site))

@@ -280,6 +280,9 @@ async def manager(watch: str = "") -> AsyncIterator[Manager]:
     try:
         async with asyncio.timeout(ANSWER_WITHIN):
             bus = await MessageBus(bus_type=BusType.SYSTEM).connect()
+    except FileNotFoundError as error:
+        cure = "if it is not installed, run `apt-get install dbus` or `dnf install dbus`"
+        raise ActionFailed(f"systemd cannot be asked over D-Bus: {error}; {cure}") from error
     except (OSError, TimeoutError, EOFError) as error:
         raise ActionFailed(f"systemd cannot be asked over D-Bus: {error}") from error
     try:
