@@ -16,7 +16,7 @@ from holdfast.failover_decider.core import messages
 from holdfast.failover_decider.core.messages import Effect, Emit, Input
 from holdfast.failover_decider.core.state import State
 from holdfast.lease import VoterState
-from holdfast.wire import MAX_SNAPSHOT_BYTES, Refused, SnapshotReply
+from holdfast.wire import MAX_SNAPSHOT_BYTES, RecoveryPulse, Refused, SnapshotReply
 from holdfast.wire.volumes import VolumePulse
 
 MAX_UNPACKED = 16 * 1024 * 1024
@@ -122,13 +122,23 @@ def decode_state(raw: bytes) -> State:
 def encode_snapshot(snapshot: Snapshot) -> bytes:
     """A snapshot without its secrets, and without fields that earlier consoles would refuse."""
     nodes = {
-        name: msgspec.structs.replace(node, volumes=[_without_defaults(c) for c in node.volumes])
+        name: msgspec.structs.replace(
+            node,
+            volumes=[_without_defaults(c) for c in node.volumes],
+            recovery=node.recovery and _without_differences(node.recovery),
+        )
         for name, node in snapshot.state.nodes.items()
     }
     state = msgspec.structs.replace(
         without_secrets(snapshot.state), nodes=nodes, books_fence_wait=msgspec.UNSET
     )
     return _encoder.encode(msgspec.structs.replace(snapshot, state=state))
+
+
+def _without_differences(pulse: RecoveryPulse) -> RecoveryPulse:
+    """No rule reads them."""
+    groups = [msgspec.structs.replace(one, differs=msgspec.UNSET) for one in pulse.groups]
+    return msgspec.structs.replace(pulse, groups=groups)
 
 
 def _without_defaults(copy: VolumePulse) -> dict[str, Any]:
