@@ -100,7 +100,7 @@ A real client writes three to ten times a second through all of these steps:
 1. `holdfast protect` moves the application's data onto a replicated volume.
 2. `holdfast switchover` moves it to the other host.
 3. That host loses power, and boots again after the failover.
-4. `apt-get install --reinstall` runs on the standby, and then on the active host.
+4. `apt-get install --reinstall` runs on the standby, and then on the active host, undrained.
 5. `holdfast unprotect` returns the application to its host.
 6. That host reboots. The application must start by itself, with no mount on its folders.
 
@@ -110,8 +110,8 @@ the test site: no channel, no watchdog, a slow disk, a busy machine. At the end 
 start on the other host, too.
 
 ## Limits
-- The hosts are containers that share one kernel and one disk. A power cut kills a host's processes
-  and drops what its file system has not written; it does not model the cache of a disk.
+- [The hosts](../../tests/apps/README.md) are containers that share one kernel and one disk. A power
+  cut loses what was not synced, but tears and reorders no write.
 - The data is small, so the times say little about a large database. See
   [how long it is down](../protect.md#how-long-it-is-down).
 - One run gives no spread, and a loaded machine lengthens every time. A client gives a write up

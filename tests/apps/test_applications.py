@@ -47,8 +47,14 @@ def test_no_promised_write_is_lost(name, sites):
         scenario = Scenario(site, APPLICATIONS[name](), result)
         try:
             scenario.play()
-        finally:
-            result.load = round(os.getloadavg()[1], 1)
-            if os.environ.get("CI") != "true":
-                results.keep(name, result)
+        except Exception:  # an interruption is no result
+            _keep(name, result)
+            raise
+        _keep(name, result)
         scenario.remove()
+
+
+def _keep(name: str, result: results.Result) -> None:
+    result.load = round(os.getloadavg()[1], 1)
+    if os.environ.get("CI") != "true":
+        results.keep(name, result)

@@ -24,7 +24,6 @@ install -d -m 2750 -o mysql -g adm /var/log/mysql
 cat >/etc/mysql/mariadb.conf.d/60-shop.cnf <<END
 [mysqld]
 bind-address = 0.0.0.0
-skip-name-resolve
 server-id = 1
 log_bin = /var/log/mysql/mysql-bin.log
 sync_binlog = 1
