@@ -13,7 +13,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from tests.apps import software
-from tests.lab.container_host import BOOT, ContainerHost
+from tests.lab.container_host import ContainerHost
 from tests.lab.machines import HERE_OCTET, LAN, OUT
 from tests.support import lab
 
@@ -23,10 +23,8 @@ _EXT4_IOC_SHUTDOWN, _WITH_FLUSH, _WITHOUT_FLUSH = 0x8004587D, 0, 2
 # The disk is mounted in the host's own namespace only, so that the mount ends with the host.
 _MOUNT = """
 mount -o loop "${1%/*}/disk.img" "$1"
-export SYSTEMD_NSPAWN_TMPFS_TMP=0 SYSTEMD_NSPAWN_API_VFS_WRITABLE=network
+export SYSTEMD_NSPAWN_TMPFS_TMP=0
 """
-# With a writable /proc/sys/net, which Docker needs, nspawn covers the host's own /sys/block.
-_INIT = """-- sh -ec 'umount /sys/block; exec /sbin/init "$@"' init"""
 _NETWORK = f"""\
 [Match]
 Name=eth{LAN}
@@ -41,6 +39,7 @@ class DebianHost(ContainerHost):
     """While the host runs, `files` is its root folder as seen from outside."""
 
     loop_devices = 8
+    routes = True
     sees_folder = False
 
     def __init__(self, folder: Path, namespace: str, name: str, octet: int) -> None:
@@ -114,6 +113,7 @@ class DebianHost(ContainerHost):
         """Wait until root is logged in. All commands share that connection."""
         deadline, control = time.monotonic() + WITHIN, self._room / "login"
         control.unlink(missing_ok=True)
+        quiet = subprocess.DEVNULL
         while not control.exists():
             console = (self._folder / f"{self.name}.console").read_text(errors="replace")
             assert self._process.poll() is None, f"{self.name} has ended:\n{console}"
@@ -121,7 +121,7 @@ class DebianHost(ContainerHost):
             if self._login is None or self._login.poll() is not None:
                 with lab.inside(self.namespace):
                     self._login = subprocess.Popen(
-                        self._ssh("-M", "-N", "-q"), cwd=self._room, stdin=subprocess.DEVNULL
+                        self._ssh("-M", "-N"), cwd=self._room, stdin=quiet, stderr=quiet
                     )
             time.sleep(0.2)
         self._hold_mounts()
@@ -167,7 +167,7 @@ class DebianHost(ContainerHost):
         return [str(self._keys / "ssh"), *options, f"root@{self.address(OUT)}"]
 
     def _boot_script(self) -> str:
-        return _MOUNT + BOOT.replace("--boot --", _INIT)
+        return _MOUNT + super()._boot_script()
 
     def _release_mounts(self) -> None:
         if self._login is not None:

@@ -16,13 +16,17 @@ from tests.lab.machines import BOOTS_WITHIN, HERE, LAN, OUT, SAN
 from tests.lab.system_container import SystemContainer
 from tests.support import lab
 
-BOOT = """
+_BOOT = """
 root=$1; shift
 mount -t cgroup2 cgroup /sys/fs/cgroup; mount -t tmpfs run /run
 exec systemd-nspawn --directory="$root" --register=no --keep-unit --link-journal=no \
     --resolv-conf=off --timezone=off --console=read-only --capability=CAP_NET_ADMIN "$@" \
     --system-call-filter="@keyring bpf" --boot -- --unit=multi-user.target --show-status=no
 """
+# With a writable /proc/sys/net, nspawn covers the host's own /sys/block with the machine's.
+_BOOT_ROUTING = "export SYSTEMD_NSPAWN_API_VFS_WRITABLE=network" + _BOOT.replace(
+    "--boot --", """-- sh -ec 'umount /sys/block; exec /sbin/init "$@"' init"""
+)
 _REBOOTS = 133
 """The exit code of systemd-nspawn that asks for another boot."""
 _LOOP_CLR_FD, _LOOP_CTL_ADD, _LOOP_CTL_REMOVE = 0x4C01, 0x4C80, 0x4C81
@@ -35,6 +39,8 @@ class ContainerHost(SystemContainer):
     """Use `new_disk` before the first boot, and `discard` at the end."""
 
     loop_devices = 1
+    routes = False
+    """Whether the host may change its network's settings, as Docker does for its bridge."""
 
     def __init__(self, folder: Path, namespace: str, name: str, octet: int) -> None:
         super().__init__(folder, namespace, name, octet)
@@ -98,7 +104,7 @@ class ContainerHost(SystemContainer):
             self._start(self._boot_script(), self.root, *binds)
 
     def _boot_script(self) -> str:
-        return BOOT
+        return _BOOT_ROUTING if self.routes else _BOOT
 
     def booted(self) -> None:
         super().booted()

@@ -26,7 +26,6 @@ _CLUSTER = f"""
 name = "shop"
 voters = ["alpha", "beta", "witness"]
 fencing = "lease-only"
-profile = "tolerant"
 
 [nodes.alpha]
 address = "10.9.{LAN}.1"
@@ -44,8 +43,7 @@ echo 'host all all 10.9.0.0/16 trust' >>/etc/postgresql/15/main/pg_hba.conf
 systemctl daemon-reload; systemctl enable postgresql
 """
 _IMAGE = """set -e
-mkdir -p /etc/docker /srv/shop /srv/image/data /srv/image/tmp; cd /srv/image
-echo '{"iptables": false, "bridge": "none"}' >/etc/docker/daemon.json
+mkdir -p /srv/shop /srv/image/data /srv/image/tmp; cd /srv/image
 systemctl enable --now docker
 bin=/usr/lib/postgresql/15/bin lib=/usr/lib/postgresql/15/lib
 tar -ch /bin/busybox /bin/sh /etc/passwd $bin/postgres $bin/initdb $lib/dict_snowball.so \\
@@ -62,8 +60,8 @@ END
 tar -c . | docker import - shop
 """
 CONTAINER = f"""{_IMAGE}
-docker create --name shop --user postgres --network host --restart unless-stopped \\
-    --stop-signal INT --volume shop_db:/data shop /bin/sh /run-db
+docker create --name shop --user postgres --publish 5432:5432 --hostname $(hostname) \\
+    --restart unless-stopped --stop-signal INT --volume shop_db:/data shop /bin/sh /run-db
 """
 PROJECT = f"""{_IMAGE}
 cat >/srv/shop/compose.yaml <<END
@@ -144,9 +142,9 @@ class Site:
         self.ask("create table writes (n int); checkpoint", address)
 
     @contextlib.contextmanager
-    def load(self, rate: int) -> Iterator[None]:
-        """pgbench on alpha, started again whenever it loses its connections."""
-        bench = f"pgbench -h {self.alpha.address()} -U postgres -n -c 4 -R {rate} -T 3600 postgres"
+    def load(self, rate: int, address: str) -> Iterator[None]:
+        """pgbench, started again whenever it loses its connections."""
+        bench = f"pgbench -h {address} -U postgres -n -c 4 -R {rate} -T 3600 postgres"
         again = f"trap 'kill $!; exit' TERM; while :; do {bench} & wait $!; sleep 0.5; done"
         quiet = subprocess.DEVNULL
         with subprocess.Popen(["sh", "-c", again], stdout=quiet, stderr=quiet) as process:
@@ -183,6 +181,7 @@ def running(folder: Path, setup: str) -> Iterator[Site]:
         for host in hosts:
             ending.callback(lab.run, "rm", "-rf", str(folder / f"{host.name}-disk"))
             ending.callback(host.discard)
+            host.routes = True
             host.new_disk()
             _put_on_disk(host.root / "var/lib", folder / f"{host.name}-disk")
             host.read_only[Path("/opt/holdfast")] = BIN.parent

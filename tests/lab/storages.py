@@ -64,7 +64,6 @@ REPLICATED = Storage(
     f'driver = "replicated"\nsize = "{MIB}MiB"\n{_members(f"{KEPT}/orders.raw")}',
     ("nbd-client", "modprobe"),
     _stray("/dev/nbd0"),
-    reach=lambda host, _: host.run("modprobe nbd"),
 )
 
 
@@ -78,16 +77,11 @@ def local_disk(host, _=None):
         dmsetup mknodes""")
 
 
-def _disk_and_nbd(host, _):
-    local_disk(host)
-    host.run("modprobe nbd")
-
-
 REPLICATED_DISKS = Storage(
     f'driver = "replicated"\nsize = "{MIB}MiB"\n{_members(BACKING)}',
     ("dmsetup", *REPLICATED.tools),
     REPLICATED.stray,
-    reach=_disk_and_nbd,
+    reach=local_disk,
 )
 WELL, BROKEN = "linear /dev/loop0 0", "error"
 SLOW, FLAKY = "delay /dev/loop0 0 100", "flakey /dev/loop0 0 1 2"

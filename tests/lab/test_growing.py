@@ -32,8 +32,8 @@ def _resources(type):
 
 def _reach(host, _):
     """alpha attaches with the kernel's nbd driver, beta with nbdfuse and a loop device."""
-    host.run("modprobe -a xfs btrfs loop fuse")
-    host.run("modprobe nbd" if host.name == "alpha" else "rm $(realpath $(command -v nbd-client))")
+    if host.name == "beta":
+        host.run("rm $(realpath $(command -v nbd-client))")
 
 
 @pytest.fixture(scope="module")

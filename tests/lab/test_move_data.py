@@ -35,6 +35,10 @@ while [ -e /run/hold-$pass ]; do touch /run/held; sleep 0.1; done
 END
 chmod +x /usr/local/bin/rsync
 """
+OTHER_ID = """set -e
+old=$(id -u postgres); usermod -u 4711 postgres
+chown -R --from=$old postgres /etc/postgresql /var/log/postgresql /run/postgresql
+"""
 NOT_ON_A_MOUNT = f"""set -e
 mkdir -p /etc/systemd/system/{UNIT}.service.d; cd /etc/systemd/system/{UNIT}.service.d
 printf '[Service]\\nExecStartPre=sh -c "! mountpoint -q {DATA}"\\n' >broken.conf
@@ -51,7 +55,7 @@ def test_a_database_moves_under_load_and_outlives_its_host(tmp_path, kind):
         alpha = site.alpha
         alpha.run(start)
         site.fill(MEBIBYTES)
-        with site.load(RATE):
+        with site.load(RATE, alpha.address()):
             said = site.protect(UNIT if unit else "shop", 0, "is protected")
             load = os.getloadavg()[0]
             site.writes_on("alpha")
@@ -65,9 +69,10 @@ def test_a_database_moves_under_load_and_outlives_its_host(tmp_path, kind):
         )
 
         # The old host returns, and gets the volume's data, not its original.
-        alpha.boot()
-        group = "postgresql-15-main" if unit else "shop"
-        site.until("moved", lambda: not site.cluster.holdfast(f"switchover {group} --to alpha")[0])
+        switchover = f"switchover {'postgresql-15-main' if unit else 'shop'} --to alpha"
+        with site.load(RATE, ADDRESS):
+            alpha.boot()
+            site.until("moved", lambda: not site.cluster.holdfast(switchover)[0])
         site.writes_on("alpha")
         original = DATA if unit else "/var/lib/docker/volumes/shop_db/_data"
         alpha.run(f"test -e {original}.before-holdfast/PG_VERSION && mountpoint {original}")
@@ -108,11 +113,9 @@ def test_the_service_runs_on_whole_data_whatever_interrupts_the_move(tmp_path):
             site.cluster.until(lambda status: status.groups[0].runs, "started")
             assert (alpha.does(f"mountpoint {DATA}")[0] == 0) == (side == "volume")
 
-        beta.run("usermod -u 4711 postgres; echo >>/etc/postgresql/15/main/pg_hba.conf")
-        warnings = ("pg_hba.conf differs", "postgres on alpha and nobody known on beta")
+        beta.run(OTHER_ID + "echo >>/etc/postgresql/15/main/pg_hba.conf")
         plan = ("gets /var/lib/postgresql/wal", f"beta has files in {DATA}", "raise --size")
-        site.protect(f"{UNIT} --size 40MiB", 1, *warnings, *plan)
-        beta.run(f"usermod -u {alpha.run('id -u postgres').strip()} postgres")
+        site.protect(f"{UNIT} --size 40MiB", 1, "pg_hba.conf differs", *plan)
         site.protect(f"{UNIT} --size 900TiB", 1, "are free")
 
         # The first step is undone, and the next attempt uses the volume that it has left.

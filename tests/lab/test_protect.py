@@ -77,13 +77,8 @@ class Site:
             time.sleep(0.3)
 
     def release(self, group):
-        """As the manual has it, of the file's last group, which runs on alpha."""
-        before, head, keys = self.holdfast("config show").partition(f"[groups.{group}]")
-        keys = keys.replace('["beta", "alpha"]', '["alpha"]\nredundant = false')
-        self.apply(f"{before}{head}{keys}managed = false\n")
-        self.cluster.until(lambda status: bool(status.groups[-1].unmanaged), "unmanaged")
-        self.holdfast(f"stop {group}")
-        self.apply(before)
+        """Of a group that runs on alpha."""
+        self.alpha.run(f"{self.command.replace(' protect ', ' unprotect ')} {group}", within=200)
 
     def apply(self, text):
         file = self.folder / "new.toml"

@@ -118,7 +118,7 @@ class Scenario:
 def _prepare(host, software):
     host.memory, host.systemd = 1024 << 20, True
     host.boot()
-    host.run(f"set -e; modprobe nbd\n{software.on_hosts}", within=PATIENCE)
+    host.run(f"set -e\n{software.on_hosts}", within=PATIENCE)
     # A guest reads a file slowly the first time, and recovery would take that for a hang.
     host.run(f"{BIN}/python -c 'import psutil, dbus_fast.aio'")
 
