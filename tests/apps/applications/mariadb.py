@@ -2,6 +2,7 @@
 
 import re
 
+from tests.apps import manual
 from tests.apps.applications.base import (
     ADDRESS,
     PASSWORD,
@@ -37,6 +38,7 @@ create table shop.writes (n int primary key, content text);
 create user shop identified by '{PASSWORD}';
 grant all on shop.* to shop;
 END
+{manual.command("applications.md", "mariadb -e")}
 """
     standby = "systemctl stop mariadb"
     command = f"holdfast protect mariadb --move-data --address {ADDRESS}"
