@@ -7,7 +7,6 @@ from collections.abc import Callable
 
 from holdfast import clock
 from holdfast.kinds.adoptable import needs_its_data
-from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.shell.readiness import reader
@@ -72,8 +71,8 @@ class WrittenData:
                 moving, own = self._plan.moving or (), reader.own_paths(self._plan)
                 task = FindData(moving=moving, own=own, services=services)
                 files = await reader.run(task, dict[str, list[str]])
-        except (ActionFailed, ImportError, OSError) as error:
-            _log.warning("group %s: where it writes is not known: %s", self._plan.group, error)
+        except Exception as error:  # a question must not end the service that holds the lease
+            _log.warning("group %s: where it writes is not known: %r", self._plan.group, error)
             return False
         self._files = {name: (services[name].began, one) for name, one in files.items()}
         self.known = True
