@@ -195,5 +195,18 @@ async def test_protect_finds_the_data_of_the_container_that_a_unit_runs(engine, 
     engine.make("quadlet", SLEEPS, Labels={containers.UNIT: "db.service"}, HostConfig=config)
     engine.act("start", "quadlet")
     found = await containers.of_unit("db.service", [], str(engine.socket))
-    assert containers.data(found) == ([str(tmp_path)], [])
+    assert containers.data([one for _, one in found]) == ([str(tmp_path)], [])
     assert await containers.of_unit("other.service", [], str(engine.socket)) == []
+
+
+async def test_protect_finds_data_in_the_own_layer_of_a_container(engine, tmp_path):
+    script = "echo >/closed; echo >/a.pid; exec 3>/open; echo >/data/ready; sleep 600 & wait"
+    config = {**NO_NETWORK, "Binds": [f"{tmp_path}:/data"]}
+    engine.make("layered", ["sh", "-c", script], HostConfig=config)
+    engine.act("start", "layered")
+    await until((tmp_path / "ready").exists, what="the container has written its files")
+    found = await containers.find_container("layered", str(engine.socket))
+    engine.act("kill", "layered")
+    natures = {one.file: one.nature for one in found.extras}
+    assert natures == {"/closed": "data", "/open": "data", "/a.pid": "cache"}
+    assert (found.written, found.notes) == ([str(tmp_path)], [])

@@ -25,6 +25,7 @@ _NOT_SEARCHED = frozenset((*SYSTEM, *CACHES, *_SOFTWARE))
 _OF_HOLDFAST = re.compile(r"/(var/lib|opt)/holdfast(-\w+)?|.*\.(before-holdfast|holdfast-[\w-]+)")
 _DISKS = ("btrfs", "ext2", "ext3", "ext4", "f2fs", "overlay", "xfs", "zfs")
 _MEMORY = ("tmpfs", "ramfs", "hugetlbfs")
+_CACHE_FOLDERS = frozenset({"cache", ".cache", "__pycache__"})
 _CACHE_NAME = re.compile(r".*\.(pid|lock)|\.\w+_history|\.lesshst|\.viminfo")
 _LOG_NAME = re.compile(r"(?i).*log.*|[^.]*(\.(err|out|txt|csv|json))?([.-]\d+)?(\.\w?z\w*)?")
 _COMPRESSED = (".gz", ".bz2", ".xz", ".zst")
@@ -54,7 +55,7 @@ def nature_of(path: str, read_tail: Callable[[], bytes]) -> Nature:
     A log must be text, since databases keep their transaction logs in /var/log, too.
     """
     *folders, name = PurePosixPath(path).parts
-    if _within(path, CACHES) or _CACHE_NAME.fullmatch(name) or {"cache", ".cache"} & {*folders}:
+    if _within(path, CACHES) or _CACHE_NAME.fullmatch(name) or _CACHE_FOLDERS & {*folders}:
         return "cache"
     if not ({"log", "logs"} & {*folders} and _LOG_NAME.fullmatch(name)):
         return "data"
@@ -90,11 +91,16 @@ def working_folder(pid: int) -> tuple[str, str] | None:
 
 
 def recently(
-    uids: Collection[int], since: float, skip: Sequence[str] = (), within: float = SEARCH_WITHIN
+    uids: Collection[int],
+    since: float,
+    skip: Sequence[str] = (),
+    within: float = SEARCH_WITHIN,
+    only: Sequence[str] = ("/",),
 ) -> Scan:
     """The files of these users on local disks that were changed after the time `since`.
 
-    The files and folders `skip` are left out. The search takes `within` seconds at most.
+    The search covers the folders `only`, without the files and folders `skip`, and takes `within`
+    seconds at most.
     """
     found = dict[tuple[str, Nature], Written]()
     deadline = clock.monotonic() + within
@@ -102,14 +108,15 @@ def recently(
     def enter(path: str, about: os.stat_result) -> bool:
         # This leaves out the containers' files, whose ids belong to other users.
         others = stat.S_IXOTH | (stat.S_IXGRP if about.st_gid else 0)
-        return bool(about.st_uid in uids or about.st_mode & others) and path not in skip
+        wanted = _within(path, only) or any(mounts.within(one, path) for one in only)
+        return bool(about.st_uid in uids or about.st_mode & others) and wanted and path not in skip
 
     for path, about in walk(enter) if uids else ():
         if len(found) >= MOST_FOUND or clock.monotonic() > deadline:
             return Scan(list(found.values()), complete=False)
         recent = about.st_uid in uids and about.st_mtime > since and stat.S_ISREG(about.st_mode)
-        if recent and path not in skip:
-            nature = _nature(path, path)
+        if recent and path not in skip and _within(path, only):
+            nature = nature_of_file(path, path)
             found.setdefault((os.path.dirname(path), nature), Written(path, nature, path))
     return Scan(list(found.values()), complete=True)
 
@@ -170,10 +177,12 @@ def _written(link: Path, inside: str, theirs: list[Mount], ours: list[Mount]) ->
     if not stat.S_ISREG(about.st_mode):
         return None
     path = _on_host(inside, about, theirs, ours) or inside
-    return Written(path, _nature(inside, str(link)), inside)
+    return Written(path, nature_of_file(inside, str(link)), inside)
 
 
-def _nature(path: str, file: str) -> Nature:
+def nature_of_file(path: str, file: str) -> Nature:
+    """As `nature_of`, for a regular file whose content is read at `file`."""
+
     def read_tail() -> bytes:
         try:
             fd = os.open(file, os.O_RDONLY | os.O_NONBLOCK | os.O_CLOEXEC)

@@ -33,7 +33,7 @@ def disk(tmp_path, monkeypatch):
     monkeypatch.setattr(written, "_MEMORY", ())
     monkeypatch.setattr(written, "LOGS", str(tmp_path / "log"))
     monkeypatch.setattr(written, "walk", partial(written.walk, top=str(tmp_path)))
-    monkeypatch.setattr(accounting, "_NEVER_DATA", ("/usr",))
+    monkeypatch.setattr(processes, "NEVER_DATA", ("/usr",))
     monkeypatch.setattr(named_paths, "LINK_DEPTH", len(tmp_path.parts) + 2)
     return tmp_path
 
@@ -92,6 +92,22 @@ def test_files_that_are_not_open_are_found_by_their_owner_and_by_the_settings(di
     assert whole.written == [f"{disk}/store"]
     assert whole.extras == [Extra(f"{disk}/www/uploads", "data", f"{disk}/www/uploads/2026/a")]
     assert (left.written, left.extras) == ([], [])
+
+
+@needs_root
+def test_a_service_of_root_has_the_files_changed_in_its_folders_since_its_start(disk, monkeypatch):
+    make(disk, dict.fromkeys(("app/code/main", "app/state/now", "others/now"), b"x"))
+    os.utime(disk / "app/code/main", (1, 1))
+
+    async def setup_of(_):
+        return Setup([], {}, [])
+
+    monkeypatch.setattr(accounting, "setup_of", setup_of)
+    with subprocess.Popen(["cat"], stdin=subprocess.PIPE, cwd=disk / "app") as service:
+        for name in ("app/state/now", "others/now"):
+            os.utime(disk / name, (0, processes.started([service.pid]) + 5))
+        found = asyncio.run(accounting.completed(replace(FOUND, pids=[service.pid]), []))
+    assert found.extras == [Extra(f"{disk}/app/state", "data", f"{disk}/app/state/now")]
 
 
 def test_a_link_that_only_this_node_has_is_refused_with_its_cure(disk):

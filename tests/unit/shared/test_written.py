@@ -94,7 +94,7 @@ def test_a_file_behind_a_bind_mount_has_its_path_on_the_host(tmp_path):
         assert written.working_folder(service.pid) == ("/mnt/data", str(tmp_path))
 
 
-def test_recent_files_of_a_user_are_found_once_for_each_folder(disk, monkeypatch):
+def test_recent_files_of_a_user_are_found_once_for_each_folder(disk):
     names = ("uploads/a", "uploads/b", "old/a", "moved/a", "db.before-holdfast/a", "logs/a.log")
     for name in names:
         (disk / name).parent.mkdir(exist_ok=True)
@@ -108,5 +108,4 @@ def test_recent_files_of_a_user_are_found_once_for_each_folder(disk, monkeypatch
     assert (len(scan.files), scan.complete) == (2, True)
     assert found == {(str(disk / "uploads"), "data"), (str(disk / "logs"), "log")}
     assert search([os.geteuid() + 1]).files == []
-    monkeypatch.setattr(written, "SEARCH_WITHIN", -1.0)
-    assert not search([os.geteuid()]).complete
+    assert not search([os.geteuid()], within=-1.0).complete

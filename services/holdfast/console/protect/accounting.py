@@ -6,7 +6,7 @@ import grp
 import os
 import pwd
 import time
-from collections.abc import Iterable, Iterator, Sequence
+from collections.abc import Iterable, Iterator, Sequence, Set
 from dataclasses import dataclass, replace
 
 import psutil
@@ -16,14 +16,13 @@ from holdfast.console.protect.draft import Extra, Found, Owners
 from holdfast.console.protect.jobs import jobs_of
 from holdfast.console.protect.processes import below, outermost
 from holdfast.kinds.base import ActionFailed
+from holdfast.kinds.folders.inspecting import unmovable
 from holdfast.kinds.setup import files_of, setup_of
 from holdfast.kinds.systemd.section import SystemdResource
 from holdfast.local import written
 
 RECENT = 7 * 86_400.0
 """Seconds for which a changed file counts as the service's."""
-_SOFTWARE = ("/bin", "/etc", "/lib", "/sbin", "/usr/bin", "/usr/lib", "/usr/sbin", "/usr/share")
-_NEVER_DATA = (*written.SYSTEM, *written.CACHES, *_SOFTWARE)
 _DYNAMIC = range(61_184, 65_536)
 """The ids of systemd's dynamic users, and of nobody."""
 _NATURES = {"log": "logs", "cache": "a cache, or temporary files"}
@@ -73,7 +72,12 @@ def _of_units(found: Found, files: list[str], leave: Sequence[str]) -> Found:
     data += [path for path in named if _is_own_folder(path, uids)]
     left = {*leave, *map(os.path.realpath, leave)}
     kept = outermost(real for path in data if (real := os.path.realpath(path)) not in left)
-    scan = written.recently(uids, time.time() - RECENT, [*kept, *left])
+    if uids:
+        scan = written.recently(uids, time.time() - RECENT, [*kept, *left])
+    else:  # root owns the files of many others
+        own = [os.path.realpath(path) for path in named if _is_own_folder(path, {0})]
+        own = [path for path in own if not unmovable(path)]
+        scan = written.recently([0], processes.started(pids), [*kept, *left], only=own)
     if not scan.complete:
         notes.append("not every disk was searched for its files: add --data for what is missing")
     recent = [Extra(_own_top(one.path, uids), one.nature, one.path) for one in scan.files]
@@ -89,14 +93,14 @@ def _of_units(found: Found, files: list[str], leave: Sequence[str]) -> Found:
 
 def _folder_of(path: str) -> str:
     """The data folder that a server means by a folder, a file, or the beginning of files' names."""
-    if below(path, _NEVER_DATA) or (os.path.isfile(path) and os.access(path, os.X_OK)):
+    if below(path, processes.NEVER_DATA) or (os.path.isfile(path) and os.access(path, os.X_OK)):
         return ""
     return next(filter(os.path.isdir, (path, os.path.dirname(path).rstrip("/"))), "")
 
 
-def _is_own_folder(path: str, uids: frozenset[int]) -> bool:
+def _is_own_folder(path: str, uids: Set[int]) -> bool:
     with contextlib.suppress(OSError):
-        if not below(path, (*_NEVER_DATA, written.LOGS)) and os.path.isdir(path):
+        if not below(path, (*processes.NEVER_DATA, written.LOGS)) and os.path.isdir(path):
             return os.stat(path).st_uid in uids
     return False
 

@@ -1,8 +1,11 @@
 """Finding a container, or the containers of a Compose project, on this host."""
 
+import asyncio
 import contextlib
+import dataclasses
 import os
 import re
+import stat
 
 import psutil
 
@@ -14,11 +17,12 @@ from holdfast.kinds.container import clients
 from holdfast.kinds.container.engine import SOCKETS, Engine, find
 from holdfast.kinds.container.models import PROJECT, Container
 from holdfast.kinds.container.section import ContainerResource
-from holdfast.local.written import SYSTEM
+from holdfast.local.written import SYSTEM, nature_of_file
 from holdfast.structs import replace
 
 FILES, FOLDER = f"{PROJECT}.config_files", f"{PROJECT}.working_dir"
 UNIT = "PODMAN_SYSTEMD_UNIT"
+MOST_CHANGES = 20_000
 START_TIMEOUT = 90
 """Seconds, as systemd gives a unit: how long its start takes was never seen."""
 
@@ -39,7 +43,7 @@ async def find_container(name: str, socket: str | None) -> Found | None:
         cure = f"`holdfast protect {whole}`"
         raise HoldfastError(f"it is a part of {whole}", place=name, cure=cure)
     service = ContainerResource(name=one.called, engine=socket)
-    return _found(f"the container {one.called}", one.called, service, [one])
+    return await _found(engine, f"the container {one.called}", one.called, service, [one])
 
 
 async def find_project(name: str, socket: str | None) -> Found | None:
@@ -55,7 +59,7 @@ async def find_project(name: str, socket: str | None) -> Found | None:
     if not any(one.up for one in members):
         return None
     service = ContainerResource(compose=_file(members[0]), project=names[0], engine=socket)
-    return _found(f"the Compose project {names[0]}", names[0], service, members)
+    return await _found(engine, f"the Compose project {names[0]}", names[0], service, members)
 
 
 def _projects(name: str, containers: list[Container]) -> list[str]:
@@ -74,7 +78,9 @@ def _file(one: Container) -> str:
     return os.path.join(one.labels.get(FOLDER, "/"), os.path.basename(first))
 
 
-def _found(title: str, name: str, service: ContainerResource, members: list[Container]) -> Found:
+async def _found(
+    engine: Engine, title: str, name: str, service: ContainerResource, members: list[Container]
+) -> Found:
     running = [one for one in members if one.up]
     for one in running:
         if one.state.paused or one.state.restarting or one.stopping or one.unhealthy:
@@ -82,7 +88,7 @@ def _found(title: str, name: str, service: ContainerResource, members: list[Cont
             raise HoldfastError(f"it is {one.describe()}", place=one.called, cure=cure)
     written, read = data(members)
     stop_timeout = max(service.stop_timeout, *(one.config.stop_timeout or 0 for one in members))
-    return Found(
+    found = Found(
         title=title,
         name=name,
         service=replace(service, start_timeout=START_TIMEOUT, stop_timeout=stop_timeout),
@@ -90,24 +96,26 @@ def _found(title: str, name: str, service: ContainerResource, members: list[Cont
         listeners=sorted({listener for one in running for listener in _listeners(one)}),
         written=written,
         read=read,
-        extras=unmounted(running),
         pids=[one.state.pid for one in running],
         contained=True,
         restart_takes=1.0 + len(running),
     )
+    return await with_layers(found, [(engine, one) for one in running])
 
 
-async def of_unit(unit: str, runners: list[psutil.Process], socket: str | None) -> list[Container]:
+async def of_unit(
+    unit: str, runners: list[psutil.Process], socket: str | None
+) -> list[tuple[Engine, Container]]:
     """The containers that a unit is known to run; none if no engine can be asked."""
     found = []
-    for path in [socket] if socket else filter(os.path.exists, SOCKETS):
+    for engine in map(Engine, [socket] if socket else filter(os.path.exists, SOCKETS)):
         with contextlib.suppress(ActionFailed):
-            found += await Engine(path).labelled(f"{UNIT}={unit}")
+            found += [(engine, one) for one in await engine.labelled(f"{UNIT}={unit}")]
     for runner in runners:
         with contextlib.suppress(ActionFailed, psutil.Error):
             asked = clients.parse(runner.cmdline(), runner.cwd())
-            found += [one for _, one in await clients.containers(asked, runner.create_time())]
-    return [one for one in found if one.up]
+            found += await clients.containers(asked, runner.create_time())
+    return [(engine, one) for engine, one in found if one.up]
 
 
 def data(containers: list[Container]) -> tuple[list[str], list[str]]:
@@ -122,13 +130,36 @@ def data(containers: list[Container]) -> tuple[list[str], list[str]]:
     return sorted(written), sorted({mount.source for mount in mounts} - written)
 
 
-def unmounted(containers: list[Container]) -> list[Extra]:
-    """What they have open for writing outside their mounts. Raises HoldfastError."""
+async def with_layers(found: Found, containers: list[tuple[Engine, Container]]) -> Found:
+    """The service with what its containers write outside their mounts. Raises HoldfastError."""
+    extras, notes = list[Extra](), list[str]()
+    for engine, one in containers:
+        try:
+            changed = await engine.changed_paths(one.id)
+            why = f"it has over {MOST_CHANGES}" * (len(changed) > MOST_CHANGES)
+        except ActionFailed as error:
+            changed, why = [], str(error)
+        if why:
+            notes.append(
+                f"not all changed files of {one.called} are known ({why}): see `docker diff`"
+            )
+        extras += await asyncio.to_thread(_unmounted, one, changed[:MOST_CHANGES])
+    return dataclasses.replace(found, extras=extras, notes=notes)
+
+
+def _unmounted(one: Container, changed: list[str]) -> list[Extra]:
+    mounted = [mount.destination for mount in one.mounts or []]
+    files = {file.inside: file.nature for file in processes.files(processes.family(one.state.pid))}
+    for path in changed:
+        with contextlib.suppress(OSError):
+            seen = f"/proc/{one.state.pid}/root{path}"
+            known = processes.below(path, [*processes.NEVER_DATA, *mounted])
+            if not known and stat.S_ISREG(os.lstat(seen).st_mode):
+                files[path] = nature_of_file(path, seen)
     return [
-        Extra(processes.around(file.inside), file.nature, file.inside, one.called)
-        for one in containers
-        for file in processes.files(processes.family(one.state.pid))
-        if not processes.below(file.inside, [mount.destination for mount in one.mounts or []])
+        Extra(processes.around(path), nature, path, one.called)
+        for path, nature in files.items()
+        if not processes.below(path, mounted)
     ]
 
 

@@ -21,7 +21,7 @@ def show(console: Console, proposed: Proposed) -> None:
     for verb, paths in (("writes", found.written), ("reads", found.read)):
         for path in paths:
             console.print(printable(f"  {verb}: {path}, on {storage.get(path, 'unknown storage')}"))
-    if not found.written:
+    if not found.written and not draft.data:
         console.print("  writes: no data folder found")
     for sentence in proposed.staying:
         console.print(printable(f"  stays on each node: {sentence}"))

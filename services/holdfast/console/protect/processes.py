@@ -11,8 +11,10 @@ import psutil
 from holdfast.console.protect.draft import Extra, Listener
 from holdfast.errors import HoldfastError
 from holdfast.kinds.folders.inspecting import unit_of
-from holdfast.local import written
+from holdfast.local import proctable, written
 
+_SOFTWARE = ("/bin", "/etc", "/lib", "/sbin", "/usr/bin", "/usr/lib", "/usr/sbin", "/usr/share")
+NEVER_DATA = (*written.SYSTEM, *written.CACHES, *_SOFTWARE)
 _DATA = ("/var/lib", "/var/spool", "/srv")
 _COMMON = ("/var/lib", "/var/log", "/var/spool", "/usr/local")
 _RUNNERS = ("conmon", "docker", "docker-compose", "nerdctl", "podman", "podman-compose")
@@ -65,12 +67,22 @@ def accounts(pids: Iterable[int]) -> set[int]:
     return {uid for uid in found - {0, _NOBODY} if 0 not in found or uid not in _PEOPLE}
 
 
+def names(pids: Iterable[int]) -> set[str]:
+    """The names of these processes."""
+    return {stat.name for pid in pids if (stat := proctable.read(pid))}
+
+
+def started(pids: Iterable[int]) -> float:
+    """When the oldest of these processes began, in seconds since 1970."""
+    return min((one.create_time() for one in _living(pids)), default=0.0)
+
+
 def commands(pids: Iterable[int]) -> str:
-    """The arguments of these processes, one on a line."""
+    """The arguments and working directories of these processes, one on a line."""
     found = dict[str, None]()
     for process in _living(pids):
         with contextlib.suppress(psutil.Error):
-            found |= dict.fromkeys(process.cmdline())
+            found |= dict.fromkeys([*process.cmdline(), process.cwd()])
     return "\n".join(found)
 
 

@@ -3,12 +3,11 @@
 import asyncio
 import os
 from dataclasses import dataclass, field, replace
-from ipaddress import ip_interface
 from itertools import islice
 
 import msgspec
 
-from holdfast import checks, structs
+from holdfast import structs
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.client import configurations
@@ -19,10 +18,9 @@ from holdfast.config.problem import did_you_mean
 from holdfast.config.volume_check import replicated
 from holdfast.config.volumes import MAX_MEMBERS, ReplicatedVolume
 from holdfast.console.config.validation import claim_problems
-from holdfast.console.protect import accounting, data_plan, folders, preflight
+from holdfast.console.protect import accounting, data_plan, folders, port_check, preflight
 from holdfast.console.protect.data_plan import MoveOptions
 from holdfast.console.protect.draft import (
-    ANY,
     Draft,
     Found,
     Owners,
@@ -36,7 +34,6 @@ from holdfast.console.protect.processes import below
 from holdfast.errors import HoldfastError
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.folders.task import Measured, Task
-from holdfast.kinds.section import TcpCheck
 from holdfast.local.mounts import is_shared_storage, within
 from holdfast.wire.surveys import MOST, Proposal, SurveyReply, SurveyRequest
 
@@ -86,12 +83,13 @@ async def propose(
         reasons = [f"{node}: {one.unable or 'not this host'}" for node, one in answers.items()]
         cure = "fix that, and run this on one of the group's nodes"
         raise HoldfastError("; ".join(reasons), place=found.title, cure=cure)
+    check, unchecked = await port_check.choose(found, options.address)
     draft = Draft(
         group=group,
         nodes=list(dict.fromkeys([home, *nodes])),
         found=found,
         address=options.address,
-        check=await _check(found, options.address),
+        check=check,
         # An earlier version would refuse the key, and does not report local data.
         local_data=(options.local_data and all(one.details for one in answers.values()))
         or options.leave
@@ -110,7 +108,11 @@ async def propose(
     for companion in found.companions:
         proposed = await _with_companion(bus, as_new(base).cluster, proposed, companion)
     problems = await _problems(proposed, cluster, options, resumed=bool(begun))
-    warnings = [*preflight.warnings(proposed.draft, proposed.answers), *proposed.warnings]
+    warnings = [
+        *preflight.warnings(proposed.draft, proposed.answers),
+        *unchecked,
+        *proposed.warnings,
+    ]
     return replace(
         proposed,
         problems=list(dict.fromkeys([*problems, *proposed.problems])),
@@ -303,14 +305,3 @@ def _check_names(cluster: ClusterFile, new_group: str | None, nodes: list[str]) 
         if node not in cluster.nodes:
             cure = did_you_mean(node, cluster.nodes)
             raise HoldfastError("there is no such node", place=f"--nodes {node}", cure=cure)
-
-
-async def _check(found: Found, address: AddressResource | None) -> TcpCheck | None:
-    """Of one port that answers now; where it can be, at the address that clients use."""
-    public = {one.port for one in found.listeners if one.protocol == "tcp" and one.host in ANY}
-    for check in local_checks(found.listeners)[:MOST]:
-        if (await checks.run(check)).ok:
-            if address is not None and check.port in public:
-                return structs.replace(check, host=str(ip_interface(address.address).ip))
-            return check
-    return None

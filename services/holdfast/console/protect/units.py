@@ -42,12 +42,13 @@ async def find_unit(name: str, engine: str | None = None) -> Found | None:
     _check(name, properties, pids)
     folders, extras = processes.folders(pids)
     runners = processes.container_runners(pids)
-    inner = await containers.of_unit(name, runners, engine)
+    contained = await containers.of_unit(name, runners, engine)
+    inner = [one for _, one in contained]
     written, read = containers.data(inner)
     if inner:  # what else its processes have open is the engine's, or within the container
-        folders, extras = written, containers.unmounted(inner)
+        folders = written
     declared = [f"/var/lib/{folder}" for folder in properties.get("StateDirectory", [])]
-    return Found(
+    found = Found(
         title=name,
         name=name.removesuffix(".service"),
         service=SystemdResource(
@@ -65,6 +66,7 @@ async def find_unit(name: str, engine: str | None = None) -> Found | None:
         contained=bool(runners),
         restart_takes=1.0 + _start_took(properties),
     )
+    return await containers.with_layers(found, contained) if contained else found
 
 
 def _check(name: str, properties: dict[str, Any], pids: set[int]) -> None:

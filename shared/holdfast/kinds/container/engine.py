@@ -164,6 +164,11 @@ class Engine:
         code: int | None = _read(await self._call("GET", f"{at}/json"), dict[str, Any])["ExitCode"]
         return code
 
+    async def changed_paths(self, one: str) -> list[str]:
+        """The paths that differ from its image, as `docker diff` lists them."""
+        changes = await self._call("GET", f"/containers/{quote(one)}/changes")
+        return [change["Path"] for change in _read(changes, object) or []]  # null: none
+
     async def last_output(self, one: str) -> str:
         """The last line that it wrote; "" if its log cannot be read."""
         try:
