@@ -31,14 +31,22 @@ def main() -> int:
     """0: all was measured; 1: not all."""
     given = _arguments()
     signal.signal(signal.SIGTERM, lambda *_: sys.exit(143))  # whatever runs is ended, too
-    run = Measurement(
-        time=datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC"),
-        machine=facts(),
-        seconds=given.seconds,
-        load_seconds=LOAD_SECONDS,
-    )
+    given.out.mkdir(parents=True, exist_ok=True)
+    stored = given.out / "volumes.json"
+    if given.resume:
+        run = msgspec.json.decode(stored.read_bytes(), type=Measurement)
+    else:
+        run = Measurement(
+            time=_now(), machine=facts(), seconds=given.seconds, load_seconds=LOAD_SECONDS
+        )
     for part in given.only:
         began, before = monotonic(), others_seconds()
+        redone = (part, *NAMES) if part == "loads" else (part,)
+        run = replace(
+            run,
+            failures={name: why for name, why in run.failures.items() if name not in redone},
+            resumed={**run.resumed, part: _now()} if given.resume else {},
+        )
         try:
             run = _measured(run, part, given)
         except FAILED as error:
@@ -47,10 +55,9 @@ def main() -> int:
         cores = round(max(0.0, others_seconds() - before) / seconds, 2)
         run = replace(run, others={**run.others, part: cores})
         _say(f"{part}: {seconds:.0f} s, while other programs used {cores} cores")
-    given.out.mkdir(parents=True, exist_ok=True)
-    data = msgspec.json.format(msgspec.json.encode(run), indent=1)
-    (given.out / "volumes.json").write_bytes(data + b"\n")
-    (given.out / "volumes.md").write_text(page(run))
+        # After each part: an interrupted run keeps what it has measured.
+        stored.write_bytes(msgspec.json.format(msgspec.json.encode(run), indent=1) + b"\n")
+        (given.out / "volumes.md").write_text(page(run))
     _say(page(run))
     return 1 if run.failures else 0
 
@@ -59,6 +66,7 @@ def _arguments() -> argparse.Namespace:
     parser = argparse.ArgumentParser(prog="python -m tests.benchmarks.volumes")
     add = parser.add_argument
     add("--only", type=_some(PARTS), default=PARTS, help=f"of {','.join(PARTS)}")
+    add("--resume", action="store_true", help="keep the other parts of the page in --out")
     add("--runs", type=int, default=3, help="writes: rounds; the median counts (3)")
     add("--seconds", type=float, default=1.5, help="writes: of each turn (1.5)")
     add("--areas", type=_sizes, default="0.5,20,500", help="writes: GiB (0.5,20,500)")
@@ -70,6 +78,8 @@ def _arguments() -> argparse.Namespace:
     given = parser.parse_args()
     if not given.folder.is_dir() or in_memory(given.folder):
         parser.error(f"{given.folder} is not a folder on a disk: name one with --folder")
+    if given.resume and not (given.out / "volumes.json").is_file():
+        parser.error(f"{given.out} has no volumes.json to resume: leave out --resume")
     return given
 
 
@@ -96,7 +106,7 @@ def _measured(run: Measurement, part: str, given: argparse.Namespace) -> Measure
     match part:
         case "writes":
             turns = writes.measure(folder, given.areas, given.runs, given.seconds)
-            return replace(run, turns=turns)
+            return replace(run, turns=turns, seconds=given.seconds)
         case "resync":
             caches = [cache == "warm" for cache in given.cache]
             return replace(run, resyncs=resync.measure(folder, given.size, given.cases, caches))
@@ -134,6 +144,10 @@ def _one(name: str, files: Files, seconds: float) -> list[tuple[str, Result]]:
             files.settle()
             results.append((load, measure(served, load, seconds)))
     return results
+
+
+def _now() -> str:
+    return datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC")
 
 
 def _why(error: BaseException) -> str:

@@ -38,6 +38,8 @@ class Measurement(msgspec.Struct, frozen=True, kw_only=True):
     """By load and server."""
     others: dict[str, float] = {}
     """By part: the cores that other programs used meanwhile, in user mode."""
+    resumed: dict[str, str] = {}
+    """By part that a later run measured: its time."""
     failures: dict[str, str] = {}
     """By part or server: why it was not measured."""
 
@@ -59,6 +61,9 @@ def busy(run: Measurement) -> list[str]:
 def _head(run: Measurement) -> Iterator[str]:
     facts = ", ".join(f"{name} {value}" for name, value in run.machine.items())
     yield f"`make bench WHAT=volumes`, {run.time}: {facts}."
+    if run.resumed:
+        later = ", ".join(f"{part} at {time}" for part, time in run.resumed.items())
+        yield f"Measured later, with `--resume`: {later}."
     if run.others:
         used = ", ".join(f"{part} {cores:.2f}" for part, cores in run.others.items())
         yield f"Cores that other programs used during each part: {used}."
