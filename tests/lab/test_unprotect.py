@@ -129,7 +129,7 @@ def test_a_compose_project_gets_its_data_and_its_restart_policy_back(tmp_path):
         has_every_write(site, alpha)
         is_clean(site, alpha, beta)
         assert [host.run(POLICIES).split() for host in (alpha, beta)] == [["always"], ["no"]]
-        alpha.run(f"test -e {VOLUME}.before-holdfast-*/PG_VERSION")
+        alpha.run(f"test -e {VOLUME}.holdfast-original-*/PG_VERSION")
 
         beta.run("docker start $(docker ps -aqf name=web)")
         reboot(alpha)

@@ -30,7 +30,7 @@ async def run_of(service: ResourceSection) -> list[str]:
 
 
 class Mover:
-    """On `node`, which runs the group. `service` is the resource that starts last."""
+    """On `node`, which runs the group. `service` restarts with the folders, and is waited for."""
 
     def __init__(
         self, change: GroupChange, task: Task, service: ResourceSection, node: str, timeout: float

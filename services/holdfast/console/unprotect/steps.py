@@ -52,7 +52,7 @@ class Steps:
     def __init__(self, change: GroupChange, plan: Plan, *, timeout: float, limit: float) -> None:
         self._change, self._plan, self._timeout, self._limit = change, plan, timeout, limit
         self._files, self._console = plan.files, change.console
-        self._last = list(plan.parts.services.values())[-1]
+        self._slowest = max(plan.parts.services.values(), key=lambda one: one.start_timeout)
         self._unmoved = plan.let_go and bool(plan.parts.folders and plan.parts.folders.moving_from)
         """`protect` was given up before it moved the data."""
         self._state = ""
@@ -98,7 +98,7 @@ class Steps:
             return
         away = group is not None and group.phase == "active" and group.owner != node
         self._announce(f"{'switch it over to' if away else 'start it on'} {node}")
-        patience = self._timeout + self._last.start_timeout
+        patience = self._timeout + self._slowest.start_timeout
         why = await change.order("switchover" if away else "start", here, patience, node)
         if why is not None:
             raise change.failed(f"it does not run on {node} after {patience:g} s: {why}")
@@ -106,13 +106,13 @@ class Steps:
     async def _copy(self, section: FoldersResource) -> Mover | None:
         """The passes while the service runs; None if the data is on the local disk already."""
         node, task = self._plan.node, section.task()
-        if await Mover(self._change, task, self._last, node, self._timeout).read_side() == "local":
+        if await Mover(self._change, task, self._slowest, node, self._timeout).read_side() == "local":
             self._unmoved = bool(section.moving_from)
             return None
         self._announce("copy the data while the service runs")
         self._state = "it still runs on the volume; FOLDER.holdfast-returning is an unfinished copy"
         task = replace(task, moving_from="", move_id="")
-        mover = Mover(self._change, task, self._last, node, self._timeout)
+        mover = Mover(self._change, task, self._slowest, node, self._timeout)
         expected = self._plan.downtime(await mover.copy("copy-back"))
         if expected > self._limit:
             problem = f"the service would be stopped for about {roughly(expected)}"
@@ -172,7 +172,7 @@ class Steps:
             alive = [one.node for one in status.nodes if one.state == "alive" and one.node in left]
             current = {n.node for n in status.nodes if n.configuration >= status.configuration}
             left = dict.fromkeys(left, "")
-            for node, found in (await unreleased(bus, self._last, alive)).items():
+            for node, found in (await unreleased(bus, self._slowest, alive)).items():
                 if found is None or node not in current:
                     left[node] = "it does not answer, or lacks the configuration"
                 elif group in found:

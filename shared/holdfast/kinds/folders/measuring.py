@@ -115,7 +115,8 @@ def _left_behind(found: dict[str, _Folder]) -> Iterator[str]:
         if os.stat(parent).st_uid == os.stat(path).st_uid != 0:
             beside = (f"{parent}/{name}" for name in os.listdir(parent) if name[0] != ".")
             for other in sorted(beside):
-                if not any(mounts.within(one, other) for one in found):
+                ours = other.startswith(f"{path}.holdfast-")  # as `unprotect` leaves them
+                if not ours and not any(mounts.within(one, other) for one in found):
                     yield f"{other} is not moved: if it is data, add --data {parent}"
 
 

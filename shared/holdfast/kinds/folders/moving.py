@@ -96,7 +96,7 @@ def set_aside(folder: str, name: str) -> None:
     elif os.path.lexists(folder):
         name += time.strftime("-%Y%m%d-%H%M%S")
         while os.path.lexists(name):
-            name += "+"
+            name += "-1"
         _rename(folder, name)
 
 

@@ -94,8 +94,8 @@ def last_pass(
         raise Problem("another program wrote to the data during the last pass: stop it first")
     for path in _paths(task):
         moving.set_aside(path, f"{path}.holdfast-replaced")
-    for path in task.paths:
-        moving.set_aside(path + KEPT, path + KEPT)  # else no later move could keep its original
+    for path in task.paths:  # a later move needs this name for its own original
+        moving.set_aside(path + KEPT, f"{path}.holdfast-original")
     moving.record_return(node)
 
 

@@ -41,7 +41,8 @@ async def to_keeper(name: str) -> None:
     async with manager() as systemd:
         if disabled := changed_settings.read(Disabled, name):
             _unmask(disabled.links)
-            await systemd.enable(disabled.units)
+            if disabled.units:
+                await systemd.enable(disabled.units)
             changed_settings.remove(Disabled, name)
         await _unblock(systemd, guardable(name, await family.read(systemd, name)))
 
