@@ -1,5 +1,7 @@
 """`holdfast unprotect` on installed hosts, while a client writes."""
 
+import time
+
 import pytest
 
 from tests.lab.container_host import ContainerHost
@@ -11,6 +13,7 @@ from tests.support import lab
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(2400)]
 
 GROUP = "postgresql-15-main"
+CLEAN_WITHIN = 90.0
 VOLUME = "/var/lib/docker/volumes/shop_db/_data"
 TRACES = (
     "shopt -s nullglob; echo /etc/systemd/system/*/50-holdfast* /run/holdfast/{units,folders}/* "
@@ -49,7 +52,10 @@ def has_every_write(site: Site, host: ContainerHost) -> None:
 
 def is_clean(site: Site, *hosts: ContainerHost) -> None:
     for host in hosts:
-        site.until(f"{host.name} is clean", lambda host=host: not host.run(TRACES).strip())
+        deadline = time.monotonic() + CLEAN_WITHIN
+        while left := host.run(TRACES).strip():
+            assert time.monotonic() < deadline, f"{host.name} has {left}\n{site.cluster.logs()}"
+            time.sleep(0.5)
 
 
 def is_healthy(site: Site) -> None:
@@ -67,7 +73,7 @@ def runs(host: ContainerHost) -> bool:
     return not host.does(f"systemctl is-active {UNIT}")[0]
 
 
-def test_a_unit_returns_to_another_node_and_back_while_that_is_down(tmp_path):
+def test_a_unit_returns_to_another_node_and_is_protected_again(tmp_path):
     need(*TOOLS)
     with running(tmp_path, PACKAGE) as site:
         alpha, beta = site.alpha, site.beta
@@ -96,6 +102,17 @@ def test_a_unit_returns_to_another_node_and_back_while_that_is_down(tmp_path):
         site.cluster.until(lambda status: all(one.lease_valid for one in status.nodes), "leased")
         again = f"protect {UNIT} --yes --move-data --address {ADDRESS}/24"
         holdfast(site, beta, again, 0, "is protected")
+        site.writes_on("beta")
+
+
+def test_a_node_that_was_down_is_released_when_it_returns(tmp_path):
+    need(*TOOLS)
+    with running(tmp_path, PACKAGE) as site:
+        alpha, beta = site.alpha, site.beta
+        alpha.run(f"systemctl start {UNIT}")
+        site.fill(15)
+        site.protect(UNIT, 0, "is protected")
+        site.until("moved", lambda: not site.cluster.holdfast(f"switchover {GROUP} --to beta")[0])
         site.writes_on("beta")
         beta.cut_power()
         site.writes_on("alpha")

@@ -188,6 +188,8 @@ class ReplicatedVolumes:
                 self.reports.forget_members(name)
                 self.reports.forget(name)
                 self._changed()
+                ending = removal.end_data_path(agent.copy.folder, starting=True)
+                self._tasks[name] = [spawn(ending, f"end of {name}")]
         for socket in self._rt.state.glob(f"*/{control.SOCKET}"):
             name = socket.parent.name
             if name not in self.agents and name not in self._tasks:

@@ -11,14 +11,16 @@ from pathlib import Path
 
 import msgspec
 
+from holdfast.clock import monotonic
 from holdfast.local.files import replace_atomically
 from holdfast.storage_replication import control
 from holdfast.storage_replication.control import Ask, DataPathEvent, State
 from holdfast.storage_replication.shell.replicated.client import Client
 from holdfast.storage_replication.shell.replicated.local_copy import REMOVED, LocalCopy
-from holdfast.storage_replication.shell.replicated.supervisor import kill
+from holdfast.storage_replication.shell.replicated.supervisor import START_TIMEOUT, kill
 
 COPY_FILE = "place.json"
+CONNECT_AGAIN = 0.5
 _log = logging.getLogger("holdfast.storage")
 
 
@@ -41,8 +43,11 @@ def load_copy(folder: Path) -> LocalCopy | None:
         return None
 
 
-async def end_data_path(folder: Path) -> None:
-    """End the data path of a released volume, once no primary sends writes to it any more."""
+async def end_data_path(folder: Path, *, starting: bool = False) -> None:
+    """End the data path of a released volume, once no primary sends writes to it any more.
+
+    `starting`: one may have been started just now, as after a boot, and not listen yet.
+    """
     with contextlib.suppress(OSError):
         (folder / REMOVED).touch()
     idle = asyncio.Event()
@@ -52,10 +57,14 @@ async def end_data_path(folder: Path) -> None:
             idle.set()
             client.close()
 
-    try:
-        client = await Client.connect(folder / control.SOCKET, on_message)
-    except OSError:
-        return
+    deadline = monotonic() + (START_TIMEOUT if starting else 0.0)
+    while True:
+        with contextlib.suppress(OSError):
+            client = await Client.connect(folder / control.SOCKET, on_message)
+            break
+        if monotonic() >= deadline:
+            return
+        await asyncio.sleep(CONNECT_AGAIN)
     await client.run()
     if idle.is_set():
         ended = "has ended" if await kill(client.pid) else "does not end"
