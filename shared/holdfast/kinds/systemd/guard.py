@@ -12,7 +12,7 @@ import os
 from pathlib import Path
 
 from holdfast.kinds.systemd.manager import Unit
-from holdfast.local.files import replace_atomically
+from holdfast.local.files import replace_atomically, sync_folder
 from holdfast.workloads import logins
 
 UNITS = Path("/etc/systemd/system")
@@ -67,6 +67,13 @@ class Guard:
             if not confined:
                 text += _CONDITION.format(mark=str(self._mark).replace("\\", "\\\\"))
         return _write(self._file, text)
+
+    def sync(self) -> None:
+        """Make the drop-in survive a power loss, or a boot starts the unit. Raises OSError."""
+        with self._file.open("rb") as file:
+            os.fsync(file.fileno())
+        sync_folder(self._file.parent)
+        sync_folder(self._file.parent.parent)
 
     def limit_stop(self, owner: str, seconds: float | None) -> bool:
         """Give a service the stop time of the resource `owner`, or with None its own again.

@@ -191,6 +191,8 @@ class SystemdKind:
                         guard.allow()
                     self._reload_due |= guard.install(confined=name in confined)
                     self._reload_due |= guard.limit_stop(self._unit, self._stop_timeout)
+                for guard in self._guards.values() if self._reload_due else ():
+                    await asyncio.to_thread(guard.sync)
             except OSError as error:
                 raise _not_root(error) from error
             if not self._reload_due:
