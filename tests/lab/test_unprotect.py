@@ -104,6 +104,12 @@ def test_a_unit_returns_to_another_node_and_is_protected_again(tmp_path):
         holdfast(site, beta, again, 0, "is protected")
         site.writes_on("beta")
 
+        # The first `unprotect` has disabled the unit on alpha.
+        holdfast(site, alpha, f"unprotect {GROUP} --yes", 0)
+        reboot(alpha)
+        site.until("started at boot", lambda: runs(alpha))
+        has_every_write(site, alpha)
+
 
 def test_a_node_that_was_down_is_released_when_it_returns(tmp_path):
     need(*TOOLS)

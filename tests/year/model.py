@@ -15,6 +15,9 @@ ADDRESSES = {
 UNITS = {"nginx": "nginx.service", "database": "postgresql@15-main.service", "wiki": "wiki.service"}
 VOLUME, FIRST_SIZE, GROWTH = "database", 320, 64
 """Sizes are in MiB."""
+MOVED_SIZE = 1024
+"""What `protect --move-data` chooses for the database."""
+DATA = "/var/lib/postgresql/15/main"
 
 
 @dataclass(frozen=True)
@@ -32,6 +35,8 @@ class Model:
     """Groups around a unit without data."""
     size: int = 0
     """Of the database's volume; 0: there is no database yet."""
+    moved: bool = False
+    """Whether `protect --move-data` has made the database's group."""
     apps: Mapping[str, App] = field(default_factory=dict)
     earlier_apps: Mapping[str, App] | None = None
     """What a rollback leads to; None if the last change was to something else."""
@@ -41,6 +46,7 @@ class Model:
     fence_timeout: int = 20
     telemetry: bool = False
     shared_key: bool = True
+    unprotected_once: bool = False
     away: str = ""
     """The place that is off, within a step."""
     drained: str = ""
@@ -110,14 +116,20 @@ def unserved(model: Model, view: View) -> Iterator[str]:
                 yield f"{group} answers {said!r}, not {hosts[0] + edition!r}"
 
 
+def volume_of(applied: Mapping[str, Any]) -> str:
+    """The name of the database's volume, which is a new one after each `unprotect`."""
+    resources = applied.get("groups", {}).get("database", {}).get("resources", {})
+    return next((one["volume"] for one in resources.values() if "volume" in one), VOLUME)
+
+
 def misconfigured(model: Model, view: View, applied: Mapping[str, Any]) -> Iterator[str]:
     """Each difference between the model, the file that was applied last, and what is in use."""
-    volume = applied.get("volumes", {}).get(VOLUME, {})
+    volume = applied.get("volumes", {}).get(volume_of(applied), {})
     groups = applied.get("groups", {})
     for what, found, wanted in (
         ("groups", sorted(groups), model.groups),
         ("nodes", tuple(applied["nodes"]), model.hosts),
-        ("size", volume.get("size", "0MiB"), f"{model.size}MiB"),
+        ("size", volume.get("size", "0MiB").replace("1GiB", "1024MiB"), f"{model.size}MiB"),
         ("profile", applied["cluster"].get("profile", "standard"), model.profile),
         ("telemetry", "telemetry" in applied, model.telemetry),
         (

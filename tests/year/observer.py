@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from concurrent.futures import ThreadPoolExecutor
 
 from tests.lab.container_host import ContainerHost
-from tests.year.model import ADDRESSES, UNITS, Model, View
+from tests.year.model import ADDRESSES, DATA, UNITS, Model, View
 from tests.year.outside import Outside
 
 PORTS, APP_PORT = {"nginx": 80, "wiki": 8080}, 8081
@@ -16,7 +16,8 @@ _LOOK = f"""
 systemctl show --property=Id,ActiveState,InvocationID {" ".join(UNITS.values())} \
     $(ls /etc/systemd/system/*.wants | grep ^holdfast)
 echo; echo --; ip -o -4 address; pgrep -af 'httpd .* /srv/[a]pp'
-! mountpoint -q /var/lib/postgresql || echo "size $(timeout 2 stat -fc '%b %S' /var/lib/postgresql)"
+! grep -qE ' (/var/lib/postgresql|{DATA}) ' /proc/1/mountinfo ||
+    echo "size $(timeout 2 stat -fc '%b %S' {DATA})"
 """
 
 

@@ -32,6 +32,7 @@ from tests.year.model import (
     misconfigured,
     restarted,
     unserved,
+    volume_of,
 )
 from tests.year.outside import Outside
 
@@ -44,6 +45,7 @@ CLEAR = r"holdfast (node|group) clear \w+"
 _SERVER = f"""set -e
 cd "$1"
 install {Path(__file__).with_name("fence_year")} usr/sbin/
+# These are of the machine below. `prepare_for_database` gives a host the package's own database.
 rm -rf etc/postgresql/* var/lib/postgresql/* var/log/postgresql/*
 [ $2 != {WITNESS} ] || exit 0
 echo $2 >var/www/html/index.html
@@ -123,6 +125,11 @@ class Site:
         """Where the group ran at the last check."""
         return self.machines[next(iter(self.view.runs[group]))]
 
+    @property
+    def volume(self) -> str:
+        """The name of the database's volume."""
+        return volume_of(tomllib.loads(self.applied))
+
     def disturbs(self, **what: Any) -> None:
         """Until the next check these may be restarted: `groups`, `hosts`, `places`."""
         more = {key: getattr(self._allowed, key) | set(names) for key, names in what.items()}
@@ -187,6 +194,12 @@ class Site:
         *lines, code = self.desk.run("holdfast status --json && echo 0 || echo $?").splitlines()
         said = "\n".join(lines)
         return int(code), json.loads(said) if said.startswith("{") else {"wrong": said}
+
+    def healthy(self) -> bool:
+        """Whether `status` says so. A quarantine that it asks to end is ended."""
+        code, status = self.status()
+        self._obey(CLEAR, json.dumps(status))
+        return code == 0
 
     def _obey(self, expected: str, status: str) -> None:
         """Type a command that a notification named, if `status` still asks for it."""

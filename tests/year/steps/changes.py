@@ -5,6 +5,7 @@ from typing import Any
 
 import tomlkit
 
+from tests.apps import manual
 from tests.lab.machines import OBSERVER
 from tests.support import lab
 from tests.year import outside
@@ -14,6 +15,7 @@ from tests.year.model import (
     FIRST_SIZE,
     GROWTH,
     HOSTS,
+    MOVED_SIZE,
     UNITS,
     VOLUME,
     VOTERS,
@@ -76,9 +78,9 @@ def add_database(site: Site) -> None:
     alpha, data = site.machines["alpha"], "/var/lib/postgresql"
     _create_database(site)
     lab.run("mv", f"{alpha.root}{data}/15", f"{site.folder}/data")
-    if site.model.version == "released":  # 0.1.0 and 0.2.0 leave this folder to the operator
-        for host in HOSTS:
-            site.machines[host].run("install -d -m 0700 /var/lib/holdfast-volumes")
+    # A new file system is refused on a mount point that has files.
+    site.machines["beta"].run(f"mv {data}/15 {data}-15.old")
+    _make_folder_of_volumes(site)
     member = {"path": f"/var/lib/holdfast-volumes/{VOLUME}.raw", "port": 7801}
     files = {"kind": "filesystem", "volume": VOLUME, "mountpoint": data, "type": "xfs"}
     store = {"kind": "volume", "volume": VOLUME}
@@ -105,19 +107,29 @@ def add_database(site: Site) -> None:
     )
 
 
-@step(0, after=lambda model: model.configured(size=FIRST_SIZE))
+@step(0, after=lambda model: model.configured(size=MOVED_SIZE, moved=True))
 def move_database(site: Site) -> None:
-    """In place of `add_database`, as docs/postgresql.md says."""
-    alpha, data, unit = site.machines["alpha"], "/var/lib/postgresql", UNITS["database"]
-    # An overlay cannot rename a folder of the machine below it.
-    alpha.run(f"rm -r {data} && install -d -o postgres {data}")
+    """In place of `add_database`."""
     _create_database(site)
-    alpha.run(f"systemctl daemon-reload && systemctl start {unit}")
-    flags = f"--group database --address {ADDRESSES['database']}/24 --nodes alpha,beta --yes"
-    move = f"--move-data --data {data} --size {FIRST_SIZE}MiB --filesystem xfs"
-    site.desk.run(f"ssh root@{alpha.address()} holdfast protect {unit} {flags} {move}")
-    alpha.run(f"rm -r {data}.before-holdfast")
+    _make_folder_of_volumes(site)
+    site.machines["alpha"].run(f"systemctl daemon-reload && systemctl start {UNITS['database']}")
+    protect_database(site, "alpha")
+
+
+def protect_database(site: Site, host: str) -> None:
+    """With the command of docs/postgresql.md. The other steps know the group as `database`."""
+    address = {"10.0.0.10": ADDRESSES["database"]}
+    command = manual.command("postgresql.md", "holdfast protect", address)
+    flags = "--group database --yes" + " --nodes alpha,beta" * site.model.third_host
+    site.desk.run(f"ssh root@{site.machines[host].address()} {command} {flags}")
     site.reread()
+
+
+def _make_folder_of_volumes(site: Site) -> None:
+    # These versions leave the folder to the operator.
+    if site.builds[site.model.version].version in ("0.1.0", "0.2.0"):
+        for host in HOSTS:
+            site.machines[host].run("install -d -m 0700 /var/lib/holdfast-volumes")
 
 
 def _create_database(site: Site) -> None:
@@ -130,12 +142,14 @@ def _create_database(site: Site) -> None:
         "-D /etc/postgresql/15/main postgres"
     )
     lab.run("cp", "-a", f"{alpha.root}/etc/postgresql", f"{site.folder}/")
-    for host in HOSTS:
-        prepare_for_database(site, host)
+    alpha.run("systemctl enable postgresql")
+    prepare_for_database(site, "beta")
 
 
 def prepare_for_database(site: Site, host: str) -> None:
+    """A standby has the empty database that its package makes, and alpha's configuration."""
     machine = site.machines[host]
+    machine.run("pg_createcluster 15 main -- --no-sync")
     lab.run("cp", "-a", f"{site.folder}/postgresql", f"{machine.root}/etc/")
     machine.run("systemctl enable postgresql")
 
@@ -158,7 +172,7 @@ def _changed(model: Model, app: str, **changes: int) -> Model:
 
 
 @step(
-    6,
+    5,
     lambda model: each(app=[one for one in APPS if one not in model.apps]),
     lambda model, app: model.with_apps({**model.apps, app: App()}),
     released=True,
@@ -236,7 +250,7 @@ def grow(site: Site) -> None:
     if not_restarted and site.builds["released"].version == "0.1.0":
         site.disturbs(groups=["database"])
         flags = "--restart database"
-    site.apply(lambda file: file["volumes"][VOLUME].update(size=size), flags)
+    site.apply(lambda file: file["volumes"][site.volume].update(size=size), flags)
 
 
 @step(2, after=lambda model: model.configured(fence_timeout=model.fence_timeout + 1))

@@ -8,13 +8,13 @@ from pathlib import Path
 
 from holdfast.console.deploy.machine import STATE, STORE
 from tests.support import disks
-from tests.year.model import HOSTS, VOLUME, Model
+from tests.year.model import DATA, HOSTS, Model
 from tests.year.site import Site
 from tests.year.steps.accidents import lose, reboot
 from tests.year.steps.routine import switchover
 from tests.year.table import each, step, when
 
-FILE = "/var/lib/postgresql/year"
+FILE = f"{DATA}/year"
 """A file on the volume that the database does not write, so no later commit mends it."""
 BLOCK = 4096
 AGED = 150
@@ -32,7 +32,7 @@ def _hosts(site: Site) -> tuple[str, str]:
 
 
 def _copy(site: Site, host: str) -> Path:
-    path: str = tomllib.loads(site.applied)["volumes"][VOLUME]["members"][host]["path"]
+    path: str = tomllib.loads(site.applied)["volumes"][site.volume]["members"][host]["path"]
     return site.machines[host].root / path.lstrip("/")
 
 
@@ -126,11 +126,11 @@ def repair_damage(site: Site, on: str) -> None:
         code = 0 if block == good else 1
         site.until(f"`status` exits with {code}", lambda: site.status()[0] == code)
 
-    said = site.desk.run(f"holdfast volume verify {VOLUME} --wait", code=1)
+    said = site.desk.run(f"holdfast volume verify {site.volume} --wait", code=1)
     assert str(offset) in said, said
     holds(bad)
     for flags, block in (f"--from {sound}", good), ("--undo", bad), (f"--from {sound}", good):
-        site.desk.run(f"holdfast volume repair {VOLUME} {flags} --wait")
+        site.desk.run(f"holdfast volume repair {site.volume} {flags} --wait")
         holds(block)
-    site.desk.run(f"holdfast volume verify {VOLUME} --wait")
+    site.desk.run(f"holdfast volume verify {site.volume} --wait")
     _check_file(site, content)

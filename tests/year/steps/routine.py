@@ -9,7 +9,6 @@ import tomlkit
 from tests.year.model import (
     HOSTS,
     THIRD,
-    VOLUME,
     WITNESS,
 )
 from tests.year.site import WITHIN, Site
@@ -18,7 +17,7 @@ from tests.year.steps.changes import fence_flag, prepare_for_database
 from tests.year.table import each, step, when
 
 
-@step(7, lambda model: each(group=model.running), released=True)
+@step(6, lambda model: each(group=model.running), released=True)
 def switchover(site: Site, group: str) -> None:
     site.disturbs(groups=[group])
     was = site.owner(group)
@@ -219,7 +218,7 @@ def restore(site: Site, place: str) -> None:
     site.desk.run("holdfast deploy wheels")
     if place in HOSTS:
         for action in ("remove", "add"):
-            site.desk.run(f"holdfast volume members {action} {VOLUME} {place}")
+            site.desk.run(f"holdfast volume members {action} {site.volume} {place}")
 
 
 @step(3, lambda model: each(host=HOSTS))

@@ -1,0 +1,58 @@
+"""A service leaves the cluster, and is protected again."""
+
+import tomllib
+from dataclasses import replace
+
+from tests.year.drawing import Arguments
+from tests.year.model import ADDRESSES, HOSTS, MOVED_SIZE, UNITS, Model
+from tests.year.site import WITHIN, Site
+from tests.year.steps.accidents import reboot
+from tests.year.steps.changes import protect_database
+from tests.year.table import each, step
+
+_TRACES = "ls -d /etc/systemd/system/{unit}.d/50-holdfast* /run/holdfast/units/{unit} 2>&-; true"
+
+
+def _groups(model: Model) -> list[Arguments]:
+    return each(group=sorted(UNITS.keys() & model.running) if model.shared_key else ())
+
+
+def _after(model: Model, group: str) -> Model:
+    model = replace(model, unprotected_once=True)
+    if group != "database":
+        return model.configured()
+    return model.configured(size=MOVED_SIZE) if model.moved else model
+
+
+@step(2, _groups, _after)
+def unprotect(site: Site, group: str) -> None:
+    """Both hosts reboot before the service is protected again."""
+    host = "alpha"  # the only host with the operator's key
+    unit, there = UNITS[group], f"ssh root@{site.machines[host].address()} holdfast"
+    if group == "database" and not site.model.moved:
+        said = site.desk.run(f"{there} unprotect {group} --yes", code=1)
+        assert "has not moved" in said, f"a group that was written by hand is refused: {said}"
+        return
+    nodes = tomllib.loads(site.applied)["groups"][group]["nodes"]
+    site.disturbs(groups=[group])
+    site.desk.run(f"{there} unprotect {group} --yes")
+
+    def runs_there_alone() -> bool:
+        found = [n for n in nodes if not site.machines[n].does(f"systemctl is-active {unit}")[0]]
+        assert set(found) <= {host}, f"{unit} runs on {found}"
+        return bool(found)
+
+    assert runs_there_alone()
+    for node in nodes:
+        assert not site.machines[node].run(_TRACES.format(unit=unit)).strip(), node
+    for node in HOSTS:
+        reboot(site, node, slow=False)
+        site.machines[node].does("systemctl is-system-running --wait", within=WITHIN)
+        site.until("healthy", site.healthy)
+        assert runs_there_alone(), f"{unit} does not run after the reboot of {node}"
+    if group == "database":
+        protect_database(site, host)
+        return
+    flags = f"--address {ADDRESSES[group]}/24 --nodes {','.join(nodes)} --local-data --yes"
+    site.desk.run(f"{there} protect {unit} {flags}")
+    site.reread()
