@@ -2,6 +2,7 @@
 
 import contextlib
 import json
+import re
 import sys
 import time
 from collections.abc import Iterator
@@ -17,6 +18,7 @@ WRITES = 10
 """New writes that are awaited before and after each step."""
 TRUE_OF_THE_SITE = {"notify", "power", "fsync"}
 """Checks of the doctor that may warn: there is no channel, no watchdog, and a shared disk."""
+_BUSY = re.compile(r"is degraded \(\w+, (load|pressure-\w+)\)")
 
 
 def prepare(site: Site) -> None:
@@ -178,7 +180,7 @@ class Scenario:
 
 def _unexpected(line: dict) -> bool:
     if line["result"] == "warn":
-        busy = line["check"] == "health" and "pressure" in line["text"]
+        busy = line["check"] == "health" and _BUSY.search(line["text"])
         return not busy and line["check"] not in TRUE_OF_THE_SITE
     return line["result"] == "fail"
 
