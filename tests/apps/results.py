@@ -95,6 +95,7 @@ Two hosts and a witness with a minimal Debian 12 are deployed as [Install](../in
 a fence device and the default timing. The applications of a run use them one after the other. Each
 is installed from Debian's packages on each host, and gets the same configuration on both. Its user
 has another id on each host; the Compose project's user exists in its image only.
+The hosts' disks are synced once, after this installation.
 
 A real client writes three to ten times a second through all of these steps:
 1. `holdfast protect` moves the application's data onto a replicated volume.

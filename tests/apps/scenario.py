@@ -66,6 +66,8 @@ class Scenario:
         site.on_each(install, site.hosts)
         site.alpha.run(application.populate)
         site.beta.run(application.standby)
+        # A real installation is older than a minute when the power fails, and is on its disk.
+        site.on_each(lambda host: host.run("sync --file-system /"), site.hosts)
         if application.user:
             for option in ("--user", "--group"):
                 ours, theirs = (one.run(f"id {option} {application.user}") for one in site.hosts)

@@ -111,9 +111,10 @@ def _image() -> bytes:
     libraries = re.findall(r"\s(/\S+) \(", output(["ldd", *_PROGRAMS]).decode())
     layer = io.BytesIO()
     with tarfile.open(fileobj=layer, mode="w", dereference=True) as tar:
-        for path in sorted({*_PROGRAMS, *_DATA, *libraries, "/usr/share/zoneinfo/UTC"}):
-            for parent in reversed(Path(path).parents[:-1]):
-                tar.add(parent, recursive=False)
+        paths = {*map(Path, [*_PROGRAMS, *_DATA, *libraries, "/usr/share/zoneinfo/UTC"])}
+        for parent in sorted({parent for path in paths for parent in path.parents[:-1]}):
+            tar.add(parent, recursive=False)
+        for path in sorted(paths):
             tar.add(path)
         for name in ("etc", "www", "www/cgi-bin", "data"):
             folder = tarfile.TarInfo(name)
