@@ -99,6 +99,9 @@ class Scenario:
         with self._step("return of the host"):
             self.standby.boot()
             self.site.desk.status()
+            for unit in self.application.units:
+                began = self.standby.run(f"systemctl show -P ActiveEnterTimestampMonotonic {unit}")
+                assert began.strip() == "0", f"the boot has started {unit} on the standby"
 
     def reinstall(self) -> None:
         with self._step("reinstall"):
