@@ -57,7 +57,7 @@ def differences_are_reported(site):
     site.beta.run(f"echo 'work_mem = 8MB' >>{CONF}; {NEWER}")
     said = warnings(site, "setup")
     assert ("the package postgresql-15 (" in said, CONF in said) == (True, False), said
-    holdfast(site, f"clear group {GROUP}")
+    holdfast(site, f"group clear {GROUP}")
     site.until("it is accepted", lambda: "differs" not in status(site))
 
 

@@ -23,7 +23,7 @@ Accepted = Annotated[list[Annotated[str, Meta(max_length=8)]], Meta(max_length=M
 
 def with_cure(group: str, differs: str) -> str:
     """The sentence for people about a standby that differs."""
-    return f"{differs}: make them alike, or accept that with `holdfast clear group {group}`"
+    return f"{differs}: make them alike, or accept that with `holdfast group clear {group}`"
 
 
 class Setting(msgspec.Struct, frozen=True, array_like=True):

@@ -134,7 +134,7 @@ def setup(evidence: Evidence) -> Iterator[Verdict]:
                 text, cure = f"its setup of {name} could not be compared", "see its log of recovery"
                 problems.append(Verdict("skip", text, cure, one.node))
             elif one.differs:
-                cure = f"make them alike, or accept that with `holdfast clear group {name}`"
+                cure = f"make them alike, or accept that with `holdfast group clear {name}`"
                 problems.append(Verdict("warn", f"in {name}, {one.differs}", cure))
     yield from problems or [Verdict("pass", "no standby is seen to have come to differ")]
 

@@ -314,7 +314,7 @@ class Admin:
         await asyncio.gather(*asked)
 
     def _override(self, request: MaintenanceRequest | ClearRequest) -> Begun | Refused:
-        """`clear group` also accepts how the group's nodes differ."""
+        """`group clear` also accepts how the group's nodes differ."""
         number = next(self._numbers)
         reply = self._answer(number, OverrideAsked(number, request))
         clears = isinstance(request, ClearRequest) and request.scope == "group"
