@@ -41,12 +41,12 @@ def status(site):
 
 def holdfast(site, arguments, editor=""):
     keys = site.command.partition(" protect ")[0]
-    site.alpha.run(f"EDITOR={editor} {keys} {arguments}", within=300)
+    site.alpha.run(f"EDITOR='{editor}' {keys} {arguments}", within=300)
 
 
 def edit(site, script):
-    site.alpha.run(f"cat >/run/editor <<'END'\n#!/bin/sh\n{script}\nEND\nchmod +x /run/editor")
-    holdfast(site, "config edit --yes", editor="/run/editor")
+    site.alpha.run(f"cat >/run/editor <<'END'\n{script}\nEND")
+    holdfast(site, "config edit --yes", editor="sh /run/editor")
 
 
 def differences_are_reported(site):
