@@ -5,8 +5,10 @@ import pytest
 
 from holdfast.failover_decider.core import differences
 from holdfast.recovery.shell.readiness import reading, settings
-from holdfast.wire import MAX_MESSAGE_BYTES
+from holdfast.structs import replace
+from holdfast.wire import MAX_MESSAGE_BYTES, Begun, Refused
 from holdfast.wire.comparisons import LINK, PACKAGE, Compared, Described, Setting, Settings
+from tests.support.decider_world import World, cluster
 
 
 class Nodes:
@@ -116,3 +118,14 @@ async def test_a_leader_that_has_not_heard_of_an_acceptance_does_not_undo_it(tmp
     for accepted in (["a"], [], ["b"]):
         await settings.keep(tmp_path, Compared(group="g", boot="b", accepted=accepted, differs=""))
     assert (tmp_path / "groups/g.accepted").read_text() == '["b","a"]'
+
+
+def test_a_group_without_failures_can_be_cleared_while_a_standby_differs():
+    world = World(cluster())
+    world.run(10.0)
+    assert isinstance(world.clear("group", "g0"), Refused)
+    reports = world.hosts["beta"].groups
+    reports["g0"] = replace(reports["g0"], differs="beta differs from alpha in /main.cf")
+    world.run(5.0)
+    assert isinstance(world.clear("group", "g0"), Begun)
+    assert (world.record().owner, world.record().epoch) == ("alpha", 1)

@@ -136,7 +136,7 @@ def encode_snapshot(snapshot: Snapshot) -> bytes:
 
 
 def _without_differences(pulse: RecoveryPulse) -> RecoveryPulse:
-    """No rule reads them."""
+    """No prediction depends on them."""
     groups = [msgspec.structs.replace(one, differs=msgspec.UNSET) for one in pulse.groups]
     return msgspec.structs.replace(pulse, groups=groups)
 

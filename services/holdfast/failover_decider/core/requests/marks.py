@@ -81,7 +81,8 @@ def _impossible(step: Step, request: MaintenanceRequest | ClearRequest) -> str |
                 return None
             view = state.groups.get(name) if scope == "group" else None
             failed = view is not None and (_forgiven(view) or _unrestored(state, view))
-            return None if failed else f"{scope} {name} has no failures to clear"
+            differs = view is not None and _differs(state, name)
+            return None if failed or differs else f"{scope} {name} has no failures to clear"
 
 
 def _in_the_way(step: Step, request: MaintenanceRequest) -> str | None:
@@ -141,6 +142,11 @@ def _clear(step: Step, request: ClearRequest, root: Cause) -> None:
         write(step, replace(view, done=root), forgiven)
     if view is not None and _unrestored(step.state, view):
         orders.rearm(step, view, root)
+
+
+def _differs(state: State, group: str) -> bool:
+    """Whether a standby reports a difference, which the shell accepts once this is granted."""
+    return any(one.differs for node in state.nodes.values() if (one := node.report(group)))
 
 
 def _unrestored(state: State, view: GroupView) -> bool:
