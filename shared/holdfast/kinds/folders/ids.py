@@ -20,7 +20,7 @@ _NOT_FOUND = 2
 _SPARE = range(60_600, 61_184)
 """Ids that neither the distributions nor systemd give out."""
 _FIND = (
-    "f() { find /etc /home /opt /run /srv /usr /var -xdev -path /var/lib/docker -prune -o "
+    "f() { find /etc /opt /run /srv /usr /var -xdev -path /var/lib/docker -prune -o "
     "-path '/var/lib/container*' -prune -o \"$@\" {} +; }"
 )
 
@@ -119,7 +119,11 @@ def renumbering(task: Task) -> str:
 
     Raises Problem.
     """
-    commands, cure = [_FIND], "give it the volume's ids, while nothing runs as these accounts"
+    commands = [_FIND]
+    cure = (
+        "give it the volume's ids while nothing runs as these accounts, and add its other local "
+        "file systems to those that find searches"
+    )
     for accounts, volume in ((GROUPS, task.groups), (USERS, task.users)):
         node = _look_up(accounts, [*volume, *map(str, volume.values())])
         if all(node.get(name) == wanted for name, wanted in volume.items()):
