@@ -133,16 +133,18 @@ def stopped_volume_stays_behind() -> Any:
 
 
 FOUND_AT: dict[str, tuple[int, ...]] = {
-    "promotion_ignores_the_in_sync_set": (257,),
+    "promotion_ignores_the_in_sync_set": (77,),
     "lost_answer_counts_as_agreed": (896,),
     "member_dropped_without_the_record": (68,),
-    "lease_gap_ignored": (779,),
+    "lease_gap_ignored": (1058,),
     "lease_ignored": (14,),
     "told_before_recorded": (5,),
     "released_without_demoting": (257,),
     "older_primary_accepted": (779,),
     "lost_files_not_noticed": (86,),
     "copies_of_the_past_believed": (5,),
+    "stored_generation_ignored": (5,),
+    "stopped_volume_stays_behind": (149,),
 }
 """Seeds at which they were found when this was written."""
 BUGS: list[Bug] = [

@@ -451,10 +451,14 @@ BUGS: tuple[Bug, ...] = (
 )
 
 FOUND_AT: dict[str, tuple[int, ...]] = {
-    "data_before_the_activity_log": (501,),
+    "data_before_the_activity_log": (281,),
     "suspects_forgotten": (535,),
-    "activity_cleared_without_a_flush_on_followers": (57,),
+    "activity_cleared_without_a_flush_on_followers": (108,),
     "known_of_an_earlier_record": (1385,),
     "overtakes_an_older_write": (632,),
+    "repair_overwrites_a_later_write": (49,),
+    "undo_overwrites_a_later_write": (49,),
+    "repair_before_its_save_is_durable": (199,),
+    "interrupted_repair_taken_for_finished": (199,),
 }
 """Seeds that found a bug before; they only make the search short."""
