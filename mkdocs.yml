@@ -140,4 +140,5 @@ nav:
           - tests/scenarios/README.md
           - tests/simulation/README.md
           - tests/model/README.md
+          - tests/apps/README.md
           - Running benchmarks: tests/benchmarks/README.md

@@ -36,7 +36,9 @@ def base() -> Path:
         if missing:
             root = folder / "root"
             # Its own mounts, so that an interrupted run leaves no /dev in a folder that is deleted.
-            _run("unshare", "--mount", "mmdebstrap", "--quiet", *_BASE, root)
+            unsynced = "--dpkgopt=force-unsafe-io"
+            _run("unshare", "--mount", "mmdebstrap", "--quiet", unsynced, *_BASE, root)
+            (root / "etc/dpkg/dpkg.cfg.d/99mmdebstrap").unlink()  # a host's dpkg does sync
             _run("chroot", root, "apt-cache", "gencaches")
             options = ("-O", "metadata_csum_seed", "-E", "assume_storage_prezeroed=1")
             _run("mkfs.ext4", "-q", *options, "-d", root, folder / "disk.img", DISK)
