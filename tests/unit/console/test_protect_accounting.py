@@ -48,12 +48,12 @@ def test_a_binary_log_beside_the_logs_needs_a_decision(disk):
     files = {"db/t": b"", "db/wal/1": b"", "log/db/bin.000001": b"\0", "log/web/a.log": b"GET\n"}
     make(disk, files)
     with contextlib.ExitStack() as opened:
-        for name in files:
-            opened.enter_context((disk / name).open("a"))
-        folders, extras = processes.folders([os.getpid()])
-    assert [one for one in folders if processes.below(one, [disk])] == [f"{disk}/db"]
-    ours = [one for one in extras if processes.below(one.path, [disk])]
-    account = partial(accounting.account, replace(FOUND, written=[f"{disk}/db"], extras=ours))
+        held = [opened.enter_context((disk / name).open("a")).fileno() for name in files]
+        pipes = dict.fromkeys(("stdin", "stdout", "stderr"), subprocess.PIPE)
+        with subprocess.Popen(["cat"], cwd="/", pass_fds=held, **pipes) as service:
+            folders, extras = processes.folders([service.pid])
+    assert folders == [f"{disk}/db"]
+    account = partial(accounting.account, replace(FOUND, written=[f"{disk}/db"], extras=extras))
 
     plan = account([f"{disk}/db"], [])
     assert plan.staying == [f"{disk}/log/web: logs"]
