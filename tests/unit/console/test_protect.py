@@ -128,6 +128,12 @@ def test_an_address_of_one_node_is_neither_checked_nor_taken_for_all():
     assert "would not answer" in next(preflight.of_address(draft, CLUSTER))
 
 
+def test_an_own_address_matters_only_where_the_port_is_not_on_all_addresses_too():
+    bound = Listener(137, "tcp", "10.0.0.2")
+    nmbd = [Listener(137, "udp", host) for host in ("0.0.0.0", "10.0.0.2", "10.0.0.255")]
+    assert preflight.on_own_addresses([bound, *nmbd, Listener(81, "tcp", "::1")]) == [bound]
+
+
 def test_a_port_that_the_kernel_chose_is_left_out():
     with socket.create_server(("127.0.0.1", 0)) as server:
         listeners = processes.listeners([os.getpid()])

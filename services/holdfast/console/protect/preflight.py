@@ -1,12 +1,12 @@
 """The reasons to refuse a takeover, from the cluster file and the nodes' answers. Pure."""
 
 import shlex
-from collections.abc import Iterator, Mapping
+from collections.abc import Collection, Iterator, Mapping
 from ipaddress import ip_address, ip_interface
 from pathlib import PurePosixPath
 
 from holdfast.config import ClusterFile
-from holdfast.console.protect.draft import ANY, Draft, Found
+from holdfast.console.protect.draft import ANY, Draft, Found, Listener
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.section import ResourceSection
@@ -159,9 +159,21 @@ def warnings(draft: Draft, answers: Answers) -> Iterator[str]:
                 yield f"{path} does not exist on {node}"
         if answer.details and (here := answers[local].details):
             yield from _differences(local, here, node, answer.details)
-    for one in found.listeners:
-        if one.host not in ANY and not ip_address(one.host).is_loopback:
-            yield f"it listens on {one}: on a node without that address it may not start"
+    for one in on_own_addresses(found.listeners):
+        yield f"it listens on {one}: on a node without that address it may not start"
+
+
+def on_own_addresses(listeners: Collection[Listener]) -> list[Listener]:
+    """Those that depend on an address of this host.
+
+    A service that has the same port on all addresses, as nmbd does, binds whichever it finds.
+    """
+    general = {(one.port, one.protocol) for one in listeners if one.host in ANY}
+    return [
+        one
+        for one in listeners
+        if (one.port, one.protocol) not in general and not ip_address(one.host).is_loopback
+    ]
 
 
 def _differences(local: str, here: Details, node: str, there: Details) -> Iterator[str]:

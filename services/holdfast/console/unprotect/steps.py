@@ -106,10 +106,8 @@ class Steps:
     async def _copy(self, section: FoldersResource) -> Mover | None:
         """The passes while the service runs; None if the data is on the local disk already."""
         node, task = self._plan.node, section.task()
-        if (
-            await Mover(self._change, task, self._slowest, node, self._timeout).read_side()
-            == "local"
-        ):
+        side = await Mover(self._change, task, self._slowest, node, self._timeout).read_side()
+        if side == "local":
             self._unmoved = bool(section.moving_from)
             return None
         self._announce("copy the data while the service runs")
