@@ -10,7 +10,7 @@ from holdfast.bus.errors import BusTimeout
 from holdfast.errors import HoldfastError
 from holdfast.failover_decider.core.nodes import liveness
 from holdfast.storage_replication.core import generations, transitions
-from holdfast.storage_replication.engine import handshake, membership, primary
+from holdfast.storage_replication.engine import membership, primary
 from holdfast.storage_replication.shell.replicated import catch_up, lease, role, supervisor
 from holdfast.structs import replace
 from tests.simulation.planted import Bug
@@ -84,17 +84,6 @@ def released_without_demoting() -> Any:
     return patch.object(role.Role, "leave", leave)
 
 
-def older_primary_accepted() -> Any:
-    """A member follows whoever says HELLO, whatever epoch that is."""
-    real = handshake.refusal
-
-    def refusal(disk: Any, epoch: int, told: Any) -> str:
-        problem = real(disk, epoch, told)
-        return "" if "epoch" in problem else problem
-
-    return patch.object(handshake, "refusal", refusal)
-
-
 def lost_files_not_noticed() -> Any:
     """A copy that lost what it knew is started as the one that the record counts on."""
     real = supervisor.Supervisor._unfit
@@ -140,7 +129,6 @@ FOUND_AT: dict[str, tuple[int, ...]] = {
     "lease_ignored": (14,),
     "told_before_recorded": (5,),
     "released_without_demoting": (257,),
-    "older_primary_accepted": (779,),
     "lost_files_not_noticed": (86,),
     "copies_of_the_past_believed": (5,),
     "stored_generation_ignored": (5,),
@@ -155,7 +143,6 @@ BUGS: list[Bug] = [
     lease_ignored,
     told_before_recorded,
     released_without_demoting,
-    older_primary_accepted,
     lost_files_not_noticed,
     copies_of_the_past_believed,
     stored_generation_ignored,

@@ -4,7 +4,9 @@ from collections.abc import Iterator
 
 import pytest
 
+from holdfast.storage_replication.engine import handshake
 from tests.simulation.simulator.storage.drawn import has_volumes
+from tests.simulation.simulator.violation import Violation
 from tests.simulation.simulator.world import World
 
 VOLUME = "v0"
@@ -12,8 +14,21 @@ VOLUME = "v0"
 
 @pytest.fixture
 def world() -> Iterator[World]:
+    yield from _running(filter(_plain, _worlds()))
+
+
+@pytest.fixture
+def unfenced() -> Iterator[World]:
+    yield from _running(one for one in _worlds() if _plain(one) and one.lease_only)
+
+
+def _worlds() -> Iterator[World]:
+    return map(World, filter(has_volumes, range(1000)))
+
+
+def _running(worlds: Iterator[World]) -> Iterator[World]:
     """Two copies in sync, written to; nothing has gone wrong yet."""
-    world = next(w for w in map(World, filter(has_volumes, range(1000))) if _plain(w))
+    world = next(worlds)
     world.volumes.clients[VOLUME].restless = True
     world.engine.run_until(25.0)
     record = world.volumes.bucket.record(VOLUME)
@@ -74,3 +89,37 @@ def test_a_data_path_that_dies_while_nothing_can_be_recorded_serves_again(world:
     world.engine.run_until(40.0)
     assert _owner(world) == owner
     assert _served(world, owner, 38.0)
+
+
+def _former_primary_wakes(world: World) -> str:
+    """A host stands still until its group has moved. Then only its data path goes on."""
+    place = world.places[former := _owner(world)]
+    path = world.volumes.path(former, VOLUME)
+    place.paused = True
+    for service in place.services.values():
+        service.freeze()
+    world.engine.run_until(70.0)
+    assert _owner(world) != former
+    assert path.primary is not None
+    path.thaw()
+    world.engine.run_until(90.0)
+    return former
+
+
+def test_a_former_primary_is_refused_and_ends(unfenced: World) -> None:
+    former = _former_primary_wakes(unfenced)
+    assert unfenced.volumes.path(former, VOLUME).primary is None
+    assert _served(unfenced, _owner(unfenced), 85.0)
+
+
+def test_the_simulator_notices_a_member_that_follows_a_former_primary(unfenced, monkeypatch):
+    """A planted bug that the drawn histories do not reach."""
+    real = handshake.refusal
+
+    def refusal(disk, epoch, hello):
+        problem = real(disk, epoch, hello)
+        return "" if "epoch" in problem else problem
+
+    monkeypatch.setattr(handshake, "refusal", refusal)
+    with pytest.raises(Violation, match="epoch"):
+        _former_primary_wakes(unfenced)
