@@ -12,6 +12,8 @@ from tests.apps.scenario import Scenario, prepare
 from tests.apps.site import Site, opened
 
 pytestmark = [pytest.mark.apps, pytest.mark.timeout(3600)]
+PER_SITE = 4
+"""Applications. Each cuts beta's power, and the fifth cut within an hour means quarantine."""
 
 
 class Sites:
@@ -19,7 +21,7 @@ class Sites:
 
     def __init__(self, folders: pytest.TempPathFactory) -> None:
         self.kept = contextlib.ExitStack()
-        self._folders, self._site = folders, None
+        self._folders, self._site, self._left = folders, None, 0
 
     @contextlib.contextmanager
     def lent(self) -> Iterator[Site]:
@@ -28,9 +30,12 @@ class Sites:
             if site is None:
                 site = stack.enter_context(opened(self._folders.mktemp("site")))
                 prepare(site)
+                self._left = PER_SITE
             yield site
-            self._site = site
-            self.kept.enter_context(stack.pop_all())
+            self._left -= 1
+            if self._left:
+                self._site = site
+                self.kept.enter_context(stack.pop_all())
 
 
 @pytest.fixture(scope="module")
