@@ -125,7 +125,9 @@ def test_the_database_outlives_a_new_setting_and_a_crash(image: str, tmp_path: P
         assert serving(alpha) == before
 
 
-def test_a_project_is_protected_with_its_named_volume(image: str, tmp_path: Path) -> None:
+def test_a_project_is_protected_with_its_named_volume_and_returned(
+    image: str, tmp_path: Path
+) -> None:
     with compose_site(tmp_path, [image, "postgres:16"]) as site:
         alpha, beta, witness = site.machines.values()
         site.desk.run(f"holdfast init {PLACES} --compose {image} --operator alpha")
@@ -144,6 +146,15 @@ def test_a_project_is_protected_with_its_named_volume(image: str, tmp_path: Path
         assert client.ask("insert into t values (2)") == ""
         alpha.kill()
         until(lambda: client.ask("select count(*) from t") == "2", site.logs)
+
+        assert client.ask("insert into t values (3)") == ""
+        alpha.start()
+        alpha.shell(site.desk.sshd)
+        site.desk.status()
+        site.desk.run(f"ssh root@{site.lab.address('alpha')} holdfast unprotect shop --yes")
+        until(lambda: own.ask("select count(*) from t") == "3", site.logs)
+        assert not site.desk.status()["groups"]
+        assert "nbd" not in alpha.shell("findmnt") + beta.shell("findmnt")
 
 
 def test_the_database_outlives_its_host(image: str, tmp_path: Path) -> None:
@@ -165,3 +176,25 @@ def test_the_database_outlives_its_host(image: str, tmp_path: Path) -> None:
         beta.start()
         site.desk.status()
         assert not beta.runs("shop-database")
+
+
+def test_a_copy_catches_up_while_stopped_and_is_repaired(image: str, tmp_path: Path) -> None:
+    with compose_site(tmp_path, [image, "postgres:16"]) as site:
+        beta, desk, client = site.machines["beta"], site.desk, deploy_example(site, image)
+        beta.kill()
+        until(lambda: client.ask("insert into t values (2)") == "", site.logs)
+        rows = client.ask("select count(*) from t")
+        desk.run("holdfast stop shop")
+        beta.start()
+        desk.status()
+        desk.run("holdfast start shop --on beta")
+        desk.active_on("beta")
+        assert client.ask("select count(*) from t") == rows
+
+        copy = "/var/lib/holdfast-volumes/orders.raw"
+        site.machines["alpha"].shell(f"echo rot | dd of={copy} bs=1M seek=250 conv=notrunc,fsync")
+        desk.run("holdfast volume verify orders --wait", code=1)
+        desk.status(lambda now: "differs" in str(now["wrong"]))
+        desk.run("holdfast volume repair orders --from beta --wait")
+        desk.run("holdfast volume verify orders --wait")
+        desk.status()
