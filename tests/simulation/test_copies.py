@@ -1,10 +1,12 @@
 """Histories of a volume that seeds only come to now and then."""
 
 from collections.abc import Iterator
+from contextlib import nullcontext
 
 import pytest
 
 from holdfast.storage_replication.engine import handshake
+from tests.simulation.planted_copies import lost_files_not_noticed, stored_generation_ignored
 from tests.simulation.simulator.storage.drawn import has_volumes
 from tests.simulation.simulator.violation import Violation
 from tests.simulation.simulator.world import World
@@ -67,7 +69,7 @@ def test_a_data_path_that_dies_after_a_long_run_is_back_at_once(world: World) ->
     assert _served(world, owner, 26.0)
 
 
-def test_a_group_leaves_the_host_that_serves_its_volume_no_more(world: World) -> None:
+def _owner_loses_its_copy(world: World) -> None:
     """What runs there hears nothing of it, and its process lives: another copy has everything."""
     owner = _owner(world)
     path = world.volumes.path(owner, VOLUME)
@@ -77,6 +79,22 @@ def test_a_group_leaves_the_host_that_serves_its_volume_no_more(world: World) ->
     world.engine.run_until(60.0)
     assert _owner(world) != owner
     assert _served(world, _owner(world), 55.0)
+
+
+@pytest.mark.parametrize("bug", [nullcontext, lost_files_not_noticed, stored_generation_ignored])
+def test_a_group_leaves_the_host_that_serves_its_volume_no_more(world: World, bug) -> None:
+    """The copy's instance and its generation each reveal the loss without the other."""
+    with bug():
+        _owner_loses_its_copy(world)
+
+
+def test_the_simulator_notices_a_blank_copy_that_is_served(world: World) -> None:
+    with (
+        lost_files_not_noticed(),
+        stored_generation_ignored(),
+        pytest.raises(Violation, match="without acknowledged writes"),
+    ):
+        _owner_loses_its_copy(world)
 
 
 def test_a_data_path_that_dies_while_nothing_can_be_recorded_serves_again(world: World) -> None:
