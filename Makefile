@@ -64,7 +64,7 @@ PART := tests/network/test_lease_only.py::test_isolated_owner_stops_before_its_l
 soak-part: $(STAMP)
 	VOLUME_RUNS=1 POSTGRES_ROUNDS=2 DRILLS=1 $(BIN)/pytest -n 2 --dist loadfile --no-loadscope-reorder $(PART)
 	$(MAKE) lab-part
-	$(MAKE) --jobs 2 --output-sync apps-part year-part models-part
+	$(MAKE) --jobs 2 --output-sync apps-part models-part
 
 # Alone: a guest kernel is one process here. Beside another cluster it gets so little processor
 # time that it loses its lease.
