@@ -54,6 +54,8 @@ checks = [{{ kind = "process" }},
 start_timeout = 120
 stop_timeout = 30
 
+"""
+_MONITOR = """\
 [monitor] # the load of this machine must not choose between its hosts
 pressure_degraded = 1000
 load_per_core_degraded = 10000
@@ -69,7 +71,8 @@ class DatabaseCluster(RunningCluster):
     """A running cluster and what its hosts have outside of their processes.
 
     `folder` must be passable for the user postgres, and its name short: sockets lie in it.
-    `size` is the volume's, in bytes. Without `default_limits`, hosts may fail any number of times.
+    `size` is the volume's, in bytes. Without `default_limits`, hosts may fail any number of times,
+    and no load degrades them.
     """
 
     def __init__(self, folder: Path, size: int = SIZE, *, default_limits: bool = False) -> None:
@@ -146,6 +149,7 @@ class DatabaseCluster(RunningCluster):
         )
         if not self._default_limits:
             text = re.sub(r"(\[nodes\.\w+\]\n)", r"\1max_failures = 100\n", text)
+            group += _MONITOR
         head, _, rest = text.partition("[volumes.ledger]")
         return head + group + "[notifications" + rest.partition("[notifications")[2]
 
