@@ -128,7 +128,8 @@ def test_the_database_outlives_a_new_setting_and_a_crash(image: str, tmp_path: P
 def test_a_project_is_protected_with_its_named_volume_and_returned(
     image: str, tmp_path: Path
 ) -> None:
-    with compose_site(tmp_path, [image, "postgres:16"]) as site:
+    newer = derived("postgres:16", "postgres-newer:test")
+    with compose_site(tmp_path, [image, newer, "postgres:16"]) as site:
         alpha, beta, witness = site.machines.values()
         site.desk.run(f"holdfast init {PLACES} --compose {image} --operator alpha")
         (tmp_path / "shop.yaml").write_text(PROJECT)
@@ -144,6 +145,10 @@ def test_a_project_is_protected_with_its_named_volume_and_returned(
         site.desk.status()
         client = Client(witness.namespace, PASSWORD)
         assert client.ask("insert into t values (2)") == ""
+        differs = "beta differs from alpha in the image of database"
+        assert differs not in site.desk.run("holdfast doctor", code=None)
+        beta.shell(f"docker tag {newer} postgres:16; cd /srv/shop; docker-compose up --no-start")
+        assert differs in site.desk.run("holdfast doctor", code=None)
         alpha.kill()
         until(lambda: client.ask("select count(*) from t") == "2", site.logs)
 
