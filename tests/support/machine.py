@@ -4,6 +4,7 @@ Killing its first process is a loss of power: everything on it ends at once.
 """
 
 import os
+import select
 import shlex
 import shutil
 import signal
@@ -51,6 +52,20 @@ def missing() -> str:
     return reason
 
 
+def _end(unshare: subprocess.Popen[bytes]) -> None:
+    """Kill a machine's processes, and keep its mounts until all have ended.
+
+    The last process of a mount namespace unmounts everything as it exits. If that is nbdfuse, it
+    waits for ever for a write to its own file, and blocks a loop device of the real machine.
+    """
+    first = os.pidfd_open(int(subprocess.check_output(["pgrep", "-P", str(unshare.pid)])))
+    with open(first, "rb"), open(f"/proc/{unshare.pid}/ns/mnt", "rb"):
+        unshare.send_signal(signal.SIGKILL)
+        unshare.wait(WITHIN)
+        # The first process of a pid namespace ends after all the others.
+        assert select.select([first], [], [], WITHIN)[0], "a killed machine still has processes"
+
+
 class Machine:
     """One place of a lab."""
 
@@ -83,8 +98,8 @@ class Machine:
         if self._process is not None:
             self._run(*self._entered(_FREE_LOOPS))
             self._lab.unplug(self.name)  # what is left of it is a network that would answer
-            self._process.send_signal(signal.SIGKILL)
-            self._process.wait(WITHIN)
+            if self._process.poll() is None:
+                _end(self._process)
             self._process = None
 
     def log(self) -> str:
