@@ -14,6 +14,7 @@ from pathlib import Path
 
 import pytest
 
+from holdfast.local import pidfds
 from tests.support.lab import Lab, inside
 
 WITHIN = 60.0
@@ -58,7 +59,8 @@ def _end(unshare: subprocess.Popen[bytes]) -> None:
     The last process of a mount namespace unmounts everything as it exits. If that is nbdfuse, it
     waits for ever for a write to its own file, and blocks a loop device of the real machine.
     """
-    first = os.pidfd_open(int(subprocess.check_output(["pgrep", "-P", str(unshare.pid)])))
+    child = subprocess.check_output(["pgrep", "-P", str(unshare.pid)], timeout=WITHIN)
+    first = pidfds.of(int(child))
     with open(first, "rb"), open(f"/proc/{unshare.pid}/ns/mnt", "rb"):
         unshare.send_signal(signal.SIGKILL)
         unshare.wait(WITHIN)
