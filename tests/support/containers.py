@@ -1,5 +1,6 @@
 """The demonstration in containers, as a project of its own that tests may remove at any time."""
 
+import asyncio
 import functools
 import os
 import shutil
@@ -34,13 +35,7 @@ def docker(*arguments: str, timeout: float = DOCKER_TIMEOUT) -> str:
 
 def remove() -> None:
     """Remove the project, whatever is left of it."""
-    for kind, remover in (("ps", "rm"), ("network", "network"), ("volume", "volume")):
-        listing = ["ps", "-a"] if kind == "ps" else [kind, "ls"]
-        found = docker(*listing, "-q", "--filter", LABEL).split()
-        if found and kind == "ps":
-            docker(remover, "--force", "--volumes", *found)
-        elif found:
-            docker(remover, "rm", *found)
+    asyncio.run(Engine(ROOT / "compose.yaml", PROJECT).remove())
     shutil.rmtree(READER, ignore_errors=True)
 
 

@@ -34,7 +34,6 @@ READY_TIMEOUT = 90.0
 DOWN_TIMEOUT = 120.0
 KILL_TIMEOUT = 10.0
 START_TIMEOUT = 30.0
-STOP_GRACE = 3
 POLL = 0.5
 LOG_LINES = 5
 
@@ -80,6 +79,24 @@ class Engine:
         if output.code != 0:
             raise _failed(["docker", *arguments], output.output + output.remarks)
         return output.output
+
+    async def remove(self) -> None:
+        """Remove the project's containers and volumes, and the networks that the engine releases.
+
+        Not `down`, which ends before the volumes if a network is refused. Docker before 28.1 can
+        miscount a network's endpoints, and then refuses it until a restart. `up` reuses it.
+        """
+        await self._remove(["ps", "--all"], ["rm", "--force", "--volumes"])
+        await self._remove(["volume", "ls"], ["volume", "rm"])
+        try:
+            await self._remove(["network", "ls"], ["network", "rm"])
+        except EngineError as error:
+            if "has active endpoints" not in str(error):
+                raise
+
+    async def _remove(self, listing: list[str], removal: list[str]) -> None:
+        if found := (await self.docker(*listing, "--quiet", "--filter", self._label)).split():
+            await self.docker(*removal, *found, timeout=DOWN_TIMEOUT)
 
     async def containers(self) -> dict[str, Inspected]:
         """`docker inspect` of every container of the project, by the name of its service."""
@@ -186,8 +203,7 @@ class ComposeStage:
 
     async def stop(self) -> None:
         """Remove containers, volumes and the network."""
-        down = ["down", "--volumes", "--timeout", str(STOP_GRACE)]
-        await self._engine.compose(*down, timeout=DOWN_TIMEOUT)
+        await self._engine.remove()
         shutil.rmtree(self._reader, ignore_errors=True)
 
     def leave(self) -> None:
