@@ -14,7 +14,13 @@ from holdfast.console.deploy.bundle import read_package
 from tests.lab.software import PYTHON
 from tests.support.documents import ROOT
 
-RELEASED = {"0.1.0": "d95c622", "0.2.0": "9398011b", "0.3.0": "bc0269f0", "0.4.0": "2a053b62"}
+RELEASED = {
+    "0.1.0": "d95c622",
+    "0.2.0": "9398011b",
+    "0.3.0": "bc0269f0",
+    "0.4.0": "2a053b62",
+    "0.5.0": "1fec7e31",
+}
 """The commit of each version that a year can begin with."""
 CACHE = ROOT / ".year/software"
 KEPT_FOR = 24 * 3600

@@ -137,7 +137,8 @@ def upgrade(site: Site) -> None:
     expected = "skip" if site.builds["released"].version == "0.1.0" else "pass"
     assert [one["result"] for one in lines if one["check"] == "places"] == [expected], lines
     report = json.loads(site.desk.run("holdfast audit verify --json 2>audit.err"))
-    assert all(one["unsigned"] for one in report["producers"]), "a released record is unsigned"
+    unsigned = site.builds["released"].version < "0.5.0"
+    assert not unsigned or all(one["unsigned"] for one in report["producers"]), report
     site.desk.run("holdfast upgrade wheels")
     release = site.builds[site.model.version].release
     for place in site.model.places:
