@@ -20,6 +20,7 @@ from docs.generate.example.parts import (
     silent,
 )
 from docs.generate.example.recorder import Recorder
+from docs.generate.example.rehearsal import a_standby_rehearses
 from docs.generate.example.steps import ALPHA_1, BETA_1, Steps, intent
 from docs.generate.example.volume import volume_story
 from holdfast.diagnosis import Cause
@@ -63,6 +64,7 @@ def tell(record: Recorder) -> None:
     alpha_returns(record)
     record.wait(3600)
     alpha_is_repaired(record)
+    a_standby_rehearses(record)
     volume_story(record)
     disk_breaks(record, steps)
     record.wait(60)

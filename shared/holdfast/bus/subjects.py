@@ -72,6 +72,11 @@ def storage_admin(node: str) -> str:
     return f"ha.admin.storage-{node}"
 
 
+def recovery_admin(node: str) -> str:
+    """Where operators' requests to one node's recovery go. Earlier versions do not listen."""
+    return f"ha.admin.recovery-{node}"
+
+
 def audit(place: str) -> str:
     """Where `holdfast audit` asks one place's notifier. Earlier versions do not listen there."""
     return f"ha.admin.audit-{place}"

@@ -26,7 +26,7 @@ from holdfast.kinds.section import (
     TcpCheck,
 )
 from holdfast.kinds.volume.section import VolumeResource
-from holdfast.sections import ADDRESS, DURATION, PRIMARY, Percent, Port, Positive, Section
+from holdfast.sections import ADDRESS, DURATION, PERIOD, PRIMARY, Percent, Port, Positive, Section
 
 MAX_REPLICAS = 5
 """How many places can keep a stream: the most that JetStream has."""
@@ -34,6 +34,8 @@ MAX_REPLICAS = 5
 Period = Annotated[float, Meta(gt=0, le=31 * 86_400, extra_json_schema=DURATION)]
 Load = Annotated[float, Meta(ge=0, le=1e12)]
 Others = Annotated[list[Name], Meta(max_length=63)]
+RehearsalPeriod = Annotated[float, Meta(ge=0, le=366 * 86_400, extra_json_schema=PERIOD)]
+LeftOut = Annotated[str, Meta(max_length=100)]
 __all__ = [
     "Address",
     "Audit",
@@ -217,6 +219,9 @@ class Group(GroupPolicy, Section, frozen=True, kw_only=True):
     nodes: Annotated[list[Name], Meta(min_length=1, max_length=15)]
     resources: Annotated[dict[Name, Resource], Meta(min_length=1, max_length=32)]
     enabled: bool = True
+    # Left out when unset, so that an earlier version reads this one's snapshots.
+    rehearse_every: RehearsalPeriod | UnsetType = UNSET
+    rehearse_without: Annotated[list[LeftOut], Meta(max_length=32)] | UnsetType = UNSET
 
 
 class Unprotected(Section, frozen=True, kw_only=True):

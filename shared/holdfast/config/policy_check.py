@@ -2,6 +2,7 @@
 
 from collections.abc import Iterator
 
+from holdfast.config import rehearsing
 from holdfast.config.model import ClusterFile, Group
 from holdfast.config.ordering import find_cycle
 from holdfast.config.problem import Problem, did_you_mean
@@ -24,6 +25,7 @@ def policy_problems(cluster: ClusterFile) -> Iterator[Problem]:
         yield from _contradictions(cluster, name, group)
         yield from _window(name, group)
         yield from _too_big(cluster, name, group)
+        yield from rehearsing.problems(name, group)
     for relation in ("requires", "together_with"):
         yield from _circles(cluster, relation)
 

@@ -13,6 +13,7 @@ from holdfast.overrides import utc
 from holdfast.wire.audit import LossRequest
 from holdfast.wire.configurations import PlaceRequest
 from holdfast.wire.notifier import ChannelTestRequest
+from holdfast.wire.rehearsals import RehearseRequest
 from holdfast.wire.requests import (
     ClearRequest,
     GroupRequest,
@@ -56,6 +57,7 @@ Described = (
     | PlaceRequest
     | ChannelTestRequest
     | LossRequest
+    | RehearseRequest
     | VolumeRequest
 )
 """The changes whose event `request_event` makes."""
@@ -102,6 +104,8 @@ def _described(request: Described) -> tuple[str, dict[str, str]]:
         case LossRequest():
             about = {"places": ",".join(request.places), "findings": str(len(request.losses))}
             return ACKNOWLEDGE_LOSS, about | {"reason": request.reason}
+        case RehearseRequest():
+            return "rehearse", _given(group=request.group, run=request.run)
         case _ if isinstance(request, VolumeRequest):
             return _volume(request)
         case _:

@@ -19,6 +19,7 @@ from holdfast.events.fields import (
     Term,
 )
 from holdfast.wire.message import Message
+from holdfast.wire.rehearsals import Standing
 from holdfast.wire.volumes import VolumePulse
 
 
@@ -113,6 +114,8 @@ class GroupReport(msgspec.Struct, frozen=True, kw_only=True):
     """The last cause that recovery named for the group; it counts only within its incident."""
     withheld: Diagnosed | msgspec.UnsetType = msgspec.UNSET
     """The group is active, but its checks keep failing, and no restart follows for this cause."""
+    rehearsal: Standing | msgspec.UnsetType = msgspec.UNSET
+    """Unset without a result, a schedule or a rehearsal that runs."""
 
 
 class WatchdogReport(msgspec.Struct, frozen=True, kw_only=True):

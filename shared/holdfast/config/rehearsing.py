@@ -1,0 +1,46 @@
+"""A group as it is rehearsed, and what is wrong with its keys `rehearse_*`. Pure."""
+
+from collections.abc import Iterator
+
+from holdfast.config.model import Group, ProcessCheck, Resource
+from holdfast.config.problem import Problem, did_you_mean
+from holdfast.parsing import durations
+from holdfast.structs import replace
+
+SHORTEST_PERIOD = 3600.0
+
+
+def rehearsed(group: Group) -> Group:
+    """The group without what its `rehearse_without` names."""
+    without = group.rehearse_without or []
+    resources = {}
+    for name, resource in group.resources.items():
+        if name not in without:
+            # A check that is never asked holds the place, so that the others keep their names.
+            named = zip(_check_names(name, resource), resource.checks, strict=True)
+            checks = [ProcessCheck() if one in without else check for one, check in named]
+            after = [other for other in resource.after if other not in without]
+            resources[name] = replace(resource, checks=checks, after=after)
+    return replace(group, resources=resources)
+
+
+def problems(name: str, group: Group) -> Iterator[Problem]:
+    """Everything wrong with the keys `rehearse_*` of a well-typed group."""
+    if group.rehearse_every and group.rehearse_every < SHORTEST_PERIOD:
+        cure = f'give at least {durations.spelled(SHORTEST_PERIOD)}, or `"never"`'
+        yield Problem(key=f"groups.{name}.rehearse_every", problem="too short", cure=cure)
+    known = set(group.resources)
+    known.update(*(_check_names(*each) for each in group.resources.items()))
+    key = f"groups.{name}.rehearse_without"
+    for index, left_out in enumerate(group.rehearse_without or []):
+        if left_out not in known:
+            problem = f"the group has no resource or check `{left_out}`"
+            yield Problem(key=f"{key}[{index}]", problem=problem, cure=did_you_mean(left_out, known))
+    if not rehearsed(group).resources:
+        yield Problem(key=key, problem="nothing is left to rehearse", cure="leave fewer out")
+
+
+def _check_names(name: str, resource: Resource) -> list[str]:
+    """Such as `app/http-2`: the resource, and the probe name of the check."""
+    numbered = enumerate(resource.checks, start=1)
+    return [f"{name}/{check.__struct_config__.tag}-{number}" for number, check in numbered]

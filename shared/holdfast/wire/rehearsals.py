@@ -1,0 +1,93 @@
+"""What `holdfast rehearse` asks of a standby's recovery, on `ha.admin.recovery-<node>`."""
+
+from typing import Annotated, Literal
+
+import msgspec
+from msgspec import Meta
+
+from holdfast.events.fields import EventId, GroupName, Reason, Seconds
+from holdfast.events.rehearsals import Outcome, StepName
+from holdfast.wire.message import Change, Message
+
+LONGEST_COMMAND = 2000
+
+
+class Ran(msgspec.Struct, frozen=True, kw_only=True):
+    """How the command of `--run` ended."""
+
+    exit_code: int
+    output: str = ""
+    """Standard output and standard error together."""
+
+
+class Result(msgspec.Struct, frozen=True, kw_only=True):
+    """How a rehearsal ended. Recovery cuts each text to what a message can hold.
+
+    `detail`, `log` and `ran` may hold secrets: they go only to the operator who asked, and are not
+    stored. The other fields go into events, so they quote nothing that a program wrote.
+    """
+
+    outcome: Outcome
+    """About the group alone: `passed` also if the command of `--run` then failed."""
+    answered_after: Seconds | None = None
+    """From the first start until the group's checks passed."""
+    step: str = ""
+    """The step that failed. Empty: the last one that was begun."""
+    reason: str = ""
+    cure: str = ""
+    untried: list[str] = []
+    """What was left out, such as the real network."""
+    detail: str = ""
+    """The error of the kind or the check, which may quote a program."""
+    log: list[str] = []
+    """The last lines that the failed resource wrote."""
+    ran: Ran | None = None
+
+
+class Standing(msgspec.Struct, frozen=True, kw_only=True):
+    """A group's rehearsals on one node, for its pulse. Times are seconds since 1970."""
+
+    outcome: Literal["passed", "failed", "cannot", ""] = ""
+    """Of the last one; empty: there was none. `cannot` never replaces `passed` or `failed`."""
+    at: float = 0.0
+    answered_after: Seconds | None = None
+    reason: Annotated[str, Meta(max_length=200)] = ""
+    """With the step, if it failed."""
+    event: EventId | None = None
+    """The `rehearsal_finished` event."""
+    incident: EventId | None = None
+    passed_at: float | None = None
+    running: bool = False
+    every: Seconds = 0.0
+    """The group's `rehearse_every`; 0: it has no schedule."""
+    overdue: Annotated[str, Meta(max_length=200)] = ""
+    """Why the schedule has given neither a pass nor a failure for long."""
+
+
+class RehearseRequest(Change, frozen=True, kw_only=True, tag="rehearse"):
+    """Begins a rehearsal. The reply is a `Progress`, with a result at once if it cannot begin."""
+
+    group: GroupName
+    run: Annotated[str, Meta(max_length=LONGEST_COMMAND)] = ""
+    """For `/bin/sh -c`, as root inside the sandbox, once the checks have passed."""
+
+
+class FollowRequest(Change, frozen=True, kw_only=True, tag="follow_rehearsal"):
+    """Asks for the `Progress` of a rehearsal. It is signed because the reply may hold secrets."""
+
+    rehearsal: EventId
+    seen: Annotated[int, Meta(ge=0)] = 0
+    """The number of steps that the sender knows. The reply waits a second for more."""
+    cancel: bool = False
+
+
+class Progress(Message, frozen=True, kw_only=True, tag="rehearsal_progress"):
+    """How far a rehearsal is."""
+
+    rehearsal: EventId
+    incident: EventId
+    steps: list[StepName] = []
+    """Those begun, from the request's `seen` on."""
+    result: Result | None = None
+    busy: Reason = ""
+    """Nothing was begun, for a reason that passes by itself: the request may be repeated."""
