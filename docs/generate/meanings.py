@@ -190,8 +190,8 @@ MEANINGS: dict[str, dict[str, str]] = {
         "quarantine": "how long a quarantine lasts; without it an operator clears it",
         "on_role_change": "program and arguments, run on a host when the group has become active "
         "or inactive there; [nothing waits for it](subscribe.md#a-command-for-each-change-of-role)",
-        "rehearse_every": "how often each standby [rehearses](rehearse.md#on-a-schedule) the group: "
-        "at least `1h`; default `never`",
+        "rehearse_every": "how often each standby [rehearses](rehearse.md#on-a-schedule) the "
+        "group: at least `1h`; default `never`",
         "rehearse_without": "resources and checks that a rehearsal "
         "[leaves out](rehearse.md#what-needs-the-network), such as `mailer` or `app/http-2`",
     },

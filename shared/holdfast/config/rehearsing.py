@@ -35,7 +35,9 @@ def problems(name: str, group: Group) -> Iterator[Problem]:
     for index, left_out in enumerate(group.rehearse_without or []):
         if left_out not in known:
             problem = f"the group has no resource or check `{left_out}`"
-            yield Problem(key=f"{key}[{index}]", problem=problem, cure=did_you_mean(left_out, known))
+            yield Problem(
+                key=f"{key}[{index}]", problem=problem, cure=did_you_mean(left_out, known)
+            )
     if not rehearsed(group).resources:
         yield Problem(key=key, problem="nothing is left to rehearse", cure="leave fewer out")
 

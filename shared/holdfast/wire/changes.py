@@ -13,7 +13,7 @@ from holdfast.overrides import utc
 from holdfast.wire.audit import LossRequest
 from holdfast.wire.configurations import PlaceRequest
 from holdfast.wire.notifier import ChannelTestRequest
-from holdfast.wire.rehearsals import RehearseRequest
+from holdfast.wire.rehearsals import FollowRequest, RehearseRequest
 from holdfast.wire.requests import (
     ClearRequest,
     GroupRequest,
@@ -21,6 +21,7 @@ from holdfast.wire.requests import (
     MaintenanceRequest,
     ScheduleRequest,
 )
+from holdfast.wire.views import CloseViews, OpenViews
 from holdfast.wire.volumes import (
     ChangeMember,
     RepairVolume,
@@ -44,6 +45,7 @@ QUESTIONS = frozenset(
         "survey_request",
         "troubles",
         "try",
+        "views",
     }
 )
 """The tags of the requests that change nothing."""
@@ -58,7 +60,10 @@ Described = (
     | ChannelTestRequest
     | LossRequest
     | RehearseRequest
+    | FollowRequest
     | VolumeRequest
+    | OpenViews
+    | CloseViews
 )
 """The changes whose event `request_event` makes."""
 
@@ -104,8 +109,12 @@ def _described(request: Described) -> tuple[str, dict[str, str]]:
         case LossRequest():
             about = {"places": ",".join(request.places), "findings": str(len(request.losses))}
             return ACKNOWLEDGE_LOSS, about | {"reason": request.reason}
+        case FollowRequest():  # recorded only if it cancels
+            return f"rehearse {'cancel' if request.cancel else 'follow'}", {"id": request.rehearsal}
         case RehearseRequest():
             return "rehearse", _given(group=request.group, run=request.run)
+        case OpenViews() | CloseViews():
+            return _views(request)
         case _ if isinstance(request, VolumeRequest):
             return _volume(request)
         case _:
@@ -137,3 +146,10 @@ def _volume(request: VolumeRequest) -> tuple[str, dict[str, str]]:
     elif isinstance(request, RepairVolume):
         about |= _given(source=request.source, undo="yes" if request.undo else "")
     return name, about
+
+
+def _views(request: OpenViews | CloseViews) -> tuple[str, dict[str, str]]:
+    if isinstance(request, CloseViews):
+        return "close_views", {"id": request.id}
+    volumes = ",".join(request.volumes)
+    return "open_views", _given(id=request.id, volumes=volumes, purpose=request.purpose)

@@ -44,6 +44,8 @@ from holdfast.wire import (
     Refused,
     ScheduleRequest,
     StatusRequest,
+    rehearsals,
+    views,
     volumes,
 )
 from holdfast.wire.audit import LossRequest
@@ -69,6 +71,10 @@ CHANGES = [
     PlaceRequest(place="beta", restart=["monitor"], **BY),
     ChannelTestRequest(channel="mail", **BY),
     LossRequest(places=["beta"], reason="a new disk", losses=["0" * 32], **BY),
+    rehearsals.RehearseRequest(group="shop", run="true", **BY),
+    rehearsals.FollowRequest(rehearsal="1", **BY),
+    views.OpenViews(id="a", volumes=["data"], **BY),
+    views.CloseViews(id="a", **BY),
     volumes.CreateVolume(**OF),
     volumes.ChangeMember(action="add", member="beta", **OF),
     volumes.ResizeVolume(**OF),

@@ -104,7 +104,11 @@ def _recovery(node: str) -> Grant:
             subjects.command(node, "monitor"),
             subjects.command(node, "storage_replication"),
         ],
-        subscribe=[subjects.pulse(node), subjects.command(node, "recovery"), subjects.recovery_admin(node)],
+        subscribe=[
+            subjects.pulse(node),
+            subjects.command(node, "recovery"),
+            subjects.recovery_admin(node),
+        ],
         asked_by=["failover_decider@*", *OPERATORS],
     )
 
