@@ -20,6 +20,7 @@ class Client:
         self._acknowledged: list[tuple[int, float]] = []
         """Number and time of each acknowledged write."""
         self._excused: set[int] = set()
+        self._numbers = itertools.count(1)
 
     @contextlib.contextmanager
     def writing(self) -> Iterator["Client"]:
@@ -55,7 +56,7 @@ class Client:
 
     def _write(self, ended: threading.Event) -> None:
         application, connected = self._application, self.address
-        for number in itertools.count(1):
+        for number in self._numbers:
             if connected != self.address:
                 application.disconnect()
                 connected = self.address

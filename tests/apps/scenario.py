@@ -75,7 +75,7 @@ class Scenario:
 
     def protect(self) -> None:
         command = self.application.command.replace(ADDRESS, f"{self.address}/24")
-        with self._step("protect"):
+        with self.step("protect"):
             _say(self.owner.run(f"{command} --yes", within=900))
             self.client.address = self.address
             (group,) = self.site.desk.active_on(self.owner.name)["groups"]
@@ -83,20 +83,20 @@ class Scenario:
         self.site.desk.status()
 
     def switch_over(self) -> None:
-        with self._step("switchover"):
+        with self.step("switchover"):
             self.site.holdfast(f"switchover {self.group}")
             self._moved()
         _say(self.site.holdfast(f"why {self.group}").rpartition("Where the time went: ")[2])
         self._check_findings()
 
     def cut_power(self) -> None:
-        with self._step("power cut"):
+        with self.step("power cut"):
             before = self.client.count()
             self.owner.cut_power()
             self._moved()
             self._await_writes()
             self.client.power_was_cut(before)
-        with self._step("return of the host"):
+        with self.step("return of the host"):
             self.standby.boot()
             self.site.desk.status()
             for unit in self.application.units:
@@ -104,7 +104,7 @@ class Scenario:
                 assert began.strip() == "0", f"the boot has started {unit} on the standby"
 
     def reinstall(self) -> None:
-        with self._step("reinstall"):
+        with self.step("reinstall"):
             for host in (self.standby, self.owner):
                 host.install("--reinstall", *self.application.packages)
             (group,) = self.site.desk.status()["groups"]
@@ -112,7 +112,7 @@ class Scenario:
         self._check_findings()
 
     def unprotect(self) -> None:
-        with self._step("unprotect"):
+        with self.step("unprotect"):
             self.client.address = self.owner.address()
             _say(self.owner.run(f"holdfast unprotect {self.group} --yes", within=900))
         assert not self.site.desk.status()["groups"]
@@ -120,7 +120,7 @@ class Scenario:
         self._check_findings()
 
     def reboot(self) -> None:
-        with self._step("reboot"):
+        with self.step("reboot"):
             self.owner.shut_down(within=300)
             self.owner.boot()
         self._check_no_mounts()
@@ -141,7 +141,7 @@ class Scenario:
         _say(f"{self.application.title}: {step}")
 
     @contextlib.contextmanager
-    def _step(self, name: str) -> Iterator[None]:
+    def step(self, name: str) -> Iterator[None]:
         """The client writes before and after the step, and then finds all that it was promised."""
         self._begin(name)
         self._await_writes()

@@ -78,6 +78,15 @@ def wheels(target: Path) -> None:
     _run("sh", "-c", f"{pip} wheel --no-deps --wheel-dir {target} .")
 
 
+def other_postgresql() -> Path:
+    """A PostgreSQL 16 that runs from any folder. Debian 12 has only version 15."""
+    with _made("postgresql-16") as (folder, missing):
+        if missing:
+            create = ("micromamba", "create", "--yes", "--quiet", "--channel", "conda-forge")
+            _run(*create, "--prefix", folder / "files", "postgresql=16")
+    return folder / "files"
+
+
 @contextlib.contextmanager
 def _made(name: str) -> Iterator[tuple[Path, bool]]:
     """A folder of the cache, and whether the caller must fill it."""
