@@ -52,6 +52,20 @@ class MemberRecord(msgspec.Struct, frozen=True, kw_only=True):
     """Ranges in which a verify found it to differ from the copy whose `instance` is `differs_from`.
     That means nothing once that copy is removed."""
     differs_from: Annotated[str, Meta(max_length=36)] = ""
+    keeps_mark: bool = False
+    """Its service knows `VolumeRecord.restoring`. An earlier version drops both when it writes."""
+    unrestored: bool = False
+    """It was not in sync at the end of a restore, nor since. It may hold a part of the image."""
+
+
+class Restoring(msgspec.Struct, frozen=True, kw_only=True):
+    """The mark of a restore that has begun and not ended. Only that restore promotes a copy."""
+
+    id: Annotated[str, Meta(max_length=36)]
+    node: NodeName
+    """The node that writes."""
+    command: Annotated[str, Meta(max_length=300)]
+    """The command that repeats the restore."""
 
 
 class AcceptedLoss(msgspec.Struct, frozen=True, kw_only=True):
@@ -99,6 +113,7 @@ class VolumeRecord(msgspec.Struct, frozen=True, kw_only=True):
     repairing: Annotated[str, Meta(max_length=36)] = ""
     """The `instance` of the copy on whose node a repair has begun and not ended. Equal copies prove
     nothing meanwhile, because a crash in a repair may spread the damage."""
+    restoring: Restoring | None = None
     folder: bool = False
     """Of driver `directory`, whose folder bears a mark, or `san`. The rest means nothing then."""
     disk: Annotated[str, Meta(max_length=300)] = ""

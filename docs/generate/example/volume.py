@@ -19,6 +19,9 @@ from holdfast.events.storage import (
     VolumeMemberLost,
     VolumeRangeRecovered,
     VolumeRepaired,
+    VolumeRestored,
+    VolumeRestoreFailed,
+    VolumeRestoreStarted,
     VolumeResyncFinished,
     VolumeResyncStarted,
     VolumeSetChanged,
@@ -46,6 +49,7 @@ def volume_story(record: Recorder) -> None:
     lost = _alpha_is_lost(record)
     _alpha_comes_back(record, lost)
     _what_may_go_wrong(record, lost)
+    _restored(record)
 
 
 def _change(change: str, in_sync: list[str], epoch: int = 2) -> VolumeSetChanged:
@@ -113,3 +117,15 @@ def _what_may_go_wrong(record: Recorder, lost: Envelope) -> None:
     record("alpha", STORAGE, VolumeDataPathEnded(**said, reason="signal 9"), lost)
     loss = "ana accepts: up to 4096 bytes of the last 0.8 s"
     record("alpha", STORAGE, VolumeLossAccepted(**said, loss=loss), lost)
+
+
+def _restored(record: Recorder) -> None:
+    about = {"group": "orders", "volumes": "orders", "snapshot": "before-upgrade"}
+    asked = OperatorRequest(operator="ana", request="restore_volumes", arguments=about)
+    said: dict[str, Any] = {"volume": "orders", "node": "beta", "epoch": 3}
+    started = VolumeRestoreStarted(**said, cut_at="2026-01-05T02:00:00Z", snapshot="before-upgrade")
+    failed = VolumeRestoreFailed(**said, reason="the NBD server has closed the connection")
+    request = record("beta", STORAGE, asked)
+    record("beta", STORAGE, failed, record("beta", STORAGE, started, request))
+    request = record("beta", STORAGE, asked)
+    record("beta", STORAGE, VolumeRestored(**said, changed=52428800, took=41.2), request)

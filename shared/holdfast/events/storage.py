@@ -207,6 +207,34 @@ class VolumeRangeRecovered(_Replicated, frozen=True, kw_only=True):
     """Since the last such event, of which there is at most one an hour. This range is the last."""
 
 
+@event("volume_restore_started")
+class VolumeRestoreStarted(_Replicated, frozen=True, kw_only=True):
+    """A volume is marked for a restore. Nothing starts on it until `volume_restored`."""
+
+    cut_at: Text
+    """The time of the image."""
+    snapshot: Text = ""
+    """The name of the snapshot; empty for an exported image."""
+
+
+@event("volume_restored")
+class VolumeRestored(_Replicated, frozen=True, kw_only=True):
+    """A volume has the content of an image, and its mark is removed."""
+
+    changed: Bytes
+    """What differed from the image."""
+    took: Seconds
+    unrestored: Nodes = []
+    """The copies that missed the end. Nothing starts on them before their resync."""
+
+
+@event("volume_restore_failed")
+class VolumeRestoreFailed(_Replicated, frozen=True, kw_only=True):
+    """A restore ended early. The volume keeps its mark until the restore is repeated."""
+
+    reason: Reason
+
+
 @event("volume_data_path_ended")
 class VolumeDataPathEnded(_Replicated, frozen=True, kw_only=True):
     """A volume's data path process exited, or was killed because it hung. It is restarted."""

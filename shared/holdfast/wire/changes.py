@@ -21,6 +21,7 @@ from holdfast.wire.requests import (
     MaintenanceRequest,
     ScheduleRequest,
 )
+from holdfast.wire.restores import RestoreVolumes
 from holdfast.wire.views import CloseViews, OpenViews
 from holdfast.wire.volumes import (
     ChangeMember,
@@ -40,6 +41,7 @@ QUESTIONS = frozenset(
         "facts",
         "heads",
         "page",
+        "restore_state",
         "snapshot",
         "status",
         "survey_request",
@@ -62,6 +64,7 @@ Described = (
     | RehearseRequest
     | FollowRequest
     | VolumeRequest
+    | RestoreVolumes
     | OpenViews
     | CloseViews
 )
@@ -113,6 +116,8 @@ def _described(request: Described) -> tuple[str, dict[str, str]]:
             return f"rehearse {'cancel' if request.cancel else 'follow'}", {"id": request.rehearsal}
         case RehearseRequest():
             return "rehearse", _given(group=request.group, run=request.run)
+        case RestoreVolumes():
+            return "check_restore" if request.check else "restore_volumes", _image(request)
         case OpenViews() | CloseViews():
             return _views(request)
         case _ if isinstance(request, VolumeRequest):
@@ -153,3 +158,9 @@ def _views(request: OpenViews | CloseViews) -> tuple[str, dict[str, str]]:
         return "close_views", {"id": request.id}
     volumes = ",".join(request.volumes)
     return "open_views", _given(id=request.id, volumes=volumes, purpose=request.purpose)
+
+
+def _image(request: RestoreVolumes) -> dict[str, str]:
+    volumes = ",".join(one.volume for one in request.volumes)
+    about = {"group": request.group, "volumes": volumes, "cut_at": request.cut_at}
+    return about | _given(snapshot=request.snapshot)

@@ -55,6 +55,17 @@ class BlankCopy(msgspec.Struct, frozen=True, kw_only=True):
     """Sorted."""
 
 
+class RestorePulse(msgspec.Struct, frozen=True, kw_only=True):
+    """The mark of a restore in a volume's record."""
+
+    node: NodeName
+    """The node that writes."""
+    command: Annotated[str, Meta(max_length=300)]
+    """The command that repeats the restore."""
+    progress: Comparing | None = None
+    """Only from that node, and only while it works on the restore."""
+
+
 class VolumePulse(msgspec.Struct, frozen=True, kw_only=True):
     """One volume as a member's storage service sees it. A hint: the record decides at promotion."""
 
@@ -112,6 +123,12 @@ class VolumePulse(msgspec.Struct, frozen=True, kw_only=True):
     earlier_tls: bool = False
     """Its data path is of an earlier version: it keeps its certificates, and accepts any other of
     the same authority. It is replaced once it is a replica."""
+    keeps_mark: bool = False
+    """Its service knows the mark of a restore. An earlier version would drop it."""
+    restore: RestorePulse | None = None
+    """`problem` is set too, so that a decider of an earlier version starts nothing."""
+    unrestored: bool = False
+    """It missed the end of a restore; `problem` says so."""
 
 
 def split_brain(volume: str) -> str:

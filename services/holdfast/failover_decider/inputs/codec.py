@@ -156,7 +156,8 @@ def _without_differences(pulse: RecoveryPulse) -> RecoveryPulse:
 
 def _without_defaults(copy: VolumePulse) -> dict[str, Any]:
     """The fields that are set. An earlier console then meets a new one only where it matters."""
-    fields = msgspec.structs.asdict(copy) | {"undoes_repairs": False}  # no rule reads it
+    unread = {"undoes_repairs": False, "keeps_mark": False}  # by any rule
+    fields = msgspec.structs.asdict(copy) | unread
     return {name: value for name, value in fields.items() if value != _COPY_DEFAULTS[name]}
 
 

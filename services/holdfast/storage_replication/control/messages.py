@@ -25,8 +25,9 @@ from holdfast.storage_replication.engine.ports import (
     VerifyCut,
 )
 
-VERSION = 1
-"""Of the data path. 1: it keeps generations, and takes `Doubt` and `Promote.serve`."""
+VERSION = 2
+"""Of the data path. 1: it keeps generations, and takes `Doubt` and `Promote.serve`. 2: it takes
+`Promote.private_socket`."""
 
 
 class Message(msgspec.Struct, frozen=True, kw_only=True, tag_field="type"):
@@ -97,6 +98,9 @@ class Promote(Order, frozen=True, kw_only=True, tag="promote"):
     serve: bool = True
     """False: only bring the other copies up to date, and take no clients. Only if `State.version`
     is at least 1. `Demote` ends that role, too."""
+    private_socket: str = ""
+    """Without `serve`: take the client of a restore at this Unix socket, and nowhere else. Only if
+    `State.version` is at least 2."""
 
 
 class Demote(Order, frozen=True, kw_only=True, tag="demote"):

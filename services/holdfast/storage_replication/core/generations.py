@@ -46,5 +46,5 @@ def accept(record: VolumeRecord, state: State) -> VolumeRecord:
 
 
 def _noted(record: VolumeRecord, node: str, generation: int, stale: bool) -> VolumeRecord:
-    known = replace(record.members[node], generation=generation, stale=stale)
+    known = replace(record.members[node], generation=generation, stale=stale, keeps_mark=True)
     return replace(record, members={**record.members, node: known})

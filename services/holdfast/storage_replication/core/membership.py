@@ -74,7 +74,8 @@ def started(record: VolumeRecord, member: str, instance: str) -> VolumeRecord:
             cure=f"`holdfast volume members remove {record.volume} {member}`, then add it again: "
             "it gets a fresh copy",
         )
-    return replace(record, members={**record.members, member: replace(known, instance=instance)})
+    known = replace(known, instance=instance, keeps_mark=True)
+    return replace(record, members={**record.members, member: known})
 
 
 def lost_files(member: str) -> str:

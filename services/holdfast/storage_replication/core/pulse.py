@@ -5,10 +5,10 @@ from typing import Literal, Protocol
 
 from holdfast.storage_replication.control import Comparison, MemberState, State
 from holdfast.storage_replication.core.generations import distrust_stale, is_stale
-from holdfast.storage_replication.core.transitions import holding
+from holdfast.storage_replication.core.transitions import half_restored, holding
 from holdfast.timing import wall_seconds
 from holdfast.volumes import VolumeRecord
-from holdfast.wire.volumes import BlankCopy, Comparing, MemberPulse, VolumePulse
+from holdfast.wire.volumes import BlankCopy, Comparing, MemberPulse, RestorePulse, VolumePulse
 
 CopyStatus = Literal["in_sync", "following", "accepted", "behind", "none"]
 
@@ -40,6 +40,8 @@ def pulse(
     stale = False
     if record is not None and state is not None:
         stale, record = is_stale(record, state), distrust_stale(record, state)
+    mark = record.restoring if record else None
+    known = record.members.get(node) if record else None
     return VolumePulse(
         volume=volume,
         standing=copy_status(record, node, now),
@@ -62,6 +64,9 @@ def pulse(
         clients=state.clients if state else 0,
         socket=str(copy.socket) if served else "",
         export=volume if served else "",
+        keeps_mark=True,
+        restore=RestorePulse(node=mark.node, command=mark.command) if mark else None,
+        unrestored=known is not None and known.unrestored,
     )
 
 
@@ -98,7 +103,7 @@ def _unusable(record: VolumeRecord | None, node: str, state: State) -> str:
         return f"going back to its last consistent state: {done} %"
     if state.resyncing and record is not None and node not in record.in_sync:
         return "its resync is not complete"
-    return ""
+    return half_restored(record, node) if record is not None else ""
 
 
 def _behind_since(record: VolumeRecord | None, name: str) -> str:

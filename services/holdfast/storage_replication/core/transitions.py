@@ -41,6 +41,7 @@ def promote(
     asynchronous: bool = False,
     intact: bool = True,
     at: str = "",
+    restore: str = "",
 ) -> Promoted:
     """`node` becomes the primary at `epoch`. Raises ChangeRefused.
 
@@ -48,9 +49,12 @@ def promote(
     acknowledged without it. `max_lag`: the loss that needs no operator, in words; empty: none.
     `asynchronous`: nobody is waited for, so from now on no other is in sync. `intact`: its memory
     is; else nobody knows what a member that follows has lost of what it had.
-    `at`: wall time, up to which whoever does not count from now on had everything.
+    `at`: wall time, up to which whoever does not count from now on had everything. `restore`: the
+    id of the restore that promotes.
     """
     place = f"volume {record.volume}"
+    if not restore:
+        require_restored(record, node)
     if epoch < record.epoch or (epoch == record.epoch and record.primary != node):
         raise ChangeRefused(
             f"epoch {epoch} is past: at epoch {record.epoch} {_who(record)}",
@@ -89,6 +93,23 @@ def promote(
     left = {name for name in record.members if record.counts(name) and not new.counts(name)}
     new = replace(new, members=_counted(record, left, at))
     return Promoted(new, complete, record.epoch if was_primary else 0)
+
+
+def half_restored(record: VolumeRecord, node: str) -> str:
+    """Why nothing may use the copy on `node` but a restore; empty if that is not so."""
+    if record.restoring is not None:
+        return f"a restore on {record.restoring.node} has begun and not ended"
+    known = record.members.get(node)
+    return "it missed the end of a restore" if known is not None and known.unrestored else ""
+
+
+def require_restored(record: VolumeRecord, node: str) -> None:
+    """Raises ChangeRefused if the copy on `node` may hold a part of an image."""
+    if problem := half_restored(record, node):
+        again = f"let its resync end, or run `holdfast volume restore {record.volume}` on {node}"
+        if record.restoring is not None:
+            again = f"wait for its end; if it was interrupted, run `{record.restoring.command}`"
+        raise ChangeRefused(problem, place=f"volume {record.volume}", cure=again)
 
 
 def _counted(record: VolumeRecord, names: set[str], at: str) -> dict[str, MemberRecord]:
@@ -213,9 +234,10 @@ def take_in(
         )
     without = take_out(record, node, epoch, member)
     of_it = record.accepted is not None and record.accepted.node == member
+    whole = replace(known, in_step="", counted=True, stale=False, unrestored=False)
     without = replace(
         without,
-        members={**without.members, member: replace(known, in_step="", counted=True, stale=False)},
+        members={**without.members, member: whole},
         accepted=None if of_it else record.accepted,
     )
     if asynchronous:
@@ -259,6 +281,7 @@ def accept_loss(
             place=f"volume {record.volume}",
             cure=f"choose one of {', '.join(record.members)}",
         )
+    require_restored(record, node)
     accepted = AcceptedLoss(node=node, operator=operator, stated=stated[:1000], at=at)
     return replace(record, accepted=accepted)
 

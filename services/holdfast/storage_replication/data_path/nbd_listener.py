@@ -35,14 +35,14 @@ class NbdListener:
         """How many are connected."""
         return self._server.connections if self._server is not None else 0
 
-    async def open(self, volume: Volume) -> None:
-        """Raises CannotListen; `cut` comes next then."""
+    async def open(self, volume: Volume, private: Path | None = None) -> None:
+        """With `private`, only at that socket. Raises CannotListen; `cut` comes next then."""
         server = Server(Export(name=self._name, size=volume.size), volume)
         self._server = server
         try:
-            if self._unix is not None:
-                await server.listen_unix(self._unix)
-            if self._tcp is not None:
+            if (unix := private or self._unix) is not None:
+                await server.listen_unix(unix)
+            if self._tcp is not None and private is None:
                 self.port = await listen_tcp(server, self._tcp, self._tls)
         finally:
             if self._server is not server:  # cut meanwhile

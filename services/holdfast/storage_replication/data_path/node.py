@@ -7,6 +7,7 @@ import math
 import os
 import sys
 from collections.abc import Callable
+from pathlib import Path
 from typing import NamedTuple
 
 from holdfast import clock
@@ -196,6 +197,8 @@ class Node:
             primary.renew(order.valid_until if order.serve else math.inf)
             if order.serve:
                 await self.nbd.open(primary)
+            elif order.private_socket:
+                await self.nbd.open(primary, Path(order.private_socket))
             if self.role is not primary:
                 raise NotNow(
                     "another primary came meanwhile",

@@ -50,6 +50,26 @@ def _(data: storage.VolumeLossAccepted) -> str:
 
 
 @say.register
+def _(data: storage.VolumeRestoreStarted) -> str:
+    image = f"snapshot {data.snapshot}" if data.snapshot else "an exported image"
+    return f"Volume {data.volume} is being restored on {data.node} from {image} of {data.cut_at}"
+
+
+@say.register
+def _(data: storage.VolumeRestored) -> str:
+    missed = f"; {', '.join(data.unrestored)} must be resynced" if data.unrestored else ""
+    return (
+        f"Volume {data.volume} is restored on {data.node} "
+        f"({data.changed} bytes changed, {seconds(data.took)}){missed}"
+    )
+
+
+@say.register
+def _(data: storage.VolumeRestoreFailed) -> str:
+    return f"The restore of volume {data.volume} on {data.node} has failed: {data.reason}"
+
+
+@say.register
 def _(data: storage.VolumeMemberLost) -> str:
     return f"Volume {data.volume} loses its copy on {data.member}: {data.reason}"
 

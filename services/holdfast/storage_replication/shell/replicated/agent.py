@@ -1,8 +1,9 @@
 """One replicated volume on this node: recovery's orders and the data path's messages."""
 
 import asyncio
+import contextlib
 import logging
-from collections.abc import Callable
+from collections.abc import AsyncIterator, Callable
 
 from holdfast import clock
 from holdfast.config.model import Thresholds
@@ -72,7 +73,7 @@ class Agent:
             copy, record_store, self._on_message, self._resume, self._ended, self._unable
         )
         self._set_changes = SetChanges(copy, record_store, self.supervisor, reports)
-        self._role = Role(
+        self.role = Role(
             copy,
             record_store,
             self.supervisor,
@@ -82,9 +83,10 @@ class Agent:
         )
         self._orders = 0
         """Orders of recovery that are being carried out, or wait for the lock."""
+        self._restoring = False
         self._generations = Generations(copy, record_store, self.supervisor, self._lock)
         self._catch_up = CatchUp(
-            copy, record_store, self.supervisor, self._role, self._lock, lambda: self.in_use
+            copy, record_store, self.supervisor, self.role, self._lock, lambda: self.in_use
         )
         self.member_sync = MemberSync(copy, record_store, self.supervisor)
         self.growth = Growth(copy, record_store, self.supervisor, reports)
@@ -96,9 +98,24 @@ class Agent:
 
     @property
     def in_use(self) -> bool:
-        """Whether the volume is active here, or an order is being carried out."""
+        """Whether the volume is active here, or an order or a restore is being carried out."""
         known = self._epoch_store.of(self.volume)
-        return self._orders > 0 or (known.active and known.mark.boot == self._boot)
+        busy = self._orders > 0 or self._restoring
+        return busy or (known.active and known.mark.boot == self._boot)
+
+    @contextlib.asynccontextmanager
+    async def reserved(self) -> AsyncIterator[None]:
+        """Leave `role` to a restore. Raises ChangeRefused if the volume is in use here."""
+        async with self._lock:
+            if self.in_use:
+                problem = f"it is in use on {self.copy.node}"
+                raise ChangeRefused(problem, place=f"volume {self.volume}", cure="stop its group")
+            self._restoring = True
+        try:
+            yield
+        finally:
+            self._restoring = False
+            self._catch_up.postpone()
 
     async def run(self) -> None:
         """Until cancelled; the data path goes on (I10). Raises what any part does: one that ended
@@ -137,6 +154,10 @@ class Agent:
         self._orders += 1
         try:
             async with self._lock:
+                if self._restoring and order.action == "release":
+                    return Acknowledged(ok=True)
+                if self._restoring:
+                    return self._refuse(order, "it is being restored")
                 if order.action == "activate":
                     return await self._activate(order)
                 return await self._release(order)
@@ -173,7 +194,7 @@ class Agent:
 
     async def _take(self, mark: Mark, cause: Cause | None) -> None:
         since = self._lease.since
-        await self._role.take(mark.epoch, cause)
+        await self.role.take(mark.epoch, cause)
         self._epoch_store.store(self.volume, StoredEpoch(mark=mark, active=True, since=since))
         self._unserved = ""
         self._pass_on()
@@ -187,12 +208,12 @@ class Agent:
         if order.epoch < known.mark.epoch and known.active:
             problem = f"epoch {order.epoch} is past: it is active at epoch {known.mark.epoch}"
             return self._refuse(order, problem)
-        complete = await self._role.leave()
+        complete = await self.role.leave()
         self._unserved = ""
         if not known.active:
             return Acknowledged(ok=True)
         cause = Cause(order.incident, order.cause)
-        await self._role.complete(known.mark.epoch, complete, cause)
+        await self.role.complete(known.mark.epoch, complete, cause)
         self._epoch_store.store(self.volume, StoredEpoch(mark=known.mark))
         if self.supervisor.state is None:
             self.reports.forget(self.volume)  # no data path will say that it is well again

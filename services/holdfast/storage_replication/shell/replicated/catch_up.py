@@ -33,6 +33,8 @@ def behind(record: VolumeRecord, state: State, now: str) -> list[str]:
     """The members that this copy could bring up to date. `now`: wall time."""
     if record.primary != state.member or state.failed or is_stale(record, state):
         return []
+    if record.restoring is not None:
+        return []
     if record.accepted is not None and holding(record, record.accepted.node, now):
         return []  # an operator has chosen that copy as it is
     others = {

@@ -12,7 +12,7 @@ from holdfast import clock
 from holdfast.errors import HoldfastError
 from holdfast.events.storage import VolumeLossAccepted
 from holdfast.storage_replication.control import Demote, Promote, State
-from holdfast.storage_replication.core import generations, transitions
+from holdfast.storage_replication.core import generations, restores, transitions
 from holdfast.storage_replication.core.transitions import (
     ChangeRefused,
     Promoted,
@@ -35,6 +35,7 @@ INTERRUPT_WITHIN = 0.2
 """Seconds for the last flush of a primary without clients whose group starts."""
 COMPLETE_WITHIN = 3.0
 READY_WITHIN = 3.0
+RESTORE_SOCKET = "restore.sock"
 _log = logging.getLogger("holdfast.storage")
 
 
@@ -73,9 +74,11 @@ class Role:
         self._record_store, self._supervisor, self._reports = record_store, supervisor, reports
         self._valid_until, self._void = valid_until, void
 
-    async def take(self, epoch: int, cause: Cause | None, *, serve: bool = True) -> None:
-        """Become the primary; without `serve`, only to resync the other copies. Raises
-        HoldfastError: it is none then."""
+    async def take(
+        self, epoch: int, cause: Cause | None, *, serve: bool = True, restore: str = ""
+    ) -> None:
+        """Become the primary; without `serve`, only to resync the other copies, or for the restore
+        of that id. Raises HoldfastError: it is none then."""
         state = await self._healthy()
         seen = self._record_store.record(self._volume)
         # A role without clients may not be reported yet. The record refuses its later requests
@@ -85,7 +88,7 @@ class Role:
             await self.leave(INTERRUPT_WITHIN)
             state = await self._healthy()
         self._void()
-        record, kept_from = await self._recorded(epoch, state, cause)
+        record, kept_from = await self._recorded(epoch, state, cause, restore)
         client = self._supervisor.client
         if client is None:
             raise DataPathFailed(
@@ -98,16 +101,17 @@ class Role:
                 counted=not record.loss,
                 kept_from=kept_from,
                 members=self._copy.others(record),
-                accept_loss=bool(record.loss),
+                accept_loss=bool(record.loss or restore),
                 valid_until=self._valid_until(),
                 bounds=self._copy.bounds(),
                 serve=serve,
+                private_socket=str(self._copy.folder / RESTORE_SOCKET) if restore else "",
             ),
             within=PROMOTE_WITHIN,
         )
 
     async def _recorded(
-        self, epoch: int, state: State, cause: Cause | None
+        self, epoch: int, state: State, cause: Cause | None, restore: str
     ) -> tuple[VolumeRecord, int]:
         """The record that names this node, and `Promotion.kept_from`."""
         copy = self._copy
@@ -119,6 +123,9 @@ class Role:
         led = (state.epoch, state.primary) == (epoch, copy.node)
 
         def transition(record: VolumeRecord) -> VolumeRecord:
+            latest = self._supervisor.state or state  # the record may have its newest generation
+            if restore:
+                record = restores.choose_copy(record, latest, epoch, restore)
             if state.resyncing and copy.node not in record.in_sync:
                 raise ChangeRefused(
                     "its resync is not complete: its data is inconsistent",
@@ -129,8 +136,7 @@ class Role:
             if led and not state.intact:
                 transitions.go_on(record, copy.node)
             asynchronous = copy.config.mode == "async"
-            latest = self._supervisor.state or state  # the record may have its newest generation
-            trusted = generations.distrust_stale(record, latest)
+            trusted = record if restore else generations.distrust_stale(record, latest)
             own = transitions.promote(
                 distrust_if_restored(trusted, copy.node, state.epoch),
                 copy.node,
@@ -140,6 +146,7 @@ class Role:
                 asynchronous=asynchronous,
                 intact=state.intact,
                 at=at,
+                restore=restore,
             )
             _require_known(copy, own.record)
             found.append((record, own))
