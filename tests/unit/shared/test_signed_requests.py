@@ -45,6 +45,7 @@ from holdfast.wire import (
     ScheduleRequest,
     StatusRequest,
     rehearsals,
+    restores,
     views,
     volumes,
 )
@@ -73,6 +74,13 @@ CHANGES = [
     LossRequest(places=["beta"], reason="a new disk", losses=["0" * 32], **BY),
     rehearsals.RehearseRequest(group="shop", run="true", **BY),
     rehearsals.FollowRequest(rehearsal="1", **BY),
+    restores.RestoreVolumes(
+        id="1",
+        group="shop",
+        volumes=[restores.RestoredVolume(volume="data", size=1)],
+        cut_at="",
+        **BY,
+    ),
     views.OpenViews(id="a", volumes=["data"], **BY),
     views.CloseViews(id="a", **BY),
     volumes.CreateVolume(**OF),
