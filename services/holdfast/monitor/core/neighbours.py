@@ -5,11 +5,14 @@ from collections import Counter, defaultdict
 from collections.abc import Collection, Iterable, Mapping
 from dataclasses import dataclass
 
+from holdfast.local.rehearsing import in_rehearsal
 from holdfast.monitor.core.strain import Scarce
 
 MEBIBYTE = 1024 * 1024
 NOTABLE: dict[Scarce, float] = {"cpu": 0.05, "memory": 16 * MEBIBYTE, "io": 64 * 1024}
 """Nobody is blamed for less: processors, bytes, bytes per second."""
+REHEARSAL = "on this node"
+"""The name under which all processes of a rehearsal count."""
 _DOMAIN = re.compile(r"machine-qemu-\d+-(.+)\.scope|qemu-\d+-(.+)\.libvirt-qemu")
 _UNIT = re.compile(r".+\.(service|scope)")
 
@@ -87,6 +90,8 @@ def busiest(users: Iterable[User], scarce: Scarce) -> Neighbour | None:
 
 
 def _owner(user: User) -> tuple[str, str]:
+    if in_rehearsal(user.cgroup):
+        return "rehearsal", REHEARSAL
     if user.resource:
         return "resource", user.resource
     parts = user.cgroup.strip("/").split("/")

@@ -119,6 +119,12 @@ def read(location: Location, *, threads: bool = True) -> Reading:
     )
 
 
+def busy_threads(groups: Iterable[Path]) -> int:
+    """How many threads in these control groups count in the load average."""
+    every = (f"{p}/task/{t}" for p in Location(own=tuple(groups)).processes() for t in _threads(p))
+    return sum(_stat(one)[1][:1] in (["R"], ["D"]) for one in itertools.islice(every, MAX_TASKS))
+
+
 def users(
     scarce: Scarce, victim: Reading, resources: Mapping[str, Location]
 ) -> tuple[float, list[User]]:

@@ -4,6 +4,7 @@ import os
 from pathlib import Path
 
 from holdfast.config.model import Thresholds
+from holdfast.monitor.shell import rehearsals
 from holdfast.monitor.shell.probes.base import (
     PROC,
     Probe,
@@ -27,17 +28,21 @@ def memory_probe(node: str, thresholds: Thresholds, path: Path = PROC / "meminfo
 
     async def measure() -> Sample:
         text = read_kernel_file(path, "mount /proc")
-        return parse_meminfo(text, place=str(path))
+        return parse_meminfo(text, place=str(path), rehearsed=rehearsals.memory())
 
     subject = host_subject(node, ProbeName.MEMORY)
     return SamplingProbe(subject, Threshold.below(level, " %"), thresholds.interval, measure)
 
 
-def parse_meminfo(text: str, *, place: str) -> Sample:
-    """The sample in a meminfo file. Raises ProbeUnavailable if a field is missing."""
+def parse_meminfo(text: str, *, place: str, rehearsed: int = 0) -> Sample:
+    """The sample in a meminfo file. Raises ProbeUnavailable if a field is missing.
+
+    `rehearsed`: the bytes that rehearsals hold, which count as available.
+    """
     try:
         fields = dict(line.split(":", 1) for line in text.splitlines())
         kib = {name: float(fields[name].split()[0]) for name in ("MemTotal", "MemAvailable")}
+        kib["MemAvailable"] += rehearsed / 1024
         percent = 100 * kib["MemAvailable"] / kib["MemTotal"]
     except (ValueError, KeyError, IndexError, ZeroDivisionError) as error:
         raise ProbeUnavailable(
@@ -60,6 +65,7 @@ def load_probe(node: str, thresholds: Thresholds, root: Path = PROC) -> Probe:
     """The probe of load per core."""
     level = thresholds.load_per_core_degraded
     before: list[int] = []
+    rehearsed = rehearsals.Load()
 
     async def measure() -> Sample:
         nonlocal before
@@ -67,7 +73,7 @@ def load_probe(node: str, thresholds: Thresholds, root: Path = PROC) -> Probe:
         ticks = parse_cpu_ticks(read_kernel_file(root / "stat", "mount /proc"))
         steal = steal_percent(before, ticks)
         before = ticks
-        per_core = one_minute / (os.cpu_count() or 1)
+        per_core = await rehearsed.without(one_minute) / (os.cpu_count() or 1)
         return Sample(
             value=per_core,
             reason=f"steal {steal:.1f} %, load {per_core:.2f} per core",

@@ -13,7 +13,9 @@ from holdfast import clock
 from holdfast.events.fields import Health
 from holdfast.findings import kernel_log
 from holdfast.findings.finding import Finding
+from holdfast.local.rehearsing import in_rehearsal
 from holdfast.monitor.core.observation import Subject
+from holdfast.monitor.shell import rehearsals
 from holdfast.monitor.shell.probes.base import Report, Unsupported, require_own_kernel
 from holdfast.monitor.shell.probes.inspecting import MAX_FINDINGS, InspectingProbe
 from holdfast.probes import ProbeName
@@ -41,6 +43,7 @@ class KernelLogProbe:
         self._lasts, self._wakes, self._path = LASTS * interval, wakes, path
         self._recent: dict[str, tuple[float, Finding]] = {}
         self._log = -1
+        self._rehearsed = rehearsals.Devices()
         self._inspecting = InspectingProbe(
             subject=subject, inspect=self._inspect, interval=self._lasts / 5, deadline=3600.0
         )
@@ -64,7 +67,10 @@ class KernelLogProbe:
         await asyncio.sleep(PAUSE)
         now = clock.monotonic()
         self._recent = {k: one for k, one in self._recent.items() if now - one[0] < self._lasts}
+        rehearsed = self._rehearsed.names()
         for one in kernel_log.findings(self._read()):
+            if one.object in rehearsed or in_rehearsal(one.object):
+                continue
             of_memory = kernel_log.OUT_OF_MEMORY in one.measurements
             if one.state is not Health.OK and of_memory == (self.subject.probe == ProbeName.OOM):
                 self._remember(one, now)

@@ -13,6 +13,7 @@ from collections.abc import Callable
 from pathlib import Path
 
 from holdfast.config.model import Thresholds
+from holdfast.monitor.shell import rehearsals
 from holdfast.monitor.shell.probes.base import (
     PROC,
     DisabledProbe,
@@ -88,11 +89,12 @@ def probes(node: str, thresholds: Thresholds, root: Path = PROC / "pressure") ->
 def _probe(node: str, thresholds: Thresholds, path: Path) -> Probe:
     level = thresholds.pressure_degraded
     stalls = PriorityEvents(lambda: _trigger(path, level))
+    rehearsed = rehearsals.Pressure(path.name)
 
     async def measure() -> Sample:
         text = read_kernel_file(path, "run a kernel with PSI (CONFIG_PSI=y, boot with psi=1)")
         measured = parse(text, place=str(path))
-        waiting = measured["some_avg10_percent"]
+        waiting = rehearsed.without(measured["some_avg10_percent"])
         reason = f"{path.name} pressure {waiting:.1f} %"
         return Sample(value=waiting, reason=reason, measurements=measured)
 

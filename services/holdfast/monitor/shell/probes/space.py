@@ -10,7 +10,7 @@ from holdfast.config.volumes import DirectoryVolume, ReplicatedVolume
 from holdfast.events.fields import Health, Layer
 from holdfast.findings.finding import Finding
 from holdfast.kinds.filesystem.section import FilesystemResource
-from holdfast.local import mounts
+from holdfast.local import mounts, rehearsing
 from holdfast.local.mounts import Mount
 from holdfast.local.threads import SharedCall
 from holdfast.monitor.shell.probes import disk
@@ -57,7 +57,7 @@ def fillable(table: Sequence[Mount], reported: Collection[str]) -> list[Mount]:
 
 
 def _can_fill(mount: Mount) -> bool:
-    if mount.read_only:
+    if mount.read_only or mounts.within(mount.point, str(rehearsing.FOLDER)):
         return False
     if mount.type == "tmpfs" and mount.point not in _IN_MEMORY:
         return not any(mounts.within(mount.point, folder) for folder in _OF_OTHERS)

@@ -17,7 +17,7 @@ from holdfast.config.model import Resource
 from holdfast.events.fields import Health, Layer, resource_entity
 from holdfast.local.threads import SharedCall
 from holdfast.monitor.core import strain
-from holdfast.monitor.core.neighbours import User, busiest
+from holdfast.monitor.core.neighbours import REHEARSAL, User, busiest
 from holdfast.monitor.core.observation import Observation, Subject
 from holdfast.monitor.core.strain import Findings, Reading, Strain
 from holdfast.monitor.shell import counters
@@ -140,7 +140,9 @@ class StrainProbe:
             except OSError:
                 own, others = 0.0, []
             neighbour = busiest(others, found.scarce)
-            if neighbour and (found.scarce == "cpu" or neighbour.amount > own):
+            if neighbour and neighbour.name == REHEARSAL:  # no group is moved for a rehearsal
+                probe, why = ProbeName.OWN_LOAD, neighbour.text
+            elif neighbour and (found.scarce == "cpu" or neighbour.amount > own):
                 culprit, why = neighbour.name, neighbour.text
             elif found.scarce == "cpu":
                 why = "no program that is visible here uses much of it"

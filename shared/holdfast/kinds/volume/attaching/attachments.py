@@ -2,7 +2,7 @@
 
 import fcntl
 import os
-from collections.abc import Iterator
+from collections.abc import Iterable, Iterator
 from contextlib import contextmanager, suppress
 from pathlib import Path
 from typing import Literal
@@ -10,6 +10,7 @@ from typing import Literal
 import msgspec
 
 from holdfast.errors import HoldfastError
+from holdfast.local import rehearsing
 from holdfast.local.files import replace_atomically
 
 HOST_WIDE = Path("/run/holdfast/volumes")
@@ -103,8 +104,18 @@ class AttachmentStore:
 
 def served_paths() -> set[str]:
     """The devices and files in the usual places through which this host attaches data paths."""
+    notes = (*HOST_WIDE.glob(".*.json"), *HOST_WIDE.parent.glob("filesystems/*/.*.json"))
+    return _paths(notes) | rehearsed_paths()
+
+
+def rehearsed_paths() -> set[str]:
+    """Those of them that show the views of rehearsals."""
+    return _paths(rehearsing.FOLDER.glob("*/devices/.*.json"))
+
+
+def _paths(notes: Iterable[Path]) -> set[str]:
     found = set()
-    for note in (*HOST_WIDE.glob(".*.json"), *HOST_WIDE.parent.glob("filesystems/*/.*.json")):
+    for note in notes:
         with suppress(OSError, msgspec.DecodeError):
             attachment = msgspec.json.decode(note.read_bytes(), type=Attachment)
             if attachment.how != "disk":
