@@ -37,6 +37,20 @@ groups:
           severity: warning
         annotations:
           summary: "The witness {{ $labels.holdfast_node }} does not vote: the loss of a host may now stop every group"
+      - alert: HoldfastRehearsalFailed
+        expr: max by (holdfast_cluster, holdfast_group, holdfast_node) (holdfast_rehearsal_passed) < 1
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "{{ $labels.holdfast_group }} failed its last rehearsal on {{ $labels.holdfast_node }}: a failover to it may fail too"
+      - alert: HoldfastRehearsalOverdue
+        expr: min by (holdfast_cluster, holdfast_group, holdfast_node) (holdfast_rehearsal_overdue) > 0
+        for: 5m
+        labels:
+          severity: warning
+        annotations:
+          summary: "The rehearsal of {{ $labels.holdfast_group }} on {{ $labels.holdfast_node }} is overdue; `holdfast status` says why"
       # The rules above need a running decider. This one names a silent cluster for seven days, also
       # one that was removed on purpose. After that it fires only if no cluster reports at all.
       - alert: HoldfastClusterSilent

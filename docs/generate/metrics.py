@@ -27,6 +27,8 @@ The [examples](examples/README.md) include [alert rules](examples/alerts.yaml) f
 | `HoldfastNobodyLeads` | deciders report, but none leads |
 | `HoldfastHostDown`, `HoldfastWitnessDown` | the leader does not hear a host or a witness |
 | `HoldfastVolumeNotRedundant` | only one copy of a volume has every write |
+| `HoldfastRehearsalFailed` | the last [rehearsal](rehearse.md) of a standby failed |
+| `HoldfastRehearsalOverdue` | a scheduled rehearsal has given no result for long |
 | `HoldfastClusterSilent` | no decider reports: all places are down, or the collector is |
 
 Both need the resource attributes as labels: enable `resource_to_telemetry_conversion` of the

@@ -64,6 +64,7 @@ _STANDBY = Effect(name="standby", fails_status=(), stops_rollout=(), notified=_B
     notified_after=120.0)  # a standby is not ready while its group is set up
 _DIFFERENCE = Effect(name="difference", fails_status=(), stops_rollout=(), notified=_BAD,
     notified_after=3600.0)  # hosts are upgraded and configured one after another
+_REHEARSAL = Effect(name="rehearsal", fails_status=(), stops_rollout=(), notified=_BAD)
 # fmt: on
 
 
@@ -145,6 +146,8 @@ class ProbeName(StrEnum):
         "The units of a group with a volume write no data to the node's own disks.")
     SETUP = ("setup", "application", "recovery", _DIFFERENCE,
         "A standby's packages, units, images and configuration files are like the owner's.")
+    REHEARSAL = ("rehearsal", "application", "recovery", _REHEARSAL,
+        "A standby's last rehearsal has not failed, and the next one is not overdue.")
 
     # What slows or kills a resource
     NEIGHBOUR = ("neighbour-<resource>", "host_os", "monitor", _ADVISORY,

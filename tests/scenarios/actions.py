@@ -10,9 +10,11 @@ from holdfast.config.model import ClusterFile
 from holdfast.events.fields import resource_entity
 from holdfast.structs import replace
 from holdfast.wire import Begun, GroupReport, Refused
+from holdfast.wire.rehearsals import Standing
 from tests.scenarios.local_recovery import LocalRecovery
 from tests.scenarios.world import ScenarioWorld
 from tests.support.recovery_world import GROUP, NODE
+from tests.support.rehearsed import rehearsed
 
 Reply = Begun | Refused
 Action = Callable[..., Reply | None]
@@ -100,6 +102,12 @@ def recovery_reports(world: ScenarioWorld, node: str, group: str, state: str) ->
     reason = {"failed": "its check fails", "unknown": "its probe gives no answer"}.get(state, "")
     reports = world.hosts[node].groups
     reports[group] = replace(reports[group], reason=reason)
+
+
+@action("rehearsal of GROUP on NODE fails TEXT")
+def rehearsal_fails(world: ScenarioWorld, group: str, node: str, text: str) -> None:
+    reports = world.hosts[node].groups
+    reports[group] = rehearsed(reports[group], Standing(outcome="failed", reason=text))
 
 
 @action("recovery NODE loses its journal")

@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from holdfast.client import arguments, volume_view
+from holdfast.client import arguments, rehearsals, volume_view
 from holdfast.events.fields import Health, Layer
 from holdfast.events.sentences.words import number
 from holdfast.kinds.adoptable import stays_behind
@@ -23,6 +23,7 @@ from holdfast.wire import (
     StatusReply,
 )
 from holdfast.wire.comparisons import with_cure
+from holdfast.wire.pulses import FAILED_REHEARSAL
 
 MOST_ALIKE = 3
 """Findings of explanatory probes that get a line each, for one node and layer."""
@@ -97,8 +98,12 @@ def findings(reply: StatusReply) -> Iterator[Finding]:
                 yield replace(found, wrong=found.wrong and not announced)
     for group in reply.groups:
         announced = everywhere or group.group in groups or group.owner in left_alone
-        for found in _group(group):
+        told = [one.node for one in reply.rehearsals if one.group == group.group]
+        for found in _group(group, told):
             yield replace(found, wrong=bool(found.command) or (found.wrong and not announced))
+    for rehearsal in reply.rehearsals:
+        for text, cure in rehearsals.warnings(rehearsal):
+            yield Finding(f"{text}; {cure}", wrong=False)
     for where, text in volume_view.complaints(reply.volumes):
         yield Finding(text, not everywhere and where not in emptied)
 
@@ -228,10 +233,11 @@ def kills(group: GroupStatus, *, incident: str = "", node: str = "") -> list[str
     ]
 
 
-def _group(group: GroupStatus) -> Iterator[Finding]:
+def _group(group: GroupStatus, rehearsed: list[str]) -> Iterator[Finding]:
     why = f": {group.reason}" if group.reason else ""
     for node, obstacle in group.unready.items():
-        yield Finding(f"{node} is not ready for group {group.group}: {obstacle}", wrong=False)
+        if node not in rehearsed or not obstacle.startswith(FAILED_REHEARSAL):
+            yield Finding(f"{node} is not ready for group {group.group}: {obstacle}", wrong=False)
     for text in group.differing.values():
         yield Finding(f"group {group.group}: {with_cure(group.group, text)}", wrong=False)
     for text in group.failed_starts.values():

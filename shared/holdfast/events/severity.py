@@ -8,6 +8,7 @@ from holdfast.events.health import CauseDiagnosed, HealthSignal
 from holdfast.events.incidents import IncidentOpened, IncidentUpdated
 from holdfast.events.ownership import FenceFinished, GroupHeld, MoveCompleted
 from holdfast.events.registry import EventData, event_name
+from holdfast.events.rehearsals import RehearsalFinished
 from holdfast.events.standings import VolumeState
 from holdfast.events.storage import VolumeRepaired, VolumeVerified
 from holdfast.events.system import ChannelState
@@ -50,6 +51,7 @@ WARNING = frozenset(
         "volume_member_lost",
         "volume_range_recovered",
         "volume_refused",
+        "volume_restore_failed",
         "volume_verify_cut",
     }
 )
@@ -79,6 +81,8 @@ def severity(data: EventData) -> Severity:
         case ResourceStopped(killed=True) | MoveCompleted(failing=[_, *_]):
             return "warning"
         case VolumeVerified() if data.differences or data.unreadable:
+            return "warning"
+        case RehearsalFinished(outcome="failed"):
             return "warning"
         case VolumeRepaired() if data.problem:
             return "warning"

@@ -38,6 +38,7 @@ from holdfast.events.ownership import (
     LeaseRevoked,
     MoveCompleted,
 )
+from holdfast.events.rehearsals import RehearsalFinished
 from holdfast.events.sentences import describe, seconds, sentence
 from holdfast.events.standings import GroupState, NodeState, VolumeState
 from holdfast.events.system import NotificationFailed, NotificationSent
@@ -75,6 +76,8 @@ def traces(found: Incident) -> dict[str, str]:
                 name, part = f"move of {step.data.group}", ""
             case RecoverySucceeded() | RecoveryExhausted():
                 name, part = f"recovery of {step.data.group}", RECOVERY
+            case RehearsalFinished():
+                name, part = f"rehearsal of {step.data.group}", ""
             case CauseDiagnosed() if step.data.response in WITHOUT_ACTION:
                 about = step.data.group or step.data.node
                 name, part = f"diagnosis {step.data.cause} of {about}", step.envelope.id
@@ -286,6 +289,10 @@ def notes_of(
             yield "cause", f"{data.cause} ({data.layer}, {data.object}); response: {data.response}"
             for id_ in data.signals[1:]:  # the sentence quotes the first
                 yield "because", _evidence(id_, known, found)
+        case RehearsalFinished():
+            yield from (("step", f"{one.name}: {seconds(one.took)}") for one in data.steps)
+            yield from [("cure", data.cure)] if data.cure else []
+            yield from [("not tried", ", ".join(data.untried))] if data.untried else []
         case LeaderElected():
             yield "proof", data.proof
         case LeaseRevoked():
@@ -329,6 +336,8 @@ def _style(step: Step) -> str:
     if _name(step) in BAD | WORSE:
         return "bold red"
     match step.data:
+        case RehearsalFinished():
+            return {"passed": "bold green", "failed": "bold red"}.get(step.data.outcome, "")
         case HealthSignal():
             return "green" if step.data.state == "ok" else "bold yellow"
         case DecisionMade() | CauseDiagnosed():

@@ -2,8 +2,8 @@
 
 A move of a group is one trace. Its root, `failover web`, comes from the decider when the move has
 ended; below it are the steps: detect, decide and fence from the decider's account of time, promote,
-stop, start and verify from those who did them. A local recovery is a trace of its own, and so is a
-diagnosis that no action follows.
+stop, start and verify from those who did them. A local recovery is a trace of its own, and so are a
+rehearsal and a diagnosis that no action follows.
 
 A trace is what happened to one group in one incident. Each service finds the same id for it, and
 for its root span, which whoever ends the move sends last.
@@ -28,6 +28,7 @@ from holdfast.events.hands import (
 from holdfast.events.health import CauseDiagnosed
 from holdfast.events.incidents import IncidentOpened, IncidentUpdated
 from holdfast.events.ownership import DecisionMade, GroupHeld, MoveCompleted, MoveFailed
+from holdfast.events.rehearsals import RehearsalFinished
 from holdfast.events.sentences import sentence
 from holdfast.events.storage import VolumeActivated
 from holdfast.telemetry.steps import (
@@ -124,6 +125,8 @@ class Spans:
             group = self.volumes.get(data.volume) if draft.incident else None
         if group is None or trace_id(draft.correlation) is None:
             return []
+        if isinstance(data, RehearsalFinished):
+            return _rehearsal(data, draft.correlation)
         course = self._course(draft.correlation, group)
         of_the_host = self._courses.get((draft.correlation, ""))
         if of_the_host is not None and of_the_host.cause and not course.cause:
@@ -210,6 +213,35 @@ def _diagnosis(data: CauseDiagnosed, draft: Draft, course: Course) -> Span:
         took=0.0,
         attributes={**about, "holdfast.reason": data.reason, **course.cause},
     )
+
+
+def _rehearsal(data: RehearsalFinished, incident: str) -> list[Span]:
+    """The steps and the root. Only a failure is an error, which lies in the last step."""
+    error = data.reason if data.outcome == "failed" else ""
+    trace = trace_id(incident, data.group)
+    assert trace is not None
+    about: dict[str, Value] = {"holdfast.group": data.group, "holdfast.node": data.node}
+    steps = [
+        Span(
+            name=step.name,
+            trace=trace,
+            parent=root_span(trace),
+            took=step.took,
+            ended=max(0.0, data.took - step.began - step.took),
+            attributes=about,
+            error=error if step is data.steps[-1] else "",
+        )
+        for step in data.steps
+    ]
+    root = Span(
+        name=f"rehearse {data.group}",
+        trace=trace,
+        own=root_span(trace),
+        took=data.took,
+        attributes=_attributes(data, incident),
+        error=error,
+    )
+    return [*steps, root]
 
 
 def _steps(data: EventData, incident: str, group: str, course: Course, now: float) -> list[Span]:

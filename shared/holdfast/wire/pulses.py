@@ -81,6 +81,10 @@ class Diagnosed(msgspec.Struct, frozen=True, kw_only=True):
     incident: EventId
 
 
+FAILED_REHEARSAL = "its last rehearsal failed"
+"""How a `GroupReport.obstacle` begins that is nothing else."""
+
+
 class GroupReport(msgspec.Struct, frozen=True, kw_only=True):
     """What recovery reports of one group: the known `state`, never the expected one."""
 

@@ -124,6 +124,25 @@ class LossStatus(msgspec.Struct, frozen=True, kw_only=True):
     command: Command = ""
 
 
+class RehearsalStatus(msgspec.Struct, frozen=True, kw_only=True):
+    """A standby's last rehearsal of a group, and its schedule."""
+
+    group: GroupName
+    node: NodeName
+    outcome: str = ""
+    """`passed`, `failed` or `cannot`; empty: there was none yet."""
+    at: str = ""
+    age: float | None = None
+    """Seconds since `at`, by the leader's clock."""
+    answered_after: float | None = None
+    reason: Reason = ""
+    incident: str = ""
+    passed_at: str = ""
+    running: bool = False
+    every: float = 0.0
+    overdue: Reason = ""
+
+
 class StatusReply(Message, frozen=True, kw_only=True, tag="status_reply"):
     """The cluster as its leader sees it."""
 
@@ -147,6 +166,7 @@ class StatusReply(Message, frozen=True, kw_only=True, tag="status_reply"):
     volumes: list[VolumeStatus] = []
     loading: bool = False
     """The leader is new and has not read the records yet: it refuses requests about groups."""
+    rehearsals: list[RehearsalStatus] = []
 
 
 class StandbysReply(Message, frozen=True, kw_only=True, tag="standbys_reply"):

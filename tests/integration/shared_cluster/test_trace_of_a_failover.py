@@ -112,11 +112,12 @@ async def test_a_failover_is_one_trace(
 async def test_every_metric_of_the_page_is_told(
     cluster: RunningCluster, everything: Collector
 ) -> None:
-    """But those of replicated volumes: there is none here."""
+    """But those of replicated volumes and rehearsals: there is none here."""
     began = wall_time()
     os.kill(await cluster.workload(), signal.SIGKILL)
     await cluster.seen("recovery_succeeded", since=began)
-    promised = {one.name: one.unit for one in METRICS if VOLUME not in one.attributes}
+    here = (one for one in METRICS if VOLUME not in one.attributes and "rehearsal" not in one.name)
+    promised = {one.name: one.unit for one in here}
 
     def told() -> dict[str, str]:
         return {one.name: one.unit for one in list(everything.metrics)}

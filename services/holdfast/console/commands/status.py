@@ -11,7 +11,7 @@ from rich.markup import escape
 
 from holdfast.bus.bus import Bus
 from holdfast.bus.certificates import CURE, ending
-from holdfast.client import arguments, volume_view
+from holdfast.client import arguments, rehearsals, volume_view
 from holdfast.client.configurations import newest
 from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
 from holdfast.client.findings import Finding, findings, life
@@ -138,7 +138,8 @@ def _render(reply: StatusReply, found: list[Finding]) -> Group:
     head = f"cluster [bold]{reply.cluster}[/], led by {reply.leader} (term {reply.leader_term})"
     paths = [_paths(reply)] if reply.paths else []
     copies = [volume_view.volumes(reply.volumes)] if reply.volumes else []
-    return Group(head, _nodes(reply), *paths, _groups(reply), *copies, *verdict)
+    rehearsed = [_rehearsals(reply)] if reply.rehearsals else []
+    return Group(head, _nodes(reply), *paths, _groups(reply), *copies, *rehearsed, *verdict)
 
 
 def _wrong(found: Finding) -> str:
@@ -188,6 +189,15 @@ def _groups(reply: StatusReply) -> Table:
             str(group.epoch),
             escape(group.reason),
         )
+    return table
+
+
+def _rehearsals(reply: StatusReply) -> Table:
+    table = Table("group", "standby", "rehearsal")
+    for one in reply.rehearsals:
+        text, bad = rehearsals.brief(one), any(rehearsals.warnings(one))
+        judged = bad or one.outcome == "passed"
+        table.add_row(one.group, one.node, _coloured(text, good=not bad) if judged else text)
     return table
 
 

@@ -41,6 +41,7 @@ CHECKS: dict[str, Check] = {
     "health": cluster_checks.health,
     "try": cluster_checks.groups,
     "setup": cluster_checks.setup,
+    "rehearse": cluster_checks.rehearsed,
     "moved": cluster_checks.moved,
     "notify": cluster_checks.notifications,
     "upgrade": cluster_checks.rollout,

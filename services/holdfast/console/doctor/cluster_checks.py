@@ -3,6 +3,7 @@
 import re
 from collections.abc import Iterator
 
+from holdfast.client import rehearsals
 from holdfast.client.findings import findings
 from holdfast.config import machines
 from holdfast.config.addresses import same
@@ -138,6 +139,27 @@ def setup(evidence: Evidence) -> Iterator[Verdict]:
                 cure = f"make them alike, or accept that with `holdfast group clear {name}`"
                 problems.append(Verdict("warn", f"in {name}, {one.differs}", cure))
     yield from problems or [Verdict("pass", "no standby is seen to have come to differ")]
+
+
+def rehearsed(evidence: Evidence) -> Iterator[Verdict]:
+    """The last rehearsal of each standby. The doctor starts none."""
+    if evidence.running is None:
+        yield _not_running(evidence)
+        return
+    found = evidence.running.status.rehearsals
+    for one in found:
+        if warnings := list(rehearsals.warnings(one)):
+            yield from (Verdict("warn", text, cure) for text, cure in warnings)
+        else:
+            text = ": ".join(filter(None, [one.group, rehearsals.brief(one), one.reason]))
+            yield Verdict("pass" if one.outcome == "passed" else "skip", text, place=one.node)
+    groups = evidence.cluster.groups if evidence.cluster else {}
+    movable = {name for name, group in groups.items() if group.enabled and len(group.nodes) > 1}
+    if untried := sorted(movable - {one.group for one in found}):
+        text = f"no standby has rehearsed {', '.join(untried)}"
+        yield Verdict("skip", text, f"`holdfast rehearse {untried[0]}`")
+    elif not found:
+        yield Verdict("skip", "no group has a standby")
 
 
 def moved(evidence: Evidence) -> Iterator[Verdict]:

@@ -6,6 +6,7 @@ place are answered here, by asking recovery or by inspecting this place.
 
 import asyncio
 import itertools
+import time
 from collections.abc import Awaitable, Callable
 from datetime import UTC, datetime
 from functools import partial
@@ -94,11 +95,14 @@ Reply = StatusReply | StandbysReply | Begun | Refused | SnapshotReply | FromNode
 
 def fitting(reply: StatusReply) -> StatusReply:
     """The status within one message. Each node's signals may fill most of one, so the least
-    important are left out; `holdfast health` has them all."""
+    important are left out; `holdfast health` has them all. Rehearsals are left out before them."""
 
     def importance(signal: SignalSummary) -> tuple[bool, bool]:
         return explanatory(signal.probe), signal.state is not Health.FAILED
 
+    troubled = sorted(reply.rehearsals, key=lambda one: (one.outcome != "failed", not one.overdue))
+    while reply.rehearsals and len(msgspec.json.encode(reply)) > MAX_MESSAGE_BYTES:
+        reply = replace(reply, rehearsals=troubled[: len(reply.rehearsals) * 3 // 4])
     most = max((len(node.signals) for node in reply.nodes), default=0)
     while most and len(msgspec.json.encode(reply)) > MAX_MESSAGE_BYTES:
         most = most * 3 // 4
@@ -269,7 +273,7 @@ class Admin:
             case StatusRequest(standbys=True):
                 return standbys(self._state(), clock.monotonic())
             case StatusRequest():
-                reply = status(self._state(), clock.monotonic())
+                reply = status(self._state(), clock.monotonic(), time.time())
                 return fitting(replace(reply, overridden=list(self._rt.overridden)))
             case GroupRequest():
                 if not await self._preflight_first(request):
@@ -295,7 +299,7 @@ class Admin:
             case LeadRequest(place=place) if place not in self._rt.cluster.cluster.all_voters():
                 return Refused(reason=f"{place} is not a voter of this cluster")
             case LeadRequest():
-                reply = status(self._state(), clock.monotonic())
+                reply = status(self._state(), clock.monotonic(), time.time())
                 self._feed(LeadAsked(request))
                 return fitting(reply)
 

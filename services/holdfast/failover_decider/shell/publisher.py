@@ -9,6 +9,7 @@ import asyncio
 import logging
 from collections import deque
 from collections.abc import Callable, Iterable
+from functools import partial
 from typing import TYPE_CHECKING
 
 from holdfast import clock, ids
@@ -27,6 +28,7 @@ from holdfast.events import (
 from holdfast.events.fields import group_entity
 from holdfast.failover_decider.core.state import State
 from holdfast.failover_decider.status.events import Publication, publications
+from holdfast.failover_decider.status.rehearsals import standings
 from holdfast.failover_decider.status.summary import (
     ChangeTracker,
     GroupSummary,
@@ -37,6 +39,7 @@ from holdfast.failover_decider.status.summary import (
 from holdfast.outbox.spool import SpoolError
 from holdfast.service import Runtime
 from holdfast.telemetry.metrics import GROUP, NODE
+from holdfast.wire.rehearsals import Standing
 
 MAX_WAITING = 4096
 AGAIN_AFTER = 1.0
@@ -218,6 +221,12 @@ if TYPE_CHECKING:
     from holdfast.telemetry.otlp import Telemetry
 
 Values = Iterable[tuple[float, dict[str, str]]]
+_OF_REHEARSALS: dict[str, tuple[str, Callable[[Standing], float | None]]] = {
+    "passed": ("{rehearsal}", lambda one: {"passed": 1, "failed": 0}.get(one.outcome)),
+    "answer": ("s", lambda one: one.answered_after if one.outcome == "passed" else None),
+    "last_pass": ("s", lambda one: one.passed_at),
+    "overdue": ("{rehearsal}", lambda one: int(bool(one.overdue)) if one.every else None),
+}
 
 
 def register_gauges(telemetry: "Telemetry", state: Callable[[], State]) -> None:
@@ -240,6 +249,14 @@ def register_gauges(telemetry: "Telemetry", state: Callable[[], State]) -> None:
             if voter in now.cluster.witnesses:
                 yield int(voter not in now.silent_voters), {NODE: voter}
 
+    def rehearsals(value: Callable[[Standing], float | None]) -> Values:
+        now = state()
+        for group, node, one in standings(now, monotonic()) if now.leading else ():
+            if (found := value(one)) is not None:
+                yield found, {GROUP: group, NODE: node}
+
+    for name, (unit, value) in _OF_REHEARSALS.items():
+        telemetry.gauges(f"holdfast.rehearsal.{name}", unit, partial(rehearsals, value))
     telemetry.gauges("holdfast.witness.up", "{witness}", witnesses)
     telemetry.gauges("holdfast.group.active", "{group}", groups)
     telemetry.gauges("holdfast.node.up", "{node}", nodes)

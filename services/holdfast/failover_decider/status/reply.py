@@ -15,6 +15,7 @@ from holdfast.failover_decider.core.requests.scheduled import obstacle
 from holdfast.failover_decider.core.rules import planned, retry
 from holdfast.failover_decider.core.rules.verdicts import DISABLED
 from holdfast.failover_decider.core.state import GroupView, NodeView, State
+from holdfast.failover_decider.status.rehearsals import rehearsals
 from holdfast.ids import moment
 from holdfast.overrides import Mark, Switchover, utc
 from holdfast.ownership import OwnershipRecord, Phase
@@ -31,8 +32,8 @@ from holdfast.wire import (
 from holdfast.wire.volumes import VolumePulse, VolumeStatus
 
 
-def status(state: State, now: float) -> StatusReply:
-    """The whole cluster; pure."""
+def status(state: State, now: float, wall: float = 0.0) -> StatusReply:
+    """The whole cluster; pure. `wall`: the Unix time."""
     return StatusReply(
         cluster=state.cluster.cluster.name,
         configuration=state.configuration,
@@ -52,6 +53,7 @@ def status(state: State, now: float) -> StatusReply:
         ],
         unbearable=[_loss(state, node, why, now) for node, why in losses(state, now).items()],
         loading=not (state.buckets_lost or (state.records_loaded and state.buckets_checked)),
+        rehearsals=rehearsals(state, now, wall),
     )
 
 

@@ -8,6 +8,7 @@ from holdfast.config.model import ClusterFile
 from holdfast.events import Envelope
 from holdfast.notifier.core.noise import matters
 from holdfast.notifier.core.troubles import Fault, Knowledge, Trouble
+from holdfast.probes import ProbeName
 
 TOGETHER = 300.0
 """Seconds after a trouble's beginning in which a fault of its topic joins it."""
@@ -19,6 +20,7 @@ TOO_OLD = 24 * 3600.0
 """Seconds after its end at which a trouble that nobody has heard of is no longer told."""
 MOST_TROUBLES = 1000
 MOST_ISSUED = 4000
+OF_A_STANDBY = (ProbeName.READINESS, ProbeName.SETUP, ProbeName.REHEARSAL)
 
 
 @dataclass(frozen=True, slots=True)
@@ -124,6 +126,9 @@ def end_removed(known: Knowledge, cluster: ClusterFile, now: float) -> None:
             (fault.channel, cluster.notifications.channels),
         )
         gone = next((name for name, present in named if name and name not in present), None)
+        standby = gone is None and fault.probe in OF_A_STANDBY
+        if standby and fault.group and fault.node not in cluster.groups[fault.group].nodes:
+            gone = f"{fault.group} on {fault.node}"
         if gone is not None and now >= fault.since + REPEATED_WITHIN:
             end(known, cluster, fault, f"{gone} is no longer in the configuration", now)
             fault.matured = False  # only those who heard of it hear of its end

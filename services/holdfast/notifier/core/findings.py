@@ -7,7 +7,7 @@ from holdfast.events.fields import CHECK_PROBES
 from holdfast.events.health import HealthSignal
 from holdfast.events.severity import severity
 from holdfast.events.standings import GroupState, NodeState, VolumeState
-from holdfast.notifier.core.faults import TOGETHER, Step
+from holdfast.notifier.core.faults import OF_A_STANDBY, TOGETHER, Step
 from holdfast.notifier.core.notifications import notable
 from holdfast.notifier.core.troubles import Absence, Copies, Fault
 from holdfast.probes import ProbeName, effect_of
@@ -21,8 +21,7 @@ UNSURE = 120.0
 """A probe that cannot tell, which passes while a group is set up."""
 REBOOT = 600.0
 """A host or a service that was stopped in order."""
-_OF_A_STANDBY = (ProbeName.READINESS, ProbeName.SETUP)
-_OF_A_GROUP_ON_A_NODE = (*_OF_A_STANDBY, ProbeName.LOCAL_DATA)
+_OF_A_GROUP_ON_A_NODE = (*OF_A_STANDBY, ProbeName.LOCAL_DATA)
 
 
 def host(step: Step, data: NodeState) -> None:
@@ -107,9 +106,9 @@ def group(step: Step, data: GroupState) -> None:
     for fault in list(step.known.faults()):
         if fault.kind != "signal" or fault.group != data.group:
             continue
-        if fault.probe not in _OF_A_STANDBY and fault.node != data.node:
+        if fault.probe not in OF_A_STANDBY and fault.node != data.node:
             step.end(fault.name, f"{data.group} no longer runs on {fault.node}")
-        elif fault.probe in _OF_A_STANDBY and fault.node == serves_on:
+        elif fault.probe in OF_A_STANDBY and fault.node == serves_on:
             step.end(fault.name, f"{data.group} runs on {fault.node}")
     name = f"request/{data.group}"
     if data.command and data.state in ("active", "stopped"):

@@ -104,7 +104,7 @@ def _serious(data: EventData) -> bool:
             effect = effect_of(data.probe, data.layer)
             if data.state is Health.OK:
                 ends_an_alert = effect.explanatory and data.previous in effect.notified
-                return ends_an_alert or data.probe == ProbeName.REDUNDANCY
+                return ends_an_alert or data.probe in (ProbeName.REDUNDANCY, ProbeName.REHEARSAL)
             return data.state in effect.notified
         case FenceFinished():
             return data.outcome in ("failed", "timeout")

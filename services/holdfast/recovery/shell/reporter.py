@@ -33,6 +33,7 @@ from holdfast.structs import replace
 from holdfast.wire import (
     MAX_MESSAGE_BYTES,
     Acknowledged,
+    GroupReport,
     RecoveryPulse,
     Watch,
     WatchdogReport,
@@ -62,9 +63,11 @@ class ReadinessSignals:
         }
         for name, readiness in groups.items():
             for signal in readiness.signals():
-                self._see(name, *signal)
+                self._see(name, readiness, *signal)
 
-    def _see(self, group: str, probe: ProbeName, health: Health, reason: str) -> None:
+    def _see(
+        self, group: str, readiness: Readiness, probe: ProbeName, health: Health, reason: str
+    ) -> None:
         previous, before = self._published.get((group, probe), (Health.OK, None))
         if health in (previous, Health.UNKNOWN):
             return
@@ -77,13 +80,11 @@ class ReadinessSignals:
             previous=previous,
             reason=reason[:1000],
         )
-        draft = Draft(
-            id=uuid7(),
-            data=signal,
-            entity=group_entity(group),
-            incident=before.correlation if before else None,
-            cause=before.id if before else None,
-        )
+        incident, cause = (before.correlation, before.id) if before else (None, None)
+        if (probe, health) == (ProbeName.REHEARSAL, Health.FAILED) and readiness.rehearsal:
+            incident, cause = readiness.rehearsal.incident, readiness.rehearsal.event
+        entity = group_entity(group)
+        draft = Draft(id=uuid7(), data=signal, entity=entity, incident=incident, cause=cause)
         self._emit(draft)
         if health is not Health.OK:
             self._published[group, probe] = health, draft
@@ -123,6 +124,14 @@ class WatchdogSignals:
         )
         self._failed = draft if problem else None
         self._emit(draft)
+
+
+def fitting(reports: list[GroupReport]) -> list[GroupReport]:
+    """Without their rehearsals, if those could make the pulse too long to be sent."""
+    rehearsed = any(one.rehearsal for one in reports)
+    if rehearsed and len(msgspec.json.encode(reports)) > MAX_MESSAGE_BYTES * 3 // 4:
+        return [replace(one, rehearsal=UNSET) for one in reports]
+    return reports
 
 
 def _in_virtual_machine(rt: Runtime) -> bool:
@@ -245,7 +254,7 @@ class Reporter:
             now=clock.monotonic(),
             term=self._lease.term,
             lease_valid=self._lease.tenure.held,
-            groups=[actor.report() for actor in self.actors.values()],
+            groups=fitting([actor.report() for actor in self.actors.values()]),
             watchdog=self._watchdog.report(),
             machine=machine.described(),
             virtual=self._virtual or UNSET,

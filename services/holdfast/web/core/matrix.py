@@ -4,11 +4,14 @@ from typing import Literal
 
 import msgspec
 
+from holdfast.client import rehearsals
 from holdfast.client.findings import life
 from holdfast.config.model import ClusterFile
+from holdfast.structs import replace
 from holdfast.web.core.actions import Action, Offer, offer
 from holdfast.web.core.verdict import Tone, stopped, why_unserved
 from holdfast.wire import GroupStatus, MarkStatus, NodeStatus, StatusReply
+from holdfast.wire.pulses import FAILED_REHEARSAL
 from holdfast.wire.replies import StandbysReply
 
 IN_SIGHT = 12
@@ -24,6 +27,8 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     why: str = ""
     word: str = ""
     """In place of `unable`, if the state of the host is the reason."""
+    rehearsal: str = ""
+    """A standby's last rehearsal, and its age."""
 
 
 class Column(msgspec.Struct, frozen=True, kw_only=True):
@@ -139,10 +144,11 @@ def _row(
         state, tone, why = mark.kind, "note" if work else "warn", mark.reason
     # This place's configuration may lag behind the leader's for a moment.
     nodes = cluster.groups[name].nodes if name in cluster.groups else None
+    rehearsed = {one.node: rehearsals.brief(one) for one in status.rehearsals if one.group == name}
     cells = [
         _owner(group, unserved)
         if one.name == group.owner
-        else _standby(group, one, nodes, standbys)
+        else _rehearsed(_standby(group, one, nodes, standbys), rehearsed.get(one.name, ""))
         for one in columns
     ]
     move = [] if unserved else [offer("Switchover", Action(kind="switchover", group=name))]
@@ -164,6 +170,12 @@ def _owner(group: GroupStatus, unserved: str) -> Cell:
     if group.phase in ("starting", "stopping"):
         return Cell(state="starting" if group.phase == "starting" else "stopping", why=unserved)
     return Cell(state="down", why=unserved)
+
+
+def _rehearsed(cell: Cell, rehearsal: str) -> Cell:
+    """A failure is said once, with its age. Its reason is among the findings."""
+    repeats = rehearsal and FAILED_REHEARSAL in cell.why
+    return replace(cell, rehearsal=rehearsal, why="" if repeats else cell.why)
 
 
 def _standby(

@@ -31,8 +31,11 @@ function Cell({ row, column, cell, choose }) {
   const word = cell.word ?? WORDS[cell.state] ?? cell.state;
   const moves = row.offers.length > 0 && row.owner !== column.name;
   const offers = moves ? [{ label: "Switchover", action: { kind: "switchover", group: row.name, node: column.name } }] : row.offers;
-  const open = () => choose({ title: `${row.name} on ${column.name}`, about: cell.why && `${word}: ${cell.why}`, offers });
-  const more = cell.why ?? (cell.state === "active" && row.since ? `since ${clock(row.since)}` : "");
+  const rehearsal = cell.rehearsal && `rehearsal ${cell.rehearsal}`;
+  const about = [cell.why && `${word}: ${cell.why}`, rehearsal].filter(Boolean).join("; ");
+  const open = () => choose({ title: `${row.name} on ${column.name}`, about, offers });
+  const since = cell.state === "active" && row.since && `since ${clock(row.since)}`;
+  const more = [cell.why ?? since, rehearsal].filter(Boolean).join("; ");
   return html`<td data-place=${column.name} data-state=${cell.state}>
     <button class="cell ${cell.state}" aria-haspopup="dialog" title=${more} disabled=${!offers.length} onClick=${open}>
       <span class="word">${word}</span> <span class="more">${more}</span>

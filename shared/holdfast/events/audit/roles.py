@@ -37,7 +37,7 @@ ACTION_TYPES = frozenset(
 """Types that touch a machine or a group, or commit to doing so.
 
 Neither: the life of Holdfast itself (services, leaders, leases won), refusals, which change
-nothing, and notifications.
+nothing, rehearsals, which touch no group, and notifications.
 """
 
 

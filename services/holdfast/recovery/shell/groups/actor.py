@@ -222,6 +222,7 @@ class Actor:
             unrestored=list(state.unrestored),
             diagnosed=state.diagnosed,
             withheld=withheld,
+            rehearsal=self.readiness.rehearsal or msgspec.UNSET,
             kill=kill if kill and clock.monotonic() - kill.at < KILL_REPORTED_FOR else None,
         )
 

@@ -19,6 +19,8 @@ from holdfast.recovery.shell.readiness.written_data import WrittenData
 from holdfast.structs import replace
 from holdfast.wire import PreflightReply
 from holdfast.wire.comparisons import with_cure
+from holdfast.wire.pulses import FAILED_REHEARSAL
+from holdfast.wire.rehearsals import Standing
 
 POLL_INTERVAL = 60.0
 """Seconds between two checks of what is certain, and of obstacles for as long as there are any."""
@@ -49,6 +51,8 @@ class Readiness:
         self._holders = Holders(plan, state, processes)
         self._written = WrittenData(plan, changed)
         self._differs: str | UnsetType | None = None if settings.comparable(plan) else UNSET
+        self.rehearsal: Standing | UnsetType | None = UNSET
+        """Unset until `rehearsed` was called."""
 
     @property
     def local_data(self) -> dict[str, str]:
@@ -65,6 +69,12 @@ class Readiness:
         self._differs = (self._differs or "") if differs is None else differs
         self._changed()
 
+    def rehearsed(self, standing: Standing | None) -> None:
+        """Take how the group's rehearsals on this node stand."""
+        if standing != self.rehearsal:
+            self.rehearsal = standing
+            self._changed()
+
     def signals(self) -> Iterator[tuple[ProbeName, Health, str]]:
         """The state of each probe that recovery reports about the group, with its reason."""
         group, node = self._plan.group, self._plan.node
@@ -79,6 +89,21 @@ class Readiness:
             yield ProbeName.SETUP, Health.DEGRADED, with_cure(group, self.differs)
         elif self.differs is not None:
             yield ProbeName.SETUP, Health.OK, f"no difference of {node} is reported any more"
+        yield ProbeName.REHEARSAL, *self._rehearsal_health()
+
+    def _rehearsal_health(self) -> tuple[Health, str]:
+        last, group, node = self.rehearsal, self._plan.group, self._plan.node
+        again = f"`holdfast rehearse {group} --on {node}`"
+        if self._state().phase == "active":
+            return Health.OK, f"it runs on {node}"
+        if last is UNSET or not self._stopped:
+            return Health.UNKNOWN, ""
+        if last and last.outcome == "failed":
+            return Health.FAILED, f"{FAILED_REHEARSAL}: {last.reason}; {again} shows the cause"
+        if last and last.overdue:
+            return Health.DEGRADED, f"its rehearsal is overdue: {last.overdue}; try {again}"
+        passed = last and last.outcome == "passed"
+        return Health.OK, "its last rehearsal passed" if passed else "no rehearsal is overdue"
 
     @property
     def unable(self) -> str:
@@ -88,13 +113,15 @@ class Readiness:
     @property
     def obstacle(self) -> str:
         """Why it might."""
-        return (self._obstacle or "") if self._stopped else ""
+        last = self.rehearsal
+        failed = f"{FAILED_REHEARSAL}: {last.reason}" if last and last.outcome == "failed" else ""
+        return (self._obstacle or failed) if self._stopped else ""
 
     @property
     def reason(self) -> str:
         """Why `health` is not well."""
         behind = (stays_behind(self._plan.group, *one) for one in self._of_containers.items())
-        return self.unable or self.obstacle or (next(behind, "") if self._stopped else "")
+        return (self._unable or self._obstacle or next(behind, "")) if self._stopped else ""
 
     @property
     def health(self) -> Health:
