@@ -191,7 +191,7 @@ MEANINGS: dict[str, dict[str, str]] = {
         "on_role_change": "program and arguments, run on a host when the group has become active "
         "or inactive there; [nothing waits for it](subscribe.md#a-command-for-each-change-of-role)",
         "rehearse_every": "how often each standby [rehearses](rehearse.md#on-a-schedule) the "
-        "group: at least `1h`; default `never`",
+        "group: such as `7d`; default `never`",
         "rehearse_without": "resources and checks that a rehearsal "
         "[leaves out](rehearse.md#what-needs-the-network), such as `mailer` or `app/http-2`",
     },

@@ -54,6 +54,10 @@ _COMMANDS = {
         "holdfast.console.commands.try_group:try_",
         "Check which nodes could run a group, without starting it.",
     ),
+    "rehearse": (
+        "holdfast.console.commands.rehearse:rehearse",
+        "Start a group on a standby, in isolation, while production runs.",
+    ),
     "protect": (
         "holdfast.console.commands.protect:protect",
         "Take over a service that runs on this host.",

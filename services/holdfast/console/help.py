@@ -7,7 +7,7 @@ from rich.table import Table
 
 TASKS = {
     "See how it is": "status health events incidents why ack audit doctor report web",
-    "Move, stop and start": "switchover stop start group try whatif",
+    "Move, stop and start": "switchover stop start group try rehearse whatif",
     "Change what is protected": "protect unprotect config volume notify agents",
     "Work on a host": "maintenance node fence lead witness voters",
     "Install and keep": "init deploy join upgrade backup restore bus-config completion",

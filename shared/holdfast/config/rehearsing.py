@@ -2,12 +2,19 @@
 
 from collections.abc import Iterator
 
-from holdfast.config.model import Group, ProcessCheck, Resource
+from msgspec import UNSET
+
+from holdfast.config.model import ClusterFile, Group, ProcessCheck, Resource
 from holdfast.config.problem import Problem, did_you_mean
 from holdfast.parsing import durations
 from holdfast.structs import replace
 
-SHORTEST_PERIOD = 3600.0
+SHORTEST_PERIOD = 60.0
+
+
+def calm_time(every: float) -> float:
+    """Seconds after a boot or a move in which a schedule begins no rehearsal."""
+    return min(600.0, every / 6)
 
 
 def rehearsed(group: Group) -> Group:
@@ -22,6 +29,12 @@ def rehearsed(group: Group) -> Group:
             after = [other for other in resource.after if other not in without]
             resources[name] = replace(resource, checks=checks, after=after)
     return replace(group, resources=resources)
+
+
+def has_keys(cluster: ClusterFile) -> bool:
+    """Whether a group has a key `rehearse_*`, which versions before 0.6.0 refuse."""
+    keys = ((one.rehearse_every, one.rehearse_without) for one in cluster.groups.values())
+    return any(both != (UNSET, UNSET) for both in keys)
 
 
 def problems(name: str, group: Group) -> Iterator[Problem]:

@@ -5,7 +5,7 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta
 
-from holdfast.events.fields import EventId, GroupName, Reason, Seconds
+from holdfast.events.fields import BootId, EventId, GroupName, Reason, Seconds
 from holdfast.events.rehearsals import Outcome, StepName
 from holdfast.wire.message import Change, Message
 
@@ -65,7 +65,7 @@ class Standing(msgspec.Struct, frozen=True, kw_only=True):
 
 
 class RehearseRequest(Change, frozen=True, kw_only=True, tag="rehearse"):
-    """Begins a rehearsal. The reply is a `Progress`, with a result at once if it cannot begin."""
+    """Begins a rehearsal. The reply is `Refused` or a `Progress`, which may have a result."""
 
     group: GroupName
     run: Annotated[str, Meta(max_length=LONGEST_COMMAND)] = ""
@@ -89,5 +89,13 @@ class Progress(Message, frozen=True, kw_only=True, tag="rehearsal_progress"):
     steps: list[StepName] = []
     """Those begun, from the request's `seen` on."""
     result: Result | None = None
-    busy: Reason = ""
-    """Nothing was begun, for a reason that passes by itself: the request may be repeated."""
+    leftover: Reason = ""
+    """Why the node has not removed everything yet. It keeps trying."""
+
+
+class RehearsalTurn(Message, frozen=True, kw_only=True, tag="rehearsal_turn"):
+    """From the leader, on `ha.commands.<node>.recovery`: nothing in the cluster speaks against a
+    scheduled rehearsal of these groups. The node begins one only if its own schedule is due."""
+
+    boot: BootId
+    groups: Annotated[list[GroupName], Meta(max_length=64)]

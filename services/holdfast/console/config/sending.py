@@ -13,7 +13,7 @@ from holdfast.client import configurations
 from holdfast.client.connection import Target
 from holdfast.client.leader import status_where
 from holdfast.clock import monotonic
-from holdfast.config import ClusterFile
+from holdfast.config import ClusterFile, rehearsing
 from holdfast.console.config import copies, verified
 from holdfast.console.config.validation import New
 from holdfast.console.provision.credentials import seed_file
@@ -87,12 +87,18 @@ async def send(
 async def _unusable(
     bus: Bus, old: ClusterFile, new: ClusterFile, configuration: Configuration
 ) -> list[str]:
-    """What the places have against changed fence devices and watchdogs."""
+    """What the places have against changed fence devices and watchdogs, or against the first key
+    for rehearsals: a place of an earlier version would follow no configuration from then on."""
     before = {name: (node.fence, node.watchdog) for name, node in old.nodes.items()}
-    if before == {name: (node.fence, node.watchdog) for name, node in new.nodes.items()}:
+    after = {name: (node.fence, node.watchdog) for name, node in new.nodes.items()}
+    first_key = rehearsing.has_keys(new) and not rehearsing.has_keys(old)
+    if before == after and not first_key:
         return []
     replies = await configurations.ask_places(bus, new.places(), configuration)
-    return [f"{name}: {problem}" for name, reply in replies.items() for problem in reply.problems]
+    found = [f"{name}: {problem}" for name, reply in replies.items() for problem in reply.problems]
+    if any("rehearse_" in one for one in found):
+        found.append("the keys for rehearsals need 0.6.0 on every place: run `holdfast upgrade`")
+    return found
 
 
 def _late(status: StatusReply, number: int) -> list[str]:

@@ -1,0 +1,165 @@
+"""When a rehearsal may run, is due or must give way, and what is kept of its result. Pure.
+
+Times are seconds since 1970, because a schedule outlasts reboots.
+"""
+
+from collections.abc import Mapping
+
+import msgspec
+
+from holdfast.config.rehearsing import calm_time
+from holdfast.recovery.core.state import Phase
+from holdfast.structs import replace
+from holdfast.timing import backoff
+from holdfast.wire import Order
+from holdfast.wire.rehearsals import Result, Standing
+
+DAY = 86_400.0
+LONGEST_REASON = 200
+MOST_UNTRIED = 48
+
+
+class History(msgspec.Struct, frozen=True, kw_only=True):
+    """What a node stores of one group's rehearsals: no field may be renamed."""
+
+    last: Standing = Standing()
+    tries: int = 0
+    """Scheduled attempts since the last pass or failure."""
+    first_try: float = 0.0
+    last_try: float = 0.0
+
+
+class Node(msgspec.Struct, frozen=True, kw_only=True):
+    """What really happens on this node."""
+
+    name: str
+    phases: Mapping[str, Phase]
+    """Of each group that may run here."""
+    booting: str = ""
+    leaving: str = ""
+
+
+def refusal(node: Node, group: str) -> Result | None:
+    """Why the node is no standby of the group."""
+    phase = node.phases.get(group)
+    if phase is None:
+        return cannot(f"{node.name} is not among the nodes of {group}", "name one that is")
+    if phase != "stopped":
+        reason = f"{group} is {phase} on {node.name}"
+        return cannot(reason, "rehearse on a node where it is stopped: see `holdfast status`")
+    return None
+
+
+def must_wait(node: Node) -> str:
+    """The real work for which no rehearsal runs at present; empty: there is none."""
+    if node.leaving:
+        return node.leaving
+    if node.booting:
+        return f"{node.name} is booting"
+    starting = (name for name, phase in node.phases.items() if phase in ("starting", "recovering"))
+    return next((f"{name} is being started on {node.name}" for name in starting), "")
+
+
+def preempted(node: Node, group: str) -> str:
+    """Why the group's rehearsal must end now; empty: it goes on."""
+    refused = refusal(node, group)
+    return must_wait(node) or (refused.reason if refused else "")
+
+
+def preempted_by(order: Order, group: str, boot: str, now: float) -> str:
+    """Why an order ends the group's rehearsal; empty: it does not. `now` is monotonic."""
+    if order.boot != boot or now > order.not_after or order.rearm:
+        return ""
+    if order.group == group or order.action == "start":
+        return f"{order.node} was ordered to {order.action} {order.group}"
+    return ""
+
+
+def is_due(history: History, every: float, now: float, up_for: float) -> bool:
+    """Whether the schedule wants a rehearsal. `up_for`: seconds since recovery started.
+
+    A stored time in the future delays nothing: the clock was wrong then, or is now.
+    """
+    if not every or up_for < calm_time(every):
+        return False
+    if history.last.outcome in ("passed", "failed") and 0 <= now - history.last.at < every:
+        return False
+    pause = backoff(calm_time(every), min(every, DAY), max(0, history.tries - 1))
+    return not (history.tries and 0 <= now - history.last_try < pause)
+
+
+def tried(history: History, now: float) -> History:
+    """A scheduled attempt begins. It counts at once, since it may end in a crash."""
+    first = history.first_try if history.tries else now
+    return replace(history, tries=history.tries + 1, first_try=first, last_try=now)
+
+
+def finished(
+    history: History, result: Result, every: float, now: float, *, event: str, incident: str
+) -> History:
+    """With one more result. Only a pass or a failure replaces a pass or a failure."""
+    last = history.last
+    reason = f"{result.step}: {result.reason}" if result.outcome == "failed" else result.reason
+    reason = head(reason, LONGEST_REASON)
+    known = last.outcome in ("passed", "failed")
+    if result.outcome != "interrupted" and (result.outcome != "cannot" or not known):
+        last = Standing(
+            outcome=result.outcome,
+            at=now,
+            answered_after=result.answered_after,
+            reason=reason,
+            event=event,
+            incident=incident,
+            passed_at=now if result.outcome == "passed" else last.passed_at,
+        )
+    if result.outcome in ("passed", "failed"):
+        return History(last=last)
+    long = history.tries > 0 and now - history.first_try >= min(every, DAY)
+    return replace(history, last=replace(last, overdue=reason if long else ""))
+
+
+def really_ran(history: History) -> History:
+    """The group is active on this node, which disproves a failed rehearsal."""
+    last = history.last
+    return History(last=last if last.outcome == "passed" else Standing(passed_at=last.passed_at))
+
+
+def standing(history: History, every: float, *, running: bool) -> Standing | None:
+    """For the pulse; None if there is nothing to say."""
+    last = history.last
+    if not (last.outcome or every or running):
+        return None
+    return replace(last, running=running, every=every, overdue=last.overdue if every else "")
+
+
+def cannot(reason: str, cure: str) -> Result:
+    """The result of a rehearsal that says nothing about the standby."""
+    return Result(outcome="cannot", reason=reason, cure=cure)
+
+
+def interrupted(reason: str) -> Result:
+    """The result of a rehearsal that was ended."""
+    return Result(outcome="interrupted", reason=reason, cure="rehearse again")
+
+
+def bounded(result: Result) -> Result:
+    """The result with its texts cut, so that it fits into one message whatever a program wrote."""
+    ran = result.ran
+    return replace(
+        result,
+        step=head(result.step, 100),
+        reason=head(result.reason, 1000),
+        cure=head(result.cure, 1000),
+        untried=[head(one, 200) for one in result.untried[:MOST_UNTRIED]],
+        detail=head(result.detail, 2000),
+        log=[head(line, 300) for line in result.log[-40:]],
+        ran=ran and replace(ran, output=head(ran.output, 24_000)),
+    )
+
+
+def head(text: str, size: int) -> str:
+    """The text, or its beginning and `…`, in at most `size` bytes of JSON."""
+    text = text.encode(errors="replace").decode()
+    while (needed := len(msgspec.json.encode(text)) - 2) > size:
+        text = text[: min(len(text) * size // needed, len(text)) - 3] + "…"
+    return text
