@@ -23,10 +23,12 @@ from holdfast.storage_replication.shell.drbd.resource import Resource
 from holdfast.storage_replication.shell.drivers import driver_for
 from holdfast.storage_replication.shell.epoch_store import EpochStore
 from holdfast.storage_replication.shell.replicated.manager import ReplicatedVolumes
+from holdfast.storage_replication.shell.replicated.views import Views
 from holdfast.storage_replication.shell.shared_records import SharedRecords
 from holdfast.storage_replication.shell.shared_volume import SharedVolumeAgent
 from holdfast.structs import replace
 from holdfast.wire import Acknowledged, MonitorPulse, VolumeOrder
+from holdfast.wire.views import ViewRequest, ViewsReply
 from holdfast.wire.volumes import NodeLease, ResizeVolume, VolumeAnswer, VolumePulse, VolumeRequest
 
 AWAITED_FOR = 10.0
@@ -80,6 +82,7 @@ class Storage:
         self._drbd: dict[str, DrbdAgent] = {}
         self._orders = OrdersInProgress(self._obey)
         self._reports = self._replicated.reports
+        self._views = Views(rt.place, self._replicated.agents, self._reports)
         self._tasks: set[asyncio.Task[None]] = set()
         self._follows = self._inspects = False
         """The records of volumes; and, of folders, what is seen here."""
@@ -89,9 +92,9 @@ class Storage:
         rt = self._rt
         self._run(self._pulses(), "pulses")
         try:
-            await rt.bus.serve(self._subject, VolumeOrder | NodeLease, self._ordered)
+            await rt.bus.serve(self._subject, VolumeOrder | NodeLease | ViewRequest, self._ordered)
             admin = subjects.storage_admin(rt.place)
-            await rt.bus.serve(admin, VolumeRequest, self._asked, Gate(rt))
+            await rt.bus.serve(admin, VolumeRequest | ViewRequest, self._asked, Gate(rt))
             await self._keep(list(self._replicated.agents))
             rt.reconfigured = self._reconfigured
             self._reconfigured()
@@ -154,7 +157,9 @@ class Storage:
     def _known(self) -> set[str]:
         return {*self._shared_volumes, *self._drbd, *self._replicated.agents}
 
-    async def _asked(self, request: VolumeRequest) -> VolumeAnswer:
+    async def _asked(self, request: VolumeRequest | ViewRequest) -> VolumeAnswer | ViewsReply:
+        if isinstance(request, ViewRequest):
+            return await self._views.asked(request)
         if request.volume not in self._known():
             await self._rt.catch_up()
         answer = await self._drbd.get(request.volume, self._replicated).asked(request)
@@ -175,7 +180,9 @@ class Storage:
         nothing = "there is nothing to grow; enlarge its disk on both nodes first"
         return replace(answer, ok=bool(done), text="; ".join(done) or nothing)
 
-    async def _ordered(self, order: VolumeOrder | NodeLease) -> Acknowledged | None:
+    async def _ordered(self, order: VolumeOrder | NodeLease | ViewRequest) -> Acknowledged | ViewsReply | None:
+        if isinstance(order, ViewRequest):
+            return await self._views.carry_out(order)
         if isinstance(order, NodeLease):
             self._replicated.lease(order)
             for agent in self._drbd.values():

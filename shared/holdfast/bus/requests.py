@@ -33,6 +33,7 @@ from holdfast.wire.changes import changes
 from holdfast.wire.configurations import ApplyRequest, PlaceReply, PlaceRequest
 from holdfast.wire.message import Challenge, Change
 from holdfast.wire.notifier import ChannelTestReply, ChannelTestRequest
+from holdfast.wire.views import ViewRequest, ViewsReply
 from holdfast.wire.volumes import VolumeAnswer, VolumeRequest
 
 HEADER = "Holdfast-Signature"
@@ -234,6 +235,8 @@ class Gate:
         reason = reason[:1000]
         if isinstance(request, VolumeRequest):
             return VolumeAnswer(ok=False, text=reason)
+        if isinstance(request, ViewRequest):
+            return ViewsReply(problem=reason, transient=transient)
         if isinstance(request, ChannelTestRequest):
             return ChannelTestReply(place=self._receiver.place, accepted=False, answer=reason)
         if isinstance(request, PlaceRequest):

@@ -51,6 +51,7 @@ from holdfast.storage_replication.control.messages import (
     Verify,
     What,
 )
+from holdfast.storage_replication.control.views import ViewDone, ViewOrder
 
 __all__ = [
     "MAX_KEPT",
@@ -83,6 +84,8 @@ __all__ = [
     "SetMembers",
     "State",
     "Verify",
+    "ViewDone",
+    "ViewOrder",
     "What",
     "encode",
     "from_data_path",
@@ -110,11 +113,12 @@ FromService = (
     | Repair
     | FallBack
     | Doubt
+    | ViewOrder
     | Lease
     | Admit
     | Answer
 )
-FromDataPath = State | Ask | DataPathEvent | Done | Failed
+FromDataPath = State | Ask | DataPathEvent | Done | ViewDone | Failed
 
 _encoder = msgspec.json.Encoder()
 _from_service: msgspec.json.Decoder[FromService] = msgspec.json.Decoder(FromService)

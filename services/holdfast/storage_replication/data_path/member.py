@@ -23,6 +23,7 @@ from holdfast.storage_replication.data_path.node import TICK, Node
 from holdfast.storage_replication.data_path.opening import confirmed, open_disk
 from holdfast.storage_replication.data_path.orders import Orders
 from holdfast.storage_replication.data_path.state import state
+from holdfast.storage_replication.data_path.views import Views
 from holdfast.storage_replication.engine.ports import FallbackLost
 
 STATE_EVERY = 1.0
@@ -73,6 +74,7 @@ class Member:
     ) -> None:
         self._settings, self._file, self._node, self._tls = settings, file, node, tls
         self._orders = Orders(node)
+        self._views = Views(node, settings)
         self.port = 0
         self._state_sent_at = 0.0
         self._superblock = node.disk.superblock
@@ -104,6 +106,7 @@ class Member:
         """What time brings, and the service is to know."""
         self._timer = asyncio.get_running_loop().call_later(TICK, self.tick)
         self._node.tick()
+        self._views.tick()
         changed = self._node.changed or self._node.disk.superblock is not self._superblock
         if changed or clock.monotonic() - self._state_sent_at >= STATE_EVERY:
             self._send_state()
@@ -111,6 +114,7 @@ class Member:
     async def end(self) -> int:
         """Demote, make all durable and remember that; the exit code."""
         self._orders.end()
+        self._views.close()
         warning = (await self._orders.carry_out(control.Demote(id=0, deadline=DRAIN))).warning
         if self._timer is not None:
             self._timer.cancel()
@@ -129,7 +133,9 @@ class Member:
         return 0
 
     def _receive(self, service: Service, message: control.FromService) -> None:
-        if not isinstance(message, control.Admit):
+        if isinstance(message, control.ViewOrder):
+            self._views.receive(service, message)
+        elif not isinstance(message, control.Admit):
             self._orders.receive(service, message)
         elif self._tls is not None:
             self._tls.admit(message.members, [*self._settings.clients, *message.clients])

@@ -55,7 +55,7 @@ class Primary:
             lambda: self._ended,
             self._applied,
         )
-        self._ended = 0
+        self._ended = self._holds = 0
         self._advancing = False
         disk.on_failure = self._failed
 
@@ -63,6 +63,20 @@ class Primary:
     def size(self) -> int:
         """In bytes."""
         return self.disk.superblock.size
+
+    @property
+    def consistent(self) -> bool:
+        """Whether a view may be cut, as far as the copy can tell: the record must count it, too."""
+        return not (self._ended or self.counted.deposed)
+
+    def hold(self) -> None:
+        """Apply no new write until `release`."""
+        self._holds += 1
+
+    def release(self) -> None:
+        """End one `hold`."""
+        self._holds -= 1
+        self._advance()
 
     def suspect(self) -> None:
         """What a member that counts may lack is not read before it was compared (V4)."""
@@ -189,6 +203,7 @@ class Primary:
         """Whether new writes must wait."""
         return (
             self.counted.blocked
+            or self._holds > 0
             or now >= self.replies.valid_until
             or self.replies.pending.bytes > self._settings.window
             or (bool(self.counted.following) and self.counted.exceeded(now))

@@ -55,6 +55,8 @@ class Replica:
         self._queued = 0
         self._resting = False
         """The next frame zeroes, and this turn of the loop has done enough of that."""
+        self._holds = 0
+        self._settled = False
         self._gate = WriteGate(disk, report, self._opened)
         self._applied = self._acknowledged = 0
         self._flushing = 0
@@ -69,6 +71,28 @@ class Replica:
     def followed(self) -> str:
         """Whom it is connected to; empty: nobody."""
         return self.disk.superblock.primary if self._link is not None else ""
+
+    @property
+    def consistent(self) -> bool:
+        """Whether a view may be cut, as far as the copy can tell: the record must count it, too."""
+        own = self.disk.superblock
+        comparing = self._link is not None and not self._settled
+        return not (comparing or own.resyncing or own.stale or self.disk.failed)
+
+    @property
+    def links(self) -> int:
+        """Rises whenever a primary comes or goes."""
+        return self._gate.generation
+
+    def hold(self) -> None:
+        """Take no frames until `release`, and so acknowledge no new write. PING is answered."""
+        self._holds += 1
+
+    def release(self) -> None:
+        """End one `hold`."""
+        self._holds -= 1
+        self._run()
+        self.acknowledge()
 
     def follows(self, link: Link) -> bool:
         """Whether that is the connection of its primary."""
@@ -109,7 +133,7 @@ class Replica:
             activity.activate(extents, lambda: activity.touch(extents, frame.sequence))
 
     def _must_queue(self, frame: Frame) -> bool:
-        waits = bool(self._queue) or self._gate.closed or frame.kind is Kind.ZERO
+        waits = bool(self._queue or self._holds) or self._gate.closed or frame.kind is Kind.ZERO
         return waits or not self._ready(frame)
 
     def link_down(self, link: Link) -> None:
@@ -189,7 +213,7 @@ class Replica:
         self._gate.reset()
         self._queue.clear()
         self._queued = 0
-        self._begun = self._resting = False
+        self._begun = self._resting = self._settled = False
         self._greeting = None
         self._applied = self._acknowledged = 0
         link, self._link = self._link, None
@@ -213,7 +237,7 @@ class Replica:
     def _run(self) -> None:
         """Take frames until there are none, or one has to wait."""
         queue = self._queue
-        while queue and not (self._gate.closed or self._resting or self.disk.failed):
+        while queue and not (self._gate.closed or self._resting or self._holds or self.disk.failed):
             frame, payload = queue[0]
             if not self._ready(frame):
                 if self._gate.preparing:
@@ -270,6 +294,7 @@ class Replica:
                 self._gate.begin(bool(frame.flags & IN_PLACE))
             case Kind.SETTLED:
                 self._gate.settled(frame.sequence)
+                self._settled = True
             case Kind.CLEAN:
                 self.disk.activity.clean(frame.sequence)
             case Kind.RESIZE:
