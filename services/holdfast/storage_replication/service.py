@@ -180,7 +180,9 @@ class Storage:
         nothing = "there is nothing to grow; enlarge its disk on both nodes first"
         return replace(answer, ok=bool(done), text="; ".join(done) or nothing)
 
-    async def _ordered(self, order: VolumeOrder | NodeLease | ViewRequest) -> Acknowledged | ViewsReply | None:
+    async def _ordered(
+        self, order: VolumeOrder | NodeLease | ViewRequest
+    ) -> Acknowledged | ViewsReply | None:
         if isinstance(order, ViewRequest):
             return await self._views.carry_out(order)
         if isinstance(order, NodeLease):

@@ -1,4 +1,4 @@
-"""A view as the NBD server's `Volume`: one request at a time, in a thread, yielding to the volume."""
+"""A view as a `Volume` for NBD: one request at a time, in a thread, yielding to the volume."""
 
 import asyncio
 import errno

@@ -71,8 +71,8 @@ class OpenView:
             for _ in range(2):
                 self._scratch.append(ScratchFile(folder, size))
 
-        self._thread.run(make, lambda _, error: made.done() or made.set_result(error))
-        if error := await made:
+        self._thread.run(make, lambda _, error: made.set_result(error))
+        if error := await asyncio.shield(made):
             cure = f"check the disk of {' and '.join(map(str, folders))}"
             raise _refused(f"a view's file cannot be made: {error.strerror}", cure)
         view = View(self._file.data, size, disk.geometry.chunk, *self._scratch)

@@ -10,6 +10,7 @@ import msgspec
 from holdfast.errors import HoldfastError
 from holdfast.storage_replication.control import ViewDone, ViewOrder
 from holdfast.storage_replication.control.views import VIEWS_SINCE, Step
+from holdfast.storage_replication.core.transitions import ChangeRefused, require_restored
 from holdfast.storage_replication.core.views import SEVERAL_ASYNCHRONOUS, refusal
 from holdfast.storage_replication.shell.replicated.agent import Agent
 from holdfast.storage_replication.shell.reports import Reports
@@ -70,11 +71,10 @@ class Views:
         if len(views := await _existing(agents, request.id, "state")) == len(agents):
             return ViewsReply(views=views)
         alone = len(agents) == 1
-        for agent in agents:
-            _allowed(agent, agent.record, alone=alone)
+        epochs = {one: _allowed(one, one.record, alone=alone).epoch for one in agents}
         paused = await _cut(agents, request)
         # A member may have been taken out without knowing it, and then it lacks writes.
-        await _all(_confirm(agent, alone=alone) for agent in agents)
+        await _all(_confirm(agent, epochs[agent], alone=alone) for agent in agents)
         served = await _all(_order(agent, request.id, "serve") for agent in agents)
         views = [view for one in zip(agents, served, strict=True) for view in _described(*one)]
         return ViewsReply(views=views, paused=paused)
@@ -122,6 +122,10 @@ def _allowed(agent: Agent, record: VolumeRecord | None, *, alone: bool) -> Volum
     state = agent.supervisor.state
     if state is None or record is None:
         raise NoView(agent.volume, agent.supervisor.problem or "it is starting", ANOTHER_NODE)
+    try:
+        require_restored(record, state.member)
+    except ChangeRefused as error:
+        raise NoView(agent.volume, error.problem, error.cure, transient=False) from error
     problem = refusal(record, state, alone=alone)
     if problem == SEVERAL_ASYNCHRONOUS:
         cure = "use the node that runs the group, or stop the group"
@@ -131,15 +135,18 @@ def _allowed(agent: Agent, record: VolumeRecord | None, *, alone: bool) -> Volum
     return record
 
 
-async def _confirm(agent: Agent, *, alone: bool) -> None:
+async def _confirm(agent: Agent, epoch: int, *, alone: bool) -> None:
+    """Write the record unchanged: only that proves that it is the latest. Raises NoView."""
     try:
         allowed = partial(_allowed, agent, alone=alone)
-        await agent.record_store.change(agent.volume, allowed, within=CONFIRM_WITHIN)
+        record = await agent.record_store.change(agent.volume, allowed, within=CONFIRM_WITHIN)
     except NoView:
         raise
     except HoldfastError as error:
         problem = "it is not known whether the copy is still in sync"
         raise NoView(agent.volume, problem, "that takes a majority of the voters") from error
+    if record.epoch != epoch:
+        raise NoView(agent.volume, "a copy was promoted during the cut", "try again")
 
 
 async def _order(agent: Agent, view: str, step: Step, **fields: Any) -> ViewDone:
