@@ -11,6 +11,7 @@ from docs.generate.example.aftermath import (
     disk_breaks,
 )
 from docs.generate.example.applied import a_group_is_added
+from docs.generate.example.images import snapshots_and_exports
 from docs.generate.example.parts import (
     fence_status,
     heard,
@@ -66,6 +67,7 @@ def tell(record: Recorder) -> None:
     alpha_is_repaired(record)
     a_standby_rehearses(record)
     volume_story(record)
+    snapshots_and_exports(record)
     disk_breaks(record, steps)
     record.wait(60)
     a_group_is_added(record)

@@ -6,6 +6,7 @@ Importing this package registers all types. To find what produces an event, sear
 from holdfast.events import (
     hands,
     health,
+    images,
     incidents,
     notices,
     ownership,
@@ -45,6 +46,7 @@ __all__ = [
     "event_types",
     "hands",
     "health",
+    "images",
     "incidents",
     "notices",
     "ownership",

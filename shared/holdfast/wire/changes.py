@@ -12,6 +12,7 @@ from holdfast.events.system import OperatorRequest
 from holdfast.overrides import utc
 from holdfast.wire.audit import LossRequest
 from holdfast.wire.configurations import PlaceRequest
+from holdfast.wire.images import BeginExport, CreateSnapshot, DeleteSnapshot, EndExport, ImageChange
 from holdfast.wire.notifier import ChannelTestRequest
 from holdfast.wire.rehearsals import FollowRequest, RehearseRequest
 from holdfast.wire.requests import (
@@ -43,6 +44,7 @@ QUESTIONS = frozenset(
         "page",
         "restore_state",
         "snapshot",
+        "snapshots",
         "status",
         "survey_request",
         "troubles",
@@ -67,6 +69,7 @@ Described = (
     | RestoreVolumes
     | OpenViews
     | CloseViews
+    | ImageChange
 )
 """The changes whose event `request_event` makes."""
 
@@ -118,6 +121,11 @@ def _described(request: Described) -> tuple[str, dict[str, str]]:
             return "rehearse", _given(group=request.group, run=request.run)
         case RestoreVolumes():
             return "check_restore" if request.check else "restore_volumes", _image(request)
+        case CreateSnapshot() | DeleteSnapshot():
+            tag = str(request.__struct_config__.tag)
+            return tag, {"group": request.group, "snapshot": request.name}
+        case BeginExport() | EndExport():
+            return str(request.__struct_config__.tag), {"group": request.group}
         case OpenViews() | CloseViews():
             return _views(request)
         case _ if isinstance(request, VolumeRequest):

@@ -6,6 +6,7 @@ from holdfast.events.registry import EventData, decode_data
 from holdfast.events.sentences import (
     hands,
     health,
+    images,
     notices,
     ownership,
     policies,
@@ -20,6 +21,7 @@ __all__ = [
     "describe",
     "hands",
     "health",
+    "images",
     "notices",
     "ownership",
     "policies",

@@ -1,12 +1,27 @@
 """Writes a large new file beside a running service: sparse, and without filling the page cache."""
 
+import errno
 import os
-from collections.abc import Callable
+from collections.abc import Callable, Mapping
+from pathlib import Path
 
 from holdfast.local.volume_image.image import data_blocks
 
 SYNC_EVERY = 16 << 20
 """Bytes. A volume's flush on the same disk may have to wait for that many."""
+
+
+def require_room(folder: Path, keep_free: Mapping[int, int], count: int) -> None:
+    """Raise OSError unless `count` bytes fit into the folder. `keep_free`: the bytes that must stay
+    free, by the device number of a file system."""
+    if kept := keep_free.get(folder.stat().st_dev):
+        disk = os.statvfs(folder)
+        if (free := disk.f_bavail * disk.f_frsize) - kept < count:
+            raise OSError(
+                errno.ENOSPC,
+                f"too little space: {-(-count >> 20)} MiB more are needed, {free >> 20} MiB are "
+                f"free, and {kept >> 20} MiB stay free for the node's state and copies",
+            )
 
 
 class SparseFile:

@@ -1,0 +1,153 @@
+"""`holdfast volume snapshot`: keep the present state of a group's volumes on one node."""
+
+import getpass
+import re
+from datetime import UTC, datetime
+
+import msgspec
+from cyclopts import App
+from rich.text import Text
+
+from holdfast.client import snapshots
+from holdfast.client.arguments import local_time
+from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.tables import Table
+from holdfast.client.terminal import Console
+from holdfast.client.volume_view import size
+from holdfast.console.progress import Progress
+from holdfast.errors import HoldfastError
+from holdfast.wire.images import DeleteSnapshot, Snapshot
+
+app = App(name="snapshot", help="Keep the present state of a group's volumes on one node.")
+
+
+@app.command
+async def create(
+    group: str,
+    name: str | None = None,
+    /,
+    *,
+    on: str | None = None,
+    json: bool = False,
+    which: Which = DEFAULT_CLUSTER,
+) -> int:
+    """Copy all volumes of a group as they are now, while it runs.
+
+    Ctrl-C ends only the waiting; `delete` cancels the snapshot.
+    Exit code 0: it is complete; 2: it was refused or has failed.
+
+    Parameters
+    ----------
+    group
+        The group, or one of its volumes.
+    name
+        Letters, digits, `-` and `_`: default the time in UTC.
+    on
+        The node that keeps it: default a standby whose copies are in sync, else the owner.
+    json
+        Print the snapshot as JSON.
+    """
+    if name is None:
+        name = f"{datetime.now(UTC):%Y%m%dT%H%M%SZ}"
+    if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_-]{0,63}", name):
+        cure = "use at most 64 letters, digits, `-` and `_`, and begin with a letter or digit"
+        raise HoldfastError("this is no name for a snapshot", place=repr(name), cure=cure)
+    target = which.find()
+    bus = await target.connect()
+    try:
+        with Progress(f"snapshot {name}") as progress:
+            made = await snapshots.create_snapshot(
+                bus, target.cluster, group, name, on, progress.update
+            )
+    finally:
+        await bus.close()
+    kept = (
+        f"{made.node} keeps snapshot {name} of {made.group}: {size(made.stored)} in {made.folder}"
+    )
+    Console(highlight=False).out(msgspec.json.encode(made).decode() if json else kept)
+    return 0
+
+
+@app.command(name="list")
+async def list_(group: str = "", /, *, json: bool = False, which: Which = DEFAULT_CLUSTER) -> int:
+    """Show the snapshots of all nodes. Exit code 1: a node did not answer.
+
+    Parameters
+    ----------
+    group
+        A group, or one of its volumes: default all.
+    json
+        Print JSON: `snapshots`, and in `silent` the nodes that did not answer.
+    """
+    target = which.find()
+    bus = await target.connect()
+    try:
+        found = await snapshots.survey(bus, target.cluster, group)
+    finally:
+        await bus.close()
+    if group and found.replies:
+        found.group(group)
+    console = Console(highlight=False)
+    if json:
+        console.out(
+            msgspec.json.encode({"snapshots": found.snapshots, "silent": found.silent}).decode()
+        )
+    elif found.snapshots:
+        console.print(_table(found.snapshots))
+    elif found.replies:
+        console.out(f"no snapshots on {', '.join(found.replies)}")
+    _name_silent(found)
+    return 1 if found.silent else 0
+
+
+@app.command
+async def delete(
+    group: str, name: str, /, *, on: str | None = None, which: Which = DEFAULT_CLUSTER
+) -> int:
+    """Delete a snapshot, or cancel one that is being made. Exit code 1: it is not deleted.
+
+    Parameters
+    ----------
+    group
+        The group, or one of its volumes.
+    name
+        The snapshot.
+    on
+        Its node, if several have one of that name.
+    """
+    console, target = Console(highlight=False), which.find()
+    bus = await target.connect()
+    try:
+        found = await snapshots.survey(bus, target.cluster, group)
+        group = found.group(group)
+        nodes = [one.node for one in found.snapshots if one.name == name and on in (None, one.node)]
+        if len(set(nodes)) > 1:
+            problem = f"{' and '.join(nodes)} each have one of that name"
+            raise HoldfastError(problem, place=f"snapshot {name}", cure="add `--on NODE`")
+        if not nodes:
+            console.out(f"no snapshot {name} of {group} on {on or ', '.join(found.replies)}")
+            _name_silent(found)
+            return 1
+        request = DeleteSnapshot(group=group, name=name, operator=getpass.getuser())
+        answer = await snapshots.change(bus, nodes[0], request)
+    finally:
+        await bus.close()
+    done = f"snapshot {name} of {group} is deleted on {nodes[0]}"
+    console.out(f"refused by {nodes[0]}: {answer.problem}" if answer.problem else done)
+    return 1 if answer.problem else 0
+
+
+def _name_silent(found: snapshots.Survey) -> None:
+    for node in found.silent:
+        Console(stderr=True, highlight=False).out(f"{node} may have snapshots: {snapshots.SILENT}")
+
+
+def _table(found: list[Snapshot]) -> Table:
+    table = Table("group", "snapshot", "node", "cut at", "on disk", "state", box=None)
+    for one in found:
+        state, stored = one.problem or "complete", size(one.stored)
+        if one.to_read is not None:
+            state, stored = f"being made: {100 * one.stored // (one.to_read or 1)} %", ""
+        cells = (one.group, one.name, one.node, local_time(one.cut_at), stored, state)
+        table.add_row(*map(Text, cells))
+    return table

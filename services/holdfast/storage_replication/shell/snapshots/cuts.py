@@ -1,0 +1,106 @@
+"""What snapshots and exports share: the views of a group's volumes, and the events about them."""
+
+import logging
+from collections.abc import Awaitable, Callable
+from datetime import datetime
+
+from holdfast.config.model import ClusterFile, VolumeResource
+from holdfast.config.volume_check import replicated
+from holdfast.errors import HoldfastError
+from holdfast.events import Draft, EventData
+from holdfast.events.fields import group_entity
+from holdfast.ids import uuid7
+from holdfast.local.volume_image.image import Manifest, VolumeInfo
+from holdfast.service import Runtime
+from holdfast.wire.views import CloseViews, OpenViews, View, ViewRequest, ViewsReply, ViewsRequest
+from holdfast.wire.volumes import VolumePulse
+
+AskViews = Callable[[ViewRequest], Awaitable[ViewsReply]]
+_log = logging.getLogger("holdfast.storage")
+
+
+class NotDone(Exception):
+    """A request is refused. The text has the cause and the cure."""
+
+
+def volumes_of(cluster: ClusterFile, group: str) -> list[str]:
+    """The group's volumes of all drivers, sorted."""
+    resources = cluster.groups[group].resources.values() if group in cluster.groups else ()
+    return sorted({one.volume for one in resources if isinstance(one, VolumeResource)})
+
+
+def group_meant(cluster: ClusterFile, name: str) -> str:
+    """The group of this name, else the one that has a volume of this name; empty: neither."""
+    if name in cluster.groups:
+        return name
+    return next((group for group in cluster.groups if name in volumes_of(cluster, group)), "")
+
+
+def unfit(cluster: ClusterFile, group: str, pulses: list[VolumePulse]) -> str:
+    """Why a node with these copies gives no image of the group; empty: it may. Pure."""
+    if not (volumes := volumes_of(cluster, group)):
+        return f"group {group} has no volume"
+    copies = {pulse.volume: pulse for pulse in pulses}
+    for volume in volumes:
+        if volume not in replicated(cluster):
+            return f'volume {volume} is not of `driver = "replicated"`'
+        if volume not in copies:
+            return f"it has no copy of volume {volume}"
+        if copies[volume].problem:
+            return f"volume {volume}: {copies[volume].problem}"
+        if copies[volume].standing != "in_sync":
+            return f"its copy of volume {volume} is not in sync"
+    return ""
+
+
+class Cuts:
+    """Each cut has the id of the incident that asked for it."""
+
+    def __init__(
+        self, rt: Runtime, views: AskViews, pulses: Callable[[], list[VolumePulse]]
+    ) -> None:
+        self._rt, self._views, self.pulses = rt, views, pulses
+
+    async def open(self, incident: str, group: str, purpose: str) -> tuple[Manifest, list[View]]:
+        """Raises NotDone."""
+        cluster = self._rt.cluster
+        if problem := unfit(cluster, group, self.pulses()):
+            raise NotDone(f"{problem}; see `holdfast volume status`")
+        volumes = volumes_of(cluster, group)
+        reply = await self._views(
+            OpenViews(id=incident, volumes=volumes, purpose=purpose, operator="")
+        )
+        if reply.problem:
+            raise NotDone("; ".join(filter(None, [reply.problem, reply.cure])))
+        manifest = Manifest(
+            cluster=cluster.cluster.name,
+            group=group,
+            node=self._rt.place,
+            cut_at=datetime.fromisoformat(reply.views[0].cut_at),
+            volumes=[
+                VolumeInfo(name=one.volume, uuid=one.uuid, size=one.size, epoch=one.epoch)
+                for one in reply.views
+            ],
+        )
+        return manifest, reply.views
+
+    async def views(self, incident: str) -> list[View]:
+        """Those that have not ended."""
+        return (await self._views(ViewsRequest(id=incident))).views
+
+    async def close(self, incident: str) -> str:
+        """End the views. Returns why one of them broke, if it did."""
+        views = await self.views(incident)
+        await self._views(CloseViews(id=incident, operator=""))
+        return next((f"volume {one.volume}: {one.broken}" for one in views if one.broken), "")
+
+    def record(self, group: str, data: EventData, cause: str | None = None) -> str:
+        """Returns the event's id. A full spool does not stop the service."""
+        draft = Draft(
+            id=uuid7(), data=data, entity=group_entity(group), incident=cause, cause=cause
+        )
+        try:
+            self._rt.outbox.emit(draft)
+        except HoldfastError as error:
+            _log.critical("an event of %s cannot be recorded: %s", draft.entity, error)
+        return draft.id

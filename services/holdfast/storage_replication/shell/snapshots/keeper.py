@@ -1,0 +1,246 @@
+"""Answers the requests for snapshots and exports, and makes one snapshot at a time."""
+
+import asyncio
+import contextlib
+import logging
+import shutil
+from dataclasses import dataclass
+from pathlib import Path
+
+from holdfast.events import images as events
+from holdfast.local.stopping import end
+from holdfast.local.volume_image.image import BadImage
+from holdfast.local.volume_image.source import Source, ViewUnreadable
+from holdfast.service import Runtime
+from holdfast.storage_replication.shell.snapshots import store
+from holdfast.storage_replication.shell.snapshots.cuts import (
+    Cuts,
+    NotDone,
+    group_meant,
+    unfit,
+    volumes_of,
+)
+from holdfast.structs import replace
+from holdfast.wire.changes import request_event
+from holdfast.wire.images import (
+    MOST_SNAPSHOTS,
+    BeginExport,
+    CreateSnapshot,
+    DeleteSnapshot,
+    EndExport,
+    ImageAnswer,
+    ImageRequest,
+    Snapshot,
+    SnapshotsReply,
+    SnapshotsRequest,
+    identity_of,
+)
+
+WAIT_FOR_DISK = 10.0
+"""Seconds for which an answer waits until files are removed. The removal then goes on."""
+EXPORT_POLL = 5.0
+MISSED_POLLS = 3
+"""A data path may miss one poll, and a command needs time to report that its views have gone."""
+_log = logging.getLogger("holdfast.storage")
+
+
+@dataclass
+class _Job:
+    snapshot: Snapshot
+    source: Source
+    task: asyncio.Task[None]
+    cancelled: bool = False
+
+
+class Keeper:
+    """Of one node."""
+
+    def __init__(self, rt: Runtime, cuts: Cuts) -> None:
+        self._rt, self._cuts = rt, cuts
+        self._changing = asyncio.Lock()
+        self._job: _Job | None = None
+        self._failed: Snapshot | None = None
+        self._exports: dict[str, asyncio.Task[None]] = {}
+
+    async def sweep(self) -> None:
+        """Remove what an earlier run of the service left. Comes before the first request."""
+        rt, reason = self._rt, "the storage service or its node was restarted"
+        async with self._changing:
+            try:
+                interrupted = await asyncio.to_thread(store.sweep, rt.cluster, rt.place)
+            except OSError as error:
+                _log.error("an unfinished snapshot cannot be removed: %s", error)
+                return
+            for group, name, incident in interrupted:
+                self._fail(Snapshot(node=rt.place, group=group, name=name), reason, incident)
+
+    async def asked(self, request: ImageRequest) -> SnapshotsReply | ImageAnswer:
+        """A refusal is an answer."""
+        if isinstance(request, SnapshotsRequest):
+            return await self._list(request.name, request.snapshot)
+        if isinstance(request, EndExport):
+            return await self._end_export(request)
+        incident = self._cuts.record(request.group, request_event(request))
+        try:
+            if isinstance(request, BeginExport):
+                return await self._begin_export(request.group, incident)
+            if self._changing.locked():
+                raise NotDone("it is busy with another snapshot; try again")
+            async with self._changing:
+                if isinstance(request, CreateSnapshot):
+                    await self._create(request, incident)
+                else:
+                    await self._delete(request, incident)
+        except (NotDone, OSError) as error:
+            return ImageAnswer(incident=incident, problem=str(error)[:1000])
+        return ImageAnswer(incident=incident)
+
+    async def _list(self, name: str, wanted: str) -> SnapshotsReply:
+        rt, job = self._rt, self._job  # read first: a job that ends meanwhile must be listed
+        group = group_meant(rt.cluster, name)
+        found = await asyncio.to_thread(store.kept, rt.cluster, rt.place)
+        manifest = None
+        if one := next((one for one in found if _key(one) == (group or name, wanted)), None):
+            with contextlib.suppress(BadImage):
+                manifest = await asyncio.to_thread(store.manifest_in, Path(one.folder))
+        if job is not None:
+            making = replace(job.snapshot, stored=job.source.done, to_read=job.source.total)
+            found = [making, *(one for one in found if _key(one) != _key(making))]
+        volumes, pulses = volumes_of(rt.cluster, group), self._cuts.pulses()
+        return SnapshotsReply(
+            snapshots=[one for one in found if not name or one.group == (group or name)][
+                :MOST_SNAPSHOTS
+            ],
+            failed=self._failed,
+            manifest=manifest,
+            group=group,
+            unfit=unfit(rt.cluster, group, pulses),
+            primary=any(one.role == "primary" and one.volume in volumes for one in pulses),
+            state_folder=str(rt.state.absolute()),
+            identity=identity_of(str(rt.state)),
+        )
+
+    async def _create(self, request: CreateSnapshot, incident: str) -> None:
+        rt = self._rt
+        if self._job is not None:
+            group, name = _key(self._job.snapshot)
+            raise NotDone(f"it is making snapshot {name} of {group}; wait for that, or delete it")
+        found = await asyncio.to_thread(store.kept, rt.cluster, rt.place)
+        if _key(request) in map(_key, found):
+            raise NotDone("a snapshot of that name exists; choose another, or delete it")
+        if len(found) >= MOST_SNAPSHOTS:
+            raise NotDone(f"it keeps {MOST_SNAPSHOTS} snapshots already; delete one")
+        manifest, views = await self._cuts.open(incident, request.group, "snapshot")
+        home = store.home(rt.cluster, rt.place, views[0].volume)
+        snapshot = Snapshot(
+            node=rt.place,
+            group=request.group,
+            name=request.name,
+            cut_at=manifest.cut_at.isoformat(),
+            size=sum(one.size for one in views),
+            folder=str(home / f"{request.group}.{request.name}"),
+        )
+        source = Source(manifest, {one.volume: (one.socket, one.export) for one in views})
+        self._job = _Job(snapshot, source, rt.spawn(self._copy(incident), "snapshot"))
+        self._failed = None
+
+    async def _copy(self, incident: str) -> None:
+        rt, job, problem = self._rt, self._job, ""
+        assert job is not None
+        made, folder = job.snapshot, Path(job.snapshot.folder)
+        try:
+            stored = await asyncio.to_thread(
+                store.write, folder, incident, job.source, rt.cluster, rt.place
+            )
+        except ViewUnreadable as error:
+            problem = f"{error}; see `holdfast volume status`, and try again"
+        except OSError as error:
+            problem = (
+                f"{folder.parent}: {error.strerror}; make room, mount a larger disk there, or use "
+                "`holdfast volume export`"
+            )
+        finally:
+            job.source.close()
+        broken = await self._cuts.close(incident)
+        self._job = None
+        if not problem:
+            created = events.SnapshotCreated(
+                group=made.group, node=rt.place, name=made.name, cut_at=made.cut_at, stored=stored
+            )
+            self._cuts.record(made.group, created, incident)
+        elif job.cancelled:
+            self._failed = replace(made, problem="it was deleted meanwhile")
+        else:
+            self._fail(made, broken or problem, incident)
+
+    def _fail(self, snapshot: Snapshot, reason: str, incident: str) -> None:
+        self._failed = replace(snapshot, problem=reason[:1000])
+        failed = events.SnapshotFailed(
+            group=snapshot.group, node=snapshot.node, name=snapshot.name, reason=reason[:1000]
+        )
+        self._cuts.record(snapshot.group, failed, incident)
+
+    async def _delete(self, request: DeleteSnapshot, incident: str) -> None:
+        rt, job = self._rt, self._job
+        volumes = volumes_of(rt.cluster, request.group)
+        for pulse in self._cuts.pulses():
+            command = pulse.restore.command if pulse.restore and pulse.volume in volumes else ""
+            if request.name in command.split():
+                raise NotDone(f"an unfinished restore needs it; finish that first: {command}")
+        cancels = job is not None and _key(job.snapshot) == _key(request)
+        if job is not None and cancels:
+            job.cancelled = True
+            job.source.close()
+            if not (await asyncio.wait([job.task], timeout=WAIT_FOR_DISK))[0]:
+                raise NotDone("it is cancelled, but its disk is slow; see the list again later")
+        folder = await asyncio.to_thread(store.find, rt.cluster, rt.place, *_key(request))
+        if folder is not None:
+            retired = await asyncio.to_thread(store.retire, folder, incident)
+            removal = asyncio.to_thread(shutil.rmtree, retired, ignore_errors=True)
+            await asyncio.wait([rt.spawn(removal, "deletion")], timeout=WAIT_FOR_DISK)
+        elif not cancels:
+            raise NotDone("there is no such snapshot; see `holdfast volume snapshot list`")
+        deleted = events.SnapshotDeleted(group=request.group, node=rt.place, name=request.name)
+        self._cuts.record(request.group, deleted, incident)
+
+    async def _begin_export(self, group: str, incident: str) -> ImageAnswer:
+        rt = self._rt
+        keep_free = await asyncio.to_thread(store.keep_free, rt.cluster, rt.place, [rt.state])
+        try:
+            manifest, views = await self._cuts.open(incident, group, "export")
+        except NotDone as error:
+            self._export_failed(group, str(error), incident)
+            raise
+        self._exports[incident] = rt.spawn(self._watch_export(group, incident), "export")
+        return ImageAnswer(incident=incident, manifest=manifest, views=views, keep_free=keep_free)
+
+    async def _watch_export(self, group: str, incident: str) -> None:
+        """Report a command that is killed. Its views end by themselves."""
+        missed = 0
+        while missed < MISSED_POLLS:
+            await asyncio.sleep(EXPORT_POLL)
+            missed = 0 if await self._cuts.views(incident) else missed + 1
+        del self._exports[incident]
+        self._export_failed(group, "the command ended without reporting a result", incident)
+
+    async def _end_export(self, request: EndExport) -> ImageAnswer:
+        group, incident = request.group, request.export
+        if watching := self._exports.pop(incident, None):
+            await end(watching)
+        else:  # the service was restarted meanwhile
+            incident = self._cuts.record(group, request_event(request))
+        broken = await self._cuts.close(request.export)
+        if problem := request.problem and (broken or request.problem)[:1000]:
+            self._export_failed(group, problem, incident)
+        else:
+            done = events.ExportFinished(group=group, node=self._rt.place, written=request.written)
+            self._cuts.record(group, done, incident)
+        return ImageAnswer(incident=incident, problem=problem)
+
+    def _export_failed(self, group: str, reason: str, incident: str) -> None:
+        failed = events.ExportFailed(group=group, node=self._rt.place, reason=reason[:1000])
+        self._cuts.record(group, failed, incident)
+
+
+def _key(named: Snapshot | CreateSnapshot | DeleteSnapshot) -> tuple[str, str]:
+    return named.group, named.name

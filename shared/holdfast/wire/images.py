@@ -1,0 +1,120 @@
+"""Requests for snapshots and exports, on `ha.admin.storage-<node>`.
+
+A service of an earlier version does not reply. Sizes in bytes.
+"""
+
+import os
+from pathlib import Path
+from typing import Annotated
+
+import msgspec
+from msgspec import Meta
+
+from holdfast.events.fields import EventId, GroupName, Name, NodeName, Reason
+from holdfast.local.volume_image.image import Manifest
+from holdfast.wire.message import Change, Message
+from holdfast.wire.views import MOST_VOLUMES, View
+from holdfast.wire.volumes import Count, Text
+
+MOST_SNAPSHOTS = 64
+"""On one node. Their list must fit into a message."""
+Folder = Annotated[str, Meta(max_length=4096)]
+
+
+class SnapshotsRequest(Message, frozen=True, kw_only=True, tag="snapshots"):
+    """The node's snapshots, and whether it can make an image of a group."""
+
+    name: Text = ""
+    """Of a group, or of one of its volumes. Empty: the snapshots of all groups."""
+    snapshot: Text = ""
+    """The name of one of that group's snapshots, whose manifest is wanted."""
+
+
+class Snapshot(msgspec.Struct, frozen=True, kw_only=True):
+    """A snapshot that is kept, is being made, or has just failed."""
+
+    node: NodeName
+    group: GroupName
+    name: Name
+    cut_at: Text = ""
+    """Wall time (RFC 3339)."""
+    size: Count = 0
+    """Of its volumes together."""
+    stored: Count = 0
+    """What it takes on the disk; while it is being made, what has been read."""
+    to_read: Count | None = None
+    """None unless it is being made. 0: not known yet."""
+    folder: Folder = ""
+    problem: Reason = ""
+    """Why it cannot be used."""
+
+
+class SnapshotsReply(Message, frozen=True, kw_only=True, tag="snapshots_reply"):
+    """The answer to `SnapshotsRequest`."""
+
+    snapshots: Annotated[list[Snapshot], Meta(max_length=MOST_SNAPSHOTS)] = []
+    failed: Snapshot | None = None
+    """The last one that was begun, if it has failed."""
+    manifest: Manifest | None = None
+    group: Text = ""
+    """The group that was meant. Empty: the node's configuration has none."""
+    unfit: Reason = ""
+    """Why the node's copies give no image of that group."""
+    primary: bool = False
+    """The node serves a volume of that group."""
+    state_folder: Folder = ""
+    identity: Text = ""
+    """Of `state_folder`, by `identity_of`. A command that finds the same runs on this node."""
+
+
+def identity_of(folder: str) -> str:
+    """What no folder of another machine has. Raises OSError."""
+    boot, found = Path("/proc/sys/kernel/random/boot_id").read_text().strip(), os.stat(folder)
+    return f"{boot}:{found.st_dev}:{found.st_ino}"
+
+
+class CreateSnapshot(Change, frozen=True, kw_only=True, tag="create_snapshot"):
+    """Cut the group's volumes now, and copy them in the background."""
+
+    group: GroupName
+    name: Name
+
+
+class DeleteSnapshot(Change, frozen=True, kw_only=True, tag="delete_snapshot"):
+    """Delete a snapshot, also one that is being made."""
+
+    group: GroupName
+    name: Name
+
+
+class BeginExport(Change, frozen=True, kw_only=True, tag="begin_export"):
+    """Open views of the group's volumes for a command on the node."""
+
+    group: GroupName
+
+
+class EndExport(Change, frozen=True, kw_only=True, tag="end_export"):
+    """Close those views, and record the result."""
+
+    group: GroupName
+    export: EventId
+    """The `incident` of the answer to `BeginExport`."""
+    written: Count = 0
+    problem: Reason = ""
+
+
+ImageChange = CreateSnapshot | DeleteSnapshot | BeginExport | EndExport
+ImageRequest = SnapshotsRequest | ImageChange
+
+
+class ImageAnswer(Message, frozen=True, kw_only=True, tag="image_answer"):
+    """The answer to an `ImageChange`."""
+
+    incident: EventId
+    problem: Reason = ""
+    """Why it is refused; of `EndExport`, why the export has failed."""
+    manifest: Manifest | None = None
+    views: Annotated[list[View], Meta(max_length=MOST_VOLUMES)] = []
+    keep_free: dict[int, Count] = {}
+    """What must stay free on the file systems of the node's state and copies, by their device
+    numbers. The last three fields are those of `BeginExport`."""
