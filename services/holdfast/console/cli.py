@@ -178,6 +178,14 @@ _GROUPS = {
                 "Grow a volume to the size in the cluster file.",
             ),
             "resolve": ("holdfast.console.commands.volume:resolve", "End a split brain of DRBD."),
+            "snapshot": (
+                "holdfast.console.commands.volume_snapshot:app",
+                "Keep the present state of a group's volumes on one node.",
+            ),
+            "export": (
+                "holdfast.console.commands.volume_export:export",
+                "Write a group's volumes to a file or a pipe, for a backup.",
+            ),
             "fallback": ("holdfast.console.commands.volume:fallback", "Undo an unfinished resync."),
         },
     ),

@@ -1,9 +1,11 @@
 """What snapshots and exports share: the views of a group's volumes, and the events about them."""
 
+import asyncio
 import logging
 from collections.abc import Awaitable, Callable
 from datetime import datetime
 
+from holdfast.clock import monotonic
 from holdfast.config.model import ClusterFile, VolumeResource
 from holdfast.config.volume_check import replicated
 from holdfast.errors import HoldfastError
@@ -16,6 +18,8 @@ from holdfast.wire.views import CloseViews, OpenViews, View, ViewRequest, ViewsR
 from holdfast.wire.volumes import VolumePulse
 
 AskViews = Callable[[ViewRequest], Awaitable[ViewsReply]]
+RETRY_FOR, RETRY_EVERY = 10.0, 1.0
+"""Seconds, for a refusal that may pass."""
 _log = logging.getLogger("holdfast.storage")
 
 
@@ -61,15 +65,16 @@ class Cuts:
     ) -> None:
         self._rt, self._views, self.pulses = rt, views, pulses
 
-    async def open(self, incident: str, group: str, purpose: str) -> tuple[Manifest, list[View]]:
+    async def open(self, incident: str, group: str) -> tuple[Manifest, list[View]]:
         """Raises NotDone."""
         cluster = self._rt.cluster
         if problem := unfit(cluster, group, self.pulses()):
             raise NotDone(f"{problem}; see `holdfast volume status`")
         volumes = volumes_of(cluster, group)
-        reply = await self._views(
-            OpenViews(id=incident, volumes=volumes, purpose=purpose, operator="")
-        )
+        request = OpenViews(id=incident, volumes=volumes, operator="")
+        deadline = monotonic() + RETRY_FOR
+        while (reply := await self._views(request)).transient and monotonic() < deadline:
+            await asyncio.sleep(RETRY_EVERY)
         if reply.problem:
             raise NotDone("; ".join(filter(None, [reply.problem, reply.cure])))
         manifest = Manifest(

@@ -130,7 +130,7 @@ class Keeper:
             raise NotDone("a snapshot of that name exists; choose another, or delete it")
         if len(found) >= MOST_SNAPSHOTS:
             raise NotDone(f"it keeps {MOST_SNAPSHOTS} snapshots already; delete one")
-        manifest, views = await self._cuts.open(incident, request.group, "snapshot")
+        manifest, views = await self._cuts.open(incident, request.group)
         home = store.home(rt.cluster, rt.place, views[0].volume)
         snapshot = Snapshot(
             node=rt.place,
@@ -207,7 +207,7 @@ class Keeper:
         rt = self._rt
         keep_free = await asyncio.to_thread(store.keep_free, rt.cluster, rt.place, [rt.state])
         try:
-            manifest, views = await self._cuts.open(incident, group, "export")
+            manifest, views = await self._cuts.open(incident, group)
         except NotDone as error:
             self._export_failed(group, str(error), incident)
             raise
