@@ -18,6 +18,7 @@ from holdfast.wire.views import CloseViews, OpenViews, View, ViewRequest, ViewsR
 from holdfast.wire.volumes import VolumePulse
 
 AskViews = Callable[[ViewRequest], Awaitable[ViewsReply]]
+Pulses = Callable[[], list[VolumePulse]]
 RETRY_FOR, RETRY_EVERY = 10.0, 1.0
 """Seconds, for a refusal that may pass."""
 _log = logging.getLogger("holdfast.storage")
@@ -60,9 +61,7 @@ def unfit(cluster: ClusterFile, group: str, pulses: list[VolumePulse]) -> str:
 class Cuts:
     """Each cut has the id of the incident that asked for it."""
 
-    def __init__(
-        self, rt: Runtime, views: AskViews, pulses: Callable[[], list[VolumePulse]]
-    ) -> None:
+    def __init__(self, rt: Runtime, views: AskViews, pulses: Pulses) -> None:
         self._rt, self._views, self.pulses = rt, views, pulses
 
     async def open(self, incident: str, group: str) -> tuple[Manifest, list[View]]:
@@ -73,8 +72,10 @@ class Cuts:
         volumes = volumes_of(cluster, group)
         request = OpenViews(id=incident, volumes=volumes, operator="")
         deadline = monotonic() + RETRY_FOR
-        while (reply := await self._views(request)).transient and monotonic() < deadline:
+        reply = await self._views(request)
+        while reply.transient and monotonic() < deadline:
             await asyncio.sleep(RETRY_EVERY)
+            reply = await self._views(request)
         if reply.problem:
             raise NotDone("; ".join(filter(None, [reply.problem, reply.cure])))
         manifest = Manifest(

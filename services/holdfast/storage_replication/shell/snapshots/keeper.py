@@ -14,8 +14,10 @@ from holdfast.local.volume_image.source import Source, ViewUnreadable
 from holdfast.service import Runtime
 from holdfast.storage_replication.shell.snapshots import store
 from holdfast.storage_replication.shell.snapshots.cuts import (
+    AskViews,
     Cuts,
     NotDone,
+    Pulses,
     group_meant,
     unfit,
     volumes_of,
@@ -55,8 +57,8 @@ class _Job:
 class Keeper:
     """Of one node."""
 
-    def __init__(self, rt: Runtime, cuts: Cuts) -> None:
-        self._rt, self._cuts = rt, cuts
+    def __init__(self, rt: Runtime, views: AskViews, pulses: Pulses) -> None:
+        self._rt, self._cuts = rt, Cuts(rt, views, pulses)
         self._changing = asyncio.Lock()
         self._job: _Job | None = None
         self._failed: Snapshot | None = None
