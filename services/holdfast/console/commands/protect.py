@@ -9,17 +9,16 @@ from typing import Annotated, Literal
 
 from cyclopts import Parameter
 
-from holdfast.bus.bus import Bus
 from holdfast.client.arguments import Reason, Timeout
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.client.terminal import Console
 from holdfast.config.model import Group
 from holdfast.console.commands.config_apply import confirmed
 from holdfast.console.config import verified
-from holdfast.console.protect import data_plan, preflight
+from holdfast.console.protect import data_plan, preflight, rehearsal
 from holdfast.console.protect.data_move import LONGEST_MOVE, DataMove
 from holdfast.console.protect.data_plan import MoveOptions
-from holdfast.console.protect.draft import Draft, Found, as_name
+from holdfast.console.protect.draft import Found, as_name
 from holdfast.console.protect.plan_text import show
 from holdfast.console.protect.proposal import GroupOptions, propose, survey
 from holdfast.console.protect.takeover import Takeover
@@ -175,6 +174,7 @@ async def protect(
 
     It finds the service's ports and data, checks the other nodes, and asks you to confirm the new
     group. Only --move-data restarts the service. If the command is interrupted, run it again.
+    At the end each standby rehearses the group; a failure is only a warning.
     Exit code 0: it is protected; 1: refused; 2: an error.
 
     Parameters
@@ -227,7 +227,7 @@ async def protect(
             await DataMove(takeover, task, timeout=timeout, limit=moving.max_downtime).run(copy)
         else:
             await takeover.run(timeout)
-        await _conclude(bus, console, draft)
+        await _conclude(takeover)
     finally:
         await bus.close()
     return 0
@@ -262,8 +262,9 @@ def _whole(group: Group) -> bool:
     return not begun and not any(map(unmanaged, group.resources.values()))
 
 
-async def _conclude(bus: Bus, console: Console, draft: Draft) -> None:
+async def _conclude(takeover: Takeover) -> None:
     """Say only what the nodes confirm."""
+    bus, console, draft = takeover.bus, takeover.console, takeover.draft
     home, *others = draft.nodes
     answers = await survey(bus, draft.found, None, draft.nodes)
     untouched = not draft.data and preflight.home(draft.found, answers) == home
@@ -274,6 +275,6 @@ async def _conclude(bus: Bus, console: Console, draft: Draft) -> None:
             console.print(f"! it was started on {node} meanwhile; Holdfast stops it there")
     for path in draft.data.folders.paths if draft.data else []:
         console.print(f"the original is kept on {home} until you remove it: {path}{KEPT}")
-    if others:
+    if others and await rehearsal.rehearse(takeover):
         console.print(f"to see it move: holdfast switchover {draft.group}")
     console.print(f"to take it out of the cluster again: holdfast unprotect {draft.group}")

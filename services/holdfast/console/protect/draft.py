@@ -135,8 +135,11 @@ class Draft:
     local_data: bool | list[str] = False
     """As the key of that name."""
 
-    def section(self, *, alone: bool = False, managed: bool = True) -> str:
-        """As TOML. `alone`: as a step of the takeover, with only the node where it runs."""
+    def section(self, *, alone: bool = False, managed: bool = True, **more: str) -> str:
+        """As TOML. `alone`: as a step of the takeover, with only the node where it runs.
+
+        `more`: further keys of the group.
+        """
         resources = {"address": _keys(self.address)} if self.address else {}
         resources |= self.data.resources(moving=alone) if self.data else {}
         for member in self.found.members:
@@ -150,7 +153,7 @@ class Draft:
                 keys["local_data"] = self.local_data
             names = (as_name(member.name), "service", *(f"service-{n}" for n in range(2, 99)))
             resources[next(name for name in names if name not in resources)] = keys
-        head: dict[str, Any] = {"nodes": self.nodes}
+        head: dict[str, Any] = {"nodes": self.nodes, **more}
         if alone:
             head = {"nodes": self.nodes[:1], "redundant": False}
         return tomlkit.dumps({"groups": {self.group: {**head, "resources": resources}}})

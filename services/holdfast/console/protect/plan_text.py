@@ -33,6 +33,7 @@ def show(console: Console, proposed: Proposed) -> None:
         console.print(printable(f"refused: {problem}"), style="bold red")
     if others and not proposed.problems:
         console.print(f"{', '.join(others)} could run it")
+        console.print("at the end it is rehearsed there, without a network, and then each week")
 
 
 def _show_move(console: Console, proposed: Proposed) -> None:

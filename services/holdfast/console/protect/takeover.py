@@ -14,6 +14,7 @@ from rich.console import Console
 from holdfast.bus.bus import Bus
 from holdfast.client import configurations
 from holdfast.client.connection import Target
+from holdfast.console.config.validation import New
 from holdfast.console.protect.changing import AGAIN, GroupChange, stopped
 from holdfast.console.protect.draft import Draft, appended, as_new
 from holdfast.errors import HoldfastError
@@ -78,6 +79,10 @@ class Takeover(GroupChange):
         await self._step(
             number, f"let it run on {', '.join(self.draft.nodes)}", self.draft.section()
         )
+
+    def scheduled(self, every: str) -> New:
+        """The last step's configuration, with a schedule of rehearsals."""
+        return appended(self._base, self.draft.section(rehearse_every=every))
 
     def announce(self, number: int, what: str) -> str:
         """Print the heading of a step, and return the step's name."""
