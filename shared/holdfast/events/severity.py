@@ -35,6 +35,7 @@ WARNING = frozenset(
     {
         "configuration_refused",
         "decision_refused",
+        "export_failed",
         "message_rejected",
         "node_suspected",
         "notification_failed",
@@ -43,6 +44,7 @@ WARNING = frozenset(
         "recovery_started",
         "resource_failed",
         "role_command_failed",
+        "snapshot_failed",
         "spool_set_aside",
         "volume_data_path_ended",
         "volume_deposed",

@@ -43,7 +43,14 @@ from holdfast.rules import Rule
 from holdfast.wire.notifier import Acknowledgement
 
 NEWS = frozenset(
-    {"volume_loss_accepted", "volume_range_recovered", "role_command_failed", "spool_set_aside"}
+    {
+        "volume_loss_accepted",
+        "volume_range_recovered",
+        "role_command_failed",
+        "spool_set_aside",
+        "snapshot_failed",
+        "export_failed",
+    }
 )
 """Events that are told once, and have no end."""
 GATHER_NEWS = 5.0

@@ -38,6 +38,8 @@ NOTABLE = frozenset(
         "volume_disk_failed",
         "volume_data_path_ended",
         "volume_range_recovered",
+        "snapshot_failed",
+        "export_failed",
         "message_rejected",
         "spool_set_aside",
     }
