@@ -14,8 +14,6 @@ from holdfast.events.fields import Epoch, EventId, GroupName, Name, Reason, Volu
 from holdfast.wire.message import Change, Message
 from holdfast.wire.volumes import Count, Text
 
-IMAGE_SOCKET = "image.sock"
-"""In the state folder of the first volume. It takes a PIECE and its data for each piece."""
 PIECE = struct.Struct(">HQI")
 """Index of the volume, offset and length. A length of 0: the image has ended, and was sound."""
 
@@ -40,8 +38,8 @@ class RestoreVolumes(Change, frozen=True, kw_only=True, tag="restore_volumes"):
     """In the image's order."""
     cut_at: Text
     """Of the image (RFC 3339)."""
-    snapshot: Text = ""
-    """The name of the snapshot; empty: the caller sends the image."""
+    snapshot: Name | None = None
+    """None: the caller sends the image."""
     command: Annotated[str, Meta(max_length=300)] = ""
     """The command that repeats this restore."""
     check: bool = False
@@ -49,10 +47,11 @@ class RestoreVolumes(Change, frozen=True, kw_only=True, tag="restore_volumes"):
 
 
 class RestoreQuestion(Message, frozen=True, kw_only=True, tag="restore_state"):
-    """How far the restore, or the check, of this id is."""
+    """How far the restore or the check of this id is; or what a snapshot holds."""
 
     group: GroupName
-    id: Name
+    id: EventId = ""
+    snapshot: Name | None = None
 
 
 RestoreRequest = RestoreVolumes | RestoreQuestion
@@ -71,8 +70,8 @@ class RestoreReply(Message, frozen=True, kw_only=True, tag="restore_reply"):
     """A mark may be stored. Before that, a failure has changed nothing."""
     problem: Reason = ""
     cure: Reason = ""
-    folder: Annotated[str, Meta(max_length=4096)] = ""
-    """That has IMAGE_SOCKET."""
-    instance: Text = ""
-    """The content of the file `instance` there, by which a caller knows the node's machine."""
+    socket: Annotated[str, Meta(max_length=4096)] = ""
+    """Where the node takes the image: for each piece a PIECE, then its data."""
+    manifest: bytes = b""
+    """Of the snapshot that was asked about."""
     incident: EventId | None = None

@@ -79,14 +79,14 @@ class Role:
     ) -> None:
         """Become the primary; without `serve`, only to resync the other copies, or for the restore
         of that id. Raises HoldfastError: it is none then."""
-        state = await self._healthy()
+        state = await self.healthy()
         seen = self._record_store.record(self._volume)
         # A role without clients may not be reported yet. The record refuses its later requests
         # only if the epoch rises.
         same_epoch = seen is not None and seen.epoch == epoch
         if state.resync_only or (same_epoch and state.role == "replica"):
             await self.leave(INTERRUPT_WITHIN)
-            state = await self._healthy()
+            state = await self.healthy()
         self._void()
         record, kept_from = await self._recorded(epoch, state, cause, restore)
         client = self._supervisor.client
@@ -160,7 +160,7 @@ class Role:
             self._publish_promoted(record, cause)
         return record, epoch if led else own.kept_from
 
-    async def _healthy(self) -> State:
+    async def healthy(self) -> State:
         """The data path, ready to be told. Raises DataPathFailed."""
         supervisor = self._supervisor
         try:
