@@ -6,7 +6,7 @@ from rich.markup import escape
 
 from holdfast.client.tables import Table
 from holdfast.events.sentences.words import number
-from holdfast.wire.volumes import Comparing, MemberPulse, VolumePulse, VolumeStatus, split_brain
+from holdfast.wire.volumes import Comparing, MemberPulse, RestorePulse, VolumePulse, VolumeStatus, restore_of, split_brain
 
 _OWNED = {"san": "only this node may write", "nas": "mounted here"}
 """The drivers that have one copy for all nodes, and what its owner has of it."""
@@ -42,6 +42,7 @@ def state(status: VolumeStatus, seen: MemberPulse | None) -> str:
     labels = {
         "not heard": not status.heard,
         "split": copy.split,
+        "restoring": copy.restore,
         "frozen": copy.frozen,
         "resyncing": seen is not None and seen.resync is not None,
         "behind": copy.standing in ("behind", "accepted"),
@@ -69,6 +70,8 @@ def details(copy: VolumePulse, seen: MemberPulse | None) -> Iterator[str]:
     """What there is to say of a copy beside its state. `seen`: by its primary."""
     if copy.problem:
         yield copy.problem
+    if copy.restore is not None and copy.restore.progress is not None:
+        yield f"restore {_progress(copy.restore.progress)}"
     if copy.frozen:
         yield f"writes wait: {copy.frozen}"
     if copy.split:
@@ -132,15 +135,32 @@ def size(count: int) -> str:
     return f"{value:.1f} TiB"
 
 
+def restores(statuses: list[VolumeStatus]) -> dict[str, RestorePulse]:
+    """The unfinished restores, by volume."""
+    found = {}
+    for volume in sorted({one.pulse.volume for one in statuses if one.pulse.restore}):
+        heard = {one.node: one.pulse for one in statuses if one.heard and one.pulse.volume == volume}
+        if (restore := restore_of(heard)) is not None:
+            found[volume] = restore
+    return found
+
+
 def complaints(statuses: list[VolumeStatus]) -> Iterator[tuple[str, str]]:
     """Everything about volumes that is not as it should be: of which node, and a sentence."""
     for volume, node in unreported(statuses):
         yield node, f"volume {volume} on {node} is not heard: it has not reported yet"
+    restoring = restores(statuses)
+    for volume, one in restoring.items():
+        how = f"was interrupted: run `{one.command}`"
+        how = f"is at {_progress(one.progress)}" if one.progress else how
+        yield one.node, f"volume {volume} cannot be used yet; its restore on {one.node} {how}"
     for status in statuses:
         copy, node = status.pulse, status.node
         where = f"volume {copy.volume} on {node}"
         if not status.heard:
             yield node, f"{where} is not heard: the state of that copy is unknown"
+            continue
+        if copy.restore is not None and copy.volume in restoring:
             continue
         if copy.problem:
             yield node, f"{where}: {copy.problem}"

@@ -10,7 +10,7 @@ from holdfast.bus.bus import Bus, BusError, BusUnavailable
 from holdfast.client.connection import Unreachable
 from holdfast.client.leader import read_status, status_where
 from holdfast.client.terminal import Console
-from holdfast.client.volume_view import size
+from holdfast.client.volume_view import restores, size
 from holdfast.clock import monotonic
 from holdfast.config.model import ClusterFile, VolumeResource
 from holdfast.config.volume_check import copied
@@ -63,6 +63,9 @@ async def serving(bus: Bus, volume: str) -> VolumeStatus:
     if not primaries:
         if not found:
             raise unknown(volume)
+        if (restore := restores(found).get(volume)) is not None:
+            cure = f"wait for its end; if it was interrupted, run `{restore.command}`"
+            raise NotThere("its restore has not ended", place=f"volume {volume}", cure=cure)
         raise NotThere(
             "no node serves it now",
             place=f"volume {volume}",

@@ -3,6 +3,7 @@
 Sizes in bytes, times in seconds.
 """
 
+from collections.abc import Mapping
 from typing import Annotated, Literal
 
 import msgspec
@@ -129,6 +130,15 @@ class VolumePulse(msgspec.Struct, frozen=True, kw_only=True):
     """`problem` is set too, so that a decider of an earlier version starts nothing."""
     unrestored: bool = False
     """It missed the end of a restore; `problem` says so."""
+
+
+def restore_of(heard: Mapping[str, VolumePulse]) -> RestorePulse | None:
+    """A volume's unfinished restore, by the pulses of the nodes that are heard. Without `progress`,
+    it was interrupted. The node that writes knows of its beginning and its end first."""
+    mark = next((pulse.restore for pulse in heard.values() if pulse.restore), None)
+    if mark is not None and mark.node in heard and heard[mark.node].record:
+        return heard[mark.node].restore
+    return mark
 
 
 def split_brain(volume: str) -> str:

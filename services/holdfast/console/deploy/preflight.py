@@ -4,6 +4,7 @@ from collections.abc import Collection, Iterable, Iterator
 from dataclasses import dataclass
 
 from holdfast.client.findings import degradations
+from holdfast.client.volume_view import restores
 from holdfast.config.model import ClusterFile
 from holdfast.config.problem import Problem
 from holdfast.config.volumes import ReplicatedVolume
@@ -153,6 +154,10 @@ def obstacles(
     """Why these restarts must not begin."""
     if any(one.affects_leases or risk(one, status) for one in restarts):
         yield from in_maintenance(status, absent)
+    if any("storage_replication" in one.services for one in restarts):
+        for volume, restore in restores(status.volumes).items():  # an earlier version drops the mark
+            cure = f"wait for its end; if it was interrupted, run `{restore.command}`"
+            yield Problem(key=f"volumes.{volume}", problem="is being restored", cure=cure)
     for one in () if may_move else restarts:
         if problem := risk(one, status):
             yield Problem(key=f"nodes.{one.place}", problem=problem, cure=MOVE_FIRST)

@@ -32,6 +32,7 @@ from holdfast.failover_decider.core.state import GroupView, NodeView, State
 from holdfast.overrides import Mark
 from holdfast.ownership import Phase
 from holdfast.rules import OPERATOR_RULES, Rule
+from holdfast.wire.volumes import RestorePulse, restore_of
 
 MAX_REASON = 1000
 FIRST_START_WITHIN = 60.0
@@ -246,6 +247,9 @@ def _at_owner(state: State, view: GroupView, owner: NodeView, rule: str, now: fl
 
 
 def _ownerless(state: State, view: GroupView, rule: str, now: float) -> Cure | None:
+    if (restore := _unfinished_restore(state, view.group, now)) is not None:
+        lead = f"its restore on {restore.node} was interrupted, so it cannot start; repeat it with"
+        return None if restore.progress else Cure(lead, restore.command)
     if planned.stays_down(state, view):
         return None
     if view.record.phase == Phase.STOPPED:
@@ -254,6 +258,18 @@ def _ownerless(state: State, view: GroupView, rule: str, now: float) -> Cure | N
         if rule in (Rule.LEFT_RUNNING, Rule.NOT_ADMITTED):
             return Cure("to start it all the same, run", f"holdfast start {view.group}")
     return None if maintenance.over(state, view) else _down(state, view, now)
+
+
+def _unfinished_restore(state: State, group: str, now: float) -> RestorePulse | None:
+    for name, _ in copies.volumes(state, group):
+        heard = {
+            node.node: copy
+            for node in state.nodes.values()
+            if (copy := node.copy(name)) is not None and alive(state, node, now)
+        }
+        if (restore := restore_of(heard)) is not None:
+            return restore
+    return None
 
 
 def _down(state: State, view: GroupView, now: float) -> Cure | None:

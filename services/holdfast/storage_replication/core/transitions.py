@@ -100,7 +100,8 @@ def half_restored(record: VolumeRecord, node: str) -> str:
     if record.restoring is not None:
         return f"a restore on {record.restoring.node} has begun and not ended"
     known = record.members.get(node)
-    return "it missed the end of a restore" if known is not None and known.unrestored else ""
+    missed = known is not None and known.unrestored
+    return "it missed the end of a restore, and needs a resync or another restore" if missed else ""
 
 
 def require_restored(record: VolumeRecord, node: str) -> None:

@@ -1,0 +1,1 @@
+"""`holdfast volume restore`: the plan, and its steps."""
