@@ -3,7 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import Callable, Coroutine
-from typing import Any
+from typing import TYPE_CHECKING, Any
 
 from holdfast import clock
 from holdfast.bus import subjects
@@ -28,8 +28,12 @@ from holdfast.storage_replication.shell.shared_records import SharedRecords
 from holdfast.storage_replication.shell.shared_volume import SharedVolumeAgent
 from holdfast.structs import replace
 from holdfast.wire import Acknowledged, MonitorPulse, VolumeOrder
+from holdfast.wire.restores import RestoreReply, RestoreRequest
 from holdfast.wire.views import ViewRequest, ViewsReply
 from holdfast.wire.volumes import NodeLease, ResizeVolume, VolumeAnswer, VolumePulse, VolumeRequest
+
+if TYPE_CHECKING:
+    from holdfast.storage_replication.shell.restore.requests import Restores
 
 AWAITED_FOR = 10.0
 """Seconds after which recovery has long asked again, and waits for that answer instead."""
@@ -83,6 +87,7 @@ class Storage:
         self._orders = OrdersInProgress(self._obey)
         self._reports = self._replicated.reports
         self._views = Views(rt.place, self._replicated.agents, self._reports)
+        self._restores: Restores | None = None
         self._tasks: set[asyncio.Task[None]] = set()
         self._follows = self._inspects = False
         """The records of volumes; and, of folders, what is seen here."""
@@ -94,7 +99,7 @@ class Storage:
         try:
             await rt.bus.serve(self._subject, VolumeOrder | NodeLease | ViewRequest, self._ordered)
             admin = subjects.storage_admin(rt.place)
-            await rt.bus.serve(admin, VolumeRequest | ViewRequest, self._asked, Gate(rt))
+            await rt.bus.serve(admin, VolumeRequest | ViewRequest | RestoreRequest, self._asked, Gate(rt))
             await self._keep(list(self._replicated.agents))
             rt.reconfigured = self._reconfigured
             self._reconfigured()
@@ -157,7 +162,9 @@ class Storage:
     def _known(self) -> set[str]:
         return {*self._shared_volumes, *self._drbd, *self._replicated.agents}
 
-    async def _asked(self, request: VolumeRequest | ViewRequest) -> VolumeAnswer | ViewsReply:
+    async def _asked(self, request: VolumeRequest | ViewRequest | RestoreRequest) -> VolumeAnswer | ViewsReply | RestoreReply:
+        if isinstance(request, RestoreRequest):
+            return await self._restorer().asked(request)
         if isinstance(request, ViewRequest):
             return await self._views.asked(request)
         if request.volume not in self._known():
@@ -166,6 +173,12 @@ class Storage:
         if answer.ok and isinstance(request, ResizeVolume) and request.volume in self._drbd:
             return await self._drbd_resized(request.volume, answer)
         return answer
+
+    def _restorer(self) -> "Restores":
+        from holdfast.storage_replication.shell.restore.requests import Restores
+
+        self._restores = self._restores or Restores(self._rt, self._replicated.agents, self._run)
+        return self._restores
 
     async def _drbd_resized(self, volume: str, answer: VolumeAnswer) -> VolumeAnswer:
         """Grow the file system, too. `answer` has no text if the device has kept its size."""
@@ -271,7 +284,10 @@ class Storage:
             shared_volume.pulse(self._rt.boot) for shared_volume in self._shared_volumes.values()
         )
         drbd = (agent.pulse() for agent in self._drbd.values())
-        return [*self._replicated.pulses(), *(one for one in (*shared, *drbd) if one is not None)]
+        replicated = self._replicated.pulses()
+        if self._restores is not None:
+            replicated = [self._restores.with_progress(one) for one in replicated]
+        return [*replicated, *(one for one in (*shared, *drbd) if one is not None)]
 
     def _emit(self, data: EventData, order: VolumeOrder) -> str:
         return self._rt.emit(

@@ -47,11 +47,9 @@ class RestoreVolumes(Change, frozen=True, kw_only=True, tag="restore_volumes"):
 
 
 class RestoreQuestion(Message, frozen=True, kw_only=True, tag="restore_state"):
-    """How far the restore or the check of this id is; or what a snapshot holds."""
+    """How far the restore or the check of this id is."""
 
-    group: GroupName
-    id: EventId = ""
-    snapshot: Name | None = None
+    id: EventId
 
 
 RestoreRequest = RestoreVolumes | RestoreQuestion
@@ -72,6 +70,4 @@ class RestoreReply(Message, frozen=True, kw_only=True, tag="restore_reply"):
     cure: Reason = ""
     socket: Annotated[str, Meta(max_length=4096)] = ""
     """Where the node takes the image: for each piece a PIECE, then its data."""
-    manifest: bytes = b""
-    """Of the snapshot that was asked about."""
     incident: EventId | None = None

@@ -57,7 +57,7 @@ async def carry_out(
     """To its end. `image`: what to send to the node. Raises HoldfastError."""
     reply = await ask(bus, node, request)
     sending = in_thread(lambda path=reply.socket: _send(*image, path)) if image else None
-    question = RestoreQuestion(group=request.group, id=request.id)
+    question = RestoreQuestion(id=request.id)
     heard_at = moved_at = monotonic()
     title = "verifying" if request.check else f"restoring {request.group}"
     with Progress(title, reply.total) as progress:

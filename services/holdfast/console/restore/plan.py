@@ -131,7 +131,7 @@ def make(
     )
 
 
-def lines(plan: Plan, cluster: str) -> Iterator[str]:
+def lines(plan: Plan, cluster: str, keep: str | None) -> Iterator[str]:
     """The plan for people."""
     manifest, group = plan.manifest, plan.group
     when = local_time(manifest.cut_at.isoformat())
@@ -140,6 +140,8 @@ def lines(plan: Plan, cluster: str) -> Iterator[str]:
         yield f"It is restored into another one: group {group.group} of cluster {cluster}."
     if group.owner:
         yield f"- Group {group.group} is stopped on {group.owner}."
+    if keep is not None:
+        yield f"- The present state is kept as snapshot {keep}."
     if plan.unfinished:
         yield "- This replaces a restore that has not ended."
     for copy, source in zip(plan.copies, manifest.volumes, strict=True):

@@ -10,6 +10,7 @@ import socket
 from collections.abc import Iterator
 from functools import partial
 from pathlib import Path
+from typing import Literal
 
 from holdfast import clock
 from holdfast.errors import HoldfastError
@@ -52,7 +53,7 @@ class Job:
         self._writer = Writer()
         self._marked: list[Agent] = []
         self._error: HoldfastError | None = None
-        self._ended = False
+        self._state: Literal["working", "done", "failed", "unknown"] = "working"
         self._socket = agents[0].copy.folder / IMAGE_SOCKET
         self._listener: socket.socket | None = None
         if snapshot is None and not request.check:
@@ -64,7 +65,7 @@ class Job:
         """How far it is."""
         error = self._error
         return RestoreReply(
-            state="failed" if error else "done" if self._ended else "working",
+            state=self._state,
             done=min(self._writer.done, self._total),
             total=self._total,
             changed=sum(self._writer.changed),
@@ -80,6 +81,10 @@ class Job:
         try:
             async with contextlib.AsyncExitStack() as stack:
                 await (self._check() if self.request.check else self._restore(stack))
+            self._state = "done"
+        except asyncio.CancelledError:
+            self._state = "unknown"
+            raise
         except HoldfastError as error:
             self._fail(error)
         except OSError as error:
@@ -87,7 +92,6 @@ class Job:
             place = f"the restore on {self._agents[0].copy.node}"
             self._fail(HoldfastError(problem, place=place, cure="see `holdfast volume status`"))
         finally:
-            self._ended = True
             if self._listener is not None:
                 self._listener.close()
 
@@ -111,7 +115,7 @@ class Job:
                 raise HoldfastError("it has been replaced by another", place=place, cure=cure)
             names = [one.name for one in image.manifest.volumes]
             for piece in image.pieces:
-                if self._ended:
+                if self._state != "working":
                     raise ConnectionAbortedError("it was cancelled")
                 yield names.index(piece.volume), piece.offset, piece.data
 
@@ -177,7 +181,7 @@ class Job:
         agent.reports.publish(agent.volume, data, self._cause)
 
     def _fail(self, error: HoldfastError) -> None:
-        self._error = error
+        self._state, self._error = "failed", error
         for agent in self._marked:
             if (record := agent.record) is not None and record.restoring is not None:
                 data = VolumeRestoreFailed(

@@ -7,8 +7,6 @@ from typing import Any
 
 from holdfast.errors import HoldfastError
 from holdfast.local.stopping import end
-from holdfast.local.volume_image.folder import open_image
-from holdfast.local.volume_image.image import encode
 from holdfast.service import Runtime
 from holdfast.storage_replication.shell.replicated.agent import Agent
 from holdfast.storage_replication.shell.reports import Cause
@@ -34,7 +32,7 @@ class Restores:
         """A refusal is a reply, not an exception."""
         try:
             if isinstance(request, RestoreQuestion):
-                return await self._answer(request)
+                return self._answer(request)
             async with self._beginning:
                 return await self._begin(request)
         except HoldfastError as error:
@@ -51,10 +49,7 @@ class Restores:
                 return replace(pulse, restore=replace(pulse.restore, progress=progress))
         return pulse
 
-    async def _answer(self, question: RestoreQuestion) -> RestoreReply:
-        if question.snapshot:
-            folder = await self._find(question.group, question.snapshot)
-            return RestoreReply(state="done", manifest=await asyncio.to_thread(_manifest, folder))
+    def _answer(self, question: RestoreQuestion) -> RestoreReply:
         replies = (job.reply() for job, _ in self._jobs.values() if job.request.id == question.id)
         return next(replies, RestoreReply(state="unknown"))
 
@@ -68,7 +63,7 @@ class Restores:
         snapshot = await self._find(request.group, request.snapshot) if request.snapshot else None
         key = (request.group, request.check)
         if key in self._jobs:
-            await end(self._jobs.pop(key)[1])
+            await end(self._jobs[key][1])
         job = Job(request, agents, snapshot, Cause(event, event))
         self._jobs[key] = (job, self._spawn(job.run(), f"restore of {request.group}"))
         return job.reply()
@@ -80,8 +75,3 @@ class Restores:
             cure = "see `holdfast volume snapshot list`"
             raise HoldfastError(f"it has no snapshot {name} of {group}", place=rt.place, cure=cure)
         return folder
-
-
-def _manifest(folder: Path) -> bytes:
-    with open_image(folder) as image:
-        return encode(image.manifest)
