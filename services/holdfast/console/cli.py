@@ -186,6 +186,10 @@ _GROUPS = {
                 "holdfast.console.commands.volume_export:export",
                 "Write a group's volumes to a file or a pipe, for a backup.",
             ),
+            "restore": (
+                "holdfast.console.commands.volume_restore:restore",
+                "Replace a group's volumes by a snapshot or an exported image.",
+            ),
             "fallback": ("holdfast.console.commands.volume:fallback", "Undo an unfinished resync."),
         },
     ),

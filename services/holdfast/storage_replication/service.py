@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 from collections.abc import Callable, Coroutine
+from functools import cached_property
 from typing import TYPE_CHECKING, Any
 
 from holdfast import clock
@@ -28,13 +29,16 @@ from holdfast.storage_replication.shell.shared_records import SharedRecords
 from holdfast.storage_replication.shell.shared_volume import SharedVolumeAgent
 from holdfast.structs import replace
 from holdfast.wire import Acknowledged, MonitorPulse, VolumeOrder
+from holdfast.wire.images import ImageAnswer, ImageRequest, SnapshotsReply
 from holdfast.wire.restores import RestoreReply, RestoreRequest
 from holdfast.wire.views import ViewRequest, ViewsReply
 from holdfast.wire.volumes import NodeLease, ResizeVolume, VolumeAnswer, VolumePulse, VolumeRequest
 
 if TYPE_CHECKING:
     from holdfast.storage_replication.shell.restore.requests import Restores
+    from holdfast.storage_replication.shell.snapshots.keeper import Keeper
 
+AdminRequest = VolumeRequest | ViewRequest | ImageRequest | RestoreRequest
 AWAITED_FOR = 10.0
 """Seconds after which recovery has long asked again, and waits for that answer instead."""
 
@@ -96,10 +100,12 @@ class Storage:
         """Work until stopping."""
         rt = self._rt
         self._run(self._pulses(), "pulses")
+        if self._replicated.agents:
+            self._run(self._keeper.sweep(), "unfinished snapshots")
         try:
             await rt.bus.serve(self._subject, VolumeOrder | NodeLease | ViewRequest, self._ordered)
             admin = subjects.storage_admin(rt.place)
-            await rt.bus.serve(admin, VolumeRequest | ViewRequest | RestoreRequest, self._asked, Gate(rt))
+            await rt.bus.serve(admin, AdminRequest, self._asked, Gate(rt))
             await self._keep(list(self._replicated.agents))
             rt.reconfigured = self._reconfigured
             self._reconfigured()
@@ -162,7 +168,17 @@ class Storage:
     def _known(self) -> set[str]:
         return {*self._shared_volumes, *self._drbd, *self._replicated.agents}
 
-    async def _asked(self, request: VolumeRequest | ViewRequest | RestoreRequest) -> VolumeAnswer | ViewsReply | RestoreReply:
+    @cached_property
+    def _keeper(self) -> "Keeper":
+        from holdfast.storage_replication.shell.snapshots.keeper import Keeper
+
+        return Keeper(self._rt, self._views.carry_out, self._replicated.pulses)
+
+    async def _asked(
+        self, request: AdminRequest
+    ) -> VolumeAnswer | ViewsReply | SnapshotsReply | ImageAnswer | RestoreReply:
+        if isinstance(request, ImageRequest):
+            return await self._keeper.asked(request)
         if isinstance(request, RestoreRequest):
             return await self._restorer().asked(request)
         if isinstance(request, ViewRequest):

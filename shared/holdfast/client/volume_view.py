@@ -6,7 +6,15 @@ from rich.markup import escape
 
 from holdfast.client.tables import Table
 from holdfast.events.sentences.words import number
-from holdfast.wire.volumes import Comparing, MemberPulse, RestorePulse, VolumePulse, VolumeStatus, restore_of, split_brain
+from holdfast.wire.volumes import (
+    Comparing,
+    MemberPulse,
+    RestorePulse,
+    VolumePulse,
+    VolumeStatus,
+    restore_of,
+    split_brain,
+)
 
 _OWNED = {"san": "only this node may write", "nas": "mounted here"}
 """The drivers that have one copy for all nodes, and what its owner has of it."""
@@ -139,7 +147,9 @@ def restores(statuses: list[VolumeStatus]) -> dict[str, RestorePulse]:
     """The unfinished restores, by volume."""
     found = {}
     for volume in sorted({one.pulse.volume for one in statuses if one.pulse.restore}):
-        heard = {one.node: one.pulse for one in statuses if one.heard and one.pulse.volume == volume}
+        heard = {
+            one.node: one.pulse for one in statuses if one.heard and one.pulse.volume == volume
+        }
         if (restore := restore_of(heard)) is not None:
             found[volume] = restore
     return found

@@ -155,7 +155,9 @@ def obstacles(
     if any(one.affects_leases or risk(one, status) for one in restarts):
         yield from in_maintenance(status, absent)
     if any("storage_replication" in one.services for one in restarts):
-        for volume, restore in restores(status.volumes).items():  # an earlier version drops the mark
+        for volume, restore in restores(
+            status.volumes
+        ).items():  # an earlier version drops the mark
             cure = f"wait for its end; if it was interrupted, run `{restore.command}`"
             yield Problem(key=f"volumes.{volume}", problem="is being restored", cure=cure)
     for one in () if may_move else restarts:

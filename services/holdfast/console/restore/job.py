@@ -3,6 +3,7 @@
 import asyncio
 import socket
 from collections.abc import Callable
+from functools import partial
 from pathlib import Path
 
 from holdfast.bus import subjects
@@ -42,9 +43,8 @@ async def ask(bus: Bus, node: str, request: RestoreRequest) -> RestoreReply:
     if isinstance(reply, Refused):
         raise NotBegun(reply.reason, place=node, cure="use an operator's key")
     if reply.state == "failed":
-        raise (HoldfastError if reply.marked else NotBegun)(
-            reply.problem, place=node, cure=reply.cure
-        )
+        kind = HoldfastError if reply.marked else NotBegun
+        raise kind(reply.problem, place=node, cure=reply.cure)
     if reply.state == "unknown":
         problem = "its storage service has restarted, or another restore has replaced this one"
         raise HoldfastError(problem, place=node, cure="see `holdfast status`")
@@ -56,7 +56,7 @@ async def carry_out(
 ) -> RestoreReply:
     """To its end. `image`: what to send to the node. Raises HoldfastError."""
     reply = await ask(bus, node, request)
-    sending = in_thread(lambda path=reply.socket: _send(*image, path)) if image else None
+    sending = in_thread(partial(_send, *image, reply.socket)) if image else None
     question = RestoreQuestion(id=request.id)
     heard_at = moved_at = monotonic()
     title = "verifying" if request.check else f"restoring {request.group}"

@@ -45,12 +45,19 @@ class Plan:
 
 def stop_reason(group: GroupStatus) -> str:
     """The reason of the stop is the only note that the group is to run again."""
-    return f"for a restore; it ran on {group.owner}" if group.owner else "for a restore"
+    if stays_stopped(group):
+        return ""
+    return f"for a restore; it ran on {node}" if (node := ran_on(group)) else "for a restore"
 
 
 def stopped_for_a_restore(group: GroupStatus) -> bool:
     """Whether a restore has stopped the group, and nobody has started it since."""
     return group.stopped_by_operator and bool(_STOPPED_FOR_IT.search(group.reason))
+
+
+def stays_stopped(group: GroupStatus) -> bool:
+    """Whether an operator or the cluster file has stopped the group for another reason."""
+    return group.stopped_by_operator and not stopped_for_a_restore(group)
 
 
 def ran_on(group: GroupStatus) -> str | None:
@@ -135,7 +142,7 @@ def lines(plan: Plan, cluster: str, keep: str | None) -> Iterator[str]:
     """The plan for people."""
     manifest, group = plan.manifest, plan.group
     when = local_time(manifest.cut_at.isoformat())
-    yield f"The image is sound: group {manifest.group} of cluster {manifest.cluster}, cut at {when}."
+    yield f"The image is sound: group {manifest.group} of cluster {manifest.cluster}, at {when}."
     if (manifest.cluster, manifest.group) != (cluster, group.group):
         yield f"It is restored into another one: group {group.group} of cluster {cluster}."
     if group.owner:
@@ -147,13 +154,13 @@ def lines(plan: Plan, cluster: str, keep: str | None) -> Iterator[str]:
     for copy, source in zip(plan.copies, manifest.volumes, strict=True):
         rest = copy.size - source.size
         more = f", and zeroes in the last {size(rest)}" if rest > 0 else ""
-        yield f"- {plan.node} gives volume {copy.volume} the {size(source.size)} of the image{more}."
+        yield f"- {plan.node} writes the image's {size(source.size)} to volume {copy.volume}{more}."
     yield f"- All present content is lost, with everything that was written since {when}."
     for name in plan.untouched:
         yield f"- Volume {name} is not in the image, and keeps its present content."
     for node in plan.away:
         yield f"- The copy on {node} is away or behind. Nothing starts there before its resync."
-    if group.stopped_by_operator and not stopped_for_a_restore(group):
+    if stays_stopped(group):
         yield f"- Group {group.group} stays stopped."
     else:
         yield f"- Group {group.group} is started on {ran_on(group) or 'the best node'}."

@@ -1,0 +1,94 @@
+"""`holdfast volume restore`: give a group's volumes the content of a snapshot or an export."""
+
+import asyncio
+import re
+import sys
+from datetime import UTC, datetime
+from pathlib import Path
+from typing import Annotated
+
+from cyclopts import Parameter
+
+from holdfast.client.arguments import Timeout
+from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.terminal import Console
+from holdfast.console.commands.config_apply import confirmed
+from holdfast.console.restore import plan as plans
+from holdfast.console.restore.steps import Steps
+from holdfast.errors import HoldfastError
+
+
+async def restore(
+    group: str,
+    /,
+    *,
+    snapshot: str | None = None,
+    file: Annotated[Path | None, Parameter(name="--from", allow_leading_hyphen=True)] = None,
+    on: str | None = None,
+    keep: str | None = None,
+    dry_run: bool = False,
+    yes: Annotated[bool, Parameter(name=["--yes", "-y"])] = False,
+    timeout: Timeout = 120.0,
+    which: Which = DEFAULT_CLUSTER,
+) -> int:
+    """Replace the content of a group's volumes by a snapshot or an exported image.
+
+    It verifies the image, shows a plan, and asks you to confirm. It stops the group, and starts it
+    again afterwards. If the command is interrupted, run it again: nothing starts on the volumes
+    until then. Exit code 0: restored; 1: declined, or restored but the group did not start;
+    2: refused or failed.
+
+    Parameters
+    ----------
+    group
+        The group, or one of its volumes.
+    snapshot
+        The name of a snapshot of that group.
+    file
+        A file of `holdfast volume export`, or a folder into which one was unpacked. Run the command
+        as root on a node that has a copy.
+    on
+        The node that writes, if several have that snapshot.
+    keep
+        First keep the present state as a snapshot of this name: default ask, or with --yes none.
+    dry_run
+        Verify the image and show the plan, and change nothing.
+    yes
+        Do not ask.
+    timeout
+        How long to wait for the group's stop and start: seconds, or a duration such as 2m.
+    """
+    _check(snapshot, file, keep, asks=not (yes or dry_run))
+    console = Console(highlight=False, markup=False, soft_wrap=True)
+    where = which.find()
+    bus = await where.connect()
+    try:
+        steps = Steps(bus, console, snapshot=snapshot, file=file, timeout=timeout)
+        plan = await steps.prepare(where.cluster, group, on)
+        keep = steps.to_keep(plan, keep)
+        console.print("\n".join(plans.lines(plan, where.cluster.cluster.name, keep)))
+        if dry_run or not (yes or await asyncio.to_thread(confirmed, console, "Restore it?")):
+            console.print("nothing is changed")
+            return 0 if dry_run else 1
+        offer = "Keep the present state as a snapshot first?"
+        offers = not (yes or keep or plan.unfinished)
+        if offers and await asyncio.to_thread(confirmed, console, offer):
+            keep = f"before-restore-{datetime.now(UTC):%Y%m%dT%H%M%SZ}"
+        return 0 if await steps.carry_out(plan, keep) else 1
+    finally:
+        await bus.close()
+
+
+def _check(snapshot: str | None, file: Path | None, keep: str | None, *, asks: bool) -> None:
+    if (snapshot is None) == (file is None):
+        cure = "give either --snapshot NAME or --from FILE"
+        raise HoldfastError("it needs one image", place="volume restore", cure=cure)
+    if file and (str(file) == "-" or (file.exists() and not (file.is_file() or file.is_dir()))):
+        problem = "a stream cannot be verified before it is written"
+        raise HoldfastError(problem, place=f"--from {file}", cure="save it in a file first")
+    if keep is not None and not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_-]{0,63}", keep):
+        cure = "use at most 64 letters, digits, `-` and `_`, and begin with a letter or digit"
+        raise HoldfastError("this is no name for a snapshot", place=f"--keep {keep!r}", cure=cure)
+    if asks and not sys.stdin.isatty():
+        cure = "look at --dry-run, then give --yes"
+        raise HoldfastError("it is not a terminal", place="standard input", cure=cure)
