@@ -7,6 +7,7 @@ from typing import Any, Literal
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import BusError
+from holdfast.bus.requests import Gate
 from holdfast.checks import names
 from holdfast.clock import monotonic
 from holdfast.config.check import longest_watchdog
@@ -36,6 +37,7 @@ from holdfast.recovery.shell.lifecycle import Booting, Leaving
 from holdfast.recovery.shell.maintenance import Maintenance
 from holdfast.recovery.shell.readiness import settings
 from holdfast.recovery.shell.readiness.survey import Surveyor
+from holdfast.recovery.shell.rehearsals.manager import Rehearsals
 from holdfast.recovery.shell.releases import Releases
 from holdfast.recovery.shell.reporter import Reporter
 from holdfast.recovery.shell.roles import Roles
@@ -54,6 +56,7 @@ from holdfast.wire import (
 from holdfast.wire.comparisons import Compared, Describe
 from holdfast.wire.message import Message
 from holdfast.wire.observations import MONITOR_WITHIN, ObservationsReply, ObservationsRequest
+from holdfast.wire.rehearsals import FollowRequest, RehearsalTurn, RehearseRequest
 from holdfast.wire.surveys import Survey, Surveyed
 from holdfast.workloads.deadman import DeadMan
 from holdfast.workloads.launcher import forbid_vfork
@@ -171,6 +174,13 @@ class Recovery:
         self._roles = Roles(rt, self._actors, self._lease, self._emitter)
         self._surveyor = Surveyor(Host(rt.place, rt.boot))
         self._releases = Releases(lambda: rt.cluster, rt.place, self._groups.dropped)
+        self._rehearsals = Rehearsals(
+            rt,
+            self._actors,
+            self._emitter,
+            booting=self._reporter.booting,
+            leaving=self._reporter.leaving,
+        )
         rt.reconfigured = self._reconfigured
         self._dead_man.start()
         self._ancestry.start()
@@ -179,6 +189,7 @@ class Recovery:
         """Work until stopping."""
         self._rt.paths.start(self._rt.spawn)
         self._groups.run()
+        self._rehearsals.resume()
         self._rt.before_stopping = self._leaving.before_exit
         lease = self._rt.spawn(self._lease.run(), "lease")
         await self._booting.poll()  # before the first pulse and the first order
@@ -195,6 +206,7 @@ class Recovery:
             self._rt.spawn(names.keep_known(lambda: self._rt.cluster, self._rt.place), "names"),
         ]
         await self._rt.stopping.wait()
+        await self._rehearsals.end()
         await self._groups.end()
         await end(*tasks)
         if self._leaving.reason and not self._owns():
@@ -211,9 +223,14 @@ class Recovery:
         await self._rt.bus.ready.wait()
         await self._rt.bus.subscribe(subjects.pulse(self._rt.place), Pulse, self._on_pulse)
         requests = Order | Suspend | PreflightRequest | Survey | ObservationsRequest
-        await self._rt.bus.serve(self._subject, requests | Describe | Compared, self._on_any)
+        background = Describe | Compared | RehearsalTurn
+        await self._rt.bus.serve(self._subject, requests | background, self._on_any)
+        admin, asked = subjects.recovery_admin(self._rt.place), RehearseRequest | FollowRequest
+        await self._rt.bus.serve(admin, asked, self._rehearsals.serve, Gate(self._rt))
 
     async def _on_any(self, request: Any) -> Message | None:
+        if isinstance(request, RehearsalTurn):
+            return self._rehearsals.take_turn(request)
         if not isinstance(request, Describe | Compared):
             return await self._on_request(request)
         actor = self._actors.get(request.group)
@@ -249,6 +266,7 @@ class Recovery:
         if isinstance(order, PreflightRequest):
             asked = self._actors.get(order.group) if order.boot == self._rt.boot else None
             return await asked.preflight(order) if asked is not None else None
+        await self._rehearsals.make_way(order)
         if order.group not in self._actors:
             await self._rt.catch_up()  # who leads has a new cluster file a moment before
         current = self._groups.renewed(order.group)
@@ -302,6 +320,7 @@ class Recovery:
         self._groups.reconfigured()
         self._releases.reconfigured()
         self._roles.reconfigured()
+        self._rehearsals.changed()
         self._reporter.changed.set()
 
     def _group_changed(self) -> None:
@@ -312,6 +331,7 @@ class Recovery:
         self._leaving.group_changed()
         self._reporter.group_changed()
         self._roles.changed()
+        self._rehearsals.changed()
 
     def _lease_polled(self, valid_until: float) -> None:
         now = monotonic()
@@ -334,6 +354,7 @@ class Recovery:
         if pulse.service == "monitor":
             self._reporter.turns.heard_other(monotonic())
         self._reconnections.monitored(pulse)
+        self._rehearsals.heard(pulse.signals)
         recent = {n: one for n, one in self._pulses.items() if pulse.now - one.now < PULSE_LASTS}
         self._pulses = recent | {pulse.service: pulse}
         signals = tuple(signal for one in self._pulses.values() for signal in one.signals)

@@ -36,6 +36,7 @@ from holdfast.failover_decider.core.placement.placement import alive, failed_sta
 from holdfast.failover_decider.core.state import NodeView, State
 from holdfast.failover_decider.inputs.codec import Snapshot, pack
 from holdfast.failover_decider.shell.comparisons import Comparisons
+from holdfast.failover_decider.shell.rehearsals import offer_turns
 from holdfast.failover_decider.shell.configurations import Configurations
 from holdfast.failover_decider.shell.voter import Voter
 from holdfast.failover_decider.status.reply import status
@@ -252,6 +253,7 @@ class Admin:
         gate = Gate(self._rt, self._addressed)
         await self._rt.bus.serve(subjects.admin("decider"), AdminRequest, self.asked, gate)
         self._rt.spawn(self._comparisons.run(), "comparisons")
+        self._rt.spawn(offer_turns(self._rt.bus, self._state), "turns for rehearsals")
 
     def _addressed(self, request: AdminRequest) -> bool:
         if isinstance(request, SnapshotRequest | PlaceRequest):

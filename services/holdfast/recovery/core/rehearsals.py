@@ -3,7 +3,7 @@
 Times are seconds since 1970, because a schedule outlasts reboots.
 """
 
-from collections.abc import Mapping
+from collections.abc import Iterable, Mapping
 
 import msgspec
 
@@ -11,7 +11,7 @@ from holdfast.config.rehearsing import calm_time
 from holdfast.recovery.core.state import Phase
 from holdfast.structs import replace
 from holdfast.timing import backoff
-from holdfast.wire import Order
+from holdfast.wire import Order, SignalSummary
 from holdfast.wire.rehearsals import Result, Standing
 
 DAY = 86_400.0
@@ -73,6 +73,15 @@ def preempted_by(order: Order, group: str, boot: str, now: float) -> str:
     if order.group == group or order.action == "start":
         return f"{order.node} was ordered to {order.action} {order.group}"
     return ""
+
+
+def disturbs(signals: Iterable[SignalSummary], began: float) -> str:
+    """Why a rehearsal must end for a resource of this node that it may have slowed down.
+
+    `signals` are those of the node's own pulses. `began` is monotonic.
+    """
+    new = (one for one in signals if one.entity.startswith("resource/") and one.since >= began)
+    return next((f"{one.entity} became {one.state} on {one.node} meanwhile" for one in new), "")
 
 
 def is_due(history: History, every: float, now: float, up_for: float) -> bool:
