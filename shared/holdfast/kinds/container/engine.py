@@ -14,7 +14,7 @@ import msgspec
 from holdfast.http_client import NoAnswer
 from holdfast.kinds.base import Unable
 from holdfast.kinds.container.connection import Refused, Unsure, call, opened
-from holdfast.kinds.container.models import PROJECT, Container, Image, Volume, last_line
+from holdfast.kinds.container.models import PROJECT, Container, Image, Volume, last_line, log_lines
 
 SOCKETS = ("/run/docker.sock", "/var/run/docker.sock", "/run/podman/podman.sock")
 ANSWER_WITHIN = 10.0
@@ -147,9 +147,12 @@ class Engine:
     async def changes_policies(self) -> bool:
         """Whether `never_restart` has an effect: podman has learned it with 5.1."""
         body = _read(await self._call("GET", "/version"), dict[str, Any])
-        podman = any("Podman" in one.get("Name", "") for one in body.get("Components") or [])
         version = [int(part) for part in re.findall(r"[0-9]+", body.get("Version", ""))]
-        return not podman or version >= [5, 1]
+        return not _is_podman(body) or version >= [5, 1]
+
+    async def is_podman(self) -> bool:
+        """Whether podman answers at the socket."""
+        return _is_podman(await self.described("/version"))
 
     async def execute(self, one: str, command: list[str]) -> int | None:
         """Run a program within it to its end; its exit code. The caller limits the time."""
@@ -171,13 +174,38 @@ class Engine:
 
     async def last_output(self, one: str) -> str:
         """The last line that it wrote; "" if its log cannot be read."""
+        return last_line(await self._log(one, 5))
+
+    async def output(self, one: str, lines: int) -> list[str]:
+        """The last lines that a container wrote; none if its log cannot be read."""
+        return log_lines(await self._log(one, lines))
+
+    async def _log(self, one: str, lines: int) -> bytes:
         try:
-            body = await self._call(
-                "GET", f"/containers/{quote(one)}/logs", stdout=1, stderr=1, tail=5
-            )
+            path = f"/containers/{quote(one)}/logs"
+            return await self._call("GET", path, stdout=1, stderr=1, tail=lines)
         except (Refused, Unsure):
-            return ""
-        return last_line(body)
+            return b""
+
+    async def described(self, path: str) -> dict[str, Any]:
+        """All that the engine says at a path of its API, such as `/info`."""
+        found: dict[str, Any] = _read(await self._call("GET", quote(path)), dict[str, Any])
+        return found
+
+    async def create_volume(self, body: dict[str, Any]) -> None:
+        """Make a volume, unless one has that name."""
+        await self._call("POST", "/volumes/create", body)
+
+    async def discard(self, label: str) -> None:
+        """Remove all containers with a label in the order of their names, with their anonymous
+        volumes, and then all volumes with the label."""
+        filters = msgspec.json.encode({"label": [label]}).decode()
+        listed = await self._call("GET", "/containers/json", all=1, filters=filters)
+        for one in sorted(_read(listed, list[dict[str, Any]]), key=_names):
+            await self._call("DELETE", f"/containers/{one['Id']}", force=1, v=1)
+        volumes = _read(await self._call("GET", "/volumes", filters=filters), dict[str, Any])
+        for one in volumes.get("Volumes") or []:
+            await self._call("DELETE", f"/volumes/{quote(one['Name'])}")
 
     @asynccontextmanager
     async def events(self, filters: dict[str, list[str]]) -> AsyncIterator["EventStream"]:
@@ -253,6 +281,10 @@ async def _in_time(socket: str, seconds: float) -> AsyncIterator[None]:
         raise Unsure(
             f"the container engine at {socket} did not answer within {seconds:g} s: does it hang?"
         ) from error
+
+
+def _is_podman(version: dict[str, Any]) -> bool:
+    return any("Podman" in one.get("Name", "") for one in version.get("Components") or [])
 
 
 def _names(listed: dict[str, Any]) -> list[str]:

@@ -175,6 +175,11 @@ class Image(_Model):
 
 
 def last_line(log: bytes) -> str:
+    """The last of `log_lines`; "" if there is none. Pure."""
+    return "".join(log_lines(log)[-1:])
+
+
+def log_lines(log: bytes) -> list[str]:
     """Of a log as the API sends it: frames with a header of 8 bytes, or plain text. Pure."""
     text = bytearray()
     at = 0
@@ -184,5 +189,4 @@ def last_line(log: bytes) -> str:
         at += 8 + size
     text += log[at:]
     lines = [line.strip() for line in text.decode(errors="replace").splitlines()]
-    last = next((line for line in reversed(lines) if line), "")
-    return re.sub(r"[^\x20-\x7e\xa0-\uffff]", "", last)[:300]
+    return [re.sub(r"[^\x20-\x7e\xa0-\uffff]", "", line)[:300] for line in lines if line]
