@@ -244,7 +244,7 @@ class _Cloning:
         await self._engine.create(name, clones.holder(original, self._base, command, mounts))
         await self._engine.start(name)
         if original.network_mode == "host":
-            while not _same_file(await self._namespace(name), stage.network):
+            while not _same_file(await self._namespace(name), stage.network):  # noqa: ASYNC110
                 await asyncio.sleep(POLL_AGAIN)
             return
         # The pid is looked up again, so the descriptor is known not to be another process's.
