@@ -26,7 +26,9 @@ def test_no_crash_breaks_a_promise() -> None:
                  "FallbackLost", "memory lost", "joined", "move", "grown", "verify",
                  "bad sectors", "removed", "left under way",
                  "early flush", "flush behind another", "sole answer",
-                 "host restored", "data restored", "RangeRecovered"):  # fmt: skip
+                 "host restored", "data restored", "RangeRecovered",
+                 "view", "view with a hold", "view refused", "view broken",
+                 "view read after a change"):  # fmt: skip
         assert figures[what] > SEEDS / 50, what
     assert figures["added"] > SEEDS / 100
     for what in ("repair", "repair interrupted", "repair ended", "undo"):

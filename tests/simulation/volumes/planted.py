@@ -8,6 +8,7 @@ import msgspec
 from msgspec.structs import replace
 
 from holdfast.storage_replication.core import transitions
+from holdfast.storage_replication.core import views as view_rules
 from holdfast.storage_replication.disk import superblock as superblocks
 from holdfast.storage_replication.disk.activity import ActivityLog
 from holdfast.storage_replication.disk.bitmap import Bitmap
@@ -26,8 +27,9 @@ from holdfast.storage_replication.engine.repair import Repair
 from holdfast.storage_replication.engine.replies import UnacknowledgedWrites
 from holdfast.storage_replication.engine.resync import Resync
 from holdfast.storage_replication.engine.stream import AT_ONCE, Stream, Watch
+from holdfast.storage_replication.engine.view import View, ViewedFile
 from holdfast.volumes import VolumeRecord
-from tests.simulation.volumes import machine
+from tests.simulation.volumes import machine, views
 from tests.simulation.volumes.disks import SimStore
 from tests.simulation.volumes.wires import End
 
@@ -406,6 +408,51 @@ def interrupted_repair_taken_for_finished() -> Any:
     )
 
 
+def view_misses_a_zeroing() -> Any:
+    """Only writes save the old content."""
+    return patch.object(ViewedFile, "zero", lambda self, *range_: self.data.zero(*range_))
+
+
+def view_saves_the_first_chunk_only() -> Any:
+    """A write is taken to lie within one chunk."""
+    real = View.save
+    return patch.object(View, "save", lambda self, offset, length: real(self, offset, 1))
+
+
+def error_of_a_view_reaches_the_volume() -> Any:
+    """A chunk that cannot be saved fails the write."""
+
+    def failed(self: Any, error: Exception) -> None:
+        raise error
+
+    return patch.object(View, "_failed", failed)
+
+
+def broken_view_is_still_read() -> Any:
+    """It saves nothing any more, and its clients are not told."""
+    return patch.object(View, "_require_whole", lambda self: None)
+
+
+def replica_goes_on_during_a_cut() -> Any:
+    """It acknowledges writes while the group's other volumes are not cut yet."""
+    return patch.multiple(replica.Replica, hold=lambda self: None, release=lambda self: None)
+
+
+def primary_goes_on_during_a_cut() -> Any:
+    """The same, of a view on the primary."""
+    return patch.multiple(Primary, hold=lambda self: None, release=lambda self: None)
+
+
+def view_without_the_record() -> Any:
+    """A copy that takes itself for consistent is believed."""
+    return patch.object(view_rules, "refusal", lambda record, state, alone: "")
+
+
+def view_of_a_copy_that_caught_up_after_the_cut() -> Any:
+    """The record counts the copy again by the time that it is asked."""
+    return patch.object(views, "position", lambda role: (role, 0))
+
+
 BUGS: tuple[Bug, ...] = (
     acknowledged_before_the_replica_has_it,
     flush_of_the_primary_alone,
@@ -448,6 +495,14 @@ BUGS: tuple[Bug, ...] = (
     undo_overwrites_a_later_write,
     repair_before_its_save_is_durable,
     interrupted_repair_taken_for_finished,
+    view_misses_a_zeroing,
+    view_saves_the_first_chunk_only,
+    error_of_a_view_reaches_the_volume,
+    broken_view_is_still_read,
+    replica_goes_on_during_a_cut,
+    primary_goes_on_during_a_cut,
+    view_without_the_record,
+    view_of_a_copy_that_caught_up_after_the_cut,
 )
 
 FOUND_AT: dict[str, tuple[int, ...]] = {

@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from random import Random
 
 from holdfast.storage_replication.engine.replica import Replica
-from tests.simulation.volumes import repairs, snapshots
+from tests.simulation.volumes import repairs, snapshots, views
 from tests.simulation.volumes.disks import SECTOR
 from tests.simulation.volumes.history import Violation
 from tests.simulation.volumes.machine import Machine
@@ -16,6 +16,8 @@ from tests.simulation.volumes.world import World
 TROUBLE = 4.0
 REPAIRS = 10
 """Every so many seeds tell the story of a repair."""
+VIEWS = 4
+"""Every so many have views."""
 
 
 @dataclass
@@ -49,6 +51,8 @@ def _play(world: World, seed: int) -> None:
     _switches(world, Random(f"{seed} switches"))
     _worn(world, Random(f"{seed} worn"))
     snapshots.plan(world, Random(f"{seed} snapshots"), TROUBLE)
+    if seed % VIEWS == 2:
+        views.plan(world, Random(f"{seed} views"), TROUBLE)
     world.loop.run(TROUBLE)
     world.client.busy = False
     settle(world)

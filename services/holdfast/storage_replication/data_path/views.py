@@ -41,8 +41,9 @@ def _refused(problem: str, cure: str = "try again") -> ViewRefused:
     return ViewRefused(problem, place="view", cure=cure)
 
 
-def _position(node: Node) -> tuple[object, int]:
-    return node.role, node.role.links if isinstance(node.role, Replica) else 0
+def position(role: Primary | Replica | None) -> tuple[object, int]:
+    """Changes with the role, and with a replica's connection to its primary."""
+    return role, role.links if isinstance(role, Replica) else 0
 
 
 class OpenView:
@@ -89,7 +90,7 @@ class OpenView:
         if view is None or self._cut_at or view.size != self._node.disk.superblock.size:
             raise _refused("the volume has changed meanwhile")
         self._file.cut(view)
-        self._position, self._cut_at = _position(self._node), clock.wall_time()
+        self._position, self._cut_at = position(role), clock.wall_time()
         self._epoch = self._node.disk.superblock.epoch
         if hold:
             role.hold()
@@ -105,7 +106,7 @@ class OpenView:
     async def serve(self, volume: str) -> None:
         """Take clients."""
         view = self._view
-        if view is None or self._served or self._position != _position(self._node):
+        if view is None or self._served or self._position != position(self._node.role):
             raise _refused("the copy's primary has changed during the cut")
         served = ViewVolume(view, self._thread, lambda: self._file.uses)
         export = Export(name=volume, size=view.size, read_only=not self._order.writable)
