@@ -1,6 +1,7 @@
 """Starting and restarting a service in a guest. Only its checks say that the service works."""
 
 import asyncio
+from collections.abc import Awaitable, Callable
 
 from holdfast import checks, clock
 from holdfast.kinds.base import (
@@ -28,6 +29,7 @@ GRACE = 20.0
 service, and its agent falls silent only later."""
 OWN_SHARE = 0.95
 """The part of `start_timeout` after which a start ends by itself, in order to give its reason."""
+Check = Callable[[], Awaitable[str]]
 
 
 def make(config: GuestServiceResource, host: Host) -> "GuestServiceKind":
@@ -38,10 +40,19 @@ def make(config: GuestServiceResource, host: Host) -> "GuestServiceKind":
 
 
 class GuestServiceKind:
-    """`domain` is None for a service whose `vm` has left the cluster file."""
+    """`domain` is None for a service whose `vm` has left the cluster file.
 
-    def __init__(self, config: GuestServiceResource, domain: Domain | None, node: str) -> None:
-        self._config, self._domain, self._node = config, domain, node
+    `check` runs the checks elsewhere than on the host, and says why one has not passed.
+    """
+
+    def __init__(
+        self,
+        config: GuestServiceResource,
+        domain: Domain | None,
+        node: str,
+        check: Check | None = None,
+    ) -> None:
+        self._config, self._domain, self._node, self._check = config, domain, node, check
 
     async def start(self, action: RunAction) -> Running:
         """Wait for the guest, start or restart the service, and wait until its checks pass."""
@@ -50,7 +61,7 @@ class GuestServiceKind:
         setting = checks.Setting.of(
             self._config, action.group, action.resource, action.epoch, self._node
         )
-        start = _Start(self._config, self._domain, setting, action)
+        start = _Start(self._config, self._domain, setting, action, self._check)
         try:
             async with asyncio.timeout(OWN_SHARE * action.timeout):
                 await start.run()
@@ -79,9 +90,10 @@ class _Start:
         domain: Domain,
         setting: checks.Setting,
         action: RunAction,
+        elsewhere: Check | None,
     ) -> None:
         self._config, self._domain, self._setting, self._action = config, domain, setting, action
-        self._agent = Agent(domain)
+        self._agent, self._elsewhere = Agent(domain), elsewhere
         self._commands: managers.Commands | None = None
         self._asked = False
         """The guest's service manager has received the command."""
@@ -179,6 +191,9 @@ class _Start:
 
     async def _passes(self) -> bool:
         """A check that cannot tell counts as passed once nothing more can be asked of the guest."""
+        if self._elsewhere:
+            self._check = await self._elsewhere()
+            return not self._check
         done = self._asked or isinstance(self._obstacle, Refused)
         for name, check in checks.active(self._config).items():
             result = await checks.run(check, self._setting)

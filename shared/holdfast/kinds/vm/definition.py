@@ -13,9 +13,9 @@ from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.vm.virsh import Domain, virsh
 
 
-async def read(domain: Domain) -> Element:
+async def read(domain: Domain, *options: str) -> Element:
     """Its XML: as it runs, or else as it would start."""
-    return _parse(await domain.do("dumpxml"))
+    return _parse(await domain.do("dumpxml", *options))
 
 
 async def lacking(definition: Element) -> str:
@@ -30,9 +30,9 @@ async def lacking(definition: Element) -> str:
     return ""
 
 
-async def grant_sockets(definition: Element) -> None:
+async def grant_sockets(definition: Element, *others: str) -> None:
     """Give its NBD sockets to QEMU's user, as libvirt itself does with files and devices."""
-    sockets = _values(definition, "disk/source[@protocol='nbd']/host", "socket")
+    sockets = [*_values(definition, "disk/source[@protocol='nbd']/host", "socket"), *others]
     if not sockets:
         return
     label = definition.findtext("seclabel[@model='dac']/label")
