@@ -36,6 +36,7 @@ _NLM_F_REQUEST, _NLM_F_ACK, _NLM_F_DUMP_INTR = 0x1, 0x4, 0x10
 _NLM_F_REPLACE, _NLM_F_DUMP, _NLM_F_CREATE = 0x100, 0x300, 0x400
 _IFF_UP, _IFF_LOOPBACK, _IFF_NOARP, _IFF_LOWER_UP = 0x1, 0x8, 0x80, 0x10000
 _IFLA_ADDRESS, _IFLA_IFNAME, _IFLA_MASTER, _IFLA_LINKINFO, _IFLA_INFO_KIND = 1, 3, 10, 18, 1
+_IFLA_INFO_DATA, _VETH_INFO_PEER = 2, 1
 _IFLA_AF_SPEC, _IFLA_INET_CONF, _PROMOTE_SECONDARIES = 26, 1, 20
 _IFA_ADDRESS, _IFA_LOCAL, _IFA_CACHEINFO, _IFA_FLAGS, _IFA_RT_PRIORITY = 1, 2, 6, 8, 9
 _TYPE_MASK = 0x3FFF  # the two highest bits of an attribute's type are flags
@@ -158,6 +159,23 @@ def add_address(new: Address, *, deprecated: bool = False) -> None:
 def delete_address(index: int, address: Interface) -> None:
     """Take an address off an interface. Raises OSError."""
     _change(_RTM_DELADDR, 0, _address_body(index, address))
+
+
+def add_veth(name: str, peer: str) -> None:
+    """Make two interfaces that are connected to each other. Raises OSError."""
+
+    def named(text: str) -> bytes:
+        head = _IFINFO.pack(socket.AF_UNSPEC, 0, 0, 0, 0)
+        return head + _attribute(_IFLA_IFNAME, text.encode().ljust(16, b"\0"))
+
+    info = _attribute(_IFLA_INFO_KIND, b"veth")
+    info += _attribute(_IFLA_INFO_DATA, _attribute(_VETH_INFO_PEER, named(peer)))
+    _change(_RTM_NEWLINK, _NLM_F_CREATE, named(name) + _attribute(_IFLA_LINKINFO, info))
+
+
+def enable(index: int) -> None:
+    """Switch an interface on. Raises OSError."""
+    _change(_RTM_SETLINK, 0, _IFINFO.pack(socket.AF_UNSPEC, 0, index, _IFF_UP, _IFF_UP))
 
 
 def promote_secondaries(index: int) -> None:

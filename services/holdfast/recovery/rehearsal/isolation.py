@@ -1,0 +1,155 @@
+"""The sandbox's namespaces, and its process 1. They guard against accidents, not against attacks.
+
+Inside are the tree, a few harmless devices, a read-only view of the kernel's settings, and
+interfaces with the node's names and addresses that lead nowhere.
+"""
+
+import contextlib
+import os
+import resource
+import signal
+import sys
+from pathlib import Path
+from typing import NoReturn
+
+from holdfast.kinds.address.network import MARK
+from holdfast.local import netlink
+from holdfast.local.environment import clean_environment
+from holdfast.recovery.rehearsal import kernel, units
+from holdfast.recovery.rehearsal.plan import Cannot, Plan
+
+_DROPPED = {
+    "DAC_READ_SEARCH": 2,  # opens the host's files by handle; DAC_OVERRIDE covers the rest
+    "SYS_MODULE": 16,
+    "SYS_RAWIO": 17,
+    "SYS_PACCT": 20,
+    "SYS_BOOT": 22,
+    "SYS_RESOURCE": 24,  # lowers the score for the OOM killer
+    "SYS_TIME": 25,
+    "MKNOD": 27,
+    "AUDIT_CONTROL": 30,
+    "MAC_ADMIN": 33,
+    "SYSLOG": 34,
+    "WAKE_ALARM": 35,
+    "BLOCK_SUSPEND": 36,
+    "AUDIT_READ": 37,
+}
+_DEVICES = ("null", "zero", "full", "random", "urandom", "tty")
+_LINKS = {
+    "fd": "/proc/self/fd",
+    "stdin": "/proc/self/fd/0",
+    "stdout": "/proc/self/fd/1",
+    "stderr": "/proc/self/fd/2",
+    "ptmx": "pts/ptmx",
+}
+_READ_ONLY = ("sys", "sysrq-trigger", "irq", "bus", "fs", "acpi", "scsi", "mtrr")
+_SETTINGS = (
+    *("net/ipv4/ip_nonlocal_bind", "net/ipv6/ip_nonlocal_bind", "net/core/somaxconn"),
+    *("net/ipv4/ip_unprivileged_port_start", "net/ipv6/bindv6only"),
+    *("net/ipv6/conf/default/disable_ipv6", "net/ipv6/conf/lo/disable_ipv6"),
+    *("kernel/shmmax", "kernel/shmall", "kernel/shmmni", "kernel/sem"),
+)
+"""Those that decide whether a service starts, and that a new namespace does not inherit."""
+_PLAIN = kernel.NO_SUID | kernel.NO_DEVICES | kernel.NO_EXEC
+
+
+def enter(plan: Plan) -> None:
+    """For process 1 of a new PID namespace: leave the host. Raises Cannot, OSError."""
+    kernel.signal_at_parents_end(signal.SIGKILL)
+    links, addresses = netlink.links(), [*netlink.addresses(4), *netlink.addresses(6)]
+    settings = {}
+    for name in _SETTINGS:
+        with contextlib.suppress(OSError):
+            settings[name] = Path("/proc/sys", name).read_text()
+    kernel.unshare(
+        kernel.NEW_MOUNTS
+        | kernel.NEW_NETWORK
+        | kernel.NEW_IPC
+        | kernel.NEW_NAMES
+        | kernel.NEW_CGROUP
+    )
+    kernel.mount("", "/", flags=kernel.RECURSIVE | kernel.PRIVATE)
+    _mount_proc(plan.root / "proc", settings)
+    kernel.mount("sysfs", plan.root / "sys", "sysfs", _PLAIN | kernel.READ_ONLY)
+    kernel.mount("cgroup2", plan.root / "sys/fs/cgroup", "cgroup2", _PLAIN)
+    _mount_devices(plan)
+    _copy_network(plan, links, addresses)
+    kernel.change_root(plan.root)
+    kernel.mount("", "/", flags=kernel.RECURSIVE | kernel.SHARED)  # as systemd has it on a host
+    if plan.systemd:
+        units.prepare()
+    _raise_limits()
+    for number in _DROPPED.values():
+        kernel.drop_capability(number)
+
+
+def become_init(plan: Plan) -> NoReturn:
+    """Start the runner, which takes over standard input and output, and go on as process 1."""
+    if not os.fork():
+        os.execv(sys.executable, [sys.executable, "-I", "-m", __package__, "serve"])
+    null = os.open(os.devnull, os.O_RDWR)
+    for descriptor in (0, 1, 2):
+        os.dup2(null, descriptor)
+    if plan.systemd:
+        os.execve(units.program(), units.ARGUMENTS, {**clean_environment(), "container": "other"})
+    while True:
+        os.wait()
+
+
+def _mount_proc(proc: Path, settings: dict[str, str]) -> None:
+    kernel.mount("proc", proc, "proc", _PLAIN)
+    for name, value in settings.items():
+        with contextlib.suppress(OSError):
+            (proc / "sys" / name).write_text(value)
+    for path in filter(Path.exists, (proc / name for name in _READ_ONLY)):
+        kernel.make_read_only(path)
+
+
+def _mount_devices(plan: Plan) -> None:
+    dev = plan.root / "dev"
+    kernel.mount("tmpfs", dev, "tmpfs", kernel.NO_SUID, "mode=755,size=1m")
+    for name in filter(lambda name: Path("/dev", name).exists(), _DEVICES):
+        (dev / name).touch()
+        kernel.mount(f"/dev/{name}", dev / name, flags=kernel.BIND)
+    for name, target in _LINKS.items():
+        (dev / name).symlink_to(target)
+    for name, type, options in (
+        ("shm", "tmpfs", f"mode=1777,size={plan.room}"),
+        ("pts", "devpts", "newinstance,ptmxmode=666,mode=620,gid=5"),
+    ):
+        (dev / name).mkdir()
+        kernel.mount(type, dev / name, type, kernel.NO_SUID, options)
+
+
+def _copy_network(plan: Plan, links: list[netlink.Link], addresses: list[netlink.Address]) -> None:
+    """Each interface becomes one end of a veth pair: the module `dummy` adds one to the host."""
+    own = [one for one in addresses if one.metric != MARK and not one.address.ip.is_link_local]
+    used = {one.link for one in own}
+    copied = {one.index: one for one in links if one.index in used or one.name in plan.interfaces}
+    for link in filter(lambda link: not link.loopback, copied.values()):
+        try:
+            netlink.add_veth(link.name, f"nowhere{link.index}")
+        except OSError as error:
+            raise Cannot(
+                f"no interface can be made for the sandbox ({error.strerror})",
+                "see whether `modprobe veth` succeeds",
+            ) from error
+    inside = {one.name: one.index for one in netlink.links()}
+    down = {link.name for link in copied.values() if not link.up}
+    for name in inside.keys() - down:
+        if name == "lo" or name.startswith("nowhere") or name in {x.name for x in copied.values()}:
+            netlink.enable(inside[name])
+    for one in own:
+        with contextlib.suppress(PermissionError):  # IPv6 is off for new interfaces
+            flags = netlink.NO_DAD if one.address.version == 6 else 0
+            netlink.add_address(netlink.Address(inside[copied[one.link].name], one.address, flags))
+
+
+def _raise_limits() -> None:
+    """Without CAP_SYS_RESOURCE, a service could not raise its hard limits itself."""
+    most_files = int(Path("/proc/sys/fs/nr_open").read_text())
+    for name in ("NOFILE", "MEMLOCK", "NPROC", "MSGQUEUE", "SIGPENDING", "NICE", "RTPRIO", "CORE"):
+        which = getattr(resource, f"RLIMIT_{name}")
+        hard = most_files if name == "NOFILE" else resource.RLIM_INFINITY
+        with contextlib.suppress(ValueError, OSError):  # the node is a container itself
+            resource.setrlimit(which, (resource.getrlimit(which)[0], hard))

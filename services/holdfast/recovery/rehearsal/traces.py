@@ -1,0 +1,136 @@
+"""Finds out from the times of files what a rehearsed group has read, written and logged."""
+
+import contextlib
+import os
+import stat
+import time
+from collections import Counter, deque
+from collections.abc import Iterator
+from pathlib import Path
+
+from holdfast import clock
+from holdfast.local.mounts import within
+from holdfast.recovery.rehearsal import tree
+from holdfast.recovery.rehearsal.plan import Examination, Plan, Traces
+from holdfast.recovery.rehearsal.slice import Slice
+
+MOST_LINES, MOST_LOGS, TAIL = 20, 3, 8192
+SEARCH_WITHIN = 20.0
+_NO_DATA = (
+    *("/etc", "/usr", "/lib", "/tmp", "/var/tmp", "/var/log", "/var/cache", "/var/lock"),  # noqa: S108
+    *("/var/lib/systemd", "/var/lib/dbus"),
+)
+
+
+def use(asked: Examination) -> Traces:
+    """Which volumes were used, and where else data was written.
+
+    Use is reading or writing a file, holding one open, or changing a folder. Mounting is none,
+    nor is a look at a folder.
+    """
+    plan, deadline = asked.plan, clock.monotonic() + SEARCH_WITHIN
+    held, used = _open_devices(plan), dict[str, bool | None]()
+    for volume, point in _volumes(plan):
+        used[volume] = True
+        if os.stat(point).st_dev not in held:
+            try:
+                used[volume] = any(_touched(one, asked.since) for _, one in _walk(point, deadline))
+            except TimeoutError:
+                used[volume] = None
+    data = Counter[str]()
+    for path, _, about in _written(asked):
+        if not _is_log(path) and not path.endswith((".pid", ".lock", ".pyc")):
+            data[os.path.dirname(path)] += about.st_size
+    folders = [one for one in +data if not any(within(one, other) for other in _NO_DATA)]
+    largest = max(folders, key=data.__getitem__, default="")
+    return Traces(
+        used=used, elsewhere=min((up for up in folders if within(largest, up)), default="")
+    )
+
+
+def logs(asked: Examination) -> Traces:
+    """The end of the log files that were written last, on the node or on a volume."""
+    found = []
+    for path, copy, about in _written(asked):
+        if _is_log(path):
+            before = os.path.getsize(path) if os.path.isfile(path) else 0
+            emptied = before > about.st_size or before > tree.LARGE_LOG
+            found.append((about.st_mtime, path, copy, 0 if emptied else before))
+    with contextlib.suppress(OSError):
+        for _, point in _volumes(asked.plan):
+            for copy, about in _walk(point, clock.monotonic() + SEARCH_WITHIN / 4):
+                if stat.S_ISREG(about.st_mode) and about.st_mtime >= asked.since and _is_log(copy):
+                    found.append((about.st_mtime, copy.removeprefix(str(asked.plan.root)), copy, 0))
+    tails = [(path, tail(Path(copy), skipped)) for _, path, copy, skipped in sorted(found)]
+    shown = [[f"{path}:", *lines] for path, lines in tails if lines][-MOST_LOGS:]
+    return Traces(log=[line for lines in shown for line in lines])
+
+
+def tail(log: Path, skipped: int = 0) -> list[str]:
+    """Its last lines after `skipped` bytes; none if it is no text."""
+    try:
+        with log.open("rb") as file:
+            file.seek(max(skipped, os.fstat(file.fileno()).st_size - TAIL))
+            end = file.read(TAIL)
+    except OSError:
+        return []
+    lines = [] if b"\0" in end else end.decode(errors="replace").splitlines()
+    return [line for line in lines if line.strip()][-MOST_LINES:]
+
+
+def _is_log(path: str) -> bool:
+    return path.endswith((".log", ".err", "_log")) or within(path, "/var/log")
+
+
+def _volumes(plan: Plan) -> Iterator[tuple[str, Path]]:
+    for one in plan.mounts:
+        if one.filesystem and one.filesystem.volume:
+            yield one.filesystem.volume, plan.outside(one.filesystem.mountpoint)
+
+
+def _written(asked: Examination) -> Iterator[tuple[str, str, os.stat_result]]:
+    """Each file of the node that was written: its path, that of its copy, and the copy's state."""
+    for point, upper in tree.written(asked.plan):
+        for copy, about in _walk(upper, clock.monotonic() + SEARCH_WITHIN):
+            if stat.S_ISREG(about.st_mode) and about.st_mtime >= asked.since:
+                yield os.path.join(point, os.path.relpath(copy, upper)), copy, about
+
+
+def _touched(about: os.stat_result, since: float) -> bool:
+    # A time in the future was set by an owner whose clock is ahead.
+    times = [about.st_mtime, *([about.st_atime] if stat.S_ISREG(about.st_mode) else [])]
+    return any(since <= one <= time.time() for one in times)
+
+
+def _walk(top: Path, deadline: float) -> Iterator[tuple[str, os.stat_result]]:
+    """All of one file system below a folder, the upper levels first. Raises TimeoutError."""
+    first = os.lstat(top)
+    waiting = deque([str(top)])
+    yield str(top), first
+    while waiting:
+        for path, about in _entries(waiting.popleft()):
+            if clock.monotonic() > deadline:
+                raise TimeoutError
+            if about.st_dev == first.st_dev:
+                yield path, about
+                if stat.S_ISDIR(about.st_mode):
+                    waiting.append(path)
+
+
+def _entries(folder: str) -> Iterator[tuple[str, os.stat_result]]:
+    with contextlib.suppress(FileNotFoundError, NotADirectoryError), os.scandir(folder) as entries:
+        for entry in entries:
+            with contextlib.suppress(FileNotFoundError):
+                yield entry.path, entry.stat(follow_symlinks=False)
+
+
+def _open_devices(plan: Plan) -> set[int]:
+    """The file systems on which the rehearsal's processes have a regular file open."""
+    found = set()
+    for pid in Slice(plan.id).whole.pids():
+        with contextlib.suppress(OSError):
+            for link in Path(f"/proc/{pid}/fd").iterdir():
+                with contextlib.suppress(OSError):
+                    if stat.S_ISREG((about := link.stat()).st_mode):
+                        found.add(about.st_dev)
+    return found

@@ -1,0 +1,94 @@
+"""The sandbox's own systemd, which has the node's units but boots only its journal and D-Bus."""
+
+import asyncio
+import contextlib
+import os
+import shutil
+from pathlib import Path
+
+import msgspec
+
+from holdfast.local import programs
+
+TARGET = "holdfast-rehearsal.target"
+ARGUMENTS = ["systemd", "--system", f"--unit={TARGET}", "--log-target=journal", "--show-status=no"]
+RUNTIME = Path("/run/systemd/system")
+_FOLDERS = ("/etc", "/run", "/usr/local/lib", "/usr/lib", "/lib")
+_OF_THE_BOOT = (
+    *("sysinit", "basic", "sockets", "timers", "paths", "local-fs", "remote-fs", "swap"),
+    *("network", "network-pre", "network-online", "time-sync", "time-set", "cryptsetup"),
+    *("multi-user", "graphical", "default", "getty"),
+)
+_GENERATORS = ("fstab", "cryptsetup", "veritysetup", "integritysetup", "gpt-auto", "getty", "ssh")
+_FILES = {
+    f"system/{TARGET}": "[Unit]\nDefaultDependencies=no\n"
+    + "".join(
+        f"{key}=systemd-journald.service systemd-journald-dev-log.socket dbus.socket dbus.service\n"
+        for key in ("Wants", "After")
+    ),
+    "journald.conf.d/zz-holdfast.conf": "[Journal]\nStorage=volatile\nRuntimeMaxUse=16M\n"
+    "ReadKMsg=no\nForwardToSyslog=no\nMaxLevelStore=info\n",
+}
+_NOTICE = 5
+ASK_AGAIN = 0.05
+
+
+def program() -> str:
+    """systemd's path."""
+    return next(filter(os.path.exists, ("/usr/lib/systemd/systemd",)), "/lib/systemd/systemd")
+
+
+def prepare() -> None:
+    """Inside, before systemd starts: take all that a boot would start out of its targets."""
+    for folder in _FOLDERS:
+        for target in _OF_THE_BOOT:
+            for relation in ("wants", "requires"):
+                path = f"{folder}/systemd/system/{target}.target.{relation}"
+                shutil.rmtree(path, ignore_errors=True)
+    masks = RUNTIME.with_name("system-generators")
+    masks.mkdir(parents=True)
+    for name in _GENERATORS:
+        (masks / f"systemd-{name}-generator").symlink_to(os.devnull)
+    for name, text in _FILES.items():
+        (file := RUNTIME.parent / name).parent.mkdir(exist_ok=True)
+        file.write_text(text)
+
+
+async def booted() -> None:
+    """Return when systemd answers on D-Bus. The caller limits the time."""
+    from holdfast.kinds.base import ActionFailed
+    from holdfast.kinds.systemd.manager import manager
+
+    while True:
+        with contextlib.suppress(ActionFailed):
+            async with manager() as systemd:
+                if (await systemd.unit(TARGET)).up:
+                    return
+        await asyncio.sleep(ASK_AGAIN)
+
+
+async def invocations(name: str) -> dict[str, str]:
+    """Which start runs of each unit that must be up. Raises ActionFailed if one is not."""
+    from holdfast.kinds.base import ActionFailed
+    from holdfast.kinds.systemd import family
+    from holdfast.kinds.systemd.manager import manager
+
+    async with manager() as systemd:
+        needed = family.essential(await family.read(systemd, name))
+    if down := next((one for one in needed if not one.up), None):
+        raise ActionFailed(f"{down.name} is {down.describe()}")
+    return {one.name: one.invocation for one in needed}
+
+
+async def journal(within: float) -> list[str]:
+    """What the sandbox's services have logged, with systemd's own complaints."""
+    await programs.run(["journalctl", "--sync"], within / 2)
+    command = ["journalctl", "--quiet", "--all", "--output=json", "--lines=300"]
+    found = []
+    for line in (await programs.run(command, within / 2, merged=False)).output.splitlines():
+        entry = msgspec.json.decode(line)
+        text, unit = entry.get("MESSAGE"), str(entry.get("_SYSTEMD_UNIT"))
+        routine = entry.get("_PID") == "1" and int(entry.get("PRIORITY", 0)) > _NOTICE
+        if not routine and not unit.startswith(("systemd-journald.", "dbus")):
+            found.append(bytes(text).decode(errors="replace") if isinstance(text, list) else text)
+    return [line for text in found if text for line in text.splitlines()]

@@ -1,0 +1,67 @@
+"""The judgements and sentences of a rehearsal's result. Pure."""
+
+from collections.abc import Mapping, Sequence
+
+from holdfast import checks
+from holdfast.config.model import Resource, VolumeResource
+from holdfast.kinds.filesystem.section import FilesystemResource
+from holdfast.kinds.folders.section import FoldersResource
+from holdfast.recovery.rehearsal.plan import Cannot
+from holdfast.structs import replace
+from holdfast.wire.rehearsals import Result
+
+_READ_DATA = "add a check that makes the service read its data, or name such a command with --run"
+
+
+class Failed(Exception):
+    """The real start would fail too. Its text is in Holdfast's own words, unlike `detail`."""
+
+    def __init__(self, resource: str, reason: str, detail: str = "", cure: str = "") -> None:
+        super().__init__(reason)
+        self.resource, self.detail, self.cure = resource, detail, cure
+
+
+def is_storage(config: Resource) -> bool:
+    """Whether the sandbox has it from its start."""
+    return isinstance(config, VolumeResource | FilesystemResource | FoldersResource)
+
+
+def always_untried(resources: Mapping[str, Resource], others: Sequence[str]) -> list[str]:
+    """`others`: the groups that this one requires, or runs with."""
+    found = ["the real network", "fencing", "the stop of the group"]
+    found += [f"the group {name}" for name in others]
+    if not any(map(checks.active, resources.values())):
+        found.append("a request to the service: the group has no such check")
+    return found
+
+
+def judge_use(used: Mapping[str, bool | None], elsewhere: str, service: str) -> list[str]:
+    """What was not tried, if any volume was used. Raises Failed or Cannot otherwise.
+
+    `elsewhere`: the folder of the node to which data was written.
+    """
+    if any(used.values()):
+        return [f"the data on volume {name}" for name, one in used.items() if not one]
+    names = " or ".join(f"volume {name}" for name in used)
+    if None in used.values():
+        raise Cannot(f"{names} has too many files to tell whether one was used", _READ_DATA)
+    if elsewhere:
+        raise Failed(
+            service,
+            f"the service starts, but uses nothing on {names}: it writes to {elsewhere}",
+            cure="give the service the same data folder on this node as on the owner",
+        )
+    raise Cannot(f"the service starts, but uses nothing on {names}", _READ_DATA)
+
+
+def failure(error: Failed, log: list[str], cure: str, node: str, others: Sequence[str]) -> Result:
+    """A group that depends on others may have failed only because the sandbox lacks them."""
+    cure = cure or (
+        f"correct on {node} what the log names; `holdfast doctor` lists the files that differ"
+        " between nodes. Leave out what needs another machine with `rehearse_without`"
+    )
+    result = Result(outcome="failed", reason=str(error), cure=cure, detail=error.detail, log=log)
+    if others and error.resource and not error.cure:
+        reason = f"{error}, perhaps only because the sandbox lacks the group {others[0]}"
+        return replace(result, outcome="cannot", reason=reason)
+    return result

@@ -1,0 +1,91 @@
+"""Rehearsals of Debian's own units, on a machine with systemd."""
+
+import asyncio
+import pwd
+from pathlib import Path
+
+import pytest
+
+from holdfast.kinds.folders.moving import FILES, RECORD
+from holdfast.local import cgroup
+from holdfast.local.stopping import end
+from holdfast.recovery.rehearsal.slice import Slice
+from tests.support.standby import Standby, on_volume, sh
+from tests.support.waiting import until
+
+DATA = "/var/lib/postgresql/15/drill"
+SETTINGS = Path("/etc/postgresql/15/drill/conf.d/more.conf")
+QUERY = "cd /; runuser -u postgres -- psql -p 5444 -Atc 'select 6 * 7'"
+
+
+def unit(name, checks=""):
+    return f'resources.service = {{ kind = "systemd", unit = "{name}", checks = [{checks}] }}\n'
+
+
+@pytest.fixture
+def standby(tmp_path):
+    return Standby(tmp_path)
+
+
+async def test_postgresql_on_folders_with_other_ids(standby, tmp_path):
+    content, user = tmp_path / "content", pwd.getpwnam("postgres")
+    sh(f"""pg_createcluster -p 5444 15 drill -- --no-sync; systemctl daemon-reload
+        mkdir -p {content}/{FILES}{Path(DATA).parent}; mv {DATA} {content}/{FILES}{DATA}
+        chown -R 4242:{user.pw_gid} {content}/{FILES}{DATA}; echo moved >{content}/{RECORD}""")
+    standby.fill(content)
+    group = on_volume("/srv/store") + (
+        f'resources.folders = {{ kind = "folders", store = "/srv/store", paths = ["{DATA}"],'
+        " users = { postgres = 4242 } }\n"
+    )
+    group += unit("postgresql@15-drill", '{ kind = "postgresql", host = "localhost", port = 5444 }')
+    result = await standby.rehearse(group, QUERY)
+    assert result.outcome == "passed", result
+    assert result.ran.output == "42\n"
+    assert not Path(DATA).exists()
+    assert not Path("/etc/systemd/system/postgresql@15-drill.service.d").exists()
+
+    SETTINGS.write_text("shared_preload_libraries = 'absent'\n")
+    result = await standby.rehearse(group)
+    assert (result.outcome, result.reason) == ("failed", "service does not start"), result
+    assert 'could not access file "absent"' in "\n".join(result.log)
+
+
+async def test_nginx_passes_by_serving_a_page_although_its_log_is_huge(standby, tmp_path):
+    (content := tmp_path / "content").mkdir()
+    (content / "index.html").write_text("from the volume")
+    standby.fill(content)
+    sh("truncate -s 4G /var/log/nginx/access.log")
+    page = '{ kind = "http", url = "http://127.0.0.1/", contains = "from the volume" }'
+    result = await standby.rehearse(on_volume("/var/www/html") + unit("nginx", page))
+    assert result.outcome == "passed", result
+
+
+async def test_a_unit_that_systemd_keeps_restarting_fails(standby):
+    Path("/run/systemd/system/flaky.service").write_text(
+        "[Service]\nExecStart=/bin/sh -c 'echo out of luck; sleep 1; exit 1'\nRestart=always\n"
+    )
+    result = await standby.rehearse(unit("flaky"))
+    assert (result.outcome, result.reason) == ("failed", "service ends soon after its start")
+    assert "out of luck" in result.log
+
+
+async def test_a_unit_has_the_runs_limits_and_is_not_the_hosts(standby):
+    Path("/etc/systemd/system/idle.service").write_text(
+        "[Service]\nExecStart=/bin/sleep 4321\nOOMScoreAdjust=-900\nLimitNOFILE=8192\n"
+        "DynamicUser=yes\nPrivateDevices=yes\nStateDirectory=idle\n"
+    )
+    async with standby.prepared(unit("idle"), "sleep 100") as (run, perform):
+        performing = asyncio.create_task(perform)
+        await until(lambda: "run the command" in standby.steps or performing.done(), within=200)
+        assert not performing.done(), performing.result()
+        pid, whole = int(sh("pgrep -xf '/bin/sleep 4321'")), Slice(standby.id).whole
+        assert pid in whole.pids()
+        assert sh(f"cat /proc/{pid}/oom_score_adj") == "1000\n"
+        assert sh("systemctl show --value -p ActiveState idle") == "inactive\n"
+        assert not Path("/run/holdfast/units/idle.service").exists()
+        if "memory" in sh(f"cat {cgroup.top()}/cgroup.controllers"):
+            assert int(sh(f"systemctl daemon-reload; cat {whole.path}/memory.max")) > 0
+        run.kill()
+        await end(performing)
+        assert await run.ended(10)
+    assert "holdfast_rehearsal" not in sh("systemctl list-units --all")
