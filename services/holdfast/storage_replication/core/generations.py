@@ -33,8 +33,10 @@ def distrust_stale(record: VolumeRecord, state: State) -> VolumeRecord:
 def remember(record: VolumeRecord, state: State, instance: str) -> VolumeRecord:
     """The record with what the copy `instance` reports. A generation never falls."""
     known = record.members.get(state.member)
-    if known is None or known.instance != instance or not state.version:
+    if known is None or known.instance != instance:
         return record
+    if not state.version:
+        return _noted(record, state.member, known.generation, known.stale)
     generation = max(known.generation, state.generation)
     return _noted(record, state.member, generation, is_stale(record, state))
 
