@@ -174,13 +174,7 @@ class Recovery:
         self._roles = Roles(rt, self._actors, self._lease, self._emitter)
         self._surveyor = Surveyor(Host(rt.place, rt.boot))
         self._releases = Releases(lambda: rt.cluster, rt.place, self._groups.dropped)
-        self._rehearsals = Rehearsals(
-            rt,
-            self._actors,
-            self._emitter,
-            booting=self._reporter.booting,
-            leaving=self._reporter.leaving,
-        )
+        self._rehearsals = Rehearsals(rt, self._actors, self._emitter, self._booting, self._leaving)
         rt.reconfigured = self._reconfigured
         self._dead_man.start()
         self._ancestry.start()

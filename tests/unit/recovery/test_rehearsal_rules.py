@@ -117,6 +117,7 @@ def test_a_schedule_that_gets_no_result_for_a_day_is_overdue_until_it_does():
     assert rules.standing(history, WEEK, running=False).overdue == "no memory"
     assert not rules.standing(history, 0.0, running=False).overdue
     assert not after(PASSED, history=history).last.overdue
+    assert not rules.really_ran(history).last.overdue
 
 
 @pytest.mark.parametrize("result", [PASSED, FAILED])

@@ -36,8 +36,8 @@ from holdfast.failover_decider.core.placement.placement import alive, failed_sta
 from holdfast.failover_decider.core.state import NodeView, State
 from holdfast.failover_decider.inputs.codec import Snapshot, pack
 from holdfast.failover_decider.shell.comparisons import Comparisons
-from holdfast.failover_decider.shell.rehearsals import offer_turns
 from holdfast.failover_decider.shell.configurations import Configurations
+from holdfast.failover_decider.shell.rehearsals import offer_turns
 from holdfast.failover_decider.shell.voter import Voter
 from holdfast.failover_decider.status.reply import status
 from holdfast.failover_decider.status.standbys import standbys

@@ -104,7 +104,13 @@ def tried(history: History, now: float) -> History:
 
 
 def finished(
-    history: History, result: Result, every: float, now: float, *, event: str, incident: str
+    history: History,
+    result: Result,
+    every: float,
+    now: float,
+    *,
+    event: str | None = None,
+    incident: str | None = None,
 ) -> History:
     """With one more result. Only a pass or a failure replaces a pass or a failure."""
     last = history.last
@@ -129,7 +135,7 @@ def finished(
 
 def really_ran(history: History) -> History:
     """The group is active on this node, which disproves a failed rehearsal."""
-    last = history.last
+    last = replace(history.last, overdue="")
     return History(last=last if last.outcome == "passed" else Standing(passed_at=last.passed_at))
 
 

@@ -3,7 +3,7 @@
 import asyncio
 import time
 from collections import deque
-from collections.abc import Callable, Mapping
+from collections.abc import Mapping
 
 from holdfast.clock import monotonic
 from holdfast.events import Draft, EventData
@@ -15,6 +15,7 @@ from holdfast.recovery.core import rehearsals as rules
 from holdfast.recovery.core.rehearsals import History
 from holdfast.recovery.shell.emitter import Emitter
 from holdfast.recovery.shell.groups.actor import Actor
+from holdfast.recovery.shell.lifecycle import Booting, Leaving
 from holdfast.recovery.shell.rehearsals.job import CLOSE_WITHIN, Job
 from holdfast.recovery.shell.rehearsals.record import Pending, Record
 from holdfast.service import Runtime
@@ -39,16 +40,15 @@ REMEMBERED = 4
 
 
 class Rehearsals:
-    """`booting` and `leaving` say why nothing is started on the node; empty: no such reason."""
+    """Takes requests and turns, and tells each group's readiness how its rehearsals stand."""
 
     def __init__(
         self,
         rt: Runtime,
         actors: Mapping[str, Actor],
         emitter: Emitter,
-        *,
-        booting: Callable[[], str],
-        leaving: Callable[[], str],
+        booting: Booting,
+        leaving: Leaving,
     ) -> None:
         self._rt, self._actors, self._emitter = rt, actors, emitter
         self._booting, self._leaving = booting, leaving
@@ -125,14 +125,20 @@ class Rehearsals:
     def take_turn(self, turn: RehearsalTurn) -> Acknowledged:
         """Begin a rehearsal that this node's own cluster file makes due; `ok` if one has begun."""
         now, up_for = time.time(), monotonic() - self._started
-        if turn.boot != self._rt.boot or self._job or self._rt.stopping.is_set() or self._busy():
+        occupied = self._job is not None and not self._job.leftover
+        if turn.boot != self._rt.boot or occupied or self._rt.stopping.is_set():
             return Acknowledged(ok=False)
         for name in turn.groups:
-            history = self._histories.get(name, History())
-            if rules.is_due(history, self._every(name), now, up_for) and not self._refusal(name):
-                self._histories[name] = rules.tried(history, now)
+            history, every = self._histories.get(name, History()), self._every(name)
+            if name not in self._actors or not rules.is_due(history, every, now, up_for):
+                continue
+            self._histories[name] = history = rules.tried(history, now)
+            refused = self._refusal(name) or rules.cannot(self._busy(), "")
+            if not refused.reason:
                 self._begin(name, "", None)
                 return Acknowledged(ok=True)
+            self._keep(name, rules.finished(history, refused, every, now))  # it may become overdue
+            self.changed()
         return Acknowledged(ok=False)
 
     async def _follow(self, request: FollowRequest) -> Progress | Refused:
@@ -152,7 +158,7 @@ class Rehearsals:
             if name in groups and place in groups[name].nodes
         }
         return rules.Node(
-            name=place, phases=phases, booting=self._booting(), leaving=self._leaving()
+            name=place, phases=phases, booting=self._booting.reason, leaving=self._leaving.reason
         )
 
     def _every(self, group: str) -> float:
@@ -194,6 +200,8 @@ class Rehearsals:
             result = rules.cannot(problem, f"free space on {self._rt.place}")
         else:
             result = await job.perform(cluster, command)
+        if result.outcome == "failed" and await self._leaving.explains_a_failure():
+            result = rules.interrupted(self._leaving.reason)
         await self._conclude(job, result)
 
     async def _conclude(self, job: Job, result: Result) -> None:

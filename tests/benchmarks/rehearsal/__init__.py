@@ -1,0 +1,1 @@
+"""A failover with and without a rehearsal that runs on the standby."""
