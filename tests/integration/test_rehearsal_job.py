@@ -40,6 +40,7 @@ pytestmark = [
     pytest.mark.skipif(not CAN_REHEARSE, reason=NEEDS),
 ]
 
+PLACES = ("alpha", "beta", "witness")
 SECRET = "password=s3cret"
 STEPS = ["prepare", "build the sandbox", "start web", RUN_STEP, "clean up"]
 
@@ -136,9 +137,26 @@ async def test_only_an_operators_signature_begins_or_follows_one(cluster):
     assert not [one for one in started if one.envelope.time > began]
 
 
-async def test_a_node_that_does_not_listen_is_named_with_the_cure(cluster):
-    result = (await rehearse(cluster.operator, GROUP, "witness")).result
-    assert (result.outcome, "holdfast bus-config" in result.cure) == ("cannot", True)
+async def test_a_bus_with_the_permissions_of_an_earlier_version_is_named_with_the_cure(cluster):
+    node = await standby(cluster)
+    files = {place: cluster.local.run_dir / place / "nats" / "nats.conf" for place in PLACES}
+    present = {place: file.read_text() for place, file in files.items()}
+
+    async def restart_with(texts):
+        for place, file in files.items():
+            file.write_text(texts[place])
+            cluster.send(place, "nats-server", signal.SIGHUP)
+        await cluster.restarted(node, "recovery", cluster.send(node, "recovery", signal.SIGTERM))
+        await cluster.healthy()
+
+    await restart_with({p: text.replace(".admin.recovery-", ".no-") for p, text in present.items()})
+    try:
+        done = await command(cluster)
+    finally:
+        await restart_with(present)
+    assert done.code == 2, done
+    assert "does not take requests" in done.output
+    assert "holdfast bus-config" in done.output
 
 
 async def test_ctrl_c_ends_it_and_the_next_one_has_its_turn(cluster):
@@ -195,6 +213,8 @@ async def test_nothing_is_left_and_the_last_result_stays(cluster, fault, step):
         await cluster.keep_streams_off(node)
     began = wall_time()
     rehearsal = await reaching(cluster, node, step, "" if step == "clean up" else "sleep 600")
+    if step == RUN_STEP:
+        assert all(part in str(leftovers(cluster, node)) for part in (".view-", ".slice", "/run/"))
     if fault == "power cut":
         await cluster.kill_host(node)
         await cluster.local.place(node).start()

@@ -44,7 +44,7 @@ def leftovers(cluster, node):
         if seen.name == "rehearsal_started" and seen.data["node"] == node
     }
     state = cluster.local.run_dir / node / "recovery"
-    names = [*FOLDER.glob("*"), *state.glob("rehearsal/*"), *cgroup.top().rglob(f"{SLICE}*")]
+    names = [*FOLDER.glob("*"), *state.glob("rehearsal/*"), *cgroup.top().glob(f"{SLICE}*")]
     for process in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
             names.append(f"{process}: {(process / 'cmdline').read_bytes()[:300]}")

@@ -130,7 +130,7 @@ class _Follower:
         cure = (
             f"see `holdfast status` for whether {self._node} is up. If its version is before "
             "0.6.0, run `holdfast upgrade`. In a manual setup, run `holdfast bus-config` on every "
-            "place and restart nats-server, which gives recovery the permission to listen"
+            "place and restart its nats-server: recovery needs a permission that is new in 0.6.0"
         )
         return Result(outcome="cannot", reason=f"recovery on {self._node} {problem}", cure=cure)
 

@@ -57,6 +57,8 @@ class Job:
         self._opening: asyncio.Task[ViewsReply] | None = None
         self._interruption, self._give_way_until = "", 0.0
         self._interrupted, self._loaded = asyncio.Event(), asyncio.Event()
+        self._views_may_close = asyncio.Event()
+        """After the unmounts, which spares the kernel I/O errors; at once for real work."""
         self._news, self._over = asyncio.Event(), asyncio.Event()
 
     def interrupt(self, reason: str) -> None:
@@ -64,6 +66,7 @@ class Job:
         if not self._interruption:
             self._interruption, self._give_way_until = reason, monotonic() + GIVE_WAY_WITHIN
             self._interrupted.set()
+            self._views_may_close.set()
             self._kill()
 
     def _kill(self) -> None:
@@ -183,6 +186,7 @@ class Job:
         """Whether none is open any more. A promoted copy must not go on paying for its view."""
         if not self.has_views:
             return True
+        await self._views_may_close.wait()
         if self._opening is not None:
             await self._opening
         await self._rt.bus.ready.wait()
@@ -198,6 +202,8 @@ class Job:
             self.leftover = head(str(error) or f"not done within {REMOVE_WITHIN:.0f} s", 1000)
             _log.error("rehearsal %s is not removed yet: %r", self.pending.id, error)
             return False
+        finally:
+            self._views_may_close.set()
         self.leftover = ""
         return True
 

@@ -205,7 +205,7 @@ class Rehearsals:
         await self._conclude(job, result)
 
     async def _conclude(self, job: Job, result: Result) -> None:
-        """Record the result, and remove everything. The views go first, whatever else hangs."""
+        """Record the result, and remove everything."""
         closing = self._rt.spawn(self._close_views(job), "close views")
         job.result = result
         if not job.pending.finished:
