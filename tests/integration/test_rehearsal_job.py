@@ -155,7 +155,7 @@ async def test_a_bus_with_the_permissions_of_an_earlier_version_is_named_with_th
     finally:
         await restart_with(present)
     assert done.code == 2, done
-    assert "does not take requests" in done.output
+    assert f"recovery on {node} does not answer" in done.output
     assert "holdfast bus-config" in done.output
 
 

@@ -101,11 +101,10 @@ class _Follower:
         while not self._cancelled:
             try:
                 reply = await self._ask(request)
-            except BusUnavailable:  # nobody has it, so it may be sent again
-                if monotonic() > began + DELIVER_WITHIN:
-                    return self._unanswered("does not take requests for rehearsals")
-            except BusError:
-                return self._unanswered("did not answer")
+            except BusError as error:
+                # Only what nobody has received may be sent again.
+                if not isinstance(error, BusUnavailable) or monotonic() > began + DELIVER_WITHIN:
+                    return self._unanswered()
             else:
                 if isinstance(reply, Progress):
                     self._progress = reply
@@ -126,13 +125,15 @@ class _Follower:
         )
         return reply
 
-    def _unanswered(self, problem: str) -> Result:
+    def _unanswered(self) -> Result:
         cure = (
             f"see `holdfast status` for whether {self._node} is up. If its version is before "
             "0.6.0, run `holdfast upgrade`. In a manual setup, run `holdfast bus-config` on every "
             "place and restart its nats-server: recovery needs a permission that is new in 0.6.0"
         )
-        return Result(outcome="cannot", reason=f"recovery on {self._node} {problem}", cure=cure)
+        return Result(
+            outcome="cannot", reason=f"recovery on {self._node} does not answer", cure=cure
+        )
 
 
 def lines(rehearsed: Rehearsed) -> list[str]:
