@@ -1,0 +1,1 @@
+"""What a view and its export cost a database."""
