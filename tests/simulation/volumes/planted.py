@@ -515,5 +515,7 @@ FOUND_AT: dict[str, tuple[int, ...]] = {
     "undo_overwrites_a_later_write": (49,),
     "repair_before_its_save_is_durable": (199,),
     "interrupted_repair_taken_for_finished": (199,),
+    "view_without_the_record": (102,),
+    "view_of_a_copy_that_caught_up_after_the_cut": (1234,),
 }
 """Seeds that found a bug before; they only make the search short."""
