@@ -22,6 +22,10 @@ def unit(name, checks=""):
     return f'resources.service = {{ kind = "systemd", unit = "{name}", checks = [{checks}] }}\n'
 
 
+def write(path, text):
+    Path(path).write_text(text)
+
+
 @pytest.fixture
 def standby(tmp_path):
     return Standby(tmp_path)
@@ -41,10 +45,10 @@ async def test_postgresql_on_folders_with_other_ids(standby, tmp_path):
     result = await standby.rehearse(group, QUERY)
     assert result.outcome == "passed", result
     assert result.ran.output == "42\n"
-    assert not Path(DATA).exists()
-    assert not Path("/etc/systemd/system/postgresql@15-drill.service.d").exists()
+    sh(f"test ! -e {DATA}")
+    sh("test ! -e /etc/systemd/system/postgresql@15-drill.service.d")
 
-    SETTINGS.write_text("shared_preload_libraries = 'absent'\n")
+    write(SETTINGS, "shared_preload_libraries = 'absent'\n")
     result = await standby.rehearse(group)
     assert (result.outcome, result.reason) == ("failed", "service does not start"), result
     assert 'could not access file "absent"' in "\n".join(result.log)
@@ -61,8 +65,9 @@ async def test_nginx_passes_by_serving_a_page_although_its_log_is_huge(standby, 
 
 
 async def test_a_unit_that_systemd_keeps_restarting_fails(standby):
-    Path("/run/systemd/system/flaky.service").write_text(
-        "[Service]\nExecStart=/bin/sh -c 'echo out of luck; sleep 1; exit 1'\nRestart=always\n"
+    write(
+        "/run/systemd/system/flaky.service",
+        "[Service]\nExecStart=/bin/sh -c 'echo out of luck; sleep 1; exit 1'\nRestart=always\n",
     )
     result = await standby.rehearse(unit("flaky"))
     assert (result.outcome, result.reason) == ("failed", "service ends soon after its start")
@@ -70,9 +75,10 @@ async def test_a_unit_that_systemd_keeps_restarting_fails(standby):
 
 
 async def test_a_unit_has_the_runs_limits_and_is_not_the_hosts(standby):
-    Path("/etc/systemd/system/idle.service").write_text(
+    write(
+        "/etc/systemd/system/idle.service",
         "[Service]\nExecStart=/bin/sleep 4321\nOOMScoreAdjust=-900\nLimitNOFILE=8192\n"
-        "DynamicUser=yes\nPrivateDevices=yes\nStateDirectory=idle\n"
+        "DynamicUser=yes\nPrivateDevices=yes\nStateDirectory=idle\n",
     )
     async with standby.prepared(unit("idle"), "sleep 100") as (run, perform):
         performing = asyncio.create_task(perform)
@@ -82,7 +88,7 @@ async def test_a_unit_has_the_runs_limits_and_is_not_the_hosts(standby):
         assert pid in whole.pids()
         assert sh(f"cat /proc/{pid}/oom_score_adj") == "1000\n"
         assert sh("systemctl show --value -p ActiveState idle") == "inactive\n"
-        assert not Path("/run/holdfast/units/idle.service").exists()
+        sh("test ! -e /run/holdfast/units/idle.service")
         if "memory" in sh(f"cat {cgroup.top()}/cgroup.controllers"):
             assert int(sh(f"systemctl daemon-reload; cat {whole.path}/memory.max")) > 0
         run.kill()

@@ -7,7 +7,6 @@ import shutil
 import socket
 import sys
 import time
-from pathlib import Path
 
 import pytest
 
@@ -82,7 +81,7 @@ async def test_a_program_that_ends_after_its_start_fails_with_its_logs(standby):
     assert (result.outcome, result.reason) == ("failed", "web ends soon after its start")
     assert result.log == ["no such option", "/var/log/rehearsed.log:", "cause in a file"]
     assert "exited with 4" in result.detail
-    assert not Path("/var/log/rehearsed.log").exists()
+    sh("test ! -e /var/log/rehearsed.log")
 
 
 @pytest.mark.parametrize(

@@ -5,17 +5,23 @@ import sys
 
 import pytest
 
+from tests.lab.container_host import ContainerHost
 from tests.lab.machines import Machine, machines, need
-from tests.lab.system_container import SystemContainer
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(900)]
 PYTEST = f"{sys.executable} -m pytest -q -p no:cacheprovider --tb=short --durations=4"
 
 
-@pytest.mark.parametrize("kind", [SystemContainer, Machine])
+@pytest.mark.parametrize("kind", [ContainerHost, Machine])
 def test_units_are_rehearsed(kind, tmp_path):
     need("systemd-nspawn", "dbus-daemon", "pgrep", "nbdkit", "nbdfuse", "pg_createcluster", "nginx")
     with machines(tmp_path, "alpha", kind=kind) as (alpha,):
         alpha.systemd, alpha.memory = True, 1536 << 20
-        alpha.boot()
-        alpha.run(f"cd {os.getcwd()}; {PYTEST} tests/guest/rehearsed_units.py", within=800)
+        if kind is ContainerHost:
+            alpha.new_disk()
+        try:
+            alpha.boot()
+            alpha.run(f"cd {os.getcwd()}; {PYTEST} tests/guest/rehearsed_units.py", within=800)
+        finally:
+            if kind is ContainerHost:
+                alpha.discard()
