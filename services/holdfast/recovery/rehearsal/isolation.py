@@ -19,7 +19,6 @@ from holdfast.recovery.rehearsal import kernel, units
 from holdfast.recovery.rehearsal.plan import Cannot, Plan
 
 _DROPPED = {
-    "DAC_READ_SEARCH": 2,  # opens the host's files by handle; DAC_OVERRIDE covers the rest
     "SYS_MODULE": 16,
     "SYS_RAWIO": 17,
     "SYS_PACCT": 20,
@@ -135,10 +134,10 @@ def _copy_network(plan: Plan, links: list[netlink.Link], addresses: list[netlink
                 "see whether `modprobe veth` succeeds",
             ) from error
     inside = {one.name: one.index for one in netlink.links()}
-    down = {link.name for link in copied.values() if not link.up}
-    for name in inside.keys() - down:
-        if name == "lo" or name.startswith("nowhere") or name in {x.name for x in copied.values()}:
-            netlink.enable(inside[name])
+    netlink.enable(inside["lo"])
+    for link in filter(lambda link: link.up and not link.loopback, copied.values()):
+        netlink.enable(inside[link.name])
+        netlink.enable(inside[f"nowhere{link.index}"])
     for one in own:
         with contextlib.suppress(PermissionError):  # IPv6 is off for new interfaces
             flags = netlink.NO_DAD if one.address.version == 6 else 0

@@ -70,9 +70,13 @@ def spare_memory() -> int:
 async def refusal(cluster: ClusterFile, group: str, node: str) -> Result | None:
     """The result if the node cannot rehearse the group; None if nothing speaks against it."""
     try:
+        sections = resources(cluster, group, node)
+        for name, config in sections.items():
+            if found := _unfit(cluster, config):
+                raise Cannot(f"{name}: {found[0]}", found[1])
         _require_of_node()
-        for name, config in resources(cluster, group, node).items():
-            if found := _unfit(cluster, config) or await _unfit_here(config):
+        for name, config in sections.items():
+            if found := await _unfit_here(config):
                 raise Cannot(f"{name}: {found[0]}", found[1])
     except Cannot as error:
         return Result(outcome="cannot", reason=str(error), cure=error.cure)
@@ -84,7 +88,7 @@ def _require_of_node() -> None:
         raise Cannot(
             "recovery runs in a container, and the sandbox needs Holdfast's Python among the"
             " node's own files",
-            "try the standby with `holdfast move`, or deploy this node with systemd",
+            "try the standby with `holdfast switchover`, or deploy this node with systemd",
         )
     if os.geteuid():
         raise Cannot("only root can build the sandbox", "run recovery as root")
@@ -102,16 +106,16 @@ def _require_of_node() -> None:
 
 def _unfit(cluster: ClusterFile, config: Resource) -> tuple[str, str] | None:
     """The reason and the cure, from the cluster file alone. Pure."""
-    by_moving = "try the standby with `holdfast move`"
+    really = "try the standby with `holdfast switchover`"
     if unmanaged(config):
         return "it has `managed = false`, so Holdfast never starts it", LEAVE_OUT
     match config:
         case VolumeResource() if not isinstance(cluster.volumes[config.volume], ReplicatedVolume):
-            return "only a replicated volume has a throw-away view", by_moving
+            return "only a replicated volume has a throw-away view", really
         case FilesystemResource() if config.device and config.type != "bind":
-            return "a disk or an export has no throw-away view", by_moving
+            return "a disk or an export has no throw-away view", really
         case FilesystemResource() if "/dev/" in (config.options or ""):
-            return "its `options` name another device, which has no throw-away view", by_moving
+            return "its `options` name another device, which has no throw-away view", really
         case FoldersResource() if config.moving_from:
             return "its data is being moved", "finish `holdfast protect --move-data`"
         case OcfResource() if config.program.name in _OF_THE_KERNEL or any(

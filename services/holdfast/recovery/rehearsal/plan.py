@@ -1,5 +1,6 @@
 """What recovery and the programs of a rehearsal say to each other, one JSON value in a line."""
 
+import errno
 import os
 from pathlib import Path
 from typing import Literal
@@ -28,6 +29,9 @@ class Mounted(msgspec.Struct, frozen=True):
     resource: str
     filesystem: Filesystem | None = None
     folders: Folders | None = None
+
+
+Verb = Literal["boot", "start", "alive", "check", "log", "run"]
 
 
 class Plan(msgspec.Struct, frozen=True, kw_only=True):
@@ -69,7 +73,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
                 found = found if found == self.root else found.parent
             elif os.path.islink(found / name) and name not in ("", "."):
                 if (links := links + 1) > MOST_LINKS:
-                    raise OSError(40, "Too many levels of symbolic links", path)
+                    raise OSError(errno.ELOOP, os.strerror(errno.ELOOP), path)
                 target = os.readlink(found / name)
                 waiting[:0] = target.split("/")
                 found = self.root if target.startswith("/") else found
@@ -82,7 +86,7 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
     """To the runner inside the sandbox."""
 
     number: int
-    verb: Literal["boot", "start", "alive", "check", "log", "run"]
+    verb: Verb
     within: float
     group: str
     node: str

@@ -75,8 +75,9 @@ class Slice:
 
     async def emptied(self, within: float, *, devices: bool = False) -> bool:
         """Whether what `kill` ends is gone in that time."""
-        deadline, groups = clock.monotonic() + within, self._workloads()
-        for group in (groups := [self.whole] if devices else groups):
+        deadline = clock.monotonic() + within
+        groups = [self.whole] if devices else self._workloads()
+        for group in groups:
             await group.emptied(max(0.0, deadline - clock.monotonic()))
         return not any(group.populated() for group in groups)
 

@@ -7,7 +7,6 @@ import os
 import time
 from collections.abc import Awaitable, Callable
 from pathlib import Path
-from typing import Any
 
 import msgspec
 
@@ -21,7 +20,7 @@ from holdfast.local import programs
 from holdfast.local.environment import clean_environment
 from holdfast.local.mounts import within
 from holdfast.recovery.rehearsal import needs, verdict
-from holdfast.recovery.rehearsal.plan import Cannot, Examination, Plan, Reply, Request, Traces
+from holdfast.recovery.rehearsal.plan import Cannot, Examination, Plan, Reply, Request, Traces, Verb
 from holdfast.recovery.rehearsal.sandbox import PROGRAM, Sandbox
 from holdfast.recovery.rehearsal.slice import Slice
 from holdfast.recovery.rehearsal.verdict import Failed
@@ -91,8 +90,8 @@ class Steps:
             )
         except OSError as error:
             result = Result(outcome="cannot", reason=f"the sandbox cannot be built: {error}")
-        if excuse := await self._excuse(passed=result.outcome == "passed"):
-            result = replace(result, outcome="cannot", reason=str(excuse), cure=excuse.cure)
+        if fault := await self._own_fault(passed=result.outcome == "passed"):
+            result = replace(result, outcome="cannot", reason=str(fault), cure=fault.cure)
         return replace(result, untried=list(dict.fromkeys(self._untried)), ran=self._passed.ran)
 
     async def _build(self) -> None:
@@ -212,7 +211,7 @@ class Steps:
                 log += (await self._examine("logs")).log
         return verdict.failure(error, log, cure, self._node, self._others)
 
-    async def _excuse(self, *, passed: bool) -> Cannot | None:
+    async def _own_fault(self, *, passed: bool) -> Cannot | None:
         """What went wrong with the rehearsal itself, so that its result says nothing."""
         for view in await self._look() if self._plan.views else []:
             if view.broken:
@@ -238,7 +237,7 @@ class Steps:
         return msgspec.json.decode(ended.output, type=Traces)
 
     async def _ask(
-        self, verb: Any, name: str = "", *, within: float = ASK_WITHIN, command: str = ""
+        self, verb: Verb, name: str = "", *, within: float = ASK_WITHIN, command: str = ""
     ) -> Reply:
         request = Request(
             number=next(self._numbers),

@@ -22,11 +22,12 @@ _ON_DISKS = ("ext2", "ext3", "ext4", "xfs", "btrfs", "zfs", "f2fs", "jfs")
 _LOCAL = (*_ON_DISKS, "tmpfs", "overlay", "squashfs", "erofs")
 _OF_THE_KERNEL = ("/proc", "/sys", "/dev", "/run", "/boot", "/efi")
 _OF_ENGINES = ("/var/lib/docker", "/var/lib/containers", "/var/lib/kubelet", "/var/lib/lxcfs")
+_OF_VOLUMES = ("/dev/nbd", "/dev/loop", "/dev/drbd", "/dev/holdfast/")
 _NOT_IN_RUN = ("systemd", "holdfast", "user", "log", "udev", "credentials", "docker", "containerd")
 
 
 def chosen(
-    table: Sequence[Mount], plan: Plan, at_boot: Sequence[str]
+    table: Sequence[Mount], claimed: Sequence[str], at_boot: Sequence[str], *, scripted: bool
 ) -> tuple[list[Mount], list[str]]:
     """The mounts that get an overlay, outermost first, and the points of those left out. Pure.
 
@@ -35,14 +36,16 @@ def chosen(
     """
     top = {one.point: one for one in table if not mounts.hiding(table, one)}
     of_host = {top[point].device for point in ("/", *at_boot) if point in top}
-    of_groups = {top[point].device for point in plan.claimed if point in top}
+    of_groups = {top[point].device for point in claimed if point in top}
     kept, left = [top["/"]], list[str]()
     for point, one in sorted(top.items())[1:]:
-        inside = any(within(point, folder) for folder in (*_OF_THE_KERNEL, *plan.claimed, *left))
+        inside = any(within(point, folder) for folder in (*_OF_THE_KERNEL, *claimed, *left))
         of_engine = one.type not in _ON_DISKS and any(within(point, up) for up in _OF_ENGINES)
         if inside or of_engine:
             continue
-        doubtful = one.device in of_groups or (plan.scripted and one.type in _ON_DISKS)
+        doubtful = one.device in of_groups or (
+            one.type in _ON_DISKS and (scripted or one.source.startswith(_OF_VOLUMES))
+        )
         if one.type in _LOCAL and (one.device in of_host or not doubtful):
             kept.append(one)
         else:
@@ -60,7 +63,8 @@ def build(plan: Plan) -> list[str]:
     (plan.folder / "layers").mkdir(mode=0o700)
     fstab = FSTAB.read_text("utf-8", "replace") if FSTAB.exists() else ""
     at_boot = [os.path.normpath(one.point) for one in parse_fstab(fstab) if one.cure()]
-    kept, left = chosen(mounts.read(), plan, at_boot)
+    claimed = [mounts.resolve(point) for point in plan.claimed]
+    kept, left = chosen(mounts.read(), claimed, at_boot, scripted=plan.scripted)
     for number, one in enumerate(kept):
         try:
             _overlay(plan, one.point, plan.folder / "layers" / str(number))
@@ -75,7 +79,8 @@ def build(plan: Plan) -> list[str]:
     for path in [*plan.hidden, "/var/log/journal"]:
         _hide(plan, path)
     _empty_large_logs(plan)
-    return [f"the file system at {point}" for point in left]
+    lacking = [f"the file system at {point}" for point in left]
+    return lacking + ["the rules of SELinux"] * os.path.exists("/sys/fs/selinux/enforce")
 
 
 def written(plan: Plan) -> Iterator[tuple[str, Path]]:

@@ -35,7 +35,7 @@ ASK_AGAIN = 0.05
 
 def program() -> str:
     """systemd's path."""
-    return next(filter(os.path.exists, ("/usr/lib/systemd/systemd",)), "/lib/systemd/systemd")
+    return path if os.path.exists(path := "/usr/lib/systemd/systemd") else "/lib/systemd/systemd"
 
 
 def prepare() -> None:

@@ -57,7 +57,7 @@ def judge_use(used: Mapping[str, bool | None], elsewhere: str, service: str) -> 
 def failure(error: Failed, log: list[str], cure: str, node: str, others: Sequence[str]) -> Result:
     """A group that depends on others may have failed only because the sandbox lacks them."""
     cure = cure or (
-        f"correct on {node} what the log names; `holdfast doctor` lists the files that differ"
+        f"correct on {node} what the error and the log name; `holdfast doctor` shows differences"
         " between nodes. Leave out what needs another machine with `rehearse_without`"
     )
     result = Result(outcome="failed", reason=str(error), cure=cure, detail=error.detail, log=log)
