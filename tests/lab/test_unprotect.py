@@ -15,6 +15,7 @@ pytestmark = [pytest.mark.lab, pytest.mark.timeout(2400)]
 GROUP = "postgresql-15-main"
 CLEAN_WITHIN = 90.0
 VOLUME = "/var/lib/docker/volumes/shop_db/_data"
+TYPO = "/etc/postgresql/15/main/conf.d/typo.conf"
 TRACES = (
     "shopt -s nullglob; echo /etc/systemd/system/*/50-holdfast* /run/holdfast/{units,folders}/* "
     "/var/lib/holdfast-mount[s]; grep -o 'holdfast-mounts\\S*' /proc/1/mountinfo; "
@@ -81,8 +82,9 @@ def test_a_unit_returns_to_another_node_and_is_protected_again(tmp_path):
         beta.run(f"chown -R postgres /run/postgresql; touch {DATA}/own")
         alpha.run(f"systemctl start {UNIT}")
         site.fill(15)
-        site.protect(UNIT, 0, "is protected")
+        site.protect(UNIT, 0, "is protected", f"passed: {GROUP} on beta", "to see it move")
         before = site.cluster.holdfast("config show")[1]
+        assert 'rehearse_every = "7d"' in before
         plan = ("switchover to beta", ADDRESS, "unblocked and disabled", f"{GROUP}.raw")
         holdfast(site, beta, f"unprotect {GROUP} --dry-run", 0, *plan, "nothing is changed")
         assert site.cluster.holdfast("config show")[1] == before
@@ -117,9 +119,16 @@ def test_a_node_that_was_down_is_released_when_it_returns(tmp_path):
         alpha, beta = site.alpha, site.beta
         alpha.run(f"systemctl start {UNIT}")
         site.fill(15)
-        site.protect(UNIT, 0, "is protected")
+
+        # A failed rehearsal only warns, and a real start there disproves it.
+        beta.run(f"echo 'no_such_key = 1' >{TYPO}")
+        said = site.protect(UNIT, 0, "is protected", "failed:", "no_such_key", "cure:", "each week")
+        assert "to see it move" not in said
+        assert "on beta failed" in " ".join(site.cluster.holdfast("status")[1].split())
+        beta.run(f"rm {TYPO}")
         site.until("moved", lambda: not site.cluster.holdfast(f"switchover {GROUP} --to beta")[0])
         site.writes_on("beta")
+        site.cluster.until(lambda s: [one.outcome for one in s.rehearsals] == [""], "scheduled")
         beta.cut_power()
         site.writes_on("alpha")
         holdfast(site, alpha, f"unprotect {GROUP} --yes", 0, "beta is down")

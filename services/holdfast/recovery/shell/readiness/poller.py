@@ -99,9 +99,13 @@ class Readiness:
         if last is UNSET or not self._stopped:
             return Health.UNKNOWN, ""
         if last and last.outcome == "failed":
-            return Health.FAILED, f"{FAILED_REHEARSAL}: {last.reason}; {again} shows the cause"
+            failed = f"{FAILED_REHEARSAL} on {node}: {last.reason}"
+            return Health.FAILED, f"{failed}; {again} shows the cause"
         if last and last.overdue:
-            return Health.DEGRADED, f"its rehearsal is overdue: {last.overdue}; try {again}"
+            return (
+                Health.DEGRADED,
+                f"its rehearsal on {node} is overdue: {last.overdue}; try {again}",
+            )
         passed = last and last.outcome == "passed"
         return Health.OK, "its last rehearsal passed" if passed else "no rehearsal is overdue"
 
