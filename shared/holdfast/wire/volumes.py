@@ -136,7 +136,7 @@ def restore_of(heard: Mapping[str, VolumePulse]) -> RestorePulse | None:
     """A volume's unfinished restore, by the pulses of the nodes that are heard. Without `progress`,
     it was interrupted. The node that writes knows of its beginning and its end first."""
     mark = next((pulse.restore for pulse in heard.values() if pulse.restore), None)
-    if mark is not None and mark.node in heard and heard[mark.node].record:
+    if mark is not None and mark.node in heard and heard[mark.node].size:  # it has read the record
         return heard[mark.node].restore
     return mark
 

@@ -4,6 +4,7 @@ The command stores nothing. A repetition learns from the cluster what is left to
 """
 
 import getpass
+import os
 import shlex
 from pathlib import Path
 from typing import Literal
@@ -29,6 +30,8 @@ from holdfast.wire.images import SnapshotsReply, identity_of
 from holdfast.wire.restores import RestoreVolumes
 
 LONGEST_COMMAND = 300
+STOP_ATTEMPTS = 3
+"""A group that keeps failing may begin a move just before the request, which is refused then."""
 READY_WITHIN = 15.0
 """Seconds for the group's former node to be heard without the mark. Then any node will do."""
 
@@ -130,18 +133,22 @@ class Steps:
             group = _group(status, name)
             return at_rest(status) and group.stopped_by_operator and group.owner is None
 
-        status = await status_where(self._bus, at_rest, self._timeout)
-        if status is not None and not down(status):
-            self._console.print(f"stopping {name}")
+        problem = "it does not come to rest"
+        for attempt in range(STOP_ATTEMPTS):
+            if (status := await status_where(self._bus, at_rest, self._timeout)) is None:
+                break
+            if down(status):
+                return status
+            if not attempt:
+                self._console.print(f"stopping {name}")
             outcome = await self._ask("stop", name, reason=plans.stop_reason(_group(status, name)))
-            if not outcome.done:
-                problem = f"it was not stopped: {outcome.reason}"
-                raise HoldfastError(problem, place=f"group {name}", cure="no volume is changed")
-            status = await status_where(self._bus, down, self._timeout)
-        if status is None:
-            cure = "no volume is changed; see `holdfast status`"
-            raise HoldfastError("it does not come to rest", place=f"group {name}", cure=cure)
-        return status
+            if outcome.done and (status := await status_where(self._bus, down, self._timeout)):
+                return status
+            problem = f"it was not stopped: {outcome.reason}"
+            if outcome.incident:
+                break
+        cure = "no volume is changed; see `holdfast status`"
+        raise HoldfastError(problem, place=f"group {name}", cure=cure)
 
     async def _keep(self, group: str, name: str) -> None:
         with Progress(f"snapshot {name}") as progress:
@@ -213,6 +220,7 @@ def _group(status: StatusReply, name: str) -> GroupStatus:
 
 def _is_here(node: SnapshotsReply) -> bool:
     try:
-        return identity_of(node.state_folder) == node.identity
+        same = identity_of(node.state_folder) == node.identity
+        return same and os.access(node.state_folder, os.W_OK)
     except OSError:
         return False

@@ -1,0 +1,94 @@
+"""Restores through real data paths: an async volume, and a copy that was never complete."""
+
+import asyncio
+import os
+
+import pytest
+
+from holdfast.bus.store import ensure_streams
+from holdfast.ids import uuid7
+from holdfast.storage_replication.blocks.smallfile import FolderStore, SmallFile
+from holdfast.storage_replication.disk import superblock
+from holdfast.storage_replication.shell.reports import Cause
+from holdfast.storage_replication.shell.restore.job import Job
+from holdfast.structs import replace
+from holdfast.wire.restores import RestoredVolume, RestoreVolumes
+from tests.integration.test_volume_catch_up import at_rest, release, write_without
+from tests.support.restores import exported, manifest_of
+from tests.support.volume_agents import SIZE, VOLUME, WITHIN, hosts
+from tests.support.waiting import until
+
+pytestmark = pytest.mark.chaos
+CONTENT = os.urandom(3 << 20)
+
+
+def job_on(host, image):
+    request = RestoreVolumes(
+        id=uuid7(),
+        group="g",
+        volumes=[RestoredVolume(volume=VOLUME, size=len(CONTENT), epoch=host.record.epoch)],
+        cut_at=manifest_of({VOLUME: 1}).cut_at.isoformat(),
+        operator="ana",
+    )
+    return Job(request, [host.agent], image, Cause(uuid7(), uuid7()))
+
+
+async def restore(host, folder):
+    job = job_on(host, exported(folder / "image.tar", {VOLUME: CONTENT}))
+    await job.run()
+    assert job.reply().state == "done", job.reply()
+    assert host.disk.read_bytes() == CONTENT.ljust(SIZE, b"\0")
+
+
+async def test_an_async_volume_is_in_sync_after_its_restore(bus, tmp_path):
+    await ensure_streams(bus, replicas=1)
+    async with hosts(bus, tmp_path, "alpha", "beta", mode="async") as made:
+        alpha, beta = made.values()
+        await asyncio.to_thread(alpha.write, 9 << 20, b"mistake")
+        in_use = job_on(alpha, tmp_path)
+        await in_use.run()
+        assert ("in use" in in_use.reply().problem, alpha.record.restoring) == (True, None)
+        await release(alpha)
+        await at_rest(alpha, beta)
+        await restore(beta, tmp_path)
+        assert sorted(beta.record.in_sync) == ["alpha", "beta"]
+        assert alpha.disk.read_bytes() == beta.disk.read_bytes()
+
+
+async def test_a_lone_copy_that_is_inconsistent_and_stale_is_restored(bus, tmp_path):
+    await ensure_streams(bus, replicas=1)
+    async with hosts(bus, tmp_path, "alpha", "beta") as made:
+        alpha, beta = made.values()
+        await write_without(alpha, beta)
+        await release(alpha)
+        await alpha.end()
+        store = FolderStore(beta.place.folder, SmallFile)
+        own = superblock.load(store, "beta")
+        superblock.save(store, replace(own, resyncing=True, fallback=False, stale=True))
+        beta.start()
+        await until(beta.agent.supervisor.ready.is_set, within=WITHIN, what="beta runs")
+        await restore(beta, tmp_path)
+        await beta.lead(beta.record.epoch + 1)
+        alpha.start()
+        await beta.counts("alpha", "beta")
+        assert alpha.disk.read_bytes() == beta.disk.read_bytes()
+
+
+async def test_recovery_can_neither_activate_nor_disturb_a_restore(bus, tmp_path):
+    await ensure_streams(bus, replicas=1)
+    async with hosts(bus, tmp_path, "alpha", "beta") as made:
+        alpha, beta = made.values()
+        await release(alpha)
+        job = job_on(alpha, None)
+        running = asyncio.create_task(job.run())
+        _, command = await asyncio.open_unix_connection(job.reply().socket)
+        socket = alpha.place.folder / "restore.sock"
+        await until(lambda: socket.exists() and beta.record.restoring, within=WITHIN, what="marked")
+        await release(alpha)
+        assert socket.exists()
+        for host in (alpha, beta):
+            assert "restore" in (await host.agent.order(host.activate(9))).error
+        command.close()
+        await running
+        assert "not ended" in (await alpha.agent.order(alpha.activate(10))).error
+        assert not socket.exists()
