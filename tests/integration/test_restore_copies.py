@@ -22,6 +22,13 @@ pytestmark = pytest.mark.chaos
 CONTENT = os.urandom(3 << 20)
 
 
+@pytest.fixture
+async def bus(nats_cluster, make_bus):
+    made = await make_bus(nats_cluster)
+    await ensure_streams(made, len(made.servers))
+    return made
+
+
 def job_on(host, image):
     request = RestoreVolumes(
         id=uuid7(),
@@ -41,7 +48,6 @@ async def restore(host, folder):
 
 
 async def test_an_async_volume_is_in_sync_after_its_restore(bus, tmp_path):
-    await ensure_streams(bus, replicas=1)
     async with hosts(bus, tmp_path, "alpha", "beta", mode="async") as made:
         alpha, beta = made.values()
         await asyncio.to_thread(alpha.write, 9 << 20, b"mistake")
@@ -56,7 +62,6 @@ async def test_an_async_volume_is_in_sync_after_its_restore(bus, tmp_path):
 
 
 async def test_a_lone_copy_that_is_inconsistent_and_stale_is_restored(bus, tmp_path):
-    await ensure_streams(bus, replicas=1)
     async with hosts(bus, tmp_path, "alpha", "beta") as made:
         alpha, beta = made.values()
         await write_without(alpha, beta)
@@ -75,7 +80,6 @@ async def test_a_lone_copy_that_is_inconsistent_and_stale_is_restored(bus, tmp_p
 
 
 async def test_recovery_can_neither_activate_nor_disturb_a_restore(bus, tmp_path):
-    await ensure_streams(bus, replicas=1)
     async with hosts(bus, tmp_path, "alpha", "beta") as made:
         alpha, beta = made.values()
         await release(alpha)
