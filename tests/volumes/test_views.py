@@ -1,6 +1,7 @@
 """Views in real data paths: on a device, on a disk that fills, of a huge volume, under a hold."""
 
 import os
+import signal
 import time
 from contextlib import contextmanager
 from pathlib import Path
@@ -10,9 +11,11 @@ import psutil
 import pytest
 
 from holdfast.local.nbd_client import NbdClient
-from holdfast.storage_replication.control import Failed, Resize, ViewOrder
+from holdfast.storage_replication.control import Bounds, Failed, Resize, ViewOrder, encode
+from holdfast.storage_replication.engine.ports import MemberLost
 from tests.support.loop_device import loop_device
 from tests.support.replicated import MIB, PatientVolume, running
+from tests.volumes.nbdkit_device import nbdkit_device
 from tests.volumes.tools import need, run
 
 pytestmark = pytest.mark.volumes
@@ -73,6 +76,38 @@ def test_a_hold_ends_by_itself_and_then_the_cut_does_not_count(tmp_path):
             assert "took too long" in step(node, "v", "release").problem
 
 
+def test_a_member_that_saves_chunks_from_a_slow_disk_stays_in_sync(tmp_path):
+    chunks, bounds = range(0, 16 * MIB, MIB // 8), Bounds(member_timeout=3.0)
+    with (
+        nbdkit_device(tmp_path, "--filter=delay", "memory", "16M", "rdelay=50ms") as device,
+        running(
+            PatientVolume(tmp_path, bounds=bounds, fresh=True, devices={"b": device})
+        ) as volume,
+        volume.client() as client,
+    ):
+        volume.settled()
+        assert client.write(0, OLD * 4) == client.flush() == 0
+        for cached in (device, tmp_path / "mount/disk"):
+            run("dd", f"if={cached}", "iflag=nocache", "count=0")
+        view = opened(volume.nodes["b"])
+        for offset in chunks:
+            client.send_write(offset, b"n" * 4096)
+        assert not any(client.reply() for _ in chunks)
+        assert not volume.nodes["a"].happened(MemberLost)
+        with NbdClient(view.socket, "v1") as old:
+            assert old.read(0, MIB) == OLD[:MIB]
+
+
+def test_a_view_that_is_closed_while_it_is_prepared_harms_nothing(tmp_path):
+    with running(PatientVolume(tmp_path, ("a",))) as volume:
+        a = volume.nodes["a"]
+        for number in range(20):
+            orders = (ViewOrder(id=-number, view="v", step=one) for one in ("prepare", "close"))
+            a.send(b"".join(map(encode, orders)))
+        opened(a, "another")
+        assert a.end(signal.SIGTERM) == 0
+
+
 @contextmanager
 def small_disk(folder):
     if os.geteuid() != 0:
@@ -88,6 +123,7 @@ def test_a_view_breaks_before_the_disk_of_a_sparse_volume_is_full(tmp_path):
     size = 200 * MIB
     with small_disk(tmp_path), running(PatientVolume(tmp_path, ("a",), size=size)) as volume:
         a = volume.nodes["a"]
+        assert "too little space" in step(a, "v", "prepare", keep_free=90.0).problem
         with NbdClient(a.nbd, "v1") as client:
             for offset in range(0, size // 2, len(OLD)):
                 client.write(offset, OLD)

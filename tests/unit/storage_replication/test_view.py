@@ -25,6 +25,9 @@ class Data(MemoryScratch):
             meanwhile()
         return head + super().pread(offset + len(head), length - len(head))
 
+    def prefetch(self, offset, length):
+        assert offset + length <= len(self.memory)
+
     def zero(self, offset, length, punch):
         self.punch(offset, length)
 

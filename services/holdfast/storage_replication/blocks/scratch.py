@@ -11,18 +11,26 @@ from holdfast.local import disk_reserve
 from holdfast.storage_replication.blocks.rawfile import punch_hole
 
 
-def roomiest(folders: Iterable[Path]) -> Path:
-    """The writable folder with the most free space; else the first. Raises OSError."""
+def _room(where: Path | int, keep_free: float) -> int:
+    disk = os.statvfs(where)
+    above = int((disk.f_bavail - disk.f_blocks * keep_free / 100) * disk.f_frsize)
+    room = disk_reserve.room(where)
+    return max(0, min(room, above)) if disk.f_blocks else room
+
+
+def roomiest(folders: Iterable[Path], keep_free: float) -> Path:
+    """Of the first folder and the writable others, the one with the most room. Raises OSError."""
     first, *others = folders
-    return max([first, *(one for one in others if os.access(one, os.W_OK))], key=disk_reserve.room)
+    usable = [first, *(one for one in others if os.access(one, os.W_OK))]
+    return max(usable, key=lambda folder: _room(folder, keep_free))
 
 
 class ScratchFile:
     """A `Scratch`. Its space returns when the process ends, also by a power loss."""
 
-    def __init__(self, folder: Path, size: int) -> None:
-        """Raises OSError."""
-        self.place = str(folder)
+    def __init__(self, folder: Path, size: int, keep_free: float) -> None:
+        """`keep_free`: the percentage of its disk that is no `room`. Raises OSError."""
+        self.place, self._keep_free = str(folder), keep_free
         with contextlib.ExitStack() as undo:
             self._file = undo.enter_context(tempfile.TemporaryFile(buffering=0, dir=folder))
             self._file.truncate(size)
@@ -57,8 +65,8 @@ class ScratchFile:
             raise
 
     def room(self) -> int:
-        """Bytes that are free on its disk, above the reserve."""
-        return disk_reserve.room(self._file.fileno())
+        """Bytes that are free on its disk, above what must stay free."""
+        return _room(self._file.fileno(), self._keep_free)
 
     def empty(self) -> None:
         """Give all of its space back."""

@@ -26,6 +26,8 @@ class ViewOrder(Order, frozen=True, kw_only=True, tag="view"):
     writable: bool = False
     linger: float = 30.0
     """These two of `prepare`, as in `OpenViews`."""
+    keep_free: float = 0.0
+    """Of `prepare`: the percentage of free space below which the monitor reports a disk."""
     hold: float = 0.0
 
 

@@ -58,24 +58,26 @@ class OpenView:
         self._position: tuple[object, int] | None = None
         self._hold: tuple[Primary | Replica, asyncio.TimerHandle, float] | None = None
         self._cut_at, self._epoch = "", 0
-        self._emptied = False
+        self._emptied = self._closed = False
         self.held = 0.0
         self.ends_at = clock.monotonic() + OPEN_WITHIN
 
     async def prepare(self, folders: list[Path]) -> None:
         """Make the files, in the view's thread."""
         disk, made = self._node.disk, asyncio.get_running_loop().create_future()
-        size = disk.superblock.size
+        size, keep_free = disk.superblock.size, self._order.keep_free
 
         def make() -> None:
-            folder = roomiest(folders)
+            folder = roomiest(folders, keep_free)
             for _ in range(2):
-                self._scratch.append(ScratchFile(folder, size))
+                self._scratch.append(ScratchFile(folder, size, keep_free))
 
         self._thread.run(make, lambda _, error: made.set_result(error))
         if error := await asyncio.shield(made):
             cure = f"check the disk of {' and '.join(map(str, folders))}"
             raise _refused(f"a view's file cannot be made: {error.strerror}", cure)
+        if self._closed:
+            raise _refused("the view has ended")
         view = View(self._file.data, size, disk.geometry.chunk, *self._scratch)
         view.check_room()
         if view.broken:
@@ -114,6 +116,9 @@ class OpenView:
         self._served = server, served
         self.ends_at = clock.monotonic() + self._order.linger
         await server.listen_unix(self._socket)
+        if view.broken:  # or closed meanwhile
+            server.abort()
+            raise _refused(view.broken)
 
     def tick(self) -> None:
         """Give way to whoever fills the disk, and note whether there are clients."""
@@ -144,6 +149,7 @@ class OpenView:
 
     def close(self) -> None:
         """At once; the thread frees the space."""
+        self._closed = True
         self._end_hold()
         if self._view is not None:
             self._file.remove(self._view)
@@ -209,6 +215,9 @@ class Views:
             await self._carry_out(order)
         except HoldfastError as error:
             service.send(Failed(id=order.id, problem=error.problem, place="view", cure=error.cure))
+        except OSError as error:
+            cure = "check the folder of the volume's socket, and the limit of open files"
+            service.send(Failed(id=order.id, problem=str(error), place="view", cure=cure))
         else:
             view = self._open.get(order.view)
             state, held = (view.state(), view.held) if view else (None, 0.0)

@@ -43,7 +43,7 @@ class Scratch(Protocol):
         ...
 
     def room(self) -> int:
-        """Bytes that are free on its disk, above the reserve."""
+        """Bytes that are free on its disk, above what must stay free."""
         ...
 
     def empty(self) -> None:
@@ -112,8 +112,8 @@ class View:
             if (room := file.room()) < max(self._checked, LEAST_ROOM):
                 self.fail(
                     f"too little space in {file.place}: the view took {self._checked >> 20} MiB "
-                    f"for changed data, and {room >> 20} MiB were left. Free space there, or try "
-                    "again when less is written or trimmed"
+                    f"for changed data, and {room >> 20} MiB were left above the disk's reserve. "
+                    "Free space there, or try again when less is written or trimmed"
                 )
         except OSError as error:
             self._failed(error)
@@ -132,6 +132,8 @@ class View:
                 if holes := self._data.hole(start, stop - start) // self._chunk:
                     self._saved.add(chunk, chunk + holes)
                 else:
+                    if not copied and stop - start > self._chunk:
+                        self._data.prefetch(start, stop - start)
                     copied = True
                     self._store(self._saved, chunk, self._data.pread(start, self._length(chunk)))
         except Exception as error:  # whatever it is, the volume's write goes on

@@ -101,7 +101,8 @@ async def _cut(agents: list[Agent], request: OpenViews) -> float:
     for one on another volume is in no view without that one.
     """
     holds = list(HOLDS) if len(agents) > 1 else [0.0]
-    settings = {"writable": request.writable, "linger": request.linger}
+    keep_free = agents[0].thresholds().disk_free_degraded
+    settings = {"writable": request.writable, "linger": request.linger, "keep_free": keep_free}
     while True:
         hold = holds.pop(0)
         await _all(_order(agent, request.id, "prepare", **settings) for agent in agents)
