@@ -7,8 +7,11 @@ from pathlib import Path
 import pytest
 
 from holdfast.kinds.folders.moving import FILES, RECORD
+from holdfast.kinds.volume.attaching import device
 from holdfast.local import cgroup
+from holdfast.local.rehearsing import FOLDER
 from holdfast.local.stopping import end
+from holdfast.recovery.rehearsal import needs
 from holdfast.recovery.rehearsal.slice import Slice
 from tests.support.standby import Standby, on_volume, sh
 from tests.support.waiting import until
@@ -95,3 +98,27 @@ async def test_a_unit_has_the_runs_limits_and_is_not_the_hosts(standby):
         await end(performing)
         assert await run.ended(10)
     assert "holdfast_rehearsal" not in sh("systemctl list-units --all")
+
+
+async def test_too_little_memory_says_nothing_about_the_standby(standby, monkeypatch):
+    if "memory" not in sh(f"cat {cgroup.top()}/cgroup.controllers"):
+        pytest.skip("no memory controller")
+    monkeypatch.setattr(needs, "spare_memory", lambda: needs.LEAST_MEMORY)
+    write(
+        "/run/systemd/system/greedy.service", "[Service]\nType=notify\nExecStart=tail /dev/zero\n"
+    )
+    result = await standby.rehearse(unit("greedy"))
+    assert (result.outcome, result.reason) == ("cannot", "it needs more than 256 MiB of memory")
+
+
+async def test_a_real_start_does_not_get_the_device_of_a_dead_view(standby, tmp_path):
+    if not device.possible():
+        pytest.skip("no nbd devices")
+    (content := tmp_path / "content").mkdir()
+    standby.fill(content)
+    async with standby.prepared(on_volume("/srv/store")) as (_, perform):
+        assert (await perform).outcome == "passed"
+        taken = Path(sh(f"findmnt -no SOURCE {FOLDER}/{standby.id}/root/srv/store").strip())
+        standby.server.kill()
+        await until(lambda: not device.taken(taken), within=30)
+        assert device.free() != taken

@@ -4,14 +4,18 @@ import asyncio
 import json
 import os
 import shutil
+import signal
 import socket
 import sys
 import time
 
 import pytest
 
+from holdfast.kinds.base import ActionFailed
 from holdfast.local import netlink
 from holdfast.local.stopping import end
+from holdfast.recovery.rehearsal import planning
+from holdfast.recovery.rehearsal import run as run_module
 from tests.support.standby import Standby, on_volume, sh
 from tests.support.waiting import until
 
@@ -147,3 +151,41 @@ async def test_nothing_is_left_wherever_it_is_killed(standby, tmp_path):
             await asyncio.sleep((built - began) * share / 6)
             run.kill()
             await end(performing)
+
+
+async def test_writes_to_another_file_system_of_the_node_are_bounded_and_thrown_away(
+    standby, tmp_path, monkeypatch
+):
+    monkeypatch.setattr(planning, "MOST_ROOM", 16 << 20)
+    sh(f"mkdir '{(other := tmp_path / 'a, b:c')}'; mount -t tmpfs other '{other}'")
+    try:
+        (other / "own").write_text("the node's")
+        script = f"cd '{other}'; grep -q node own || exit; rm own; cat /dev/zero >large"
+        result = await standby.rehearse(program(script))
+        assert (result.outcome, result.reason) == (
+            "cannot",
+            "it writes more than 16 MiB to the node",
+        )
+        assert os.listdir(other) == ["own"]
+    finally:
+        sh(f"umount '{other}'")
+
+
+@pytest.mark.parametrize("how", [signal.SIGKILL, signal.SIGSTOP])
+async def test_nothing_is_left_when_the_view_dies_or_hangs(standby, tmp_path, monkeypatch, how):
+    monkeypatch.setattr(run_module, "END_WITHIN", 2.0)
+    monkeypatch.setattr(run_module, "REMOVE_WITHIN", 5.0)
+    data = tmp_path / "data"
+    writer = program(f"while :; do date >>{data}/log; sync {data}/log; done")
+    async with standby.prepared(on_volume(data) + writer) as (run, perform):
+        performing = asyncio.create_task(perform)
+        await until(lambda: "verify" in standby.steps or performing.done(), within=60)
+        standby.server.send_signal(how)
+        run.kill()
+        await end(performing)
+        async with asyncio.timeout(60):
+            while standby.left():  # recovery repeats a removal that fails
+                try:
+                    await run.remove()
+                except ActionFailed:
+                    await asyncio.sleep(0.5)

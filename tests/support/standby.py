@@ -103,6 +103,7 @@ class Standby:
         socket, ready = self.folder / "view.sock", self.folder / "view.pid"
         command = ["nbdkit", "-f", "-U", socket, "-P", ready, "--filter=cow", "file", self.image]
         with subprocess.Popen(command, stderr=subprocess.DEVNULL) as server:
+            self.server = server
             try:
                 while not ready.exists():
                     assert server.poll() is None
