@@ -10,6 +10,7 @@ from tests.year.steps import (
     proxy,
     routine,
     slowness,
+    views,
 )
 from tests.year.table import TABLE
 
@@ -24,4 +25,5 @@ __all__ = [
     "proxy",
     "routine",
     "slowness",
+    "views",
 ]

@@ -21,11 +21,11 @@ AGED = 150
 """Commits, of at most ten a second, after which a write is no longer among the recent ones."""
 
 
-def _served(model: Model) -> bool:
+def served(model: Model) -> bool:
     return "database" in model.running
 
 
-def _hosts(site: Site) -> tuple[str, str]:
+def owner_and_standby(site: Site) -> tuple[str, str]:
     """The database's owner and its standby."""
     owner = site.owner("database").name
     return owner, next(one for one in HOSTS if one != owner)
@@ -56,10 +56,10 @@ def _in_sync(site: Site) -> bool:
     return standings == ["in_sync"] * len(HOSTS)
 
 
-@step(1, lambda model: when(_served(model)), planned=False)
+@step(1, lambda model: when(served(model)), planned=False)
 def catch_up_stopped(site: Site) -> None:
     """The standby returns while the group is stopped, and the group then starts there."""
-    owner, standby = _hosts(site)
+    owner, standby = owner_and_standby(site)
     lose(site, standby)
     content = _write_file(site)
     site.disturbs(groups=["database"])
@@ -76,13 +76,13 @@ def catch_up_stopped(site: Site) -> None:
     _check_file(site, content)
 
 
-@step(1, lambda model: each(rebooted=(False, True) if _served(model) else ()), planned=False)
+@step(1, lambda model: each(rebooted=(False, True) if served(model) else ()), planned=False)
 def restore_snapshot(site: Site, rebooted: bool) -> None:
     """The standby's copy and state folders go back to a snapshot, and it then takes over.
 
     `rebooted`: the owner reboots meanwhile, and so forgets what it knew of the standby.
     """
-    owner, standby = _hosts(site)
+    owner, standby = owner_and_standby(site)
     lose(site, standby)
     states = [site.machines[standby].root / one.relative_to("/") for one in (STATE, STORE)]
     snapshot = disks.Snapshot(site.folder / "snapshot", _copy(site, standby), *states)
@@ -105,12 +105,12 @@ def restore_snapshot(site: Site, rebooted: bool) -> None:
     _check_file(site, content)
 
 
-@step(1, lambda model: each(on=("owner", "standby") if _served(model) else ()), planned=False)
+@step(1, lambda model: each(on=("owner", "standby") if served(model) else ()), planned=False)
 def repair_damage(site: Site, on: str) -> None:
     """A block of one copy rots. It is found and repaired; the repair is undone and done again."""
     if site.view.runs["database"] == site.database_before_upgrade:
         switchover(site, "database")  # the manual: a released data path cannot undo a repair
-    owner, standby = _hosts(site)
+    owner, standby = owner_and_standby(site)
     damaged, sound = (owner, standby) if on == "owner" else (standby, owner)
     content = _write_file(site)
     good, bad = content[:BLOCK], bytes(BLOCK - 4) + b"rot!"

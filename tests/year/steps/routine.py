@@ -17,7 +17,7 @@ from tests.year.steps.evidence import acknowledge_losses, verify_backup
 from tests.year.table import each, step, when
 
 
-@step(6, lambda model: each(group=model.running), released=True)
+@step(5, lambda model: each(group=model.running), released=True)
 def switchover(site: Site, group: str) -> None:
     site.disturbs(groups=[group])
     was = site.owner(group)
@@ -179,7 +179,7 @@ def remove_node(site: Site) -> None:
     site.machines[THIRD].discard()
 
 
-@step(3, released=True)
+@step(2, released=True)
 def backup(site: Site) -> None:
     site.desk.run(
         "rm -rf backup.tar.gz restored; holdfast backup backup.tar.gz; "
