@@ -4,7 +4,8 @@ from collections.abc import Iterator
 
 from msgspec import UNSET
 
-from holdfast.config.model import ClusterFile, Group, ProcessCheck, Resource
+from holdfast.config.model import ClusterFile, Group, ProcessCheck, Resource, VolumeResource
+from holdfast.config.ordering import guest_of
 from holdfast.config.problem import Problem, did_you_mean
 from holdfast.parsing import durations
 from holdfast.structs import replace
@@ -42,17 +43,35 @@ def problems(name: str, group: Group) -> Iterator[Problem]:
     if group.rehearse_every and group.rehearse_every < SHORTEST_PERIOD:
         cure = f'give at least {durations.spelled(SHORTEST_PERIOD)}, or `"never"`'
         yield Problem(key=f"groups.{name}.rehearse_every", problem="too short", cure=cure)
+    if not group.rehearse_without:
+        return
     known = set(group.resources)
     known.update(*(_check_names(*each) for each in group.resources.items()))
     key = f"groups.{name}.rehearse_without"
-    for index, left_out in enumerate(group.rehearse_without or []):
+    for index, left_out in enumerate(group.rehearse_without):
         if left_out not in known:
             problem = f"the group has no resource or check `{left_out}`"
             yield Problem(
                 key=f"{key}[{index}]", problem=problem, cure=did_you_mean(left_out, known)
             )
-    if not rehearsed(group).resources:
+    kept = rehearsed(group).resources
+    for resource in kept:
+        for needed in _runs_on(group, resource) - kept.keys():
+            problem = f"`{resource}` cannot start without `{needed}`"
+            yield Problem(key=key, problem=problem, cure="leave out both, or neither")
+    if not kept:
         yield Problem(key=key, problem="nothing is left to rehearse", cure="leave fewer out")
+
+
+def _runs_on(group: Group, name: str) -> set[str]:
+    """The guest in which a resource runs, and the resource that provides its volume."""
+    volumes = {claim.name for claim in group.resources[name].claims() if claim.type == "volume"}
+    return {
+        other
+        for other, resource in group.resources.items()
+        if other == guest_of(group.resources, name)
+        or (isinstance(resource, VolumeResource) and resource.volume in volumes)
+    }
 
 
 def _check_names(name: str, resource: Resource) -> list[str]:

@@ -17,6 +17,7 @@ from holdfast.wire.rehearsals import Result, Standing
 DAY = 86_400.0
 LONGEST_REASON = 200
 MOST_UNTRIED = 48
+MOST_LINES = 80
 
 
 class History(msgspec.Struct, frozen=True, kw_only=True):
@@ -159,15 +160,19 @@ def interrupted(reason: str) -> Result:
 
 def bounded(result: Result) -> Result:
     """The result with its texts cut, so that it fits into one message whatever a program wrote."""
-    ran = result.ran
+    ran, answered = result.ran, result.answered_after
+    log = [head(line, 1000) for line in result.log[-MOST_LINES:]]
+    while len(msgspec.json.encode(log)) > 12_000:
+        del log[0]
     return replace(
         result,
+        answered_after=answered and round(answered, 3),
         step=head(result.step, 100),
         reason=head(result.reason, 1000),
         cure=head(result.cure, 1000),
         untried=[head(one, 200) for one in result.untried[:MOST_UNTRIED]],
         detail=head(result.detail, 2000),
-        log=[head(line, 300) for line in result.log[-40:]],
+        log=log,
         ran=ran and replace(ran, output=head(ran.output, 24_000)),
     )
 

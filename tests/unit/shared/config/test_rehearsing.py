@@ -5,8 +5,10 @@ import pytest
 
 from holdfast import checks
 from holdfast.config.load import load
+from holdfast.config.model import Group, VolumeResource
 from holdfast.config.problem import ConfigError
-from holdfast.config.rehearsing import has_keys, rehearsed
+from holdfast.config.rehearsing import has_keys, problems, rehearsed
+from holdfast.kinds.filesystem.section import FilesystemResource
 from tests.support.cluster_file import write_cluster_file
 
 GROUP = """
@@ -59,3 +61,14 @@ def test_what_is_left_out_is_gone_and_other_checks_keep_their_names(tmp_path):
 def test_mistakes_are_named(tmp_path, keys, said):
     with pytest.raises(ConfigError, match=said):
         loaded(tmp_path, keys)
+
+
+def test_what_another_resource_lies_on_is_not_left_out_alone():
+    resources = {
+        "disk": VolumeResource(volume="data"),
+        "files": FilesystemResource(mountpoint="/srv/shop", volume="data"),
+    }
+    group = Group(nodes=["alpha"], resources=resources, rehearse_without=["disk"])
+    assert [one.problem for one in problems("shop", group)] == [
+        "`files` cannot start without `disk`"
+    ]
