@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import os
-import shutil
 from pathlib import Path
 
 import msgspec
@@ -15,8 +14,8 @@ from holdfast.recovery.shell.rehearsals.record import Record
 from tests.support.cluster import GROUP, HOSTS
 from tests.support.waiting import until
 
-CAN_REHEARSE = os.geteuid() == 0 and bool(shutil.which("systemd-nspawn") and cgroup.top())
-NEEDS = "needs root, cgroup v2 and systemd-nspawn (Debian: systemd-container)"
+CAN_REHEARSE = os.geteuid() == 0 and cgroup.top() is not None
+NEEDS = "needs root and cgroup v2"
 RUN_STEP = "run the command"
 
 
