@@ -20,10 +20,11 @@ def snapshots_and_exports(record: Recorder) -> None:
             images.SnapshotCreated(**of, name="friday", cut_at=cut_at, stored=3 << 30),
         ),
         ("delete_snapshot", images.SnapshotDeleted(**of, name="friday")),
-        ("begin_export", images.ExportFailed(**of, reason="standard output: Broken pipe")),
-        ("begin_export", images.ExportFinished(**of, written=3 << 30)),
     ):
         asked = OperatorRequest(operator="ana", request=request, arguments={"group": "ledger"})
         record(
             "alpha", "storage_replication", result, record("alpha", "storage_replication", asked)
         )
+    broken = images.ExportFailed(**of, reason="standard output: Broken pipe")
+    record("alpha", "storage_replication", broken)
+    record("alpha", "storage_replication", images.ExportFinished(**of, written=3 << 30))

@@ -95,13 +95,12 @@ class Storage:
         self._tasks: set[asyncio.Task[None]] = set()
         self._follows = self._inspects = False
         """The records of volumes; and, of folders, what is seen here."""
+        self._exports = False
 
     async def run(self) -> None:
         """Work until stopping."""
         rt = self._rt
         self._run(self._pulses(), "pulses")
-        if self._replicated.agents:
-            self._run(self._keeper.sweep(), "unfinished snapshots")
         try:
             await rt.bus.serve(self._subject, VolumeOrder | NodeLease | ViewRequest, self._ordered)
             admin = subjects.storage_admin(rt.place)
@@ -144,6 +143,9 @@ class Storage:
         if self._shared_volumes and not self._inspects:
             self._inspects = True
             self._run(self._shared_records.run(), "folders")
+        if self._replicated.agents and not self._exports:
+            self._exports = True
+            self._run(self._keeper.run(), "snapshots and exports")
         self._replicated.start(replicated, self._run)
         if replicated:
             self._changed.set()

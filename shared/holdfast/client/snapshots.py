@@ -17,8 +17,8 @@ from holdfast.wire import Refused, StatusReply, StatusRequest
 from holdfast.wire.images import (
     CreateSnapshot,
     ImageAnswer,
-    ImageChange,
     Snapshot,
+    SnapshotChange,
     SnapshotsReply,
     SnapshotsRequest,
 )
@@ -111,7 +111,7 @@ async def _ask(bus: Bus, node: str, name: str, snapshot: str = "") -> SnapshotsR
         return None
 
 
-async def change(bus: Bus, node: str, request: ImageChange) -> ImageAnswer:
+async def change(bus: Bus, node: str, request: SnapshotChange) -> ImageAnswer:
     """Sent once. Raises Unreachable."""
     try:
         answer: ImageAnswer | Refused = await bus.request(

@@ -12,7 +12,7 @@ from holdfast.events.system import OperatorRequest
 from holdfast.overrides import utc
 from holdfast.wire.audit import LossRequest
 from holdfast.wire.configurations import PlaceRequest
-from holdfast.wire.images import BeginExport, CreateSnapshot, DeleteSnapshot, EndExport, ImageChange
+from holdfast.wire.images import CreateSnapshot, DeleteSnapshot
 from holdfast.wire.notifier import ChannelTestRequest
 from holdfast.wire.rehearsals import FollowRequest, RehearseRequest
 from holdfast.wire.requests import (
@@ -69,7 +69,8 @@ Described = (
     | RestoreVolumes
     | OpenViews
     | CloseViews
-    | ImageChange
+    | CreateSnapshot
+    | DeleteSnapshot
 )
 """The changes whose event `request_event` makes."""
 
@@ -124,8 +125,6 @@ def _described(request: Described) -> tuple[str, dict[str, str]]:
         case CreateSnapshot() | DeleteSnapshot():
             tag = str(request.__struct_config__.tag)
             return tag, {"group": request.group, "snapshot": request.name}
-        case BeginExport() | EndExport():
-            return str(request.__struct_config__.tag), {"group": request.group}
         case OpenViews() | CloseViews():
             return _views(request)
         case _ if isinstance(request, VolumeRequest):

@@ -1,4 +1,4 @@
-"""Requests for snapshots and exports, on `ha.admin.storage-<node>`.
+"""Requests for snapshots, on `ha.admin.storage-<node>`, and for exports, on a node's own socket.
 
 A service of an earlier version does not reply. Sizes in bytes.
 """
@@ -13,11 +13,13 @@ from msgspec import Meta
 from holdfast.events.fields import EventId, GroupName, Name, NodeName, Reason
 from holdfast.local.volume_image.image import Manifest
 from holdfast.wire.message import Change, Message
-from holdfast.wire.views import MOST_VOLUMES, View
+from holdfast.wire.views import View
 from holdfast.wire.volumes import Count, Text
 
 MOST_SNAPSHOTS = 64
 """On one node. Their list must fit into a message."""
+EXPORT_SOCKET = "export.sock"
+"""In the storage service's state folder. Whoever may use it can read the node's copies anyway."""
 Folder = Annotated[str, Meta(max_length=4096)]
 
 
@@ -87,34 +89,45 @@ class DeleteSnapshot(Change, frozen=True, kw_only=True, tag="delete_snapshot"):
     name: Name
 
 
-class BeginExport(Change, frozen=True, kw_only=True, tag="begin_export"):
-    """Open views of the group's volumes for a command on the node."""
-
-    group: GroupName
-
-
-class EndExport(Change, frozen=True, kw_only=True, tag="end_export"):
-    """Close those views, and record the result."""
-
-    group: GroupName
-    export: EventId
-    """The `incident` of the answer to `BeginExport`."""
-    written: Count = 0
-    problem: Reason = ""
-
-
-ImageChange = CreateSnapshot | DeleteSnapshot | BeginExport | EndExport
-ImageRequest = SnapshotsRequest | ImageChange
+SnapshotChange = CreateSnapshot | DeleteSnapshot
+ImageRequest = SnapshotsRequest | SnapshotChange
 
 
 class ImageAnswer(Message, frozen=True, kw_only=True, tag="image_answer"):
-    """The answer to an `ImageChange`."""
+    """The answer to a `SnapshotChange`."""
 
     incident: EventId
     problem: Reason = ""
-    """Why it is refused; of `EndExport`, why the export has failed."""
+    """Why it is refused."""
+
+
+# --- on EXPORT_SOCKET: a line of JSON each, in this order --------------------------------------
+
+
+class BeginExport(msgspec.Struct, frozen=True, kw_only=True):
+    """Open views of a group's volumes. They are closed with the connection."""
+
+    name: Text
+    """Of the group, or of one of its volumes."""
+    where: bool = False
+    """Open nothing, and name the nodes that suit."""
+
+
+class ExportBegun(msgspec.Struct, frozen=True, kw_only=True):
+    """The answer. Nothing follows one without a manifest."""
+
+    node: NodeName
+    problem: str = ""
+    suitable: list[NodeName] = []
+    """The best first. Only for `where`, or with a problem."""
     manifest: Manifest | None = None
-    views: Annotated[list[View], Meta(max_length=MOST_VOLUMES)] = []
+    views: list[View] = []
     keep_free: dict[int, Count] = {}
-    """What must stay free on the file systems of the node's state and copies, by their device
-    numbers. The last three fields are those of `BeginExport`."""
+    """What must stay free on the file systems of the node's state and copies, by device number."""
+
+
+class ExportEnded(msgspec.Struct, frozen=True, kw_only=True):
+    """The command's result. The service answers with the same, but names why a view broke."""
+
+    written: Count = 0
+    problem: str = ""

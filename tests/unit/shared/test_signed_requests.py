@@ -86,8 +86,6 @@ CHANGES = [
     views.CloseViews(id="a", **BY),
     images.CreateSnapshot(group="shop", name="friday", **BY),
     images.DeleteSnapshot(group="shop", name="friday", **BY),
-    images.BeginExport(group="shop", **BY),
-    images.EndExport(group="shop", export="1", **BY),
     volumes.CreateVolume(**OF),
     volumes.ChangeMember(action="add", member="beta", **OF),
     volumes.ResizeVolume(**OF),

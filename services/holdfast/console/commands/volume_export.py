@@ -2,29 +2,32 @@
 
 import asyncio
 import contextlib
-import getpass
-from functools import partial
+import os
+from collections.abc import AsyncIterator
 from pathlib import Path
-from typing import Annotated
+from typing import Annotated, TypeVar
 
+import msgspec
 from cyclopts import Parameter
 
-from holdfast.bus.bus import Bus
 from holdfast.client import snapshots
-from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.connection import DEFAULT_CLUSTER, Which, state_folder
 from holdfast.client.snapshots import NoImage
 from holdfast.client.terminal import Console
 from holdfast.client.volume_view import size
 from holdfast.console.image_output import NewFile, StandardOutput
 from holdfast.console.progress import Progress
 from holdfast.errors import HoldfastError
+from holdfast.local import image, unix_path
 from holdfast.local.threads import in_thread
 from holdfast.local.volume_image.archive import archive_bytes
 from holdfast.local.volume_image.source import Source, ViewUnreadable
-from holdfast.wire.images import BeginExport, EndExport, ImageAnswer, SnapshotsReply, identity_of
+from holdfast.wire.images import EXPORT_SOCKET, BeginExport, ExportBegun, ExportEnded
 
 POLL = 0.25
+ANSWER_WITHIN = 40.0
 Output = NewFile | StandardOutput
+T = TypeVar("T")
 
 
 async def export(
@@ -37,7 +40,7 @@ async def export(
 ) -> int:
     """Write all volumes of a group as they are now into a tar archive, while it runs.
 
-    Run it as root on a node whose copies are in sync. `holdfast volume restore` reads the archive.
+    Run it as root on a node whose copies are in sync; it needs no key.
     Exit code 0: it is complete; 2: it is not, and no file is left.
 
     Parameters
@@ -53,68 +56,134 @@ async def export(
     if where == bool(file) or (file and file != "-" and file.startswith("-")):
         cure = "name a new file, or `-` for standard output, or give `--where` alone"
         raise HoldfastError("this is no destination", place=file or "FILE", cure=cure)
-    output = None if file is None else StandardOutput() if file == "-" else NewFile(Path(file))
-    async with contextlib.AsyncExitStack() as stack:
-        if output is not None:
-            stack.callback(output.discard)
-        target = which.find()
-        bus = await target.connect()
-        stack.push_async_callback(bus.close)
-        found = await snapshots.survey(bus, target.cluster, group)
-        group = found.group(group)
-        nodes = found.sources(group)
-        here = [node for node in nodes if _is_here(found.replies[node])]
-        if output is None:
-            Console(highlight=False).out(nodes[0])
-            return 0 if nodes[0] in here else 1
-        if not here:
-            raise NoImage(
-                "this host has no copies in sync that this user can read",
-                place=f"group {group}",
-                cure=f"run this as root on {' or '.join(nodes)}",
-            )
-        await _export(bus, here[0], group, output)
+    if file is None:
+        asked = await _where(await _sockets(which, group), group)
+        best = next(iter(asked.values())).suitable[0]
+        Console(highlight=False).out(best)
+        return 0 if best in (one.node for one in asked.values()) else 1
+    output = StandardOutput() if file == "-" else NewFile(Path(file))
+    try:
+        sockets = await _sockets(which, group)
+        if len(sockets) > 1:
+            asked = await _where(sockets, group)
+            sockets = [
+                path for path, one in asked.items() if one.node == one.suitable[0]
+            ] or sockets
+        async with _connected(sockets[0]) as service:
+            await _export(service, group, output)
+    finally:
+        output.discard()
     return 0
 
 
-def _is_here(node: SnapshotsReply) -> bool:
-    try:
-        return identity_of(node.state_folder) == node.identity
-    except OSError:
-        return False
-
-
-async def _export(bus: Bus, node: str, group: str, output: Output) -> None:
-    begun = await snapshots.change(bus, node, BeginExport(group=group, operator=getpass.getuser()))
-    if begun.manifest is None:
-        raise NoImage(begun.problem, place=node, cure="try again, or on another node")
-    report = partial(_report, bus, node, group, begun.incident)
-    source = Source(begun.manifest, {one.volume: (one.socket, one.export) for one in begun.views})
-    try:
-        written = await _copy(source, output, begun)
-    except ViewUnreadable as error:
-        cure = "the image is incomplete; remove the cause, and export again"
-        raise NoImage(await report(problem=str(error)), place=node, cure=cure) from error
-    except OSError as error:
-        await report(problem=f"{output.name}: {error.strerror}")
-        cure = "the image is incomplete; see to its reader or its disk, and export again"
-        raise NoImage(str(error.strerror), place=output.name, cure=cure) from error
-    except asyncio.CancelledError:
-        source.close()
-        await report(problem="it was interrupted")
-        raise
-    finally:
-        source.close()
-    await report(written=written)
-    cut = begun.manifest.cut_at.astimezone().isoformat(" ", "seconds")
-    Console(stderr=True, highlight=False).out(
-        f"exported {group} as of {cut} from {node} to {output.name}: {size(written)}"
+async def _sockets(which: Which, group: str) -> list[Path]:
+    """Of this host's storage service; several in a cluster on one machine. Raises NoImage."""
+    places = sorted(state_folder(which.state).glob("places/*"))
+    folders = places or [Path(os.environ.get("HOLDFAST_STATE", image.STATE))]
+    sockets = [folder / "storage_replication" / EXPORT_SOCKET for folder in folders]
+    if found := list(filter(os.path.exists, sockets)):
+        return found
+    nodes = "a node of the group"
+    with contextlib.suppress(HoldfastError):
+        target = which.find()
+        bus = await target.connect()
+        try:
+            nodes = " or ".join((await snapshots.survey(bus, target.cluster, group)).sources(group))
+        finally:
+            await bus.close()
+    raise NoImage(
+        "this host has no copy of a replicated volume that this user may read",
+        place=f"group {group}",
+        cure=f"run this as root on {nodes}",
     )
 
 
-async def _copy(source: Source, output: Output, begun: ImageAnswer) -> int:
+class _Service:
+    """A connection to a storage service on this machine."""
+
+    def __init__(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self._reader, self._writer = reader, writer
+
+    async def ask(self, request: BeginExport | ExportEnded, answer: type[T]) -> T:
+        """Raises OSError."""
+        self._writer.write(msgspec.json.encode(request) + b"\n")
+        async with asyncio.timeout(ANSWER_WITHIN):
+            line = await self._reader.readline()
+        if not line.endswith(b"\n"):
+            raise ConnectionError("it has closed the connection")
+        return msgspec.json.decode(line, type=answer)
+
+    async def report(self, ended: ExportEnded) -> str:
+        """Returns the problem as the service knows it. The result stands without an answer."""
+        with contextlib.suppress(OSError):
+            ended = await self.ask(ended, ExportEnded)
+        return ended.problem
+
+
+@contextlib.asynccontextmanager
+async def _connected(path: Path) -> AsyncIterator[_Service]:
+    try:
+        with unix_path.address(path) as short:
+            reader, writer = await asyncio.open_unix_connection(short)
+        with contextlib.closing(writer):
+            yield _Service(reader, writer)
+    except OSError as error:
+        raise NoImage(
+            f"the storage service does not answer: {error.strerror or str(error) or 'timed out'}",
+            place=str(path),
+            cure="run this as root, and see in `holdfast status` whether that service runs",
+        ) from error
+
+
+async def _where(sockets: list[Path], group: str) -> dict[Path, ExportBegun]:
+    """The answers that name a suitable node. Raises NoImage if there is none."""
+
+    async def ask(path: Path) -> ExportBegun | NoImage:
+        try:
+            async with _connected(path) as service:
+                answer = await service.ask(BeginExport(name=group[:200], where=True), ExportBegun)
+        except NoImage as error:
+            return error
+        return answer if answer.suitable else _refusal(answer)
+
+    answers = dict(zip(sockets, await asyncio.gather(*map(ask, sockets)), strict=True))
+    if found := {path: one for path, one in answers.items() if isinstance(one, ExportBegun)}:
+        return found
+    raise next(one for one in answers.values() if isinstance(one, NoImage))
+
+
+def _refusal(answer: ExportBegun) -> NoImage:
+    cure = f"run this as root on {' or '.join(answer.suitable)}" if answer.suitable else ""
+    return NoImage(answer.problem, place=answer.node, cure=cure or "see `holdfast status`")
+
+
+async def _export(service: _Service, group: str, output: Output) -> None:
+    begun = await service.ask(BeginExport(name=group[:200]), ExportBegun)
+    if (manifest := begun.manifest) is None:
+        raise _refusal(begun)
+    source = Source(manifest, {one.volume: (one.socket, one.export) for one in begun.views})
+    try:
+        written = await _copy(source, output, begun.keep_free)
+    except ViewUnreadable as error:
+        problem = await service.report(ExportEnded(problem=str(error)))
+        cure = "the image is incomplete; remove the cause, and export again"
+        raise NoImage(problem, place=begun.node, cure=cure) from error
+    except OSError as error:
+        await service.report(ExportEnded(problem=f"{output.name}: {error.strerror}"))
+        cure = "the image is incomplete; see to its reader or its disk, and export again"
+        raise NoImage(str(error.strerror), place=output.name, cure=cure) from error
+    finally:
+        source.close()
+    await service.report(ExportEnded(written=written))
+    cut = manifest.cut_at.astimezone().isoformat(" ", "seconds")
+    Console(stderr=True, highlight=False).out(
+        f"exported {manifest.group} as of {cut} from {begun.node} to {output.name}: {size(written)}"
+    )
+
+
+async def _copy(source: Source, output: Output, keep_free: dict[int, int]) -> int:
     def copy() -> int:
-        return output.write(archive_bytes(source.open(), source.extents), begun.keep_free)
+        return output.write(archive_bytes(source.open(), source.extents), keep_free)
 
     copying = asyncio.wrap_future(in_thread(copy))
     try:
@@ -124,20 +193,3 @@ async def _copy(source: Source, output: Output, begun: ImageAnswer) -> int:
         return copying.result()
     finally:
         copying.cancel()
-
-
-async def _report(
-    bus: Bus, node: str, group: str, export: str, *, written: int = 0, problem: str = ""
-) -> str:
-    """Returns the problem, by the node's better knowledge. The result stands without an answer."""
-    request = EndExport(
-        group=group,
-        export=export,
-        written=written,
-        problem=problem[:1000],
-        operator=getpass.getuser(),
-    )
-    try:
-        return (await snapshots.change(bus, node, request)).problem
-    except HoldfastError:
-        return problem

@@ -78,6 +78,7 @@ services:
     profiles: [console]
     restart: "no"
     depends_on: {}
+    logging: {driver: none} # its output may be a volume's data
     entrypoint: ["python", "-m", "holdfast.pod", "console"]
     environment: [EDITOR=nano, HOLDFAST_HOME, HOLDFAST_WORKING_FOLDER, NO_COLOR]
     volumes: ["/:/host:rslave", "state:/var/lib/holdfast"]

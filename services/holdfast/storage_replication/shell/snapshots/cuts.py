@@ -58,19 +58,25 @@ def unfit(cluster: ClusterFile, group: str, pulses: list[VolumePulse]) -> str:
     return ""
 
 
+def serves(cluster: ClusterFile, group: str, pulses: list[VolumePulse]) -> bool:
+    """Whether a node with these copies is the primary of one of the group's volumes. Pure."""
+    volumes = volumes_of(cluster, group)
+    return any(one.role == "primary" and one.volume in volumes for one in pulses)
+
+
 class Cuts:
-    """Each cut has the id of the incident that asked for it."""
+    """Each cut has an id; that of a snapshot is its incident."""
 
     def __init__(self, rt: Runtime, views: AskViews, pulses: Pulses) -> None:
         self._rt, self._views, self.pulses = rt, views, pulses
 
-    async def open(self, incident: str, group: str) -> tuple[Manifest, list[View]]:
+    async def open(self, cut: str, group: str) -> tuple[Manifest, list[View]]:
         """Raises NotDone."""
         cluster = self._rt.cluster
         if problem := unfit(cluster, group, self.pulses()):
             raise NotDone(f"{problem}; see `holdfast volume status`")
         volumes = volumes_of(cluster, group)
-        request = OpenViews(id=incident, volumes=volumes, operator="")
+        request = OpenViews(id=cut, volumes=volumes, operator="")
         deadline = monotonic() + RETRY_FOR
         reply = await self._views(request)
         while reply.transient and monotonic() < deadline:
@@ -90,14 +96,10 @@ class Cuts:
         )
         return manifest, reply.views
 
-    async def views(self, incident: str) -> list[View]:
-        """Those that have not ended."""
-        return (await self._views(ViewsRequest(id=incident))).views
-
-    async def close(self, incident: str) -> str:
+    async def close(self, cut: str) -> str:
         """End the views. Returns why one of them broke, if it did."""
-        views = await self.views(incident)
-        await self._views(CloseViews(id=incident, operator=""))
+        views = (await self._views(ViewsRequest(id=cut))).views
+        await self._views(CloseViews(id=cut, operator=""))
         return next((f"volume {one.volume}: {one.broken}" for one in views if one.broken), "")
 
     def record(self, group: str, data: EventData, cause: str | None = None) -> str:

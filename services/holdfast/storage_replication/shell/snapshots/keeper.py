@@ -1,4 +1,4 @@
-"""Answers the requests for snapshots and exports, and makes one snapshot at a time."""
+"""Answers the requests for snapshots, and makes one at a time."""
 
 import asyncio
 import contextlib
@@ -8,7 +8,6 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from holdfast.events import images as events
-from holdfast.local.stopping import end
 from holdfast.local.volume_image.image import BadImage
 from holdfast.local.volume_image.source import Source, ViewUnreadable
 from holdfast.service import Runtime
@@ -19,17 +18,17 @@ from holdfast.storage_replication.shell.snapshots.cuts import (
     NotDone,
     Pulses,
     group_meant,
+    serves,
     unfit,
     volumes_of,
 )
+from holdfast.storage_replication.shell.snapshots.exports import Exports
 from holdfast.structs import replace
 from holdfast.wire.changes import request_event
 from holdfast.wire.images import (
     MOST_SNAPSHOTS,
-    BeginExport,
     CreateSnapshot,
     DeleteSnapshot,
-    EndExport,
     ImageAnswer,
     ImageRequest,
     Snapshot,
@@ -40,9 +39,6 @@ from holdfast.wire.images import (
 
 WAIT_FOR_DISK = 10.0
 """Seconds for which an answer waits until files are removed. The removal then goes on."""
-EXPORT_POLL = 5.0
-MISSED_POLLS = 3
-"""A data path may miss one poll, and a command needs time to report that its views have gone."""
 _log = logging.getLogger("holdfast.storage")
 
 
@@ -62,12 +58,16 @@ class Keeper:
         self._changing = asyncio.Lock()
         self._job: _Job | None = None
         self._failed: Snapshot | None = None
-        self._exports: dict[str, asyncio.Task[None]] = {}
 
-    async def sweep(self) -> None:
-        """Remove what an earlier run of the service left. Comes before the first request."""
+    async def run(self) -> None:
+        """Remove what an earlier run of the service left, and serve exports."""
+        await asyncio.gather(self._sweep(), Exports(self._rt, self._cuts).serve())
+
+    async def _sweep(self) -> None:
         rt, reason = self._rt, "the storage service or its node was restarted"
         async with self._changing:
+            if self._job is not None:
+                return
             try:
                 interrupted = await asyncio.to_thread(store.sweep, rt.cluster, rt.place)
             except OSError as error:
@@ -80,12 +80,8 @@ class Keeper:
         """A refusal is an answer."""
         if isinstance(request, SnapshotsRequest):
             return await self._list(request.name, request.snapshot)
-        if isinstance(request, EndExport):
-            return await self._end_export(request)
         incident = self._cuts.record(request.group, request_event(request))
         try:
-            if isinstance(request, BeginExport):
-                return await self._begin_export(request.group, incident)
             if self._changing.locked():
                 raise NotDone("it is busy with another snapshot; try again")
             async with self._changing:
@@ -108,7 +104,7 @@ class Keeper:
         if job is not None:
             making = replace(job.snapshot, stored=job.source.done, to_read=job.source.total)
             found = [making, *(one for one in found if _key(one) != _key(making))]
-        volumes, pulses = volumes_of(rt.cluster, group), self._cuts.pulses()
+        pulses = self._cuts.pulses()
         return SnapshotsReply(
             snapshots=[one for one in found if not name or one.group == (group or name)][
                 :MOST_SNAPSHOTS
@@ -117,7 +113,7 @@ class Keeper:
             manifest=manifest,
             group=group,
             unfit=unfit(rt.cluster, group, pulses),
-            primary=any(one.role == "primary" and one.volume in volumes for one in pulses),
+            primary=serves(rt.cluster, group, pulses),
             state_folder=str(rt.state.absolute()),
             identity=identity_of(str(rt.state)),
         )
@@ -204,44 +200,6 @@ class Keeper:
             raise NotDone("there is no such snapshot; see `holdfast volume snapshot list`")
         deleted = events.SnapshotDeleted(group=request.group, node=rt.place, name=request.name)
         self._cuts.record(request.group, deleted, incident)
-
-    async def _begin_export(self, group: str, incident: str) -> ImageAnswer:
-        rt = self._rt
-        keep_free = await asyncio.to_thread(store.keep_free, rt.cluster, rt.place, [rt.state])
-        try:
-            manifest, views = await self._cuts.open(incident, group)
-        except NotDone as error:
-            self._export_failed(group, str(error), incident)
-            raise
-        self._exports[incident] = rt.spawn(self._watch_export(group, incident), "export")
-        return ImageAnswer(incident=incident, manifest=manifest, views=views, keep_free=keep_free)
-
-    async def _watch_export(self, group: str, incident: str) -> None:
-        """Report a command that is killed. Its views end by themselves."""
-        missed = 0
-        while missed < MISSED_POLLS:
-            await asyncio.sleep(EXPORT_POLL)
-            missed = 0 if await self._cuts.views(incident) else missed + 1
-        del self._exports[incident]
-        self._export_failed(group, "the command ended without reporting a result", incident)
-
-    async def _end_export(self, request: EndExport) -> ImageAnswer:
-        group, incident = request.group, request.export
-        if watching := self._exports.pop(incident, None):
-            await end(watching)
-        else:  # the service was restarted meanwhile
-            incident = self._cuts.record(group, request_event(request))
-        broken = await self._cuts.close(request.export)
-        if problem := request.problem and (broken or request.problem)[:1000]:
-            self._export_failed(group, problem, incident)
-        else:
-            done = events.ExportFinished(group=group, node=self._rt.place, written=request.written)
-            self._cuts.record(group, done, incident)
-        return ImageAnswer(incident=incident, problem=problem)
-
-    def _export_failed(self, group: str, reason: str, incident: str) -> None:
-        failed = events.ExportFailed(group=group, node=self._rt.place, reason=reason[:1000])
-        self._cuts.record(group, failed, incident)
 
 
 def _key(named: Snapshot | CreateSnapshot | DeleteSnapshot) -> tuple[str, str]:

@@ -1,0 +1,122 @@
+"""Opens views for `volume export` on this node, which needs no key, and records each result."""
+
+import asyncio
+import contextlib
+import logging
+import os
+
+import msgspec
+
+from holdfast.bus import subjects
+from holdfast.clock import monotonic
+from holdfast.events.images import ExportFailed, ExportFinished
+from holdfast.ids import uuid7
+from holdfast.local import unix_path
+from holdfast.local.files import PRIVATE
+from holdfast.service import Runtime
+from holdfast.storage_replication.shell.snapshots import store
+from holdfast.storage_replication.shell.snapshots.cuts import (
+    Cuts,
+    NotDone,
+    group_meant,
+    serves,
+    unfit,
+)
+from holdfast.wire import MonitorPulse, Pulse, RecoveryPulse
+from holdfast.wire.images import EXPORT_SOCKET, BeginExport, ExportBegun, ExportEnded
+from holdfast.wire.volumes import VolumePulse
+
+ASKED_WITHIN = 10.0
+PULSES_AWAITED = 4
+_log = logging.getLogger("holdfast.storage")
+
+
+class Exports:
+    """The data paths limit the number of views, and so of exports."""
+
+    def __init__(self, rt: Runtime, cuts: Cuts) -> None:
+        self._rt, self._cuts = rt, cuts
+        self._heard: dict[str, tuple[float, list[VolumePulse]]] | None = None
+
+    async def serve(self) -> None:
+        """Until cancelled. An export that is under way then goes on without this service."""
+        path = self._rt.state / EXPORT_SOCKET
+        try:
+            with unix_path.address(path) as short:
+                server = await asyncio.start_unix_server(self._connected, short)
+            os.chmod(path, PRIVATE)
+        except OSError as error:
+            _log.error("no export is possible until this service is restarted: %s: %s", path, error)
+            return
+        with contextlib.closing(server):
+            await asyncio.Event().wait()
+
+    def _connected(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        self._rt.spawn(self._converse(reader, writer), "export")
+
+    async def _converse(self, reader: asyncio.StreamReader, writer: asyncio.StreamWriter) -> None:
+        with contextlib.closing(writer):
+            try:
+                async with asyncio.timeout(ASKED_WITHIN):
+                    request = msgspec.json.decode(await reader.readline(), type=BeginExport)
+            except (OSError, ValueError):
+                return
+            cut = uuid7()
+            begun = await self._begin(request, cut)
+            writer.write(msgspec.json.encode(begun) + b"\n")
+            if begun.manifest is None:
+                return
+            try:
+                ended = msgspec.json.decode(await reader.readline(), type=ExportEnded)
+            except (OSError, ValueError):
+                ended = ExportEnded(problem="the command was interrupted or killed")
+            group, broken = begun.manifest.group, await self._cuts.close(cut)
+            if ended.problem:
+                ended = ExportEnded(problem=broken or ended.problem)
+                self._failed(group, ended.problem)
+            else:
+                done = ExportFinished(group=group, node=begun.node, written=ended.written)
+                self._cuts.record(group, done)
+            writer.write(msgspec.json.encode(ended) + b"\n")
+
+    async def _begin(self, request: BeginExport, cut: str) -> ExportBegun:
+        rt = self._rt
+        if not (group := group_meant(rt.cluster, request.name)):
+            problem = f"there is no group {request.name}, nor a volume of one"
+            return ExportBegun(node=rt.place, problem=problem)
+        if request.where:
+            suitable = await self._suitable(group)
+            problem = "" if suitable else unfit(rt.cluster, group, self._cuts.pulses())
+            return ExportBegun(node=rt.place, problem=problem, suitable=suitable)
+        keep_free = await asyncio.to_thread(store.keep_free, rt.cluster, rt.place, [rt.state])
+        try:
+            manifest, views = await self._cuts.open(cut, group)
+        except NotDone as error:
+            self._failed(group, str(error))
+            others = [node for node in await self._suitable(group) if node != rt.place]
+            return ExportBegun(node=rt.place, problem=str(error), suitable=others)
+        return ExportBegun(node=rt.place, manifest=manifest, views=views, keep_free=keep_free)
+
+    async def _suitable(self, group: str) -> list[str]:
+        """The live nodes that can export the group, in the same order on each: standbys first."""
+        rt = self._rt
+        if self._heard is None:  # the other nodes are heard only once somebody has asked
+            self._heard = {}
+            await rt.bus.subscribe(subjects.PULSES, Pulse, self._on_pulse)
+        await asyncio.sleep(PULSES_AWAITED * rt.timing.pulse_every)
+        copies = {
+            node: [one for one in pulses if one.keeps_mark]  # earlier versions have no views
+            for node, (at, pulses) in self._heard.items()
+            if monotonic() - at < rt.timing.suspect_after
+        } | {rt.place: self._cuts.pulses()}
+        fit = (node for node, pulses in copies.items() if not unfit(rt.cluster, group, pulses))
+        return sorted(fit, key=lambda node: (serves(rt.cluster, group, copies[node]), node))
+
+    def _on_pulse(self, pulse: MonitorPulse | RecoveryPulse) -> None:
+        assert self._heard is not None
+        if isinstance(pulse, MonitorPulse) and pulse.volumes:
+            self._heard[pulse.node] = monotonic(), pulse.volumes
+
+    def _failed(self, group: str, reason: str) -> None:
+        failed = ExportFailed(group=group, node=self._rt.place, reason=reason[:1000])
+        self._cuts.record(group, failed)
