@@ -23,7 +23,7 @@ TRACES = """
 docker ps --all --format '{{.Names}} {{.State}}' | sort
 docker volume ls --quiet; docker network ls --quiet; docker images --quiet
 findmnt -rno TARGET | sort
-ip -brief address
+ip -brief address; ls /run/holdfast-rehearsal/* -d 2>/dev/null || true
 iptables -t nat -S
 ps -eo comm= | grep -E 'postgres|busybox|ld-linux|shim|nspawn|nbdfuse' | sort
 find /sys/fs/cgroup -name '*rehearsal_*' 2>/dev/null || true
@@ -79,6 +79,16 @@ def query(shop):
     return f"curl -fsS --retry 20 --retry-delay 1 {url} | grep -c . | sed 's/^[1-9].*/has rows/'"
 
 
+def at_rest(shop):
+    """The standby's traces, once they name no rehearsal."""
+
+    def traces():
+        found = shop.standby.run(TRACES)
+        return "rehearsal" not in found and found
+
+    return shop.site.until("no rehearsal is left", traces, within=90)
+
+
 def await_traces(shop, before):
     try:
         shop.site.until("nothing is left", lambda: shop.standby.run(TRACES) == before, within=60)
@@ -93,7 +103,7 @@ def await_clones(shop):
 
 def test_a_sound_project_passes_every_time(shop):
     before, running = (
-        shop.standby.run(TRACES),
+        at_rest(shop),
         "docker ps -q | xargs docker inspect -f {{.State.Pid}}",
     )
     production = shop.owner.run(running)
@@ -109,7 +119,7 @@ def test_a_mistake_that_try_misses_fails_with_its_cause(name, shop):
     mistake = MISTAKES[name]
     shop.standby.run(mistake.plant)
     try:
-        before = shop.standby.run(TRACES)
+        before = at_rest(shop)
         (tried,) = json.loads(shop.site.holdfast("try shop --on beta --json"))
         assert not tried["unable"]
         assert not [one for one in tried["obstacles"] if "rehears" not in one]
@@ -123,8 +133,7 @@ def test_a_mistake_that_try_misses_fails_with_its_cause(name, shop):
 
 @pytest.mark.parametrize("end", ["kill", "power"])
 def test_an_interrupted_rehearsal_leaves_nothing(end, shop):
-    shop.standby.run("sync")
-    before = shop.standby.run(TRACES)
+    before = at_rest(shop)
     with shop.step(end), ThreadPoolExecutor() as threads:
         threads.submit(rehearse, shop, "sleep 200", code=None)
         await_clones(shop)
@@ -135,11 +144,7 @@ def test_an_interrupted_rehearsal_leaves_nothing(end, shop):
             shop.standby.run("sync")  # so that the engine remembers the clones
             shop.standby.cut_power()
             shop.standby.boot()
-            ours = (
-                "docker ps --all; docker volume ls; findmnt; ls /run/holdfast-rehearsal/* || true"
-            )
-            left = re.compile("holdfast.rehearsal.(?!\\*)")
-            shop.site.until("nothing is left", lambda: not left.search(shop.standby.run(ours)))
+            at_rest(shop)
     shop.site.desk.status()
 
 

@@ -64,7 +64,9 @@ def _outside(source: str, stage: Stage, *, make: bool) -> Path:
     if not stage.on_volume(source):
         if mounts.is_shared_storage(mounts.storage_of([source]).get(source, "")):
             raise Unable(f"{source} lies on a network file system, which a rehearsal leaves out")
-        if os.path.exists(source) and not (path.is_dir() or path.is_file()):
+        real = Path(source).resolve()
+        lacking = real.exists() and not (path.is_dir() or path.is_file())
+        if lacking or (real.is_relative_to("/run") and real.is_dir() and _has_files(real)):
             raise Unable(f"{source} lies in /run or is a socket, and a rehearsal has no copy of it")
     if not path.exists():
         if not make:

@@ -24,7 +24,7 @@ from holdfast.kinds.container.creation import read_environment
 from holdfast.kinds.container.engine import NOT_FOUND, SOCKETS, Engine, find
 from holdfast.kinds.container.members import Members, explain_start_failure
 from holdfast.kinds.container.models import Container
-from holdfast.kinds.container.readiness import bring_up
+from holdfast.kinds.container.readiness import bring_up, ended
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.container.watch import judge
 from holdfast.kinds.rehearsing import Stage
@@ -34,7 +34,7 @@ from holdfast.structs import replace
 
 LOG_LINES = 20
 PROGRAM_WITHIN = 10.0
-POLL_AGAIN = 0.02
+POLL_AGAIN, LOOK_AGAIN = 0.02, 0.3
 LATE_CREATE = 1.0
 """Seconds in which an engine finishes a create whose caller has gone."""
 _TOOLS = "/.holdfast"
@@ -76,7 +76,7 @@ async def start(config: ContainerResource, stage: Stage) -> Running:
     await asyncio.to_thread(_note, engine, stage)
     try:
         made = await _Cloning(engine, stage).make(await _originals(config, engine, secrets))
-        await bring_up(engine, made, project=bool(config.compose))
+        await _bring_up(config, engine, stage, made)
         running = sum(one.up for one in await _clones(engine, stage))
     except Unable:
         raise
@@ -92,10 +92,7 @@ async def start(config: ContainerResource, stage: Stage) -> Running:
 
     async def lives() -> bool:
         nonlocal state
-        try:
-            health, state = judge(await _clones(engine, stage), max(running, 1))
-        except ActionFailed as error:
-            health, state = Health.UNKNOWN, str(error)
+        health, state = judge(await _clones(engine, stage), max(running, 1))
         return health is Health.OK
 
     return Running(stage.id, lives=lives, how=lambda: state)
@@ -107,8 +104,7 @@ async def explain(config: ContainerResource, stage: Stage) -> tuple[list[str], s
     with contextlib.suppress(ActionFailed):
         engine = find(config.engine)
         started = [one for one in await _clones(engine, stage) if one.state.status != "created"]
-        failed = [one for one in started if not one.up and one.state.exit_code]
-        for one in (shown := failed or started):
+        for one in (shown := _failed(started) or started):
             output = await engine.output(one.id, max(LOG_LINES // len(shown), 3))
             lines += [f"{one.called}: {line}" for line in (*output, f"({one.describe()})")]
     if config.compose:
@@ -133,6 +129,26 @@ async def remove(id: str, notes: Path) -> None:
         await engine.discard(f"{RUN}={id}")
         await asyncio.sleep(LATE_CREATE)
         await engine.discard(f"{RUN}={id}")
+
+
+async def _bring_up(
+    config: ContainerResource, engine: Engine, stage: Stage, made: list[Container]
+) -> None:
+    """The caller is patient with a slow start, but one that keeps failing gets no extra time."""
+    starting = asyncio.create_task(bring_up(engine, made, project=bool(config.compose)))
+    try:
+        await asyncio.wait({starting}, timeout=config.start_timeout)
+        while not starting.done():
+            for one in _failed(await _clones(engine, stage)):
+                raise await ended(engine, one)
+            await asyncio.wait({starting}, timeout=LOOK_AGAIN)
+        starting.result()
+    finally:
+        starting.cancel()
+
+
+def _failed(containers: list[Container]) -> list[Container]:
+    return [one for one in containers if not one.up and one.state.exit_code]
 
 
 def _note(engine: Engine, stage: Stage) -> None:
@@ -183,16 +199,20 @@ class _Cloning:
         """The clones with the labels of their originals, which give the starting order."""
         engine, stage = self._engine, self._stage
         self._podman = await engine.is_podman()
-        parent = f"/{stage.cgroup.path.relative_to(cgroup.top() or '/')}"
+        # podman takes a slice only with the driver `systemd`, and both take nothing else with it.
+        parent = f"/{stage.cgroup.path.relative_to(cgroup.top() or '/')}/containers"
         if (await engine.described("/info")).get("CgroupDriver") == "systemd":
             parent = stage.cgroup.path.name
         self._base = clones.common(stage.id, parent)
         await self._plan_network(originals)
-        mounts = await mounts_for(originals, engine, stage, podman=self._podman)
-        for one in originals:
-            if self._network_owner(one).name == one.name:
-                await self._hold_network(one)
-        return [await self._clone(one, mounts[one.name]) for one in originals]
+        try:
+            mounts = await mounts_for(originals, engine, stage, podman=self._podman)
+            for one in originals:
+                if self._network_owner(one).name == one.name:
+                    await self._hold_network(one)
+            return [await self._clone(one, mounts[one.name]) for one in originals]
+        except Refused as error:  # which says nothing about a real start
+            raise Unable(f"no clone can be made: {error}") from error
 
     async def _plan_network(self, own: list[Original]) -> None:
         """Every resource of the group comes to the same addresses, and so knows the others'."""
@@ -279,7 +299,7 @@ class _Cloning:
         for target in files.keys() - {one["Target"] for one in mounts}:
             file = stage.folder / f"{original.name}.{Path(target).name}"
             if target == "/etc/hosts" and owner.network_mode == "host":
-                files[target] += await asyncio.to_thread(stage.outside(target).read_text)
+                files[target] += await asyncio.to_thread(_hosts_of_sandbox, stage)
             file.write_text(files[target])
             file.chmod(0o644)
             mounts.append(clones.bind(file, target, read_only=False))
@@ -308,6 +328,10 @@ def _holding(original: Original, stage: Stage) -> tuple[list[str], list[dict[str
     return command, mounts
 
 
+def _hosts_of_sandbox(stage: Stage) -> str:
+    return stage.outside("/etc/hosts").read_text(errors="replace")
+
+
 def _same_file(one: str, other: Path) -> bool:
     with contextlib.suppress(FileNotFoundError):  # the holder has ended, which is seen next
         return os.path.samefile(one, other)
@@ -316,8 +340,8 @@ def _same_file(one: str, other: Path) -> bool:
 
 async def _run_in(namespace: Path | str, command: list[str], lines: Iterable[str]) -> None:
     given = "".join(f"{line}\n" for line in lines).encode()
-    ended = await programs.run(
+    done = await programs.run(
         ["nsenter", f"--net={namespace}", *command], PROGRAM_WITHIN, given=given
     )
-    if not ended.ok:
-        raise Unable(f"the network of a clone cannot be set up: {ended.text.strip() or ended.how}")
+    if not done.ok:
+        raise Unable(f"the network of a clone cannot be set up: {done.text.strip() or done.how}")
