@@ -12,6 +12,7 @@ from holdfast.local.nbd_client import NbdClient
 from holdfast.storage_replication.shell.replicated.views import Views
 from holdfast.structs import replace
 from holdfast.wire.views import CloseViews, OpenViews, ViewsRequest
+from tests.support.view_content import data_of
 from tests.support.volume_agents import SIZE, VOLUME, WITHIN, hosts
 from tests.support.waiting import until
 
@@ -31,14 +32,8 @@ async def opened(host, name, **more):
 
 
 def content(view):
-    """The view's bytes, and how many of them had to be read."""
-    whole, read = bytearray(), 0
     with NbdClient(view.socket, view.export) as client:
-        for offset, length, data in client.pieces():
-            assert offset == len(whole)
-            whole += data or bytes(length)
-            read += len(data or b"")
-    return bytes(whole), read
+        return data_of(client)
 
 
 def change(socket):
@@ -55,7 +50,7 @@ async def test_views_keep_their_moment_while_the_volume_goes_on(nats_server, mak
     async with hosts(bus, tmp_path, "a", "b") as made:
         a, b = made["a"], made["b"]
         await asyncio.to_thread(a.write, 0, OLD)
-        expected = OLD.ljust(SIZE, b"\0"), MIB
+        expected = {0: OLD}
         standby, primary = await opened(b, "export"), await opened(a, "export")
         assert await opened(b, "export") == standby
         assert (standby.size, standby.epoch, standby.uuid) == (SIZE, 1, b.record.uuid)

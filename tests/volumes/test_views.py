@@ -15,6 +15,7 @@ from holdfast.storage_replication.control import Bounds, Failed, Resize, ViewOrd
 from holdfast.storage_replication.engine.ports import MemberLost
 from tests.support.loop_device import loop_device
 from tests.support.replicated import MIB, PatientVolume, running
+from tests.support.view_content import data_of
 from tests.volumes.nbdkit_device import nbdkit_device
 from tests.volumes.tools import need, run
 
@@ -148,9 +149,9 @@ def test_views_of_a_huge_volume_are_small_and_few_and_a_kill_leaves_none(tmp_pat
         views = [opened(a, name, writable=True) for name in "abcd"]
         assert "4 views already" in step(a, "e", "prepare").problem
         with NbdClient(views[0].socket, "v1") as view:
-            assert b"".join(data for _, _, data in view.pieces() if data) == OLD
+            assert data_of(view) == {size - len(OLD): OLD}
             view.zero(size - (2 << 30), 2 << 30)
-            assert not any(data for _, _, data in view.pieces())
+            assert not data_of(view)
         assert process.memory_info().rss - memory < 100 * MIB
         assert process.num_threads() - threads <= len(views) + 1
         a.end()

@@ -4,7 +4,6 @@ import contextlib
 import os
 import socket
 import struct
-from collections.abc import Iterator
 from pathlib import Path
 from typing import Self
 
@@ -12,9 +11,8 @@ from holdfast import nbd_protocol as nbd
 from holdfast.local import unix_path
 from holdfast.nbd_protocol import Command, Info, Option, OptionReply
 
-PIECE = 1 << 20
-"""The most bytes that `pieces` reads at once."""
 STATUS_SPAN = 1 << 30
+"""Bytes to ask `extents` about at once."""
 _EXPORT = struct.Struct(">HQH")
 _OFFSET = struct.Struct(">Q")
 _ERROR = struct.Struct(">IH")
@@ -51,20 +49,6 @@ class NbdClient:
         with contextlib.suppress(OSError):
             self._socket.shutdown(socket.SHUT_RDWR)
         self._socket.close()
-
-    def pieces(self) -> Iterator[tuple[int, int, bytearray | None]]:
-        """The whole export in order: offset, length, and the data, or None for zeroes."""
-        offset = 0
-        while offset < self.size:
-            for length, zero in self.extents(offset, min(STATUS_SPAN, self.size - offset)):
-                end = offset + length
-                if zero:
-                    yield offset, length, None
-                else:
-                    for start in range(offset, end, PIECE):
-                        count = min(PIECE, end - start)
-                        yield start, count, self.read(start, count)
-                offset = end
 
     def extents(self, offset: int, length: int) -> list[tuple[int, bool]]:
         """Consecutive lengths from `offset`, and whether each is known to be zeroes. They may

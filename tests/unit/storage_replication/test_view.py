@@ -93,6 +93,17 @@ def test_holes_stay_holes_and_take_no_space():
     assert view.extents(0, MIB) == [(8192, *hole), (4096, *full), (MIB - 12288, *hole)]
 
 
+def test_one_block_status_covers_a_long_run_of_data_and_finds_its_end():
+    data = Data(4 * MIB)
+    data.pwrite(0, b"x" * 2 * MIB)
+    data.hole = lambda offset, length: 0 if offset < 2 * MIB else length
+    _, view, saved = viewed(data, 4 * MIB, 512)
+    saved.hole = lambda offset, length: length
+    (full, _, _), (hole, _, zero) = view.extents(0, 4 * MIB)
+    assert 2 * MIB <= full <= 2.125 * MIB
+    assert (full + hole, zero) == (4 * MIB, True)
+
+
 def test_a_trim_that_fills_the_disk_breaks_the_view_and_not_the_volume():
     data = Data(16 * MIB)
     data.pwrite(0, b"x" * 16 * MIB)

@@ -16,6 +16,8 @@ CHECK_ROOM_EVERY = 4 << 20
 """Bytes that a view may store between two looks at the free space."""
 MOST_PROBES = 256
 """For one block status, which runs in the event loop."""
+STRIDE = 16
+"""Within data, the next probe lies a sixteenth of the run ahead, so that a GiB takes few."""
 
 
 class Scratch(Protocol):
@@ -176,13 +178,15 @@ class View:
                 self._written.add(first // self._chunk, last // self._chunk)
 
     def extents(self, offset: int, length: int) -> list[Extent]:
-        """As `Volume.extents`. A chunk that has any data may be told as data."""
+        """As `Volume.extents`. A hole within or just after data may be told as data."""
         found: list[Extent] = []
         end = offset + length
         with self._guarded():
             for _ in range(MOST_PROBES):
                 hole = self._hole(offset, end - offset)
-                count = hole or min(self._chunk - offset % self._chunk, end - offset)
+                run = found[-1][0] if found and not found[-1][1] else 0
+                step = max(1, run // STRIDE // self._chunk) * self._chunk
+                count = hole or min(step - offset % self._chunk, end - offset)
                 offset += count
                 if found and found[-1][1] == bool(hole):
                     count += found.pop()[0]
