@@ -120,5 +120,5 @@ async def test_a_real_start_does_not_get_the_device_of_a_dead_view(standby, tmp_
         assert (await perform).outcome == "passed"
         taken = Path(sh(f"findmnt -no SOURCE {FOLDER}/{standby.id}/root/srv/store").strip())
         standby.server.kill()
-        await until(lambda: not device.taken(taken), within=30)
+        await until(lambda: not Slice(standby.id).devices.populated(), within=30)
         assert device.free() != taken

@@ -34,7 +34,7 @@ def possible() -> bool:
 def free() -> Path:
     """A device that nobody uses. Raises AttachError."""
     for name in _devices():
-        if not _client(name) and not _claimed(name):
+        if not _client(name):
             return Path("/dev") / name
     raise AttachError(
         "every device of the nbd driver is in use",
@@ -101,15 +101,6 @@ def _devices() -> list[str]:
     """Without partitions, the lowest first."""
     names = [path.name for path in BLOCKS.glob("nbd*") if re.fullmatch(r"nbd\d+", path.name)]
     return sorted(names, key=lambda name: int(name[3:]))
-
-
-def _claimed(name: str) -> bool:
-    """Whether a file system is still mounted from it, as a rehearsal's is when its view ends."""
-    try:
-        os.close(os.open(f"/dev/{name}", os.O_RDONLY | os.O_EXCL | os.O_CLOEXEC))
-    except OSError as error:
-        return error.errno == errno.EBUSY
-    return False
 
 
 def _client(name: str) -> int:
