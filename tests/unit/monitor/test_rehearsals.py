@@ -45,7 +45,7 @@ def test_its_pressure_is_left_out_also_just_after_its_end_but_not_that_of_others
         (host / group / "cpu.pressure").write_text(f"some avg10={percent} avg60=0.00 total=1\n")
 
     pressure = rehearsals.Pressure("cpu")
-    assert pressure.without(90) == 90
+    assert pressure.without(1) == 1
     waits(RUN, 88)
     waits("system.slice", 5)
     assert pressure.without(90) == 5
@@ -58,6 +58,9 @@ def test_its_pressure_is_left_out_also_just_after_its_end_but_not_that_of_others
     assert pressure.without(55) < 2
     now[0] += 60
     assert pressure.without(55) == 55
+    (host / RUN).mkdir()
+    waits(RUN, 88)
+    assert pressure.without(90) == 55
 
 
 async def test_its_memory_and_its_load_are_left_out(host, now):

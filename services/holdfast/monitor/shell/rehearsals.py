@@ -55,6 +55,7 @@ class Pressure:
 
     def __init__(self, resource: str) -> None:
         self._file, self._own = f"{resource}.pressure", Average(10.0)
+        self._before = 0.0
 
     def without(self, whole: float) -> float:
         """The host's pressure without that of rehearsals, also of those that have just ended."""
@@ -62,11 +63,13 @@ class Pressure:
         if running := slices():
             self._own.value = max(self._own.value, sum(map(self._of, running)))
         if self._own.value < 1.0:
+            self._before = whole
             return whole
-        # Others may wait at the same moments, which the difference alone would hide.
+        # Others may wait at the same moments, which the difference alone would hide. Processes in
+        # the root group have no figure of their own, so what was there before stands, too.
         beside = cgroup.of_systemd(SLICE).path.parent.glob("*/")
         others = sum(self._of(path) for path in beside if not path.name.startswith(SLICE))
-        return min(whole, max(others, whole - self._own.value))
+        return min(whole, max(others, whole - self._own.value, self._before))
 
     def _of(self, group: Path) -> float:
         with contextlib.suppress(OSError, ValueError, IndexError):
