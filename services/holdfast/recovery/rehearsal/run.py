@@ -87,11 +87,12 @@ class Run:
             self._outside |= await asyncio.to_thread(self._enlisted)
             self.kill()
             await self.ended(END_WITHIN)
-            for kind, module in self._outside.items():
-                await module.remove(self._id, self._notes / kind)
-            problem = await self._unmount()
-            # Also fails the requests that a hung view has kept waiting.
-            self._slice.kill(devices=True)
+            try:
+                for kind, module in self._outside.items():
+                    await module.remove(self._id, self._notes / kind)
+                problem = await self._unmount()
+            finally:  # also fails the requests that a hung view has kept waiting
+                self._slice.kill(devices=True)
             if not await self._slice.emptied(END_WITHIN, devices=True):
                 raise ActionFailed(f"processes in {self._slice.whole.path} hang in the kernel")
             if problem and (problem := await self._unmount()):

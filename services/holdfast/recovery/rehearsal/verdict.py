@@ -57,8 +57,8 @@ def judge_use(used: Mapping[str, bool | None], elsewhere: str, service: str) -> 
 def failure(error: Failed, log: list[str], cure: str, node: str, others: Sequence[str]) -> Result:
     """A group that depends on others may have failed only because the sandbox lacks them."""
     cure = cure or (
-        f"correct on {node} what the error and the log name; `holdfast doctor` shows differences"
-        " between nodes. Leave out what needs another machine with `rehearse_without`"
+        f"correct on {node} what the error and the log name, or compare the service's files with"
+        " the owner's. Leave out what needs another machine with `rehearse_without`"
     )
     result = Result(outcome="failed", reason=str(error), cure=cure, detail=error.detail, log=log)
     if others and error.resource and not error.cure:
