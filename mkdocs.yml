@@ -72,6 +72,10 @@ nav:
       - docs/status.md
       - docs/web.md
       - Routine work: docs/operate.md
+      - docs/rehearse.md
+      - docs/snapshots.md
+      - Nightly backup: docs/backup.md
+      - docs/restore.md
       - docs/upgrading.md
       - docs/notifications.md
       - docs/channels.md
@@ -133,6 +137,7 @@ nav:
           - Storage drivers: docs/benchmarks/drivers.md
           - Volumes: docs/benchmarks/volumes.md
           - docs/benchmarks/data-path.md
+          - Failover during a rehearsal: docs/benchmarks/rehearsal.md
           - Idle cost: docs/benchmarks/idle.md
           - Growth: docs/benchmarks/growth.md
       - Contributing:
