@@ -31,7 +31,9 @@ modprobe -a crc32c_generic ext4; mkdir /www; mount -t ext4 -o sync /dev/vda /www
 echo boot >>/www/boots; echo ok >/www/index.html
 [ -b /dev/vdb ] && echo changed >/dev/vdb && sync
 """
-_LEASED = "#!/bin/sh\n[ $1 != bound ] || ip address add $ip/$mask dev eth0\n"
+_LEASED = """#!/bin/sh
+[ $1 != bound ] || { ip address add $ip/$mask dev eth0; ip route add default via $router; }
+"""
 ERP = f"""\
 <domain type="qemu">
   <name>erp</name><uuid>5d1c7a52-90b3-4e0f-8c47-2f6a1be3d904</uuid>

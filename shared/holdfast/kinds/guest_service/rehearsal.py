@@ -25,9 +25,9 @@ async def start(config: GuestServiceResource, stage: Stage) -> Running:
     """Wait for the guest, start the service, and wait until its checks pass."""
     guest = guests.guest(_vm(stage), stage)
     kind = GuestServiceKind(config, guest.domain, stage.node, stage.check)
-    timeout = guests.OWN_SHARE * config.start_timeout
+    timeout = config.start_timeout + guests.PATIENCE
     action = RunAction(0, "start", stage.group, stage.resource, 0, ResourceState(), timeout, "", "")
-    await guest.during(kind.start(action), config.start_timeout)
+    await guest.during(kind.start(action), timeout)
     return guest.running()
 
 

@@ -153,7 +153,10 @@ class _Images:
         """The socket of a server that is born in the run's control group."""
         file = await asyncio.to_thread(_found, path, self._stage)
         if writable and file == Path(path):
-            raise Unable(f"its image {path} is on shared storage, where the real guest may use it")
+            raise Unable(
+                f"its image {path} is on shared storage or holds a volume's copy, so it may be in "
+                "use: only a switchover can test this guest"
+            )
         socket = _SOCKET.format(name=f"{self._clone.name}-{len(self.sockets)}")
         self.sockets.append(socket)
         group = self._stage.cgroup.path / "guests"

@@ -122,9 +122,12 @@ def _connect(link: Link) -> None:
     table, device = ("table", str(_TABLE)), ("dev", link.bridge)
     if link.bridge not in bridges:
         _ip("link", "add", "name", link.bridge, "up", "type", "bridge")
-        for one in link.own:
-            _ip("address", "add", str(one), *device, *_flags(one))
-            _ip("route", "replace", str(one.network), *device, *table)
+        # A first link without an address of the node may be on any of the node's networks.
+        for one in link.own or ([] if bridges else link.others):
+            flags = ("noprefixroute", "nodad") if one.version == 6 else ("noprefixroute",)
+            _ip("address", "replace", str(one), *device, *flags)
+            source = ("src", str(one.ip)) if one.version == 4 else ()
+            _ip("route", "replace", str(one.network), *device, *source, *table)
     if not bridges:
         # The first link also stands for the routers, behind which a guest may be.
         for version in {4, *(one.version for one in (*link.own, *link.others))}:
@@ -135,14 +138,7 @@ def _connect(link: Link) -> None:
         if link.own:  # a guest on the wrong bridge stays out of reach
             for network in {one.network for one in link.others} - {one.network for one in link.own}:
                 _ip("route", "add", "throw", str(network), *table)
-        else:  # such a bridge may be on any of the node's networks
-            for one in link.others:
-                _ip("address", "replace", str(one.ip), *device, *_flags(one))
     _ip("link", "set", "dev", link.card.tap, "master", link.bridge, "up")
-
-
-def _flags(address: Interface) -> tuple[str, ...]:
-    return ("noprefixroute", "nodad") if address.version == 6 else ("noprefixroute",)
 
 
 def _listen(bridge: str) -> socket.socket:

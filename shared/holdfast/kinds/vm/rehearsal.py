@@ -30,8 +30,9 @@ from holdfast.local.stopping import end
 from holdfast.parsing.text import printable
 
 ASK_EVERY = 1.0
-OWN_SHARE = 0.9
-"""The part of `start_timeout` after which a start ends by itself, in order to give its reason."""
+PATIENCE = 15.0
+"""Seconds beyond `start_timeout`, since the clone has low weights. The runner allows more, so that
+a start ends by itself and gives its reason."""
 QEMU_ITSELF = 256 << 20
 """Bytes that QEMU needs beside the guest's memory."""
 LINES, TAIL = 15, 8192
@@ -45,7 +46,7 @@ _guests: dict[str, "Guest"] = {}
 
 
 async def refusal(config: VmResource) -> str:
-    """Found by a trial of the pure part: the group's volumes are not known yet, so not of disks."""
+    """What the definition has, apart from disks: only `start` knows the group's volumes."""
     try:
         original = await definition.read(Domain(config.domain), "--inactive")
     except ActionFailed:
@@ -66,7 +67,7 @@ async def start(config: VmResource, stage: Stage) -> Running:
         await guest.boot()
     except OSError as error:
         raise Unable(f"its clone cannot be prepared: {error}") from error
-    await guest.during(guest.comes_up(), config.start_timeout)
+    await guest.during(guest.comes_up(), config.start_timeout + PATIENCE)
     return guest.running()
 
 
@@ -156,7 +157,7 @@ class Guest:
         self._links = await clone_network.plan(clone.cards, self._targets())
         await stage.reserve(1024 * int(original.findtext("memory", "0")) + QEMU_ITSELF)
         await clone_files.provide(clone, original, stage)
-        for what in ("the UUID, and the host's ends of serial ports and screens", *clone.not_tried):
+        for what in ("the real UUID, console and screen", *clone.not_tried):
             stage.not_tried(f"{what} of the guest {label}")
         text = ElementTree.tostring(clone.definition)
         await asyncio.to_thread((file := stage.folder / "domain.xml").write_bytes, text)
@@ -192,18 +193,16 @@ class Guest:
             self._awaited = awaited
             await asyncio.sleep(ASK_EVERY)
 
-    async def during(self, work: Coroutine[Any, Any, T], start_timeout: float) -> T:
+    async def during(self, work: Coroutine[Any, Any, T], within: float) -> T:
         """The result of work that waits for the guest. Raises ActionFailed if the guest fails."""
         working, watching = asyncio.create_task(work), asyncio.create_task(self._watch())
         try:
             both: list[asyncio.Task[Any]] = [working, watching]
-            await asyncio.wait(
-                both, timeout=OWN_SHARE * start_timeout, return_when="FIRST_COMPLETED"
-            )
+            await asyncio.wait(both, timeout=within, return_when="FIRST_COMPLETED")
             if self._ended:
                 raise ActionFailed(self._ended)
             if not working.done():
-                raise TooSlow(f"not up within {start_timeout:g} s: {self._awaited}")
+                raise TooSlow(f"not up within {within:g} s: {self._awaited}")
             return working.result()
         except TooSlow as error:
             if self._checked and any(one.asked and not one.lease for one in self._links):
