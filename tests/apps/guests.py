@@ -28,7 +28,7 @@ if grep -q dhcp /proc/cmdline; then udhcpc -q -i eth0 -s /bin/leased
 else ip address add {GUEST}/24 dev eth0; ip route add default via 192.168.77.254; fi
 ping -c1 -W1 192.168.77.2 >/dev/null &
 modprobe -a crc32c_generic ext4; mkdir /www; mount -t ext4 -o sync /dev/vda /www
-echo boot >>/www/boots; echo ok >/www/index.html
+echo boot >>/www/boots; echo ok >/www/index.html; nc -ll -p 7 -e true &
 [ -b /dev/vdb ] && echo changed >/dev/vdb && sync
 """
 _LEASED = """#!/bin/sh
@@ -134,18 +134,23 @@ mke2fs -q -t ext4 /srv/erp.raw 32M; mke2fs -q -t ext4 -d content /srv/kiosk.raw 
 """
 
 
-def set_up(site: Site) -> None:
-    """`erp` serves on alpha."""
+def put_kernel(folder: Path) -> None:
+    """The two files that `erp` boots."""
     image = linux_image.built()
+    shutil.copy(image / "kernel", folder)
     with tempfile.TemporaryDirectory() as root:
         Path(root).chmod(0o755)
         files = {"etc/start-up": _START_UP, "bin/systemctl": SYSTEMCTL, "bin/leased": _LEASED}
-        initramfs = (image / "initramfs").read_bytes() + linux_image.archive(Path(root), files)
+        added = linux_image.archive(Path(root), files)
+    (folder / "initramfs").write_bytes((image / "initramfs").read_bytes() + added)
+
+
+def set_up(site: Site) -> None:
+    """`erp` serves on alpha."""
 
     def prepare(host: DebianHost) -> None:
         host.install(*PACKAGES)
-        shutil.copy(image / "kernel", host.files / BOOT[1:])
-        (host.files / BOOT[1:] / "initramfs").write_bytes(initramfs)
+        put_kernel(host.files / BOOT[1:])
         (host.files / "root/erp.xml").write_text(ERP)
         (host.files / "root/kiosk.xml").write_text(KIOSK)
         host.run(_HOST.format(octet=host.octet))

@@ -8,6 +8,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from holdfast.local.rehearsing import SLICE
 from tests.apps import guests
 from tests.apps.site import opened
 
@@ -43,13 +44,13 @@ def site(tmp_path_factory):
 
 
 @contextlib.contextmanager
-def defined(site, edit):
-    """The standby's `erp`, changed by sed."""
-    site.beta.run(f"sed {shlex.quote(edit)} erp.xml >other.xml; virsh define other.xml")
+def defined(site, edit, domain="erp"):
+    """The standby's definition, changed by sed."""
+    site.beta.run(f"sed {shlex.quote(edit)} {domain}.xml >other.xml; virsh define other.xml")
     try:
         yield
     finally:
-        site.beta.run("virsh define erp.xml")
+        site.beta.run(f"virsh define {domain}.xml")
 
 
 @contextlib.contextmanager
@@ -109,12 +110,16 @@ def test_dhcp_behind_a_router_and_an_image_of_the_node(site):
 
 def test_an_image_in_the_file_system_with_firmware_variables_and_a_tpm(site):
     assert "it has no check and no agent" in rehearse(site, "kiosk", code=0)
+    with defined(site, '/<loader/d; /<nvram/d; s/<os>/<os firmware="efi">/', "kiosk"):
+        rehearse(site, "kiosk", code=0)
 
 
-def test_a_shared_folder_cannot_be_rehearsed(site):
+def test_a_shared_folder_or_too_much_memory_cannot_be_rehearsed(site):
     folder = '<filesystem><source dir="/srv"/><target dir="srv"/></filesystem>'
     with defined(site, f"s,<panic,{folder}&,"):
         assert "<filesystem" in rehearse(site, code=2)
+    with defined(site, "s/>256</>9000000</"):
+        assert "MiB of memory" in rehearse(site, code=2)
 
 
 def test_nothing_is_left_after_a_kill_of_recovery(site):
@@ -133,6 +138,9 @@ def test_nothing_is_left_after_a_power_cut(site):
 
 def test_a_real_start_ends_the_clone_while_libvirt_hangs(site):
     with interrupted(site), ThreadPoolExecutor() as threads:
+        assert "Holdfast protects erp" in site.beta.does("virsh start erp")[1]
+        assert SLICE in site.beta.run(f"cat /proc/$({CLONE})/cgroup")
+        assert site.desk.status()["groups"][0]["owner"] == "alpha"
         site.beta.run("systemctl kill --kill-whom=main -s STOP libvirtd")
         moving = threads.submit(site.holdfast, "switchover erp --to beta")
         site.until("the clone is gone", lambda: site.beta.does(CLONE)[0])

@@ -17,6 +17,7 @@ from holdfast.wire.views import View
 
 AGENT = "org.qemu.guest_agent.0"
 CONSOLE = "console"
+NVRAM = "/var/lib/libvirt/qemu/nvram"
 _SETTINGS = (
     *("name", "uuid", "genid", "memory", "currentMemory", "maxMemory", "vcpu", "vcpus", "cpu"),
     *("iothreads", "iothreadids", "defaultiothread", "sysinfo", "os", "features", "clock"),
@@ -112,6 +113,9 @@ def make(original: Element, run: str, folder: Path, views: Mapping[str, View]) -
             one.attrib.pop(key, None)
     for one in [*domain.iterfind("sysinfo/entry[@file]"), *domain.iterfind("os/nvram[source]")]:
         raise _unknown(one)
+    if _has_variables(domain):  # without a path, libvirt would choose one by the name
+        nvram = _child(_child(domain, "os"), "nvram")
+        nvram.text = nvram.text or f"{NVRAM}/{original.findtext('name')}_VARS.fd"
     clone.files = [one for tag in _FILES for one in domain.iterfind(f"os/{tag}") if one.text]
     for number, device in enumerate(domain.iterfind("devices/*")):
         _device(clone, device, number, folder, views)
@@ -125,6 +129,12 @@ def lead_to_socket(disk: Element, socket: str, export: str = "") -> None:
     source.attrib = {"protocol": "nbd", "name": export} if export else {"protocol": "nbd"}
     _drop(source, "host", "seclabel")
     SubElement(source, "host", transport="unix", socket=socket)
+
+
+def _has_variables(domain: Element) -> bool:
+    uefi = ("os[@firmware='efi']", "os/loader[@type='pflash'][@readonly='yes']")
+    stateless = domain.find("os/loader[@stateless='yes']") is not None
+    return not stateless and any(domain.find(path) is not None for path in uefi)
 
 
 def _device(
@@ -152,8 +162,6 @@ def _device(
             device.attrib = {"id": identity, "type": "none"}
         case "watchdog":
             device.set("action", "none" if device.get("action") == "none" else "pause")
-        case "vsock":
-            _child(device, "cid").attrib = {"auto": "yes"}
         case "tpm" if device.find("backend[@type='emulator']") is not None:
             if device.find("backend/source") is not None:
                 raise _unknown(device)

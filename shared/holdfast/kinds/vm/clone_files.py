@@ -157,7 +157,9 @@ class _Images:
                 f"its image {path} is on shared storage or holds a volume's copy, so it may be in "
                 "use: only a switchover can test this guest"
             )
-        socket = _SOCKET.format(name=f"{self._clone.name}-{len(self.sockets)}")
+        # A domain's name may be too long for a socket.
+        own = f"{self._clone.definition.findtext('uuid', '')[-8:]}-{len(self.sockets)}"
+        socket = _SOCKET.format(name=clones.prefix(self._stage.id) + own)
         self.sockets.append(socket)
         group = self._stage.cgroup.path / "guests"
         script = 'mkdir -p "$0" && echo $$ >"$0/cgroup.procs" && exec "$@"'

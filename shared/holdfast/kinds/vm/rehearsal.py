@@ -163,7 +163,10 @@ class Guest:
         await asyncio.to_thread((file := stage.folder / "domain.xml").write_bytes, text)
         # libvirt goes on with a start that was given up, so `close` must see its end.
         self._creating = asyncio.create_task(virsh("create", "--paused", str(file), within=None))
-        await asyncio.shield(self._creating)
+        try:
+            await asyncio.shield(self._creating)
+        except ActionFailed as error:
+            raise ActionFailed(str(error).rpartition(f"{file}; ")[2]) from error
         if (qemu := find(self.domain.name)) is None:
             raise ActionFailed("QEMU has ended at its start")
         self._qemu = qemu

@@ -53,7 +53,6 @@ def test_the_example_keeps_its_mac_and_shares_nothing():
         '<channel type="unix"><source path="/node"/><target type="virtio" name="x"/></channel>',
         '<graphics type="spice" port="node"><listen type="socket" socket="/node"/></graphics>',
         '<audio id="1" type="file" path="/node"/>',
-        '<vsock model="virtio"><cid auto="no" address="node"/></vsock>',
         '<interface type="ethernet"><script path="/node"/><target dev="node"/></interface>',
         '<interface type="network"><source network="node"/><filterref filter="node"/></interface>',
         '<interface type="direct"><source dev="node"/><virtualport type="node"/></interface>',
@@ -85,6 +84,7 @@ def test_nothing_is_dumped_and_no_reserved_memory_is_taken():
         ('<input type="evdev"/>', "evdev"),
         ('<redirdev type="tcp"/>', "<redirdev"),
         ('<memory model="nvdimm"/>', "<memory>"),
+        ('<vsock model="virtio"/>', "<vsock>"),
         ("<invented/>", "<invented>"),
         ('<disk type="block"><source dev="/dev/sdb"/><target dev="vdb"/></disk>', "/dev/sdb"),
         ('<disk type="network"><source protocol="rbd" name="a"/></disk>', "type network"),
@@ -97,6 +97,11 @@ def test_nothing_is_dumped_and_no_reserved_memory_is_taken():
 def test_what_could_lead_outside_is_refused_by_name(device, reason):
     with pytest.raises(Unable, match=reason):
         made(device)
+
+
+def test_variables_of_a_firmware_that_libvirt_chooses_are_copied():
+    (nvram,) = made(text=EXAMPLE.replace("<os>", '<os firmware="efi">')).files
+    assert nvram.text == "/var/lib/libvirt/qemu/nvram/erp_VARS.fd"
 
 
 def test_arguments_for_qemu_are_refused():
