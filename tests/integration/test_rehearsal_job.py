@@ -12,7 +12,7 @@ import pytest_asyncio
 
 from holdfast.bus import subjects
 from holdfast.clock import wall_time
-from holdfast.console.provision import operators
+from holdfast.console.provision import credentials, operators
 from holdfast.console.rehearsing import rehearse
 from holdfast.console.sandbox.demo.processes import ask
 from holdfast.keys import operators as listed
@@ -55,6 +55,7 @@ async def cluster(tmp_path_factory):
         script = f'[ ! -e {programs}/{{node}} ] || . {programs}/{{node}}; exec "$0" "$@"'
         text = config.read_text().replace("command = [", f"command = ['sh', '-c', '{script}', ")
         config.write_text(text)
+        credentials.initialise(made.local.cluster, made.local.secrets, tls=True)
         async with running(made):
             await made.in_sync()
             yield made
