@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import getpass
 import sys
 from collections.abc import Callable
 
@@ -74,11 +75,12 @@ class _Follower:
         )
 
     async def _rehearse(self, run: str) -> Result:
-        if refused := await self._begin(RehearseRequest(group=self._group, run=run, operator="")):
+        who = getpass.getuser()
+        if refused := await self._begin(RehearseRequest(group=self._group, run=run, operator=who)):
             return refused
         seen, heard = 0, monotonic()
         while self._progress.result is None:
-            request = FollowRequest(rehearsal=self._progress.rehearsal, operator="")
+            request = FollowRequest(rehearsal=self._progress.rehearsal, operator=who)
             for step in self._progress.steps:
                 self._on_step(step)
             seen += len(self._progress.steps)
@@ -143,7 +145,8 @@ def lines(rehearsed: Rehearsed) -> list[str]:
     if result.log:
         found += ["its last log lines:", *_quoted(result.log)]
     if ran is not None:
-        found += [f"--run exited with {ran.exit_code}:", *_quoted(ran.output.splitlines())]
+        ended = f"--run exited with {ran.exit_code}{':' if ran.output else ''}"
+        found += [ended, *_quoted(ran.output.splitlines())]
     if result.cure:
         found.append(f"cure: {result.cure}")
     if result.untried and result.outcome in ("passed", "failed"):

@@ -115,6 +115,9 @@ class Rehearsals:
             return await self._follow(request)
         if self._rt.stopping.is_set():
             return Refused(reason=f"recovery on {self._rt.place} is stopping", transient=True)
+        state = actor.state if (actor := self._actors.get(request.group)) else None
+        if state and state.phase == "unknown" and (state.action or not state.boot):
+            return Refused(reason=f"{self._rt.place} probes {request.group}", transient=True)
         if refused := self._refusal(request.group):
             return Progress(rehearsal="", incident="", result=refused)
         if busy := self._busy():
