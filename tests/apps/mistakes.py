@@ -2,6 +2,8 @@
 
 from dataclasses import dataclass
 
+from tests.apps.applications.base import payload
+
 OTHER_POSTGRESQL = "/opt/postgresql-16"
 _PROGRAMS, _SETTINGS = "/usr/lib/postgresql/15", "/etc/postgresql/15/main/conf.d"
 _CERTIFICATE = "/etc/ssl/certs/ssl-cert-snakeoil.pem"
@@ -18,6 +20,8 @@ class Service:
     query: str
     """For `--run`. The reply comes from the data on the volume."""
     reply: str
+    after_protect: str = "passed: "
+    """What the rehearsal at the end of `protect` says."""
 
 
 SERVICES = {
@@ -40,8 +44,9 @@ SERVICES = {
         ("ssl-cert", "libnginx-mod-stream", "curl"),
         "echo 'server { listen 443 ssl; include snippets/snakeoil.conf; }'"
         " >/etc/nginx/conf.d/tls.conf",
-        "curl -fsS http://127.0.0.1/uploads/ | head -3",
-        '"type":"file"',
+        "curl -fsS http://127.0.0.1/uploads/2",
+        payload(2)[:64],
+        "cannot be rehearsed: the service starts, but uses nothing on volume nginx",
     ),
 }
 

@@ -79,7 +79,7 @@ def wheels(target: Path) -> None:
 
 
 def other_postgresql() -> Path:
-    """A PostgreSQL 16 that runs from any folder. Debian 12 has only version 15."""
+    """The folder of a PostgreSQL 16. Debian 12 has only version 15."""
     with _made("postgresql-16") as (folder, missing):
         if missing:
             create = ("micromamba", "create", "--yes", "--quiet", "--channel", "conda-forge")

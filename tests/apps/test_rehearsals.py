@@ -22,8 +22,8 @@ ROUNDS = int(os.environ.get("REHEARSALS", "2"))
 # A rehearsal must leave these as they were.
 TRACES = """
 findmnt -rno TARGET | sort
-ip -brief address
-ps -eo comm= | grep -E 'postgres|maria|nginx|php|nspawn|nbdfuse' | sort
+cat /proc/net/fib_trie; ls /sys/class/net
+cat /proc/[0-9]*/comm 2>/dev/null | grep -E 'postgres|maria|nginx|php|nbdfuse' | sort
 find /etc /srv /var/www /var/lib/{postgresql,mysql} /var/log/{postgresql,mysql,nginx} \
     -printf '%p %s %T@\\n' 2>/dev/null | sort | sha256sum
 """
@@ -37,7 +37,8 @@ def protected(site, name):
     scenario = Scenario(site, application, Result())
     scenario.install()
     command = application.command.replace(ADDRESS, f"{scenario.address}/24")
-    site.alpha.run(f"{command} --group {service.group} --yes", within=900)
+    said = site.alpha.run(f"{command} --group {service.group} --yes", within=900)
+    assert service.after_protect in said, said
     scenario.client.address = scenario.address
     return scenario
 
@@ -91,8 +92,9 @@ def test_a_mistake_that_try_misses_fails_with_its_cause(name, site, serving):
     mistake = MISTAKES[name]
     with serving(mistake.service) as service:
         if OTHER_POSTGRESQL in mistake.plant:
-            there = site.beta.files / OTHER_POSTGRESQL.lstrip("/")
-            shutil.copytree(software.other_postgresql(), there, symlinks=True)
+            built = software.other_postgresql()  # runs only at the path where it was made
+            shutil.copytree(built, site.beta.files / built.relative_to("/"), symlinks=True)
+            site.beta.run(f"ln -s {built} {OTHER_POSTGRESQL}")
         site.beta.run(mistake.plant)
         try:
             (tried,) = json.loads(site.holdfast(f"try {service.group} --on beta --json"))
@@ -101,5 +103,4 @@ def test_a_mistake_that_try_misses_fails_with_its_cause(name, site, serving):
             said = rehearse(site, service, code=1)
         finally:
             site.beta.run(mistake.undo)
-        print(tried, said)  # noqa: T201
         assert re.search(mistake.cause, " ".join(said.split())), said
