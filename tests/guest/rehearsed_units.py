@@ -18,6 +18,7 @@ from tests.support.waiting import until
 
 DATA = "/var/lib/postgresql/15/drill"
 SETTINGS = Path("/etc/postgresql/15/drill/conf.d/more.conf")
+INITDB = "/usr/lib/postgresql/15/bin/initdb --no-sync /srv/other/main"
 QUERY = "cd /; runuser -u postgres -- psql -p 5444 -Atc 'select 6 * 7'"
 
 
@@ -55,6 +56,13 @@ async def test_postgresql_on_folders_with_other_ids(standby, tmp_path):
     result = await standby.rehearse(group)
     assert (result.outcome, result.reason) == ("failed", "service does not start"), result
     assert 'could not access file "absent"' in "\n".join(result.log)
+    assert "journalctl" not in result.detail
+
+    sh("install -d -o postgres /srv/other; cd /; runuser -u postgres -- " + INITDB)
+    write(SETTINGS, "data_directory = '/srv/other/main'\n")
+    result = await standby.rehearse(group)
+    assert result.outcome == "failed", result
+    assert result.reason.endswith("it writes to /srv/other/main")
 
 
 async def test_nginx_passes_by_serving_a_page_although_its_log_is_huge(standby, tmp_path):

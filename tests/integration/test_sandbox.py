@@ -26,6 +26,7 @@ pytestmark = [
     pytest.mark.skipif(not all(map(shutil.which, TOOLS)), reason=f"needs {', '.join(TOOLS)}"),
 ]
 PAGE = 'checks = [{ kind = "http", url = "http://127.0.0.1:8080/index.html" }]'
+WROTE = 'checks = [{ kind = "command", command = ["test", "-s", "/var/log/other.log"] }]'
 PORT = 'checks = [{ kind = "tcp", host = "127.0.0.1", port = 8080 }]'
 
 
@@ -81,7 +82,8 @@ async def test_a_sound_group_passes_and_reaches_nothing_of_the_node(standby, tmp
 
 async def test_a_program_that_ends_after_its_start_fails_with_its_logs(standby):
     script = "echo no such option; echo cause in a file >/var/log/rehearsed.log; sleep 0.3; exit 4"
-    result = await standby.rehearse(program(script))
+    earlier = program("echo up >/var/log/other.log; exec sleep 100", WROTE).replace(".web]", ".db]")
+    result = await standby.rehearse(earlier + program(script))
     assert (result.outcome, result.reason) == ("failed", "web ends soon after its start")
     assert result.log == ["no such option", "/var/log/rehearsed.log:", "cause in a file"]
     assert "exited with 4" in result.detail
@@ -91,8 +93,12 @@ async def test_a_program_that_ends_after_its_start_fails_with_its_logs(standby):
 @pytest.mark.parametrize(
     ("first", "outcome", "reason"),
     [
-        ("mkdir -p /srv/other/a; echo 1 | tee /srv/other/b /srv/other/a/c", "failed", "/srv/other"),
-        ("true", "cannot", "uses nothing on volume data"),
+        ("mkdir -p /srv/other; echo 1 >/srv/other/index.html", "failed", "/srv/other"),
+        (
+            "mkdir -p /srv/other; echo 1 >/srv/other/session",
+            "cannot",
+            "uses nothing on volume data",
+        ),
     ],
 )
 async def test_a_service_that_uses_nothing_does_not_pass(standby, tmp_path, first, outcome, reason):

@@ -94,6 +94,8 @@ class Request(msgspec.Struct, frozen=True, kw_only=True):
     resource: str = ""
     config: msgspec.Raw = msgspec.Raw(b"null")
     command: str = ""
+    since: float = 0.0
+    """Of `log`: the wall time at which the resource's start began."""
 
 
 class Reply(msgspec.Struct, frozen=True, kw_only=True):
@@ -126,6 +128,6 @@ class Traces(msgspec.Struct, frozen=True, kw_only=True):
     used: dict[str, bool | None] = {}
     """By volume with a file system. None: it has too many files to tell."""
     elsewhere: str = ""
-    """The folder of the node to which the most data was written."""
+    """The folder of the node to which files like those on the volume were written."""
     log: list[str] = []
     """The last lines of the log files that were written."""

@@ -57,7 +57,8 @@ class Runner:
         except TimeoutError:
             return Reply(problem=f"it took longer than {request.within:.0f} s")
         except (ActionFailed, OSError) as error:
-            return Reply(problem=str(error))
+            # The node's journal has nothing of a rehearsal.
+            return Reply(problem=str(error).partition(": see `journalctl")[0])
 
     async def _answer(self, request: Request) -> Reply:
         if request.verb == "boot":
@@ -73,7 +74,9 @@ class Runner:
                 return await _check(request, config)
             case _:
                 own = traces.tail(_log(request))
-                journal = await units.journal(request.within) if units.RUNTIME.is_dir() else []
+                if not units.RUNTIME.is_dir():
+                    return Reply(lines=own)
+                journal = await units.journal(request.since, request.within)
                 return Reply(lines=[*journal[-traces.MOST_LINES :], *own])
         return Reply()
 

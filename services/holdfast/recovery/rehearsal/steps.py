@@ -64,6 +64,8 @@ class Steps:
         self._memory = needs.spare_memory()
         self._numbers, self._asking = itertools.count(1), asyncio.Lock()
         self._init, self._since = 0, 0.0
+        self._began: dict[str, float] = {}
+        """By resource, a wall time just before its start."""
         self._inside: set[str] = set()
         self._stages: dict[str, tuple[rehearsing.Outside, rehearsing.Stage]] = {}
         self._running: dict[str, Running] = {}
@@ -112,11 +114,12 @@ class Steps:
                 cure = "see whether D-Bus is installed, and try again"
                 raise Cannot("systemd does not start in the sandbox", cure, reply.problem)
         self._since = time.time()
-        await asyncio.sleep(TICK)
 
     async def _start_all(self) -> None:
         began = clock.monotonic()
         for name, config in self._resources.items():
+            self._began[name] = time.time()
+            await asyncio.sleep(TICK)
             started = clock.monotonic()
             deadline = started + config.start_timeout + needs.PATIENCE
             if not verdict.is_storage(config):
@@ -193,7 +196,7 @@ class Steps:
         if not self._plan.views or not services:
             return
         self._progress("look for use of the data")
-        traces = await self._examine("use")
+        traces = await self._examine("use", self._since)
         direct = [one for one in await self._look() if one.volume in self._plan.sockets]
         used = traces.used | {one.volume: bool(one.read or one.written) for one in direct}
         self._untried += verdict.judge_use(used, traces.elsewhere, services[-1])
@@ -208,7 +211,7 @@ class Steps:
                 cure = cure or own_cure
             elif error.resource:
                 log = (await self._ask("log", error.resource)).lines
-                log += (await self._examine("logs")).log
+                log += (await self._examine("logs", self._began[error.resource])).log
         return verdict.failure(error, log, cure, self._node, self._others)
 
     async def _own_fault(self, *, passed: bool) -> Cannot | None:
@@ -227,8 +230,8 @@ class Steps:
                 return Cannot(f"it writes more than {self._plan.room >> 20} MiB to the node", cure)
         return None
 
-    async def _examine(self, verb: str) -> Traces:
-        given = msgspec.json.encode(Examination(plan=self._plan, since=self._since))
+    async def _examine(self, verb: str, since: float) -> Traces:
+        given = msgspec.json.encode(Examination(plan=self._plan, since=since))
         ended = await programs.run(
             [*PROGRAM, verb], needs.EXAMINE_WITHIN, clean_environment(), given=given, merged=False
         )
@@ -249,6 +252,7 @@ class Steps:
             resource=name,
             config=msgspec.Raw(msgspec.json.encode(self._resources.get(name))),
             command=command,
+            since=self._began.get(name, 0.0),
         )
         async with self._asking:
             return await self._sandbox.ask(request)

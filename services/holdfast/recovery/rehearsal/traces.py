@@ -16,36 +16,44 @@ from holdfast.recovery.rehearsal.slice import Slice
 
 MOST_LINES, MOST_LOGS, TAIL = 20, 3, 8192
 SEARCH_WITHIN = 20.0
-_NO_DATA = (
-    *("/etc", "/usr", "/lib", "/tmp", "/var/tmp", "/var/log", "/var/cache", "/var/lock"),  # noqa: S108
-    *("/var/lib/systemd", "/var/lib/dbus"),
-)
+_NO_DATA = ("/etc", "/usr", "/lib", "/var/cache", "/var/lib/dpkg", "/var/lib/systemd")
 
 
 def use(asked: Examination) -> Traces:
-    """Which volumes were used, and where else data was written.
+    """Which volumes were used, and where else the service keeps its data.
 
     Use is reading or writing a file, holding one open, or changing a folder. Mounting is none,
-    nor is a look at a folder.
+    nor is a look at a folder. Services write all sorts of files to the node, so only those count
+    as data that are named like a file on a volume, as `pg_control` or `ibdata1`.
     """
     plan, deadline = asked.plan, clock.monotonic() + SEARCH_WITHIN
-    held, used = _open_devices(plan), dict[str, bool | None]()
-    for volume, point in _volumes(plan):
-        used[volume] = True
-        if os.stat(point).st_dev not in held:
-            try:
-                used[volume] = any(_touched(one, asked.since) for _, one in _walk(point, deadline))
-            except TimeoutError:
-                used[volume] = None
+    written = {
+        path: about.st_size
+        for path, _, about in _written(asked)
+        if not (_is_log(path) or path.endswith((".pid", ".lock")))
+        and not any(within(path, folder) for folder in _NO_DATA)
+    }
+    names, namesakes = set(map(os.path.basename, written)), set[str]()
+
+    def search(point: Path) -> bool | None:
+        try:
+            for path, about in _walk(point, deadline):
+                if _touched(about, asked.since):
+                    return True
+                if stat.S_ISREG(about.st_mode) and (name := os.path.basename(path)) in names:
+                    namesakes.add(name)
+        except TimeoutError:
+            return None
+        return False
+
+    held = _open_devices(plan)
+    used = {name: os.stat(point).st_dev in held or search(point) for name, point in _volumes(plan)}
     data = Counter[str]()
-    for path, _, about in _written(asked):
-        if not _is_log(path) and not path.endswith((".pid", ".lock", ".pyc")):
-            data[os.path.dirname(path)] += about.st_size
-    folders = [one for one in +data if not any(within(one, other) for other in _NO_DATA)]
-    largest = max(folders, key=data.__getitem__, default="")
-    return Traces(
-        used=used, elsewhere=min((up for up in folders if within(largest, up)), default="")
-    )
+    for path, size in written.items():
+        if size and os.path.basename(path) in namesakes:
+            data[os.path.dirname(path)] += size
+    largest = max(data, key=data.__getitem__, default="")
+    return Traces(used=used, elsewhere=min((up for up in data if within(largest, up)), default=""))
 
 
 def logs(asked: Examination) -> Traces:

@@ -80,10 +80,11 @@ async def invocations(name: str) -> dict[str, str]:
     return {one.name: one.invocation for one in needed}
 
 
-async def journal(within: float) -> list[str]:
-    """What the sandbox's services have logged, with systemd's own complaints."""
+async def journal(since: float, within: float) -> list[str]:
+    """What the sandbox's services have logged since a wall time, with systemd's own complaints."""
     await programs.run(["journalctl", "--sync"], within / 2)
     command = ["journalctl", "--quiet", "--all", "--output=json", "--lines=300"]
+    command.append(f"--since=@{since:.6f}")
     found = []
     for line in (await programs.run(command, within / 2, merged=False)).output.splitlines():
         entry = msgspec.json.decode(line)

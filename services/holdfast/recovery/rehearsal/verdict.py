@@ -38,7 +38,7 @@ def always_untried(resources: Mapping[str, Resource], others: Sequence[str]) -> 
 def judge_use(used: Mapping[str, bool | None], elsewhere: str, service: str) -> list[str]:
     """What was not tried, if any volume was used. Raises Failed or Cannot otherwise.
 
-    `elsewhere`: the folder of the node to which data was written.
+    `elsewhere`: the folder of the node that has data like the volume's.
     """
     if any(used.values()):
         return [f"the data on volume {name}" for name, one in used.items() if not one]
@@ -60,6 +60,7 @@ def failure(error: Failed, log: list[str], cure: str, node: str, others: Sequenc
         f"correct on {node} what the error and the log name, or compare the service's files with"
         " the owner's. Leave out what needs another machine with `rehearse_without`"
     )
+    log = list(dict.fromkeys(log))  # many services log each line to the journal and to a file
     result = Result(outcome="failed", reason=str(error), cure=cure, detail=error.detail, log=log)
     if others and error.resource and not error.cure:
         reason = f"{error}, perhaps only because the sandbox lacks the group {others[0]}"
