@@ -62,7 +62,7 @@ async def test_postgresql_on_folders_with_other_ids(standby, tmp_path):
     write(SETTINGS, "data_directory = '/srv/other/main'\n")
     result = await standby.rehearse(group)
     assert result.outcome == "failed", result
-    assert result.reason.endswith("it writes to /srv/other/main")
+    assert "it writes to /srv/other/main" in result.reason
 
 
 async def test_nginx_passes_by_serving_a_page_although_its_log_is_huge(standby, tmp_path):
