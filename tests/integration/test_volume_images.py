@@ -9,10 +9,12 @@ from random import Random
 
 import pytest
 
+from holdfast.client.snapshots import change
 from holdfast.clock import wall_time
 from holdfast.console.sandbox.demo.processes import run
 from holdfast.local.nbd_client import NbdClient
 from holdfast.local.volume_image.folder import open_image
+from holdfast.wire.images import DeleteSnapshot
 from tests.support.cluster import GROUP, HOSTS
 from tests.support.cluster_fixture import running
 from tests.support.nats import free_ports
@@ -82,6 +84,7 @@ async def exports(cluster, standby):
         (f"EXPORT {file}", "exists already"),
         ("EXPORT - > /dev/full", "No space left"),
         ("EXPORT - | head -c 100 > /dev/null", "Broken pipe"),
+        ('script -qec "EXPORT -" /dev/null', "it is a terminal"),
         (f"ulimit -f 100; EXPORT {file}2", "File too large"),
     ):
         code, said = await cluster.shell(script)
@@ -113,9 +116,31 @@ async def snapshots(cluster, owner, standby):
     await cluster.seen("snapshot_deleted", name="first")
 
 
+async def too_little_room(cluster, home):
+    """The data would fit, but not with the disk's reserve."""
+    assert (await run(["mount", "-t", "tmpfs", "-o", "size=150m", "none", str(home)], timeout=30))[
+        0
+    ] == 0
+    try:
+        code, said = await cluster.command("volume", "snapshot", "create", GROUP, "large")
+        assert (code, "too little space" in said) == (2, True), said
+        assert not list(home.iterdir())
+    finally:
+        await run(["umount", str(home)], timeout=30)
+
+
 async def interruptions(cluster, owner, standby):
     await asyncio.to_thread(cluster.write, owner, DATA, 16)
     home = cluster.folder / "holdfast-snapshots" / standby
+    if os.geteuid() == 0:
+        await too_little_room(cluster, home)
+    creating = asyncio.create_task(cluster.command("volume", "snapshot", "create", GROUP, "no"))
+    await until(lambda: any(home.glob("*/bulk.raw")), within=60, what="the copying begins")
+    cancel = DeleteSnapshot(group=GROUP, name="no", operator="test")
+    assert not (await change(cluster.operator, standby, cancel)).problem
+    assert not list(home.iterdir())
+    assert (await creating)[0] == 2
+
     began = wall_time()
     creating = asyncio.create_task(cluster.command("volume", "snapshot", "create", GROUP, "cut"))
     await until(lambda: any(home.glob("*/bulk.raw")), within=60, what="the copying begins")

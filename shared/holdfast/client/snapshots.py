@@ -24,7 +24,7 @@ from holdfast.wire.images import (
 )
 
 ASK_TIMEOUT = 5.0
-CHANGE_TIMEOUT = 40.0
+CHANGE_TIMEOUT = 60.0
 FIRST_POLL, POLL = 0.05, 0.5
 STALLED_AFTER = 120.0
 SILENT = "its storage service does not answer, or is of a version before 0.6.0"
@@ -149,8 +149,7 @@ async def create_snapshot(
         bus, node, CreateSnapshot(group=group, name=name, operator=getpass.getuser())
     )
     if answer.problem:
-        cure = "remove the cause, or name another node with `--on`"
-        raise NoImage(answer.problem, place=node, cure=cure)
+        raise NoImage(answer.problem, place=node, cure=answer.cure)
     return await _completed(bus, node, group, name, progress)
 
 
@@ -167,7 +166,8 @@ async def _completed(
             failed = reply.failed
             known = failed is not None and (failed.group, failed.name) == (group, name)
             problem = failed.problem if failed and known else "it was interrupted"
-            raise NoImage(problem, place=place, cure="nothing of it is kept; create it again")
+            cure = "nothing of it is kept; remove the cause, or use `--on` or `volume export`"
+            raise NoImage(problem, place=place, cure=cure)
         if mine.to_read is None:
             return mine
         if mine.stored != done:

@@ -99,6 +99,7 @@ class ImageAnswer(Message, frozen=True, kw_only=True, tag="image_answer"):
     incident: EventId
     problem: Reason = ""
     """Why it is refused."""
+    cure: Reason = ""
 
 
 # --- on EXPORT_SOCKET: a line of JSON each, in this order --------------------------------------
@@ -118,8 +119,9 @@ class ExportBegun(msgspec.Struct, frozen=True, kw_only=True):
 
     node: NodeName
     problem: str = ""
+    cure: str = "see `holdfast status`"
     suitable: list[NodeName] = []
-    """The best first. Only for `where`, or with a problem."""
+    """The best first. Only for `where`."""
     manifest: Manifest | None = None
     views: list[View] = []
     keep_free: dict[int, Count] = {}

@@ -25,7 +25,7 @@ from holdfast.local.volume_image.source import Source, ViewUnreadable
 from holdfast.wire.images import EXPORT_SOCKET, BeginExport, ExportBegun, ExportEnded
 
 POLL = 0.25
-ANSWER_WITHIN = 40.0
+ANSWER_WITHIN = 60.0
 Output = NewFile | StandardOutput
 T = TypeVar("T")
 
@@ -153,8 +153,7 @@ async def _where(sockets: list[Path], group: str) -> dict[Path, ExportBegun]:
 
 
 def _refusal(answer: ExportBegun) -> NoImage:
-    cure = f"run this as root on {' or '.join(answer.suitable)}" if answer.suitable else ""
-    return NoImage(answer.problem, place=answer.node, cure=cure or "see `holdfast status`")
+    return NoImage(answer.problem, place=answer.node, cure=answer.cure)
 
 
 async def _export(service: _Service, group: str, output: Output) -> None:

@@ -132,9 +132,11 @@ async def delete(
         answer = await snapshots.change(bus, nodes[0], request)
     finally:
         await bus.close()
-    done = f"snapshot {name} of {group} is deleted on {nodes[0]}"
-    console.out(f"refused by {nodes[0]}: {answer.problem}" if answer.problem else done)
-    return 1 if answer.problem else 0
+    if answer.problem:
+        console.out(f"refused by {nodes[0]}: {answer.problem}; {answer.cure}")
+        return 1
+    console.out(f"snapshot {name} of {group} is deleted on {nodes[0]}")
+    return 0
 
 
 def _name_silent(found: snapshots.Survey) -> None:

@@ -98,7 +98,7 @@ class Checksums:
         """Raise BadImage unless the content of the file CHECKSUMS agrees."""
         try:
             expected = msgspec.json.decode(stored, type=dict[str, str])
-        except ValueError as error:
+        except (ValueError, RecursionError) as error:
             raise damaged(place, f"{CHECKSUMS} cannot be read ({error})") from error
         for file, checksum in self.by_file().items():
             if expected.get(file) != checksum:
@@ -154,7 +154,7 @@ def decode_manifest(encoded: bytes, place: str) -> Manifest:
                 cure="use the version of Holdfast that wrote it, or a later one",
             )
         manifest = msgspec.json.decode(encoded, type=Manifest)
-    except ValueError as error:
+    except (ValueError, RecursionError) as error:
         raise damaged(place, f"{MANIFEST} cannot be read ({error})") from error
     if len({volume.name for volume in manifest.volumes}) < len(manifest.volumes):
         raise damaged(place, f"{MANIFEST} names a volume twice")

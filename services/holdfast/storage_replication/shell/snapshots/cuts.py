@@ -19,13 +19,16 @@ from holdfast.wire.volumes import VolumePulse
 
 AskViews = Callable[[ViewRequest], Awaitable[ViewsReply]]
 Pulses = Callable[[], list[VolumePulse]]
-RETRY_FOR, RETRY_EVERY = 10.0, 1.0
+RETRY_FOR, RETRY_EVERY = 20.0, 1.0
 """Seconds, for a refusal that may pass."""
 _log = logging.getLogger("holdfast.storage")
 
 
-class NotDone(Exception):
-    """A request is refused. The text has the cause and the cure."""
+class NotDone(HoldfastError):
+    """A snapshot or an export is refused."""
+
+    def __init__(self, problem: str, cure: str) -> None:
+        super().__init__(problem[:1000], place="storage_replication", cure=cure[:1000])
 
 
 def volumes_of(cluster: ClusterFile, group: str) -> list[str]:
@@ -74,7 +77,7 @@ class Cuts:
         """Raises NotDone."""
         cluster = self._rt.cluster
         if problem := unfit(cluster, group, self.pulses()):
-            raise NotDone(f"{problem}; see `holdfast volume status`")
+            raise NotDone(problem, "see `holdfast volume status`")
         volumes = volumes_of(cluster, group)
         request = OpenViews(id=cut, volumes=volumes, operator="")
         deadline = monotonic() + RETRY_FOR
@@ -83,7 +86,7 @@ class Cuts:
             await asyncio.sleep(RETRY_EVERY)
             reply = await self._views(request)
         if reply.problem:
-            raise NotDone("; ".join(filter(None, [reply.problem, reply.cure])))
+            raise NotDone(reply.problem, reply.cure)
         manifest = Manifest(
             cluster=cluster.cluster.name,
             group=group,

@@ -92,9 +92,10 @@ class Exports:
         try:
             manifest, views = await self._cuts.open(cut, group)
         except NotDone as error:
-            self._failed(group, str(error))
-            others = [node for node in await self._suitable(group) if node != rt.place]
-            return ExportBegun(node=rt.place, problem=str(error), suitable=others)
+            self._failed(group, error.problem)
+            others = " or ".join(node for node in await self._suitable(group) if node != rt.place)
+            cure = f"{error.cure}; this also runs on {others}" if others else error.cure
+            return ExportBegun(node=rt.place, problem=error.problem, cure=cure)
         return ExportBegun(node=rt.place, manifest=manifest, views=views, keep_free=keep_free)
 
     async def _suitable(self, group: str) -> list[str]:

@@ -83,14 +83,16 @@ class Keeper:
         incident = self._cuts.record(request.group, request_event(request))
         try:
             if self._changing.locked():
-                raise NotDone("it is busy with another snapshot; try again")
+                raise NotDone("it is busy with another snapshot", "try again")
             async with self._changing:
                 if isinstance(request, CreateSnapshot):
                     await self._create(request, incident)
                 else:
                     await self._delete(request, incident)
-        except (NotDone, OSError) as error:
-            return ImageAnswer(incident=incident, problem=str(error)[:1000])
+        except NotDone as error:
+            return ImageAnswer(incident=incident, problem=error.problem, cure=error.cure)
+        except OSError as error:
+            return ImageAnswer(incident=incident, problem=str(error)[:1000], cure="check that disk")
         return ImageAnswer(incident=incident)
 
     async def _list(self, name: str, wanted: str) -> SnapshotsReply:
@@ -122,12 +124,12 @@ class Keeper:
         rt = self._rt
         if self._job is not None:
             group, name = _key(self._job.snapshot)
-            raise NotDone(f"it is making snapshot {name} of {group}; wait for that, or delete it")
+            raise NotDone(f"it is making snapshot {name} of {group}", "wait for that, or delete it")
         found = await asyncio.to_thread(store.kept, rt.cluster, rt.place)
         if _key(request) in map(_key, found):
-            raise NotDone("a snapshot of that name exists; choose another, or delete it")
+            raise NotDone("a snapshot of that name exists", "choose another, or delete it")
         if len(found) >= MOST_SNAPSHOTS:
-            raise NotDone(f"it keeps {MOST_SNAPSHOTS} snapshots already; delete one")
+            raise NotDone(f"it keeps {MOST_SNAPSHOTS} snapshots already", "delete one")
         manifest, views = await self._cuts.open(incident, request.group)
         home = store.home(rt.cluster, rt.place, views[0].volume)
         snapshot = Snapshot(
@@ -151,12 +153,9 @@ class Keeper:
                 store.write, folder, incident, job.source, rt.cluster, rt.place
             )
         except ViewUnreadable as error:
-            problem = f"{error}; see `holdfast volume status`, and try again"
+            problem = str(error)
         except OSError as error:
-            problem = (
-                f"{folder.parent}: {error.strerror}; make room, mount a larger disk there, or use "
-                "`holdfast volume export`"
-            )
+            problem = f"{folder.parent}: {error.strerror}"
         finally:
             job.source.close()
         broken = await self._cuts.close(incident)
@@ -184,20 +183,20 @@ class Keeper:
         for pulse in self._cuts.pulses():
             command = pulse.restore.command if pulse.restore and pulse.volume in volumes else ""
             if request.name in command.split():
-                raise NotDone(f"an unfinished restore needs it; finish that first: {command}")
+                raise NotDone("an unfinished restore needs it", f"finish that first: {command}")
         cancels = job is not None and _key(job.snapshot) == _key(request)
         if job is not None and cancels:
             job.cancelled = True
             job.source.close()
             if not (await asyncio.wait([job.task], timeout=WAIT_FOR_DISK))[0]:
-                raise NotDone("it is cancelled, but its disk is slow; see the list again later")
+                raise NotDone("it is cancelled, but its disk is slow", "see the list again later")
         folder = await asyncio.to_thread(store.find, rt.cluster, rt.place, *_key(request))
         if folder is not None:
             retired = await asyncio.to_thread(store.retire, folder, incident)
             removal = asyncio.to_thread(shutil.rmtree, retired, ignore_errors=True)
             await asyncio.wait([rt.spawn(removal, "deletion")], timeout=WAIT_FOR_DISK)
         elif not cancels:
-            raise NotDone("there is no such snapshot; see `holdfast volume snapshot list`")
+            raise NotDone("there is no such snapshot", "see `holdfast volume snapshot list`")
         deleted = events.SnapshotDeleted(group=request.group, node=rt.place, name=request.name)
         self._cuts.record(request.group, deleted, incident)
 

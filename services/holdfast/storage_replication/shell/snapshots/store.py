@@ -128,8 +128,12 @@ def write(folder: Path, incident: str, source: Source, cluster: ClusterFile, nod
         image = source.open()
         room = partial(require_room, unfinished, keep_free(cluster, node, [unfinished]))
         # A copy without holes, as on a device, may still be mostly zeroes.
-        if source.total < sum(volume.size for volume in image.manifest.volumes):
-            room(source.total)
+        known = (
+            source.extents[one.name]
+            for one in image.manifest.volumes
+            if source.extents[one.name] != [(0, one.size)]
+        )
+        room(sum(length for extents in known for _, length in extents))
         write_folder(unfinished, image, room)
         unfinished.rename(folder)
     finally:
