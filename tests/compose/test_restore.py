@@ -12,6 +12,7 @@ def test_a_dropped_table_comes_back(image, tmp_path):
     with compose_site(tmp_path, [image, "postgres:16"]) as site:
         desk, client = site.desk, deploy_example(site, image)
         on_alpha = f"ssh root@{site.lab.address('alpha')} holdfast"
+        site.machines["alpha"].shell("sync")  # the image's first start does not sync pg_hba.conf
         desk.run("holdfast volume snapshot create shop one")
         assert client.ask("insert into t values (2)") == ""
         desk.run(f"{on_alpha} volume export shop /var/tmp/two.tar")

@@ -13,9 +13,11 @@ from holdfast.storage_replication.shell.reports import Cause
 from holdfast.storage_replication.shell.restore.job import Job
 from holdfast.structs import replace
 from holdfast.wire.restores import RestoredVolume, RestoreVolumes
-from tests.integration.test_volume_catch_up import at_rest, release, write_without
+from tests.integration.test_volume_catch_up import release, write_without
+from tests.support.cluster_fixture import running
 from tests.support.restores import exported, manifest_of
 from tests.support.volume_agents import SIZE, VOLUME, WITHIN, hosts
+from tests.support.volume_cluster import VolumeCluster
 from tests.support.waiting import until
 
 pytestmark = pytest.mark.chaos
@@ -47,18 +49,19 @@ async def restore(host, folder):
     assert host.disk.read_bytes() == CONTENT.ljust(SIZE, b"\0")
 
 
-async def test_an_async_volume_is_in_sync_after_its_restore(bus, tmp_path):
-    async with hosts(bus, tmp_path, "alpha", "beta", mode="async") as made:
-        alpha, beta = made.values()
-        await asyncio.to_thread(alpha.write, 9 << 20, b"mistake")
-        in_use = job_on(alpha, tmp_path)
-        await in_use.run()
-        assert ("in use" in in_use.reply().problem, alpha.record.restoring) == (True, None)
-        await release(alpha)
-        await at_rest(alpha, beta)
-        await restore(beta, tmp_path)
-        assert sorted(beta.record.in_sync) == ["alpha", "beta"]
-        assert alpha.disk.read_bytes() == beta.disk.read_bytes()
+async def test_a_group_on_an_async_volume_goes_back_to_its_node(tmp_path):
+    async with running(VolumeCluster(tmp_path, size="16MiB", mode="async")) as cluster:
+        owner = await cluster.owner()
+        await cluster.in_sync("following")
+        code, said = await cluster.command("volume", "snapshot", "create", "ledger", "one")
+        assert (code, owner in said.split()) == (0, False), said
+        async with cluster.observed() as ledger:
+            assert await asyncio.to_thread(ledger.wait_acknowledged, 5, WITHIN)
+        code, said = await cluster.command("volume", "restore", "ledger", "--snapshot", "one", "-y")
+        assert code == 0, said
+        assert (await cluster.seen("volume_restored")).data["changed"]
+        assert (await cluster.wait_active()).owner == owner
+        await cluster.in_sync("following")
 
 
 async def test_a_lone_copy_that_is_inconsistent_and_stale_is_restored(bus, tmp_path):
@@ -82,9 +85,11 @@ async def test_a_lone_copy_that_is_inconsistent_and_stale_is_restored(bus, tmp_p
 async def test_recovery_can_neither_activate_nor_disturb_a_restore(bus, tmp_path):
     async with hosts(bus, tmp_path, "alpha", "beta") as made:
         alpha, beta = made.values()
+        await (in_use := job_on(alpha, tmp_path)).run()
+        assert ("in use" in in_use.reply().problem, alpha.record.restoring) == (True, None)
         await release(alpha)
         job = job_on(alpha, None)
-        running = asyncio.create_task(job.run())
+        restoring = asyncio.create_task(job.run())
         _, command = await asyncio.open_unix_connection(job.reply().socket)
         socket = alpha.place.folder / "restore.sock"
         await until(lambda: socket.exists() and beta.record.restoring, within=WITHIN, what="marked")
@@ -93,6 +98,6 @@ async def test_recovery_can_neither_activate_nor_disturb_a_restore(bus, tmp_path
         for host in (alpha, beta):
             assert "restore" in (await host.agent.order(host.activate(9))).error
         command.close()
-        await running
+        await restoring
         assert "not ended" in (await alpha.agent.order(alpha.activate(10))).error
         assert not socket.exists()

@@ -17,6 +17,7 @@ from holdfast.client.leader import read_status, status_where
 from holdfast.client.terminal import Console
 from holdfast.client.volume_view import size
 from holdfast.config.model import ClusterFile
+from holdfast.console import volume_progress
 from holdfast.console.progress import Progress
 from holdfast.console.restore import job
 from holdfast.console.restore import plan as plans
@@ -171,7 +172,11 @@ class Steps:
             heard = (one for one in status.volumes if one.heard and one.pulse.volume in volumes)
             return not (status.loading or any(one.pulse.restore for one in heard))
 
-        await status_where(self._bus, unmarked, READY_WITHIN)
+        status = await status_where(self._bus, unmarked, READY_WITHIN)
+        for one in status.volumes if status else ():
+            mine = one.heard and one.node == node and one.pulse.volume in volumes
+            if mine and one.pulse.unrestored:
+                await self._resynced(one.pulse.volume, one.node)
         outcome = await self._ask("start", group.group, node)
         if node is not None and not outcome.phase:
             outcome = await self._ask("start", group.group)
@@ -179,6 +184,17 @@ class Steps:
         failed = f"{group.group} did not start: {outcome.reason}"
         self._console.print(f"{group.group} is active on {outcome.owner}" if runs else failed)
         return runs
+
+    async def _resynced(self, volume: str, node: str) -> None:
+        """An async copy, or one that was behind, may need a resync before its group goes back."""
+
+        def complete(status: StatusReply) -> bool:
+            copies = {(one.pulse.volume, one.node): one.pulse for one in status.volumes}
+            return (copy := copies.get((volume, node))) is None or copy.standing == "in_sync"
+
+        self._console.print(f"waiting for the copy of {volume} on {node}")
+        if await volume_progress.until_in_sync(self._bus, volume, node):
+            await status_where(self._bus, complete, READY_WITHIN)
 
     async def _ask(
         self,
