@@ -53,11 +53,12 @@ async def test_a_group_on_an_async_volume_goes_back_to_its_node(tmp_path):
     async with running(VolumeCluster(tmp_path, size="16MiB", mode="async")) as cluster:
         owner = await cluster.owner()
         await cluster.in_sync("following")
-        code, said = await cluster.command("volume", "snapshot", "create", "ledger", "one")
-        assert (code, owner in said.split()) == (0, False), said
+        code, said = await cluster.command("volume", "export", "ledger", f"{tmp_path}/one.tar")
+        assert code == 0, said
         async with cluster.observed() as ledger:
             assert await asyncio.to_thread(ledger.wait_acknowledged, 5, WITHIN)
-        code, said = await cluster.command("volume", "restore", "ledger", "--snapshot", "one", "-y")
+        options = ["--on", "beta" if owner == "alpha" else "alpha", "--from", f"{tmp_path}/one.tar"]
+        code, said = await cluster.command("volume", "restore", "ledger", *options, "--yes")
         assert code == 0, said
         assert (await cluster.seen("volume_restored")).data["changed"]
         assert (await cluster.wait_active()).owner == owner

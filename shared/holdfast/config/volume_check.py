@@ -138,6 +138,19 @@ def mounting(cluster: ClusterFile, volume: str) -> FilesystemResource | None:
     return next((one for one in found if one.volume == volume), None)
 
 
+def volumes_of(cluster: ClusterFile, group: str) -> list[str]:
+    """A group's volumes of all drivers, sorted; none if there is no such group."""
+    resources = cluster.groups[group].resources.values() if group in cluster.groups else ()
+    return sorted({one.volume for one in resources if isinstance(one, VolumeResource)})
+
+
+def group_meant(cluster: ClusterFile, name: str) -> str:
+    """The group of this name, else the one that has a volume of this name; empty: neither."""
+    if name in cluster.groups:
+        return name
+    return next((group for group in cluster.groups if name in volumes_of(cluster, group)), "")
+
+
 def reached_by(cluster: ClusterFile, volume: str) -> set[str]:
     """The nodes that may run a group with it."""
     return {

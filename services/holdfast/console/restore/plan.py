@@ -6,8 +6,8 @@ from dataclasses import dataclass
 
 from holdfast.client.arguments import local_time
 from holdfast.client.volume_view import size
-from holdfast.config.model import ClusterFile, VolumeResource
-from holdfast.config.volume_check import replicated
+from holdfast.config.model import ClusterFile
+from holdfast.config.volume_check import group_meant, replicated, volumes_of
 from holdfast.errors import HoldfastError
 from holdfast.local.volume_image.image import Manifest
 from holdfast.wire import GroupStatus, StatusReply
@@ -66,18 +66,11 @@ def ran_on(group: GroupStatus) -> str | None:
     return group.owner or (found[1] if found else None)
 
 
-def all_volumes(cluster: ClusterFile, group: str) -> list[str]:
-    """The group's volumes, of any driver."""
-    resources = cluster.groups[group].resources.values()
-    return [one.volume for one in resources if isinstance(one, VolumeResource)]
-
-
 def restorable(cluster: ClusterFile, name: str) -> tuple[str, list[str]]:
     """The group that a name of a group or a volume means, and the nodes that have a copy of each of
     its replicated volumes. Raises HoldfastError."""
-    users = (one for one in cluster.groups if name in all_volumes(cluster, one))
-    group, known = name if name in cluster.groups else next(users, ""), replicated(cluster)
-    volumes = [known[one] for one in all_volumes(cluster, group) if one in known] if group else []
+    group, known = group_meant(cluster, name), replicated(cluster)
+    volumes = [known[one] for one in volumes_of(cluster, group) if one in known]
     if not volumes:
         cure = "`holdfast volume list` shows the volumes; a new cluster first needs the group"
         raise HoldfastError("it is no group with a replicated volume", place=name, cure=cure)
@@ -88,7 +81,7 @@ def restorable(cluster: ClusterFile, name: str) -> tuple[str, list[str]]:
 def require_versions(cluster: ClusterFile, status: StatusReply, group: str) -> None:
     """Raises HoldfastError if a storage service would drop the mark. A leading decider of an
     earlier version passes on no `keeps_mark` at all."""
-    volumes = replicated(cluster).keys() & all_volumes(cluster, group)
+    volumes = replicated(cluster).keys() & volumes_of(cluster, group)
     heard = (one for one in status.volumes if one.heard and one.pulse.volume in volumes)
     if earlier := sorted({one.node for one in heard if not one.pulse.keeps_mark}):
         raise HoldfastError(
@@ -104,7 +97,7 @@ def make(
 ) -> Plan:
     """Raises HoldfastError."""
     require_versions(cluster, status, group)
-    names = [name for name in all_volumes(cluster, group) if name in replicated(cluster)]
+    names = [name for name in volumes_of(cluster, group) if name in replicated(cluster)]
     found = [one for one in status.volumes if one.pulse.volume in names]
     copies = {one.pulse.volume: one.pulse for one in found if one.node == node and one.heard}
     wanted = [one.name for one in manifest.volumes]
@@ -133,7 +126,7 @@ def make(
         node=node,
         manifest=manifest,
         copies=[copies[name] for name in wanted],
-        untouched=[name for name in all_volumes(cluster, group) if name not in wanted],
+        untouched=[name for name in volumes_of(cluster, group) if name not in wanted],
         away=sorted(away - {node}),
     )
 

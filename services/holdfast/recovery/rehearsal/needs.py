@@ -43,12 +43,6 @@ def kind_of(config: Resource) -> str:
     return str(config.__struct_config__.tag)
 
 
-def volumes(cluster: ClusterFile, group: str) -> list[str]:
-    """Those of which the rehearsal needs writable views."""
-    found = cluster.groups[group].resources.values()
-    return [one.volume for one in found if isinstance(one, VolumeResource)]
-
-
 def checks_within(config: Resource) -> float:
     """Seconds for one run of all its checks, each of which may first look up a name."""
     return 5.0 + sum(3 * check.deadline for check in checks.active(config).values())

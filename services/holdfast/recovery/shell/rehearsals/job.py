@@ -11,6 +11,7 @@ from holdfast.bus.bus import BusError
 from holdfast.clock import monotonic
 from holdfast.config.model import ClusterFile
 from holdfast.config.rehearsing import rehearsed
+from holdfast.config.volume_check import volumes_of
 from holdfast.events.rehearsals import MOST_STEPS, Step
 from holdfast.local.stopping import end
 from holdfast.recovery.core.rehearsals import bounded, cannot, head, interrupted
@@ -135,7 +136,7 @@ class Job:
                 if refused := await needs.refusal(cluster, group, rt.place):
                     return refused
                 limit = PREPARE_WITHIN + needs.time_limit(cluster, group, rt.place)
-                opened = await self._open(needs.volumes(cluster, group), limit)
+                opened = await self._open(volumes_of(cluster, group), limit)
                 if opened.problem:
                     return cannot(opened.problem, opened.cure)
                 deadline.reschedule(asyncio.get_running_loop().time() + limit)

@@ -7,7 +7,7 @@ beginning, and finds less to write.
 import asyncio
 import contextlib
 import socket
-from collections.abc import Iterator
+from collections.abc import Callable, Iterator
 from functools import partial
 from pathlib import Path
 from typing import Literal
@@ -17,6 +17,7 @@ from holdfast.errors import HoldfastError
 from holdfast.events.storage import VolumeRestored, VolumeRestoreFailed, VolumeRestoreStarted
 from holdfast.local.nbd_client import NbdClient
 from holdfast.local.volume_image.folder import open_image
+from holdfast.storage_replication.control import State
 from holdfast.storage_replication.core import restores
 from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.storage_replication.nbd.server import unix_socket
@@ -31,7 +32,7 @@ IMAGE_SOCKET = "image.sock"
 PRIVATE_SOCKET_SINCE = 2
 """The version of the data path."""
 CONNECT_WITHIN = 30.0
-REPLACED_WITHIN = 30.0
+REPORTED_WITHIN = 30.0
 CHANGE_WITHIN = 30.0
 """Seconds: the record's stream may have to elect a leader."""
 SILENT_FOR = 600.0
@@ -120,16 +121,18 @@ class Job:
                 yield names.index(piece.volume), piece.offset, piece.data
 
     async def _restore(self, stack: contextlib.AsyncExitStack) -> None:
-        began, request = clock.monotonic(), self.request
+        began = clock.monotonic()
         pieces = self._kept() if self._listener is None else await _accept(self._listener, stack)
         for agent in self._agents:
             await stack.enter_async_context(agent.reserved())
-            await _replace_earlier_data_path(agent)
+            agent.supervisor.replace_earlier = True
+            earlier = "its data path is of an earlier version, and is not replaced during a resync"
+            await _reported(agent, lambda state: state.version >= PRIVATE_SOCKET_SINCE, earlier)
         epochs = [await self._mark(index) for index in range(len(self._agents))]
         clients = []
         for agent, epoch in zip(self._agents, epochs, strict=True):
             stack.push_async_callback(agent.role.leave)
-            await agent.role.take(epoch, self._cause, serve=False, restore=request.id)
+            await self._promote(agent, epoch)
             path = agent.copy.folder / RESTORE_SOCKET
             client = await asyncio.to_thread(NbdClient, path, agent.volume, timeout=SILENT_FOR)
             clients.append(stack.enter_context(client))
@@ -163,6 +166,11 @@ class Job:
         )
         agent.reports.publish(agent.volume, data, self._cause)
         return epoch
+
+    async def _promote(self, agent: Agent, epoch: int) -> None:
+        await agent.role.take(epoch, self._cause, serve=False, restore=self.request.id)
+        # No pulse without the mark may show the copy as it was before.
+        await _reported(agent, lambda state: state.epoch >= epoch, "its data path is silent")
 
     async def _finish(self, index: int, epoch: int, took: float) -> None:
         agent = self._agents[index]
@@ -209,14 +217,13 @@ async def _accept(listener: socket.socket, stack: contextlib.AsyncExitStack) -> 
     return received(connection)
 
 
-async def _replace_earlier_data_path(agent: Agent) -> None:
-    """One that has served since before an upgrade would not open the socket of a restore."""
-    agent.supervisor.replace_earlier = True
-    deadline = clock.monotonic() + REPLACED_WITHIN
-    while (state := agent.supervisor.state) is None or state.version < PRIVATE_SOCKET_SINCE:
+async def _reported(agent: Agent, wanted: Callable[[State], bool], problem: str) -> None:
+    """Wait for such a state of the data path. Raises HoldfastError."""
+    deadline = clock.monotonic() + REPORTED_WITHIN
+    while (state := agent.supervisor.state) is None or not wanted(state):
         if clock.monotonic() > deadline:
             raise HoldfastError(
-                agent.supervisor.problem or "its data path is of an earlier version, and resyncs",
+                agent.supervisor.problem or problem,
                 place=f"volume {agent.volume} on {agent.copy.node}",
                 cure="see `holdfast volume status`, or restore on another node",
             )
