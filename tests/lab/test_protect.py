@@ -131,7 +131,7 @@ def test_nginx_is_taken_over_without_a_restart_whatever_fails(tmp_path, monkeypa
         assert all(host.does(drop_in)[0] for host in (alpha, beta))
 
         beta.run(NO_WALL)
-        site.protect(beta, asked, 0, "0.0.0.0:80/tcp", "was not restarted")
+        site.protect(beta, asked, 0, "0.0.0.0:80/tcp", "was not restarted", "passed: nginx")
         assert beta.run(invocation) == first
         site.until(beta, drop_in)
         site.until(alpha, "systemctl show -p DropInPaths nginx | grep holdfast")
@@ -187,6 +187,7 @@ def test_a_container_and_a_compose_project_are_taken_over(tmp_path):
             assert ("is not protected" in site.cluster.holdfast("status")[1]) == stays
         beta.run(NO_WALL)
         site.protect(beta, asked, 0, ":8080/tcp", "reads: /srv/shop/pages", "was not restarted")
+        assert 'rehearse_every = "7d"' in site.holdfast("config show")
         site.protect(beta, "shop", 0, "already")
         site.protect(beta, "wiki", 1, "on tmpfs own", "would not move")
         site.protect(beta, "wiki --local-data", 0, "0.0.0.0:8081/tcp", "was not restarted")
