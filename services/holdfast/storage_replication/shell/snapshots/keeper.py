@@ -130,8 +130,9 @@ class Keeper:
             raise NotDone("a snapshot of that name exists", "choose another, or delete it")
         if len(found) >= MOST_SNAPSHOTS:
             raise NotDone(f"it keeps {MOST_SNAPSHOTS} snapshots already", "delete one")
+        cluster = rt.cluster  # a later one may lack the volume
         manifest, views = await self._cuts.open(incident, request.group)
-        home = store.home(rt.cluster, rt.place, views[0].volume)
+        home = store.home(cluster, rt.place, views[0].volume)
         snapshot = Snapshot(
             node=rt.place,
             group=request.group,
