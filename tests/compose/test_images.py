@@ -1,4 +1,4 @@
-"""Snapshots and exports on machines that run Holdfast in containers."""
+"""Exports on machines that run Holdfast in containers."""
 
 import pytest
 
@@ -6,6 +6,7 @@ from tests.compose.test_hosts import deploy_example, until
 from tests.support.compose_site import compose_site
 
 pytestmark = [pytest.mark.compose, pytest.mark.timeout(1800)]
+HOLDFAST = "/usr/local/bin/holdfast"
 
 
 def test_a_standby_without_a_key_exports_through_a_pipe(image, tmp_path):
@@ -14,17 +15,19 @@ def test_a_standby_without_a_key_exports_through_a_pipe(image, tmp_path):
         client, file = deploy_example(site, image), tmp_path / "shop.tar"
 
         def piped(reader):
-            return f"bash -o pipefail -c 'holdfast volume export shop - | {reader}'"
+            return f"timeout 90 bash -o pipefail -c '{HOLDFAST} volume export shop - | {reader}'"
 
-        assert "beta" in beta.shell("holdfast volume export shop --where")
-        assert "code 1" in alpha.shell("holdfast volume export shop --where; echo code $?")
+        assert "beta" in beta.shell(f"{HOLDFAST} volume export shop --where")
+        assert "code 1" in alpha.shell(f"{HOLDFAST} volume export shop --where || echo code $?")
         assert "as root on beta or alpha" in site.desk.run("holdfast volume export shop x", code=2)
         beta.shell(piped(f"cat > {file}"))
-        assert "code 0" not in beta.shell(f"{piped('head -c 1 > /dev/null')}; echo code $?")
-        until(lambda: "console" not in beta.docker("ps", "--format", "{{.Names}}"), site.logs)
-        assert "beta keeps" in site.desk.run("holdfast volume snapshot create shop kept")
 
         assert client.ask("drop table t") == ""
-        alpha.shell(f"holdfast volume restore shop --from {file} --yes")
+        alpha.shell(f"{HOLDFAST} volume restore shop --from {file} --yes")
         until(lambda: client.ask("select count(*) from t") == "1", site.logs)
-        site.desk.run("holdfast volume snapshot delete shop kept")
+
+        assert "code 124" not in (
+            said := beta.shell(f"{piped('head -c 1 > /dev/null')} || echo code $?")
+        )
+        assert "code" in said
+        until(lambda: "console" not in beta.docker("ps", "--format", "{{.Names}}"), site.logs)

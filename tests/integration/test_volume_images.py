@@ -14,6 +14,7 @@ from holdfast.clock import wall_time
 from holdfast.console.sandbox.demo.processes import run
 from holdfast.local.nbd_client import NbdClient
 from holdfast.local.volume_image.folder import open_image
+from holdfast.local.volume_image.image import BLOCK, data_blocks
 from holdfast.wire.images import DeleteSnapshot
 from tests.support.cluster import GROUP, HOSTS
 from tests.support.cluster_fixture import running
@@ -57,7 +58,14 @@ def bulk_in(path):
     """The data of `bulk` in an image of both volumes, which is verified."""
     with open_image(Path(path)) as image:
         assert [one.name for one in image.manifest.volumes] == ["bulk", "ledger"]
-        return b"".join(piece.data for piece in image.pieces if piece.volume == "bulk")
+        blocks = {
+            piece.offset + start: bytes(block)
+            for piece in image.pieces
+            if piece.volume == "bulk"
+            for start, block in data_blocks(piece.data)
+        }
+    assert list(blocks) == list(range(AT, AT + len(DATA), BLOCK))
+    return b"".join(blocks.values())
 
 
 async def test_snapshots_and_exports(tmp_path):
