@@ -10,7 +10,7 @@ from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
-from tests.apps.applications.base import ADDRESS
+from tests.apps.applications.base import ADDRESS, payload
 from tests.apps.applications.compose import IMAGE, Compose
 from tests.apps.mistakes import Mistake
 from tests.apps.results import Result
@@ -74,9 +74,9 @@ def rehearse(shop, run, code):
 
 
 def query(shop):
-    """Through the published port and the database's name, to the first row on the volume."""
+    """Through the published port and the database's name, to the last row on the volume."""
     url = f"http://{shop.address}:8080/cgi-bin/orders"
-    return f"curl -fsS --retry 20 --retry-delay 1 {url} | grep -c . | sed 's/^[1-9].*/has rows/'"
+    return f"curl -fsS --retry 20 --retry-delay 1 {url} | sort -n | tail -1"
 
 
 def at_rest(shop):
@@ -102,14 +102,14 @@ def await_clones(shop):
 
 
 def test_a_sound_project_passes_every_time(shop):
-    before, running = (
-        at_rest(shop),
-        "docker ps -q | xargs docker inspect -f {{.State.Pid}}",
-    )
-    production = shop.owner.run(running)
+    running = "docker ps -q | xargs docker inspect -f {{.State.Pid}}"
+    before, production = at_rest(shop), shop.owner.run(running)
     with shop.step("rehearse"):
         for _ in range(ROUNDS):
-            assert re.search(r"^\W*has rows$", rehearse(shop, query(shop), code=0), re.MULTILINE)
+            written = max(shop.client.promised())
+            row = re.search(r"(\d+) ([0-9a-f]{64})", rehearse(shop, query(shop), code=0))
+            assert payload(int(row[1])).startswith(row[2])
+            assert int(row[1]) >= written
             await_traces(shop, before)
     assert shop.owner.run(running) == production
 

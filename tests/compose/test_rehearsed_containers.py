@@ -1,8 +1,10 @@
 """Rehearsals of containers under real docker and podman engines, without a cluster."""
 
 import asyncio
+import contextlib
 import io
 import json
+import os
 import shutil
 import signal
 import socket
@@ -28,6 +30,7 @@ pytestmark = [
 ]
 IMAGE = "test/busybox:1"
 COMPOSE = "com.docker.compose"
+FRONT, BACK = f"front-{os.getpid()}", f"back-{os.getpid()}"  # podman keeps them for the machine
 
 
 @pytest.fixture(scope="module", params=["docker", "podman"])
@@ -36,9 +39,13 @@ def own(request, tmp_path_factory):
         pytest.skip(f"needs {request.param}")
     with own_engine(tmp_path_factory.mktemp("engine"), podman=request.param == "podman") as made:
         made.ask("POST", f"/images/create?fromSrc=-&repo={IMAGE}", busybox())
-        made.ask("POST", "/networks/create", {"Name": "rehearsed"})
-        yield made
-        made.ask("DELETE", "/networks/rehearsed")
+        with_volume = f"repo={IMAGE}-volume&changes=VOLUME+/anonymous"
+        made.ask("POST", f"/images/create?fromSrc=-&{with_volume}", busybox())
+        with contextlib.ExitStack() as stack:
+            for name in (FRONT, BACK):
+                made.ask("POST", "/networks/create", {"Name": name})
+                stack.callback(made.ask, "DELETE", f"/networks/{name}")
+            yield made
 
 
 @pytest.fixture
@@ -87,11 +94,10 @@ def service(engine, name, script, *, depends_on="", host=None, **more):
     engine.make(
         f"shop-{name}-1",
         ["sh", "-ec", script],
-        Image=IMAGE,
         Labels={f"{COMPOSE}.{key}": value for key, value in labels.items()},
-        HostConfig={"NetworkMode": "rehearsed", **(host or {})},
-        NetworkingConfig={"EndpointsConfig": {"rehearsed": {"Aliases": [name]}}},
-        **more,
+        HostConfig={"NetworkMode": FRONT, **(host or {})},
+        NetworkingConfig={"EndpointsConfig": {FRONT: {"Aliases": [name]}}},
+        **{"Image": IMAGE, **more},
     )
 
 
@@ -139,7 +145,7 @@ async def test_a_project_runs_in_order_and_changes_nothing(engine, standby, tmp_
             "Binds": ["www:/www", f"{tmp_path}/link:/own"],
             "PortBindings": {"80/tcp": [{"HostPort": "8080"}]},
         },
-        Volumes={"/anonymous": {}},
+        Image=f"{IMAGE}-volume",
         Env=["WORD=sesame"],
         Hostname="front",
     )
@@ -192,6 +198,32 @@ async def test_a_container_of_an_image_reaches_the_sandbox_but_not_the_node(
     assert result.ran.output == "refused\nsesame 1234 /seed/of-the-image from the volume\n"
 
 
+async def test_two_networks_and_a_shared_one(engine, standby):
+    serve = "echo db >/scratch/index.html; exec httpd -f -p 80 -h /scratch"
+    limits = {"Tmpfs": {"/scratch": "size=1m"}, "Memory": 64 << 20, "ReadonlyRootfs": True}
+    healthy = {"Test": ["CMD", "wget", "-qO-", "http://127.0.0.1/"]}
+    service(engine, "db", serve, host=limits, Healthcheck=healthy)
+    published = {"PortBindings": {"80/tcp": [{"HostPort": "8080"}]}}
+    service(engine, "web", "exec sleep 100", host=published, depends_on="db:service_healthy")
+    for name, endpoint in {"db": {"Aliases": ["store"]}, "web": {}}.items():
+        joining = {"Container": f"shop-{name}-1", "EndpointConfig": endpoint}
+        engine.ask("POST", f"/networks/{BACK}/connect", joining)
+    script = "for name in db store; do wget -qO- http://$name/; done >/dev/shm/index.html"
+    engine.make(
+        "beside",
+        ["sh", "-ec", f"{script}; exec httpd -f -p 80 -h /dev/shm"],
+        Image=IMAGE,
+        HostConfig={"NetworkMode": "container:shop-web-1"},
+    )
+    try:
+        resources = resource(engine, compose="/srv/shop/compose.yaml")
+        resources += resource(engine, "beside", name="beside", after=["app"])
+        result = await rehearse(engine, standby, resources, "curl -sS http://127.0.0.1:8080/")
+    finally:
+        engine.ask("DELETE", "/containers/beside")
+    assert (result.outcome, result.ran and result.ran.output) == ("passed", "db\ndb\n"), result
+
+
 async def test_a_failure_shows_the_log_of_the_container_that_failed(engine, standby):
     service(engine, "db", "echo all is well; exec sleep 100")
     check = {"Test": ["CMD", "test", "-e", "/ready"]}
@@ -203,6 +235,14 @@ async def test_a_failure_shows_the_log_of_the_container_that_failed(engine, stan
     assert {"shop-web-1: reading the key", "shop-web-1: no key"} <= set(result.log)
     assert "all is well" not in str(result.log)
     assert "up --no-start" in result.cure
+
+
+async def test_a_service_that_fails_while_the_next_one_starts_is_noticed(engine, standby):
+    service(engine, "db", "sleep 1.5; exit 5")
+    slow = {"Healthcheck": {"Test": ["CMD", "sleep", "2"]}, "depends_on": "db:service_started"}
+    service(engine, "web", "exec sleep 100", **slow)
+    result = await rehearse(engine, standby, resource(engine, compose="/srv/shop/compose.yaml"))
+    assert (result.outcome, result.detail) == ("failed", "shop-db-1 exited with exit code 5")
 
 
 @pytest.mark.parametrize(

@@ -30,6 +30,7 @@ from holdfast.kinds.container.watch import judge
 from holdfast.kinds.rehearsing import Stage
 from holdfast.local import cgroup, programs
 from holdfast.local.files import replace_durably
+from holdfast.parsing.text import printable
 from holdfast.structs import replace
 
 LOG_LINES = 20
@@ -58,7 +59,8 @@ async def refusal(config: ContainerResource) -> str:
     sockets = [*SOCKETS, engine.socket, await asyncio.to_thread(os.path.realpath, engine.socket)]
     for one in originals:
         if found := list(clones.obstacles(one, sockets)):
-            return f"{one.name} {' and '.join(found)}, so a clone of it could change this node"
+            why = f"{one.name} {' and '.join(found)}, so a clone of it could change this node"
+            return f"{why}; try the standby with `holdfast switchover`"
         if one.ports and not shutil.which("iptables-restore"):
             return f"the published ports of {one.name} need iptables: install it on this node"
     return ""
@@ -92,7 +94,9 @@ async def start(config: ContainerResource, stage: Stage) -> Running:
 
     async def lives() -> bool:
         nonlocal state
-        health, state = judge(await _clones(engine, stage), max(running, 1))
+        found = await _clones(engine, stage)
+        # One that failed before the others were counted is missing all the same.
+        health, state = judge(_failed(found) or found, max(running, 1))
         return health is Health.OK
 
     return Running(stage.id, lives=lives, how=lambda: state)
@@ -103,10 +107,12 @@ async def explain(config: ContainerResource, stage: Stage) -> tuple[list[str], s
     lines = []
     with contextlib.suppress(ActionFailed):
         engine = find(config.engine)
-        started = [one for one in await _clones(engine, stage) if one.state.status != "created"]
-        for one in (shown := _failed(started) or started):
+        found = await _clones(engine, stage)
+        started = [one for one in found if one.state.status != "created"]
+        for one in (shown := _failed(found) or started):
             output = await engine.output(one.id, max(LOG_LINES // len(shown), 3))
-            lines += [f"{one.called}: {line}" for line in (*output, f"({one.describe()})")]
+            output.append(f"({printable(one.state.error) or one.describe()})")
+            lines += [f"{one.called}: {line}" for line in output]
     if config.compose:
         what = "the Compose file, its .env and the images"
         then = f"; after a change, run `docker compose -f {config.compose} up --no-start` there"
