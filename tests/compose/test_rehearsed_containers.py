@@ -111,6 +111,12 @@ def contents(engine):
     )
 
 
+def dead(pid):
+    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
+        return "zombie" in Path(f"/proc/{pid}/status").read_text()
+    return True
+
+
 async def rehearse(engine, standby, resources, command=""):
     before = contents(engine)
     result = await standby.rehearse(resources, command)
@@ -297,9 +303,7 @@ async def test_clones_are_not_the_resource_and_die_while_the_engine_hangs(engine
         try:
             run.kill()
             assert await run.ended(1)
-            for pid in pids:
-                status = Path(f"/proc/{pid}/status")
-                assert not status.exists() or "zombie" in status.read_text()
+            assert all(map(dead, pids))
             await end(task)
         finally:
             engine.signal(signal.SIGCONT)

@@ -68,6 +68,8 @@ async def refusal(config: ContainerResource) -> str:
 
 async def start(config: ContainerResource, stage: Stage) -> Running:
     """Make the clones, and start them as a real start does the originals."""
+    if why := await refusal(config):  # the engine may have been away when it was first asked
+        raise Unable(why)
     try:
         engine = find(config.engine)
         if lacking := await Members(config).lacking(engine):
