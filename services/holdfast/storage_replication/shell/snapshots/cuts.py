@@ -6,8 +6,8 @@ from collections.abc import Awaitable, Callable
 from datetime import datetime
 
 from holdfast.clock import monotonic
-from holdfast.config.model import ClusterFile, VolumeResource
-from holdfast.config.volume_check import replicated
+from holdfast.config.model import ClusterFile
+from holdfast.config.volume_check import replicated, volumes_of
 from holdfast.errors import HoldfastError
 from holdfast.events import Draft, EventData
 from holdfast.events.fields import group_entity
@@ -29,19 +29,6 @@ class NotDone(HoldfastError):
 
     def __init__(self, problem: str, cure: str) -> None:
         super().__init__(problem[:1000], place="storage_replication", cure=cure[:1000])
-
-
-def volumes_of(cluster: ClusterFile, group: str) -> list[str]:
-    """The group's volumes of all drivers, sorted."""
-    resources = cluster.groups[group].resources.values() if group in cluster.groups else ()
-    return sorted({one.volume for one in resources if isinstance(one, VolumeResource)})
-
-
-def group_meant(cluster: ClusterFile, name: str) -> str:
-    """The group of this name, else the one that has a volume of this name; empty: neither."""
-    if name in cluster.groups:
-        return name
-    return next((group for group in cluster.groups if name in volumes_of(cluster, group)), "")
 
 
 def unfit(cluster: ClusterFile, group: str, pulses: list[VolumePulse]) -> str:

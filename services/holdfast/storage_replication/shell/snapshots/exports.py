@@ -9,6 +9,7 @@ import msgspec
 
 from holdfast.bus import subjects
 from holdfast.clock import monotonic
+from holdfast.config.volume_check import group_meant
 from holdfast.events.images import ExportFailed, ExportFinished
 from holdfast.ids import uuid7
 from holdfast.local import unix_path
@@ -18,7 +19,6 @@ from holdfast.storage_replication.shell.snapshots import store
 from holdfast.storage_replication.shell.snapshots.cuts import (
     Cuts,
     NotDone,
-    group_meant,
     serves,
     unfit,
 )

@@ -7,6 +7,7 @@ import shutil
 from dataclasses import dataclass
 from pathlib import Path
 
+from holdfast.config.volume_check import group_meant, volumes_of
 from holdfast.events import images as events
 from holdfast.local.volume_image.image import BadImage
 from holdfast.local.volume_image.source import Source, ViewUnreadable
@@ -17,10 +18,8 @@ from holdfast.storage_replication.shell.snapshots.cuts import (
     Cuts,
     NotDone,
     Pulses,
-    group_meant,
     serves,
     unfit,
-    volumes_of,
 )
 from holdfast.storage_replication.shell.snapshots.exports import Exports
 from holdfast.structs import replace
