@@ -67,11 +67,15 @@ test-newest test-oldest: test-%:
 # A test or two of each long suite: that it works at all. One case of each, where it plays many.
 PART := tests/network/test_lease_only.py::test_isolated_owner_stops_before_its_lease_ends_and_the_group_moves \
 	tests/postgres/test_failover.py \
+	tests/postgres/test_backup.py::test_a_dropped_table_comes_back_from_restic \
 	tests/drills/test_drills.py \
 	tests/integration/test_watchdog_kernel.py::test_a_guest_is_reset_when_its_hands_are \
 	tests/integration/test_fence_agents_debian.py::test_fence_ipmilan_switches_a_machine_off_over_ipmi \
 	tests/volumes/test_linearizable.py \
 	tests/volumes/test_members.py::test_members_leave_and_come \
+	tests/volumes/test_views.py \
+	tests/integration/test_sandbox.py::test_a_sound_group_passes_and_reaches_nothing_of_the_node \
+	tests/integration/test_sandbox.py::test_the_real_xfs_mounts_beside_a_killed_run \
 	tests/volumes/test_clients.py::test_nbdcopy_there_and_back
 soak-part: $(STAMP)
 	VOLUME_RUNS=1 POSTGRES_ROUNDS=2 DRILLS=1 $(BIN)/pytest -n 2 --dist loadfile --no-loadscope-reorder $(PART)
@@ -93,6 +97,8 @@ CHAOS_PART := $(addprefix tests/integration/test_, \
 	config_apply.py::test_a_group_is_added_changed_and_removed_while_another_one_runs \
 	backup.py::test_a_cluster_that_is_gone_is_set_up_again_with_its_keys \
 	kind_systemd.py::test_units_are_started_watched_and_stopped[systemd_stops.py] \
+	rehearsal_job.py::test_the_owner_loses_power_and_no_acknowledged_write_is_lost \
+	restore_new_cluster.py \
 	node_drain.py \
 	elections.py \
 	policies.py::test_a_group_in_maintenance_is_not_restarted_until_it_is_over)
@@ -128,7 +134,7 @@ soak-all: $(STAMP)
 
 # The cluster in containers (docker, docker-compose): one project, and beside it what needs none.
 # The rest runs alone: beside another cluster a restart of recovery can outlast its lease.
-ALONE := $(addprefix tests/compose/test_,compose_start.py compose_failure.py hosts.py)
+ALONE := $(addprefix tests/compose/test_,compose_start.py compose_failure.py hosts.py images.py restore.py)
 compose-part: $(STAMP)
 	$(BIN)/pytest -n 2 --dist loadgroup -m compose tests/compose $(addprefix --ignore=,$(ALONE))
 
@@ -165,10 +171,10 @@ network-soak: $(STAMP)
 # with async members; root, iproute2 and nftables for those of the network.
 volumes: RUNS = 10
 volumes: $(STAMP)
-	VOLUME_RUNS=$(RUNS) VOLUME_SEED=$(SEED) $(BIN)/pytest -m volumes tests/volumes
+	VOLUME_RUNS=$(RUNS) VOLUME_SEED=$(SEED) $(BIN)/pytest -m volumes tests/volumes tests/integration/test_sandbox.py
 
 # PostgreSQL under pgbench on ext4 on a volume: its host is killed N times from SEED on (Debian:
-# postgresql libnbd-bin fuse3 e2fsprogs nbdkit rsync; root). Then three outages under constant load,
+# postgresql libnbd-bin fuse3 e2fsprogs nbdkit rsync restic curl; root). Then three outages under constant load,
 # whose size POSTGRES_TABLES_MIB, POSTGRES_VOLUME_GIB and POSTGRES_OFF_SECONDS set.
 postgres: N = 20
 postgres: $(STAMP)
@@ -224,6 +230,7 @@ year-part: $(STAMP)
 # Applications from Debian's packages, on minimal Debian hosts that get only what the manual says:
 # protected, switched over, without power, unprotected. ONLY names one (root, a Debian mirror;
 # mmdebstrap systemd-container openssh-client e2fsprogs). tests/apps/README.md has the method.
+# ONLY=rehears plants mistakes on the standby, and rehearses the sound one REHEARSALS times.
 apps: $(STAMP)
 	$(BIN)/pytest -m apps -s tests/apps -k '$(ONLY)'
 
@@ -258,7 +265,7 @@ model:
 	tests/model/run
 
 # Measures beside peers in one run (root; installs Debian packages): docs/benchmarks. WHAT is failover,
-# volumes, drivers, idle or growth; N the faults or rounds. tests/benchmarks/README.md has the times.
+# volumes, drivers, views, rehearsal, idle or growth; N the faults or rounds. tests/benchmarks/README.md has the times.
 WHAT ?= failover
 bench: N = $(if $(filter failover,$(WHAT)),20,5)
 bench: $(STAMP)

@@ -18,6 +18,8 @@ WRITES = 10
 """New writes that are awaited before and after each step."""
 TRUE_OF_THE_SITE = {"notify", "power", "fsync"}
 """Checks of the doctor that may warn: there is no channel, no watchdog, and a shared disk."""
+_REHEARSED = re.compile("^passed: |cannot be rehearsed: the service starts, but uses nothing", re.M)
+"""Some services touch their data only when a client asks."""
 _BUSY = re.compile(r"is degraded \(\w+, (load|pressure-\w+)\)")
 
 
@@ -76,7 +78,8 @@ class Scenario:
     def protect(self) -> None:
         command = self.application.command.replace(ADDRESS, f"{self.address}/24")
         with self.step("protect"):
-            _say(self.owner.run(f"{command} --yes", within=900))
+            _say(said := self.owner.run(f"{command} --yes", within=900))
+            assert _REHEARSED.search(said), "the rehearsal of a sound standby has not passed"
             self.client.address = self.address
             (group,) = self.site.desk.active_on(self.owner.name)["groups"]
             self.group = group["group"]
