@@ -94,6 +94,7 @@ async def test_a_dropped_table_comes_back_from_restic(folder):
 
         # The standby is off, and the first run fails.
         await page.restic(NEXT_NIGHT)
+        assert (await cluster.server.tool("pgbench", "--no-vacuum", "--transactions=50"))[0] == 0
         await ask("create table customers as select generate_series(1, 1000) id")
         await cluster.kill_host(standby)
         await ask("checkpoint")
