@@ -215,6 +215,7 @@ async def test_the_writer_loses_power_and_its_copy_stays_unusable_until_its_resy
     said = await cluster.does("start", "ledger", "--on", "alpha", "--accept-loss", code=1)
     assert "missed the end of a restore" in said
     await cluster.does("volume", "restore", "ledger", "--from", cluster.image, "--yes")
+    await cluster.status_where(lambda s: s.nodes[0].lease_valid, "alpha has its lease again")
     await cluster.does("start", "ledger")
     await cluster.local.place("beta").start()
     await cluster.is_restored("alpha")

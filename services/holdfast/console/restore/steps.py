@@ -33,6 +33,8 @@ from holdfast.wire.restores import RestoreVolumes
 LONGEST_COMMAND = 300
 STOP_ATTEMPTS = 3
 """A group that keeps failing may begin a move just before the request, which is refused then."""
+LEASED_WITHIN = 30.0
+"""Seconds: a restore that is repeated after a reboot may end before its node has a lease."""
 READY_WITHIN = 15.0
 """Seconds for the group's former node to be heard without the mark. Then any node will do."""
 
@@ -172,6 +174,7 @@ class Steps:
             heard = (one for one in status.volumes if one.heard and one.pulse.volume in volumes)
             return not (status.loading or any(one.pulse.restore for one in heard))
 
+        await status_where(self._bus, _leased, LEASED_WITHIN)
         status = await status_where(self._bus, unmarked, READY_WITHIN)
         for one in status.volumes if status else ():
             mine = one.heard and one.node == node and one.pulse.volume in volumes
@@ -232,6 +235,10 @@ def _group(status: StatusReply, name: str) -> GroupStatus:
             return group
     cure = "see `holdfast status`"
     raise HoldfastError("the leader does not know it", place=f"group {name}", cure=cure)
+
+
+def _leased(status: StatusReply) -> bool:
+    return all(node.lease_valid for node in status.nodes if node.state == "alive")
 
 
 def _is_here(node: SnapshotsReply) -> bool:
