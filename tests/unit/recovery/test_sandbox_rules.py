@@ -7,7 +7,7 @@ import pytest
 
 from holdfast.config.load import load
 from holdfast.local import mounts
-from holdfast.recovery.rehearsal import needs, plan, traces, tree, verdict
+from holdfast.recovery.rehearsal import disks, needs, plan, traces, tree, verdict
 from holdfast.recovery.rehearsal.plan import Cannot, Plan
 from holdfast.recovery.rehearsal.verdict import Failed
 from tests.support.cluster_file import write_cluster_file
@@ -31,6 +31,19 @@ def test_no_overlay_keeps_a_file_system_of_a_group_mounted(scripted):
     kept, left = tree.chosen(TABLE, ["/srv/san"], ["/var"], scripted=scripted)
     assert [one.point for one in kept] == ["/", *["/opt"] * (not scripted), "/tmp", "/var"]
     assert left == ["/home", "/mnt", *["/opt"] * scripted, "/var/mail"]
+
+
+def test_the_pool_of_the_root_stays_and_what_a_program_may_have_mounted_does_not():
+    table = mounts.parse("""\
+1 0 0:30 / / rw - zfs rpool/ROOT rw
+2 1 0:31 / /var/lib rw - zfs rpool/var rw
+3 1 0:32 / /srv/san rw - zfs san/data rw
+4 1 7:0 / /opt/image ro - squashfs /dev/loop0 ro
+5 1 7:1 / /snap/core/1 ro - squashfs /dev/loop1 ro
+""")
+    kept, left = tree.chosen(table, [], [], scripted=True)
+    assert [one.point for one in kept] == ["/", "/snap/core/1", "/var/lib"]
+    assert left == ["/opt/image", "/srv/san"]
 
 
 def test_no_link_leads_out_of_the_root(tmp_path, monkeypatch):
@@ -60,6 +73,25 @@ def test_a_group_that_lacks_the_group_it_requires_has_not_failed():
     error = Failed("web", "web does not start")
     assert verdict.failure(error, [], "", "beta", []).outcome == "failed"
     assert verdict.failure(error, [], "", "beta", ["db"]).outcome == "cannot"
+
+
+@pytest.mark.parametrize(
+    ("line", "outcome"),
+    [
+        ('cannot load certificate "/mnt/tls/shop.pem"', "cannot"),
+        ("no such folder: /mnt", "cannot"),
+        ("cannot open /mnt-old/a or /srv/mnt/a", "failed"),
+    ],
+)
+def test_a_group_that_misses_a_file_system_that_was_left_out_has_not_failed(line, outcome):
+    error = Failed("web", "web does not start")
+    assert verdict.failure(error, [line], "", "beta", [], ["/home", "/mnt"]).outcome == outcome
+
+
+def test_a_view_that_is_closed_under_its_mount_cannot_panic_the_node():
+    for configured in ("", "noatime,errors=panic"):
+        assert disks.mount_options(configured, "ext4") == "strictatime,nodev,errors=remount-ro"
+    assert disks.mount_options("noatime,uquota", "xfs") == "uquota,strictatime,nodev,nouuid"
 
 
 def test_the_tail_of_a_log_has_only_new_text(tmp_path):

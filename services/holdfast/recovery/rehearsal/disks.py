@@ -85,6 +85,18 @@ def remove(plan: Plan) -> None:
         plan.folder.rmdir()
 
 
+def mount_options(configured: str, type: str) -> str:
+    """The options for a view, from those of the real mount. Pure.
+
+    Access times tell whether the service uses the volume. Without `nouuid`, the kernel would refuse
+    to mount the real XFS beside its copy. A view may be closed while it is mounted, so neither the
+    options nor the superblock may ask for `errors=panic`.
+    """
+    own = ["strictatime", "nodev", "nouuid" if type == "xfs" else "errors=remount-ro"]
+    kept = (one for one in configured.split(",") if one not in ("", *_WITHOUT_ACCESS_TIMES))
+    return ",".join([*(one for one in kept if not one.startswith("errors=")), *own])
+
+
 def _store(plan: Plan) -> AttachmentStore:
     return AttachmentStore(plan.folder / "devices")
 
@@ -99,11 +111,8 @@ def _volume(task: Filesystem, device: str, point: Path) -> None:
         raise Cannot(f"{task.name} holds {found}, and only ext4 and XFS can be rehearsed")
     if found != "xfs":  # its repair needs a mount first, and is left out
         mounting.check_before_mount(task, found, device, lambda: None)
-    options = [one for one in task.options.split(",") if one not in ("", *_WITHOUT_ACCESS_TIMES)]
-    # Access times tell whether the service uses the volume. Without `nouuid`, the kernel would
-    # refuse to mount the real XFS beside its copy.
-    options += ["strictatime", "nodev", *(["nouuid"] if found == "xfs" else [])]
-    code, output = run("mount", "-n", "-t", found, "-o", ",".join(options), device, str(point))
+    options = mount_options(task.options, found)
+    code, output = run("mount", "-n", "-t", found, "-o", options, device, str(point))
     if code:
         raise Problem(f"{task.name} cannot be mounted: {output}")
 

@@ -50,7 +50,7 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     claimed: list[str] = []
     """The mount points of all groups. An overlay on one would keep its device in use."""
     scripted: bool = False
-    """Whether commands or agents may have mounted more than that."""
+    """Whether programs of other groups may have mounted more than that."""
     interfaces: list[str] = []
     """Those that the group names. The others are copied if they have an address."""
 
@@ -110,7 +110,7 @@ class Reply(msgspec.Struct, frozen=True, kw_only=True):
     """Why the problem says nothing about the standby."""
     cure: str = ""
     lines: list[str] = []
-    """Of `log` and `run`; of the build, what the sandbox lacks."""
+    """Of `log` and `run`; of the build, the mount points that the sandbox lacks."""
     code: int = 0
     """Of `run`, the exit code; of the build, the host's id of the sandbox's process 1."""
 

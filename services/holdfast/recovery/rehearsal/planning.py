@@ -23,6 +23,10 @@ from holdfast.recovery.rehearsal.plan import Mounted, Plan
 from holdfast.wire.views import View
 
 MOST_ROOM = 1 << 30
+_CLAIM_THEIR_MOUNTS = (
+    *("address", "volume", "filesystem", "folders"),
+    *("container", "vm", "guest_service"),
+)
 _OF_THE_INSTALLATION = ("/etc/holdfast/secrets", "/etc/holdfast/bus", "/var/lib/holdfast-bus")
 
 
@@ -60,7 +64,7 @@ def plan(
             os.path.abspath(one) for one in [*map(str, hidden), *_private(cluster, node)]
         ),
         claimed=[point for name in local for point in moving.folders(cluster, name, node)],
-        scripted=any(isinstance(one, CommandResource | OcfResource) for one in others),
+        scripted=any(needs.kind_of(one) not in _CLAIM_THEIR_MOUNTS for one in others),
         interfaces=[
             one.interface
             for one in resources.values()

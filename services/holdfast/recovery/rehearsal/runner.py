@@ -27,7 +27,8 @@ from holdfast.workloads.deadman import DeadMan
 
 LOGS = FOLDER / "logs"
 """A log's path marks a resource's processes, so it must differ from the real one's."""
-MOST_OUTPUT = 16 * 1024
+MOST_OUTPUT = 32 * 1024
+"""More than a result holds, so that the result shows where it was cut."""
 TIMED_OUT = 124
 
 

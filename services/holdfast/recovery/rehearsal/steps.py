@@ -66,6 +66,7 @@ class Steps:
         self._init, self._since = 0, 0.0
         self._began: dict[str, float] = {}
         """By resource, a wall time just before its start."""
+        self._lacking: list[str] = []
         self._inside: set[str] = set()
         self._stages: dict[str, tuple[rehearsing.Outside, rehearsing.Stage]] = {}
         self._running: dict[str, Running] = {}
@@ -106,8 +107,10 @@ class Steps:
             raise Cannot(reply.cannot, reply.cure, reply.problem)
         if reply.problem:
             raise Failed("", "the group's data cannot be mounted", reply.problem)
-        self._init = reply.code
-        self._untried += reply.lines
+        self._init, self._lacking = reply.code, reply.lines
+        self._untried += [f"the file system at {point}" for point in self._lacking]
+        if os.path.exists("/sys/fs/selinux/enforce"):  # noqa: ASYNC240
+            self._untried.append("the rules of SELinux")
         if self._plan.systemd:
             self._progress("boot the sandbox")
             if (reply := await self._ask("boot", within=needs.BUILD_WITHIN)).problem:
@@ -212,7 +215,7 @@ class Steps:
             elif error.resource:
                 log = (await self._ask("log", error.resource)).lines
                 log += (await self._examine("logs", self._began[error.resource])).log
-        return verdict.failure(error, log, cure, self._node, self._others)
+        return verdict.failure(error, log, cure, self._node, self._others, self._lacking)
 
     async def _own_fault(self, *, passed: bool) -> Cannot | None:
         """What went wrong with the rehearsal itself, so that its result says nothing."""

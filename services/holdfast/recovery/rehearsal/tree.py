@@ -8,6 +8,7 @@ import os
 import re
 import shutil
 import stat
+import sys
 from collections.abc import Iterator, Sequence
 from pathlib import Path
 
@@ -36,6 +37,8 @@ def chosen(
     """
     top = {one.point: one for one in table if not mounts.hiding(table, one)}
     of_host = {top[point].device for point in ("/", *at_boot) if point in top}
+    pool = top["/"].source.partition("/")[0] if top["/"].type == "zfs" else None
+    of_host |= {one.device for one in table if one.source.partition("/")[0] == pool}
     of_groups = {top[point].device for point in claimed if point in top}
     kept, left = [top["/"]], list[str]()
     for point, one in sorted(top.items())[1:]:
@@ -43,8 +46,10 @@ def chosen(
         of_engine = one.type not in _ON_DISKS and any(within(point, up) for up in _OF_ENGINES)
         if inside or of_engine:
             continue
-        doubtful = one.device in of_groups or (
-            one.type in _ON_DISKS and (scripted or one.source.startswith(_OF_VOLUMES))
+        doubtful = (
+            one.device in of_groups
+            or (one.type in _ON_DISKS and one.source.startswith(_OF_VOLUMES))
+            or (scripted and one.type != "tmpfs" and not within(point, "/snap"))
         )
         if one.type in _LOCAL and (one.device in of_host or not doubtful):
             kept.append(one)
@@ -54,7 +59,7 @@ def chosen(
 
 
 def build(plan: Plan) -> list[str]:
-    """Mount the root; what it lacks, in words. Raises Cannot, OSError."""
+    """Mount the root; the mount points that it lacks. Raises Cannot, OSError."""
     plan.folder.mkdir(parents=True)
     plan.folder.parent.chmod(0o711)
     kernel.mount("tmpfs", plan.folder, "tmpfs", kernel.NO_DEVICES, f"mode=711,size={plan.room}")
@@ -64,7 +69,9 @@ def build(plan: Plan) -> list[str]:
     fstab = FSTAB.read_text("utf-8", "replace") if FSTAB.exists() else ""
     at_boot = [os.path.normpath(one.point) for one in parse_fstab(fstab) if one.cure()]
     claimed = [mounts.resolve(point) for point in plan.claimed]
-    kept, left = chosen(mounts.read(), claimed, at_boot, scripted=plan.scripted)
+    table, own = mounts.read(), os.path.realpath(sys.prefix)
+    at_boot += [one.point for one in table if within(own, one.point)]  # Holdfast runs from them
+    kept, left = chosen(table, claimed, at_boot, scripted=plan.scripted)
     for number, one in enumerate(kept):
         try:
             _overlay(plan, one.point, plan.folder / "layers" / str(number))
@@ -79,8 +86,7 @@ def build(plan: Plan) -> list[str]:
     for path in [*plan.hidden, "/var/log/journal"]:
         _hide(plan, path)
     _empty_large_logs(plan)
-    lacking = [f"the file system at {point}" for point in left]
-    return lacking + ["the rules of SELinux"] * os.path.exists("/sys/fs/selinux/enforce")
+    return left
 
 
 def written(plan: Plan) -> Iterator[tuple[str, Path]]:

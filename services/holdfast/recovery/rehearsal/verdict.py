@@ -1,5 +1,6 @@
 """The judgements and sentences of a rehearsal's result. Pure."""
 
+import re
 from collections.abc import Mapping, Sequence
 
 from holdfast import checks
@@ -54,15 +55,26 @@ def judge_use(used: Mapping[str, bool | None], elsewhere: str, service: str) -> 
     raise Cannot(f"the service starts, but uses nothing on {names}", _READ_DATA)
 
 
-def failure(error: Failed, log: list[str], cure: str, node: str, others: Sequence[str]) -> Result:
-    """A group that depends on others may have failed only because the sandbox lacks them."""
+def failure(
+    error: Failed,
+    log: list[str],
+    cure: str,
+    node: str,
+    others: Sequence[str],
+    lacking: Sequence[str] = (),
+) -> Result:
+    """A group may have failed only because the sandbox lacks the groups that it depends on, or a
+    file system that its messages name. `lacking`: the mount points of those left out."""
     cure = cure or (
         f"correct on {node} what the error and the log name, or compare the service's files with"
         " the owner's. Leave out what needs another machine with `rehearse_without`"
     )
     log = list(dict.fromkeys(log))  # many services log each line to the journal and to a file
     result = Result(outcome="failed", reason=str(error), cure=cure, detail=error.detail, log=log)
-    if others and error.resource and not error.cure:
-        reason = f"{error}, perhaps only because the sandbox lacks the group {others[0]}"
+    said = "\n".join([error.detail, *log])
+    named = (one for one in lacking if re.search(rf"(?<![\w/]){re.escape(one)}(?![\w-])", said))
+    absent = [f"the group {one}" for one in others] + [f"the file system at {one}" for one in named]
+    if absent and error.resource and not error.cure:
+        reason = f"{error}, perhaps only because the sandbox lacks {absent[0]}"
         return replace(result, outcome="cannot", reason=reason)
     return result
