@@ -74,8 +74,8 @@ PART := tests/network/test_lease_only.py::test_isolated_owner_stops_before_its_l
 	tests/volumes/test_linearizable.py \
 	tests/volumes/test_members.py::test_members_leave_and_come \
 	tests/volumes/test_views.py \
-	tests/integration/test_sandbox.py::test_a_sound_group_passes_and_reaches_nothing_of_the_node \
-	tests/integration/test_sandbox.py::test_the_real_xfs_mounts_beside_a_killed_run \
+	tests/volumes/test_sandbox.py::test_a_sound_group_passes_and_reaches_nothing_of_the_node \
+	tests/volumes/test_sandbox.py::test_the_real_xfs_mounts_beside_a_killed_run \
 	tests/volumes/test_clients.py::test_nbdcopy_there_and_back
 soak-part: $(STAMP)
 	VOLUME_RUNS=1 POSTGRES_ROUNDS=2 DRILLS=1 $(BIN)/pytest -n 2 --dist loadfile --no-loadscope-reorder $(PART)
@@ -171,7 +171,7 @@ network-soak: $(STAMP)
 # with async members; root, iproute2 and nftables for those of the network.
 volumes: RUNS = 10
 volumes: $(STAMP)
-	VOLUME_RUNS=$(RUNS) VOLUME_SEED=$(SEED) $(BIN)/pytest -m volumes tests/volumes tests/integration/test_sandbox.py
+	VOLUME_RUNS=$(RUNS) VOLUME_SEED=$(SEED) $(BIN)/pytest -m volumes tests/volumes
 
 # PostgreSQL under pgbench on ext4 on a volume: its host is killed N times from SEED on (Debian:
 # postgresql libnbd-bin fuse3 e2fsprogs nbdkit rsync restic curl; root). Then three outages under constant load,

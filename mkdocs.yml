@@ -130,6 +130,7 @@ nav:
           - Drills: docs/evidence/drills.md
           - docs/evidence/year.md
           - docs/evidence/applications.md
+          - docs/evidence/rehearsals.md
           - docs/evidence/causes.md
       - Benchmarks:
           - Failover: docs/benchmarks/failover.md
