@@ -27,10 +27,8 @@ mount --make-rshared /; ip link set lo up
 ip link add br0 up type bridge; ip address add 192.168.77.2/24 dev br0
 "$@"; exit
 """
-GROUP = """
-resources.disk = {{ kind = "volume", volume = "data" }}
-resources.guest = {{ kind = "vm", domain = "erp", {} }}
-"""
+GUEST = 'resources.guest = {{ kind = "vm", domain = "erp", {} }}\n'
+GROUP = 'resources.disk = {{ kind = "volume", volume = "data" }}\n' + GUEST
 
 
 def inside(request):
@@ -81,14 +79,15 @@ def test_a_check_reaches_the_clone_and_a_kill_needs_no_libvirt(request, tmp_path
             assert not list(host.folder.rglob("*rehearsal-*"))
 
 
-def test_without_a_check_the_agent_must_answer(request, tmp_path):
+def test_without_a_volume_and_a_check_the_agent_must_answer(request, tmp_path):
     if inside(request):
         with hypervisor(tmp_path) as host:
             standby = prepare(host, tmp_path)
-            result = asyncio.run(standby.rehearse(GROUP.format("start_timeout = 120")))
+            host.virsh("detach-disk", "erp", "vda", "--config")
+            result = asyncio.run(standby.rehearse(GUEST.format("start_timeout = 120")))
             assert result.outcome == "passed", result
             (tmp_path / "initramfs").write_bytes(b"")
-            result = asyncio.run(standby.rehearse(GROUP.format("start_timeout = 1")))
+            result = asyncio.run(standby.rehearse(GUEST.format("start_timeout = 1")))
             assert result.outcome == "failed", result
             assert "its agent does not answer" in result.detail
 
