@@ -9,6 +9,7 @@ from typing import NamedTuple
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.client.connection import Unreachable
+from holdfast.client.terminal import Console
 from holdfast.clock import monotonic
 from holdfast.config.model import ClusterFile
 from holdfast.errors import HoldfastError
@@ -58,7 +59,7 @@ class Survey(NamedTuple):
         raise HoldfastError("there is no such group, nor a volume of one", place=name, cure=cure)
 
     def sources(self, group: str, node: str | None = None) -> list[str]:
-        """The nodes that can make an image, standbys first; `node` alone if it is given.
+        """The nodes that can make an image, standbys first, suspect ones last; or `node` alone.
 
         Raises NoImage if there is none.
         """
@@ -70,7 +71,14 @@ class Survey(NamedTuple):
                 raise HoldfastError(f"there is no node {node}", place="--on", cure=cure)
             reasons = {node: reasons[node]}
         if fit := [name for name, reason in reasons.items() if not reason]:
-            return sorted(fit, key=lambda name: (self.replies[name].primary, name))
+            return sorted(
+                fit,
+                key=lambda name: (
+                    bool(self.replies[name].suspect),
+                    self.replies[name].primary,
+                    name,
+                ),
+            )
         raise NoImage(
             "; ".join(f"{name}: {reason}" for name, reason in sorted(reasons.items())),
             place=f"group {group}",
@@ -128,6 +136,12 @@ async def change(bus: Bus, node: str, request: SnapshotChange) -> ImageAnswer:
     return answer
 
 
+def warn(node: str, suspect: str) -> None:
+    """Say on standard error why the node's copy is suspect, if it is."""
+    if suspect:
+        Console(stderr=True, highlight=False).out(f"warning: {node}: {suspect}")
+
+
 async def create_snapshot(
     bus: Bus,
     cluster: ClusterFile,
@@ -145,6 +159,7 @@ async def create_snapshot(
             raise NoImage(f"{one.node} has one of that name", place=f"snapshot {name}", cure=cure)
     # A standby that refuses does not hand the load to the owner unasked.
     node = found.sources(group, node)[0]
+    warn(node, found.replies[node].suspect)
     answer = await change(
         bus, node, CreateSnapshot(group=group, name=name, operator=getpass.getuser())
     )

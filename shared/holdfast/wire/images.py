@@ -64,6 +64,8 @@ class SnapshotsReply(Message, frozen=True, kw_only=True, tag="snapshots_reply"):
     """Why the node's copies give no image of that group."""
     primary: bool = False
     """The node serves a volume of that group."""
+    suspect: Reason = ""
+    """Why an image of them may be damaged."""
     state_folder: Folder = ""
     identity: Text = ""
     """Of `state_folder`, by `identity_of`. A command that finds the same runs on this node."""
@@ -120,6 +122,7 @@ class ExportBegun(msgspec.Struct, frozen=True, kw_only=True):
     node: NodeName
     problem: str = ""
     cure: str = "see `holdfast status`"
+    suspect: str = ""
     suitable: list[NodeName] = []
     """The best first. Only for `where`."""
     manifest: Manifest | None = None

@@ -160,6 +160,7 @@ async def _export(service: _Service, group: str, output: Output) -> None:
     begun = await service.ask(BeginExport(name=group[:200]), ExportBegun)
     if (manifest := begun.manifest) is None:
         raise _refusal(begun)
+    snapshots.warn(begun.node, begun.suspect)
     source = Source(manifest, {one.volume: (one.socket, one.export) for one in begun.views})
     try:
         written = await _copy(source, output, begun.keep_free)

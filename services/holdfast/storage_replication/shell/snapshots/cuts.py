@@ -54,6 +54,25 @@ def serves(cluster: ClusterFile, group: str, pulses: list[VolumePulse]) -> bool:
     return any(one.role == "primary" and one.volume in volumes for one in pulses)
 
 
+def suspect(cluster: ClusterFile, group: str, pulses: list[VolumePulse]) -> str:
+    """Why an image of a node with these copies may be damaged; empty: nothing is known. Pure."""
+    volumes = volumes_of(cluster, group)
+    for one in pulses:
+        if one.differs and one.volume in volumes:
+            return f"a verify found its copy of {one.volume} to differ, so it may be damaged"
+    return ""
+
+
+def rank(cluster: ClusterFile, group: str, copies: dict[str, list[VolumePulse]]) -> list[str]:
+    """The nodes that can give an image: standbys, then the owner, then suspect ones. Pure."""
+    order = (
+        (bool(suspect(cluster, group, pulses)), serves(cluster, group, pulses), node)
+        for node, pulses in copies.items()
+        if not unfit(cluster, group, pulses)
+    )
+    return [node for _, _, node in sorted(order)]
+
+
 class Cuts:
     """Each cut has an id; that of a snapshot is its incident."""
 

@@ -19,7 +19,8 @@ from holdfast.storage_replication.shell.snapshots import store
 from holdfast.storage_replication.shell.snapshots.cuts import (
     Cuts,
     NotDone,
-    serves,
+    rank,
+    suspect,
     unfit,
 )
 from holdfast.wire import MonitorPulse, Pulse, RecoveryPulse
@@ -96,10 +97,13 @@ class Exports:
             others = " or ".join(node for node in await self._suitable(group) if node != rt.place)
             cure = f"{error.cure}; this also runs on {others}" if others else error.cure
             return ExportBegun(node=rt.place, problem=error.problem, cure=cure)
-        return ExportBegun(node=rt.place, manifest=manifest, views=views, keep_free=keep_free)
+        warning = suspect(rt.cluster, group, self._cuts.pulses())
+        return ExportBegun(
+            node=rt.place, suspect=warning, manifest=manifest, views=views, keep_free=keep_free
+        )
 
     async def _suitable(self, group: str) -> list[str]:
-        """The live nodes that can export the group, in the same order on each: standbys first."""
+        """The live nodes that can export the group, in the same order on each."""
         rt = self._rt
         if self._heard is None:  # the other nodes are heard only once somebody has asked
             self._heard = {}
@@ -110,8 +114,7 @@ class Exports:
             for node, (at, pulses) in self._heard.items()
             if monotonic() - at < rt.timing.suspect_after
         } | {rt.place: self._cuts.pulses()}
-        fit = (node for node, pulses in copies.items() if not unfit(rt.cluster, group, pulses))
-        return sorted(fit, key=lambda node: (serves(rt.cluster, group, copies[node]), node))
+        return rank(rt.cluster, group, copies)
 
     def _on_pulse(self, pulse: MonitorPulse | RecoveryPulse) -> None:
         assert self._heard is not None

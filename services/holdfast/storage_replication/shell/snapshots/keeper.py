@@ -19,6 +19,7 @@ from holdfast.storage_replication.shell.snapshots.cuts import (
     NotDone,
     Pulses,
     serves,
+    suspect,
     unfit,
 )
 from holdfast.storage_replication.shell.snapshots.exports import Exports
@@ -115,6 +116,7 @@ class Keeper:
             group=group,
             unfit=unfit(rt.cluster, group, pulses),
             primary=serves(rt.cluster, group, pulses),
+            suspect=suspect(rt.cluster, group, pulses),
             state_folder=str(rt.state.absolute()),
             identity=identity_of(str(rt.state)),
         )
