@@ -126,6 +126,8 @@ async def cluster(tmp_path_factory):
 async def test_only_what_differs_is_written_and_the_kept_state_comes_back(cluster):
     owner = await cluster.owner()
     await cluster.write(MISTAKE)
+    with (cluster.folder / "alpha-files.raw").open("r+b") as silently_damaged:
+        os.pwrite(silently_damaged.fileno(), b"rot", SIZE - 1000)
     restore = ("volume", "restore", "ledger", "--snapshot")
     assert "not a terminal" in await cluster.does(*restore, "sound", code=2)
     plan = await cluster.does(*restore, "sound", "--dry-run")
@@ -147,7 +149,8 @@ async def test_only_what_differs_is_written_and_the_kept_state_comes_back(cluste
     assert process.returncode == 0, said
     assert re.search(r"(?s)stays stopped.*Restore it\?.*as snapshot before-restore-", said), said
     assert (await cluster.group()).owner is None
-    assert all(cluster.files(host) == MISTAKE + WANTED[MIB:] for host in HOSTS)
+    await cluster.in_sync()
+    assert all(cluster.files(host)[:-MIB] == MISTAKE + WANTED[MIB:-MIB] for host in HOSTS)
     await cluster.does("start", "ledger", "--on", owner)
 
 

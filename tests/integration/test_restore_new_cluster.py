@@ -68,6 +68,7 @@ async def test_bad_images_change_nothing_and_a_sound_one_brings_the_service_back
         code, said = await restore("sound.tar")
         assert code == 0, said
         assert "group orders of cluster lost" in said
+        await cluster.in_sync()
         for host in HOSTS:
             assert cluster.device(host).read_bytes() == content.ljust(16 * MIB, b"\0")
         restored = await cluster.seen("volume_restored")

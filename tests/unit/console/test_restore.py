@@ -1,15 +1,20 @@
 """The plan of a restore, and what `status`, the decider and a rollout make of its mark."""
 
+from dataclasses import replace as replace_plan
+
 import pytest
 
 from holdfast.client.findings import findings
+from holdfast.client.snapshots import Survey
 from holdfast.console.deploy.preflight import Restart, obstacles
 from holdfast.console.restore import plan as plans
+from holdfast.console.restore.steps import Steps
 from holdfast.errors import HoldfastError
 from holdfast.failover_decider.core.placement.placement import choose
 from holdfast.failover_decider.status.reply import status
 from holdfast.storage_replication.core.pulse import pulse
 from holdfast.structs import replace
+from holdfast.wire.images import Snapshot, SnapshotsReply
 from holdfast.wire.volumes import Comparing
 from tests.support.restores import manifest_of
 from tests.unit.failover_decider.test_copies import NOW, cluster, copy, state
@@ -92,3 +97,18 @@ def test_an_image_must_have_every_volume_that_is_half_restored():
     for log in (MARKED, replace(WELL, unrestored=True)):
         with pytest.raises(HoldfastError, match="partly restored"):
             with_log(log)
+
+
+@pytest.mark.parametrize("state_of_it", [{"to_read": 5}, {"problem": "it is damaged"}])
+def test_a_repetition_does_not_take_an_incomplete_snapshot_for_the_kept_state(state_of_it):
+    plan = replace_plan(planned({"v": 5}), copies=[MARKED])
+    steps = Steps(None, None, snapshot="s", file=None, timeout=1)
+
+    def to_keep(**more):
+        kept = Snapshot(node="beta", group="g", name="kept", **more)
+        steps._survey = Survey({"beta": SnapshotsReply(snapshots=[kept])}, [])
+        return steps.to_keep(plan, "kept")
+
+    assert to_keep() is None
+    with pytest.raises(HoldfastError, match="that snapshot on beta"):
+        to_keep(**state_of_it)

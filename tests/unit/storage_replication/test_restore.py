@@ -13,7 +13,6 @@ from holdfast.storage_replication.core import generations, restores, transitions
 from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.storage_replication.shell.replicated.catch_up import behind
 from holdfast.storage_replication.shell.restore.writing import Writer, received
-from holdfast.structs import replace
 from holdfast.volumes import Restoring, VolumeRecord
 from holdfast.wire.restores import PIECE
 from tests.unit.storage_replication.test_catch_up import AT, OF_B, STATE, led
@@ -25,11 +24,11 @@ def marked(record=None, node="a", restore="r"):
     return restores.mark(record, mark, record.epoch, record.size)
 
 
-def writing(record, state=STATE, present=("a", "b"), restore="r", **how):
+def writing(record, state=STATE, restore="r"):
     epoch = record.epoch + 1
-    chosen = restores.choose_copy(record, state, epoch, restore)
-    own = transitions.promote(chosen, state.member, epoch, set(present), "", restore=restore, **how)
-    assert restores.choose_copy(own.record, state, epoch, restore) == own.record
+    chosen = restores.choose_copy(record, state.member, epoch, restore)
+    own = transitions.promote(chosen, state.member, epoch, {"a", "b"}, "", restore=restore)
+    assert restores.choose_copy(own.record, state.member, epoch, restore) == own.record
     return own.record
 
 
@@ -41,19 +40,23 @@ def test_nothing_but_the_restore_promotes_a_marked_volume():
                     transitions.promote(record, node, epoch, {"a", "b"}, "1 GiB")
             with pytest.raises(ChangeRefused, match="not ended"):
                 transitions.accept_loss(record, node, "ana", "all", at=AT)
-    assert behind(writing(marked(), present="a"), STATE, AT) == []
+    assert behind(writing(marked()), STATE, AT) == []
 
 
 def test_the_end_lifts_the_mark_and_may_be_stored_twice():
-    done = restores.finish(writing(marked()), "a", 2, "r")
+    compared = transitions.take_in(writing(marked()), "a", 2, "b", asynchronous=False)
+    done = restores.finish(compared, "a", 2, "r")
     assert restores.finish(done, "a", 2, "r") == done
     assert transitions.promote(done, "b", 3, {"a"}, "").record.in_sync == ["a", "b"]
 
 
-@pytest.mark.parametrize("how", [{"present": "a"}, {"asynchronous": True}])
-def test_a_copy_that_missed_the_end_is_not_promoted_before_its_resync(how):
+@pytest.mark.parametrize("follows", [False, True])
+def test_a_copy_that_missed_the_end_is_not_promoted_before_its_resync(follows):
     accepted = transitions.accept_loss(led(), "b", "ana", "all", at=AT)
-    done = restores.finish(writing(marked(accepted), **how), "a", 2, "r")
+    record = writing(marked(accepted))
+    if follows:
+        record = transitions.take_in(record, "a", 2, "b", asynchronous=True)
+    done = restores.finish(record, "a", 2, "r")
     assert (done.accepted, done.following, behind(done, STATE, AT)) == (None, [], ["b"])
     with pytest.raises(ChangeRefused, match="missed the end"):
         transitions.promote(done, "b", 3, set(), "1 GiB", at=AT)
@@ -63,9 +66,9 @@ def test_a_copy_that_missed_the_end_is_not_promoted_before_its_resync(how):
     assert transitions.promote(resynced, "b", 3, set(), "").counted
 
 
-def test_a_restore_on_a_copy_that_is_behind_or_stale_trusts_no_other():
+def test_a_restore_trusts_no_other_copy():
     lacking = transitions.take_out(led(), "a", 1, "b")
-    for record, state in ((lacking, OF_B), (led(), replace(OF_B, stale=True))):
+    for record, state in ((lacking, OF_B), (led(), OF_B)):
         done = restores.finish(writing(marked(record, "b"), state), "b", 2, "r")
         assert (done.in_sync, done.before, done.members["a"].unrestored) == (["b"], [], True)
 

@@ -91,7 +91,12 @@ class Steps:
 
     def to_keep(self, plan: Plan, name: str | None) -> str | None:
         """The snapshot to make first. A repetition finds that the first run has made it."""
-        taken = any(one.name == name for one in self._survey.snapshots)
+        taken = [one for one in self._survey.snapshots if one.name == name]
+        for one in taken:
+            if one.problem or one.to_read is not None:
+                problem = f"that snapshot on {one.node}: {one.problem or 'it is still being made'}"
+                cure = "wait until `holdfast volume snapshot list` shows it complete, or delete it"
+                raise HoldfastError(problem, place=f"--keep {name}", cure=cure)
         if taken and (plan.unfinished or plans.stopped_for_a_restore(plan.group)):
             return None
         if taken or (name and plan.unfinished):

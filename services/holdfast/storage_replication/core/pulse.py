@@ -101,7 +101,8 @@ def _unusable(record: VolumeRecord | None, node: str, state: State) -> str:
     if state.going_back is not None:
         done = 100 * state.going_back.done // max(1, state.going_back.total)
         return f"going back to its last consistent state: {done} %"
-    if state.resyncing and record is not None and node not in record.in_sync:
+    unmarked = record is not None and record.restoring is None
+    if state.resyncing and record is not None and unmarked and node not in record.in_sync:
         return "its resync is not complete"
     return half_restored(record, node) if record is not None else ""
 

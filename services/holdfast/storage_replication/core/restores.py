@@ -4,8 +4,6 @@ The mark is stored before the first write, and removed after the last flush. Whi
 afterwards on each copy that missed the end, only a restore promotes.
 """
 
-from holdfast.storage_replication.control import State
-from holdfast.storage_replication.core.generations import is_stale
 from holdfast.storage_replication.core.transitions import ChangeRefused, require_primary, take_out
 from holdfast.structs import replace
 from holdfast.volumes import Restoring, VolumeRecord
@@ -18,8 +16,8 @@ def require_possible(record: VolumeRecord, size: int) -> None:
         raise ChangeRefused(
             f"it has {record.size} bytes, and the image {size}",
             place=place,
-            cure=f"set its `size` to at least {size} with `holdfast config edit`; it grows while "
-            "its group runs",
+            cure=f"set its `size` to at least {size} with `holdfast config edit`; then start its "
+            "group once, even if that start fails",
         )
     if earlier := ", ".join(name for name, one in record.members.items() if not one.keeps_mark):
         raise ChangeRefused(
@@ -44,15 +42,14 @@ def mark(record: VolumeRecord, restoring: Restoring, epoch: int, size: int) -> V
     return replace(record, restoring=restoring, accepted=None)
 
 
-def choose_copy(record: VolumeRecord, state: State, epoch: int, restore: str) -> VolumeRecord:
+def choose_copy(record: VolumeRecord, node: str, epoch: int, restore: str) -> VolumeRecord:
     """The record on which a restore promotes its copy at `epoch`. Raises ChangeRefused.
 
-    All content is replaced, so a copy that lacks writes will do. The other copies are then compared
-    with it in full.
+    All content is replaced, so a copy that lacks writes will do. The other copies are compared with
+    it in full: no write would reach their damaged blocks where this copy is sound.
     """
     _require_marked(record, restore)
-    node = state.member
-    if record.epoch >= epoch or (node in record.in_sync and not is_stale(record, state)):
+    if record.epoch >= epoch:
         return record
     return replace(record, primary=None, in_sync=[node], following=[], before=[])
 
@@ -66,7 +63,7 @@ def finish(record: VolumeRecord, node: str, epoch: int, restore: str) -> VolumeR
     for name in record.following:  # a prefix of the restore's writes is no state of the volume
         record = take_out(record, node, epoch, name)
     members = {
-        name: replace(one, unrestored=name not in record.in_sync)
+        name: replace(one, unrestored=name not in record.in_sync, differs=0, differs_from="")
         for name, one in record.members.items()
     }
     return replace(record, restoring=None, members=members)

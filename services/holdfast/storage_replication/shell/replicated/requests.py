@@ -220,6 +220,8 @@ async def _accept_loss(agent: Agent, request: AcceptLoss) -> str:
     state = agent.supervisor.state
     if state is None:
         raise _no_data_path(agent)
+    if agent.record is not None:
+        transitions.require_restored(agent.record, node)  # no fallback cures that
     if state.resyncing:
         raise ChangeRefused(
             f"the copy on {node} is inconsistent",

@@ -125,7 +125,9 @@ class Role:
         def transition(record: VolumeRecord) -> VolumeRecord:
             latest = self._supervisor.state or state  # the record may have its newest generation
             if restore:
-                record = restores.choose_copy(record, latest, epoch, restore)
+                record = restores.choose_copy(record, copy.node, epoch, restore)
+            else:
+                transitions.require_restored(record, copy.node)  # the better cure of the two
             if state.resyncing and copy.node not in record.in_sync:
                 raise ChangeRefused(
                     "its resync is not complete: its data is inconsistent",
