@@ -138,6 +138,7 @@ nav:
           - Storage drivers: docs/benchmarks/drivers.md
           - Volumes: docs/benchmarks/volumes.md
           - docs/benchmarks/data-path.md
+          - Exports: docs/benchmarks/views.md
           - Failover during a rehearsal: docs/benchmarks/rehearsal.md
           - Idle cost: docs/benchmarks/idle.md
           - Growth: docs/benchmarks/growth.md
