@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import getpass
+import re
 from collections.abc import Callable
 from typing import NamedTuple
 
@@ -134,6 +135,13 @@ async def change(bus: Bus, node: str, request: SnapshotChange) -> ImageAnswer:
     if isinstance(answer, Refused):
         raise Unreachable(answer.reason, place=node, cure="use the folder of an active operator")
     return answer
+
+
+def check_name(name: str, *, place: str) -> None:
+    """Raises HoldfastError unless a snapshot may have that name."""
+    if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_-]{0,63}", name):
+        cure = "use at most 64 letters, digits, `-` and `_`, and begin with a letter or digit"
+        raise HoldfastError("this is no name for a snapshot", place=place, cure=cure)
 
 
 def warn(node: str, suspect: str) -> None:

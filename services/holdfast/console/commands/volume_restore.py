@@ -1,7 +1,6 @@
 """`holdfast volume restore`: give a group's volumes the content of a snapshot or an export."""
 
 import asyncio
-import re
 import sys
 from datetime import UTC, datetime
 from pathlib import Path
@@ -9,6 +8,7 @@ from typing import Annotated
 
 from cyclopts import Parameter
 
+from holdfast.client import snapshots
 from holdfast.client.arguments import Timeout
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.client.terminal import Console
@@ -86,9 +86,8 @@ def _check(snapshot: str | None, file: Path | None, keep: str | None, *, asks: b
     if file and (str(file) == "-" or (file.exists() and not (file.is_file() or file.is_dir()))):
         problem = "a stream cannot be verified before it is written"
         raise HoldfastError(problem, place=f"--from {file}", cure="save it in a file first")
-    if keep is not None and not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_-]{0,63}", keep):
-        cure = "use at most 64 letters, digits, `-` and `_`, and begin with a letter or digit"
-        raise HoldfastError("this is no name for a snapshot", place=f"--keep {keep!r}", cure=cure)
+    if keep is not None:
+        snapshots.check_name(keep, place=f"--keep {keep!r}")
     if asks and not sys.stdin.isatty():
         cure = "look at --dry-run, then give --yes"
         raise HoldfastError("it is not a terminal", place="standard input", cure=cure)

@@ -1,7 +1,6 @@
 """`holdfast volume snapshot`: keep the present state of a group's volumes on one node."""
 
 import getpass
-import re
 from datetime import UTC, datetime
 
 import msgspec
@@ -49,9 +48,7 @@ async def create(
     """
     if name is None:
         name = f"{datetime.now(UTC):%Y%m%dT%H%M%SZ}"
-    if not re.fullmatch(r"[A-Za-z0-9][A-Za-z0-9_-]{0,63}", name):
-        cure = "use at most 64 letters, digits, `-` and `_`, and begin with a letter or digit"
-        raise HoldfastError("this is no name for a snapshot", place=repr(name), cure=cure)
+    snapshots.check_name(name, place=repr(name))
     target = which.find()
     bus = await target.connect()
     try:
