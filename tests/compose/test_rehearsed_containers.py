@@ -308,3 +308,25 @@ async def test_clones_are_not_the_resource_and_die_while_the_engine_hangs(engine
         finally:
             engine.signal(signal.SIGCONT)
     assert contents(engine) == before
+
+
+async def test_a_second_run_on_the_machine_holds_nothing_of_the_first(engine, standby, tmp_path):
+    """The engine mounts a clone's volume outside the folder of its run."""
+    engine.ask("POST", "/volumes/create", {"Name": "empty"})
+    service(engine, "db", "exec sleep 100", host={"Binds": ["empty:/data"]})
+    (folder := tmp_path / "second").mkdir()
+    second = Standby(folder)
+
+    async def begin(one, performing):
+        task = asyncio.create_task(performing)
+        stack.push_async_callback(end, task)
+        await until(lambda: task.done() or "run the command" in one.steps, within=60)
+        assert not task.done(), task.result()
+
+    process = 'resources.app = { kind = "process", command = ["sleep", "100"] }\n'
+    async with contextlib.AsyncExitStack() as stack:
+        _, later = await stack.enter_async_context(second.prepared(process, "sleep 100"))
+        project = resource(engine, compose="/srv/shop/compose.yaml")
+        async with standby.prepared(project, "sleep 100") as (_, performing):
+            await begin(standby, performing)
+            await begin(second, later)

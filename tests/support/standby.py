@@ -1,14 +1,13 @@
 """Rehearses a group on this machine without a cluster. nbdkit serves the view of an image."""
 
 import contextlib
-import os
 import subprocess
 import time
 from pathlib import Path
 
 from holdfast import ids
 from holdfast.config.load import load
-from holdfast.local import cgroup, mounts
+from holdfast.local import mounts
 from holdfast.local.rehearsing import FOLDER
 from holdfast.recovery.rehearsal import needs
 from holdfast.recovery.rehearsal.run import Run
@@ -89,13 +88,15 @@ class Standby:
             finally:
                 await Run(self.id, self.state).remove()  # as a restarted recovery would
                 assert await run.ended(10)
-        assert not self.left()
+        assert not (left := self.left()), left
 
     def left(self):
         """What there is of the last run."""
         backing = [one.read_text() for one in Path("/sys/block").glob("loop*/loop/backing_file")]
-        names = [*backing, *(one.point for one in mounts.read()), *map(str, FOLDER.glob("*"))]
-        names += os.listdir(cgroup.top())
+        table = mounts.read()
+        tops = [FOLDER, *(Path(one.point) for one in table if one.type.startswith("cgroup"))]
+        names = [*backing, *(one.point for one in table)]
+        names += [str(one) for top in tops for one in top.glob("*")]
         return [one for one in names if self.id.replace("-", "") in one.replace("-", "")]
 
     @contextlib.contextmanager

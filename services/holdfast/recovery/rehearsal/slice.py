@@ -1,6 +1,8 @@
 """A rehearsal's control group: a slice at the top, so that its weights count against all others."""
 
+import asyncio
 import contextlib
+import errno
 import os
 import signal
 from pathlib import Path
@@ -13,7 +15,7 @@ from holdfast.recovery.rehearsal.plan import Cannot
 
 WEIGHT = 10
 """For processor and disk, where other slices have 100."""
-ASK_WITHIN = 20.0
+ASK_WITHIN, EMPTY_WITHIN, LOOK_AGAIN = 20.0, 10.0, 0.02
 _MANAGER = "org.freedesktop.systemd1 /org/freedesktop/systemd1 org.freedesktop.systemd1.Manager"
 
 
@@ -68,10 +70,7 @@ class Slice:
         """Never waits or raises."""
         for group in [self.whole] if devices else self._workloads():
             if not group.kill():  # before Linux 5.14
-                with contextlib.suppress(OSError):
-                    for pid in group.pids():
-                        with contextlib.suppress(OSError):
-                            os.kill(pid, signal.SIGKILL)
+                _kill_each(group)
 
     async def emptied(self, within: float, *, devices: bool = False) -> bool:
         """Whether what `kill` ends is gone in that time."""
@@ -82,14 +81,21 @@ class Slice:
         return not any(group.populated() for group in groups)
 
     async def remove(self) -> None:
-        """It must be empty. Container engines make it in each hierarchy of version 1 too."""
+        """Raises OSError if the slice stays.
+
+        Container engines make it in each hierarchy of version 1 too, and podman leaves the
+        monitors of its health checks there for minutes.
+        """
         if self._systemd:
             await programs.run(["systemctl", "stop", self._unit], ASK_WITHIN)
         tops = [one.point for one in mounts.read() if one.type == "cgroup"]
+        deadline = clock.monotonic() + EMPTY_WITHIN
         for path in [self.whole.path, *(Path(top, self._unit) for top in tops)]:
-            for folder, _, _ in os.walk(path, topdown=False):
-                with contextlib.suppress(OSError):
-                    os.rmdir(folder)
+            while not _removed(path):
+                if clock.monotonic() > deadline:
+                    raise OSError(errno.EBUSY, os.strerror(errno.EBUSY), str(path))
+                _kill_each(Cgroup(path))
+                await asyncio.sleep(LOOK_AGAIN)  # version 1 has no event for an empty group
 
     def _workloads(self) -> list[Cgroup]:
         others = []
@@ -108,3 +114,17 @@ class Slice:
         if not ended.ok:
             cure = "see `systemctl status dbus`"
             raise Cannot("systemd makes no control group for the sandbox", cure, ended.reason)
+
+
+def _kill_each(group: Cgroup) -> None:
+    with contextlib.suppress(OSError):
+        for pid in group.pids():
+            with contextlib.suppress(OSError):
+                os.kill(pid, signal.SIGKILL)
+
+
+def _removed(path: Path) -> bool:
+    for folder, _, _ in os.walk(path, topdown=False):
+        with contextlib.suppress(OSError):
+            os.rmdir(folder)
+    return not path.exists()

@@ -15,6 +15,7 @@ from pathlib import Path
 from holdfast.kinds.filesystem.kind import FSTAB, parse_fstab
 from holdfast.local import mounts
 from holdfast.local.mounts import Mount, within
+from holdfast.local.rehearsing import FOLDER
 from holdfast.recovery.rehearsal import kernel
 from holdfast.recovery.rehearsal.plan import Cannot, Plan
 
@@ -40,11 +41,13 @@ def chosen(
     pool = top["/"].source.partition("/")[0] if top["/"].type == "zfs" else None
     of_host |= {one.device for one in table if one.source.partition("/")[0] == pool}
     of_groups = {top[point].device for point in claimed if point in top}
+    # An engine mounts a clone's volumes outside the run's folder; an overlay would outlive them.
+    of_runs = {one.device for one in table if within(one.point, str(FOLDER))} - of_host
     kept, left = [top["/"]], list[str]()
     for point, one in sorted(top.items())[1:]:
         inside = any(within(point, folder) for folder in (*_OF_THE_KERNEL, *claimed, *left))
         of_engine = one.type not in _ON_DISKS and any(within(point, up) for up in _OF_ENGINES)
-        if inside or of_engine:
+        if inside or of_engine or one.device in of_runs:
             continue
         doubtful = (
             one.device in of_groups
