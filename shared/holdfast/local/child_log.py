@@ -53,15 +53,21 @@ def size(log: Path) -> int:
         return 0
 
 
+def tail(log: Path, most: int, skipped: int = 0) -> bytes:
+    """The last `most` bytes of a log, without its first `skipped`; none if it cannot be read."""
+    try:
+        with log.open("rb") as file:
+            file.seek(max(skipped, os.fstat(file.fileno()).st_size - most))
+            return file.read(most)
+    except OSError:
+        return b""
+
+
 def last_line(log: Path, since: int = 0) -> str:
     """Its last line, bounded, for a reason; "" if there is none. `since`: what was there before,
     and is another program's."""
-    try:
-        with log.open("rb") as file:
-            length = log.stat().st_size
-            file.seek(max(since if since <= length else 0, length - 2000))
-            lines = file.read().decode(errors="replace").splitlines()
-    except OSError:
-        return ""
+    lines = (
+        tail(log, 2000, since if since <= size(log) else 0).decode(errors="replace").splitlines()
+    )
     line = next((line for line in reversed(lines) if line.strip()), "")
     return "".join(c if c.isprintable() else " " for c in line).strip()[:300]

@@ -9,6 +9,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from holdfast import clock
+from holdfast.local import child_log
 from holdfast.local.mounts import within
 from holdfast.recovery.rehearsal import tree
 from holdfast.recovery.rehearsal.plan import Examination, Plan, Traces
@@ -76,12 +77,7 @@ def logs(asked: Examination) -> Traces:
 
 def tail(log: Path, skipped: int = 0) -> list[str]:
     """Its last lines after `skipped` bytes; none if it is no text."""
-    try:
-        with log.open("rb") as file:
-            file.seek(max(skipped, os.fstat(file.fileno()).st_size - TAIL))
-            end = file.read(TAIL)
-    except OSError:
-        return []
+    end = child_log.tail(log, TAIL, skipped)
     lines = [] if b"\0" in end else end.decode(errors="replace").splitlines()
     return [line for line in lines if line.strip()][-MOST_LINES:]
 

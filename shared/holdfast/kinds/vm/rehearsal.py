@@ -5,7 +5,6 @@ The hook, the footprint and the monitor know a domain by its name, which the clo
 
 import asyncio
 import contextlib
-import os
 import re
 import signal
 from collections.abc import Coroutine
@@ -25,6 +24,7 @@ from holdfast.kinds.vm import clone as clones
 from holdfast.kinds.vm.qemu import PID_FILES, Qemu, find
 from holdfast.kinds.vm.section import VmResource
 from holdfast.kinds.vm.virsh import Domain, NoAnswer, NotRunning, virsh
+from holdfast.local import child_log
 from holdfast.local.cgroup import Cgroup
 from holdfast.local.stopping import end
 from holdfast.parsing.text import printable
@@ -281,10 +281,5 @@ async def _domains(prefix: str) -> list[str]:
 
 
 def _last_lines(file: Path) -> list[str]:
-    try:
-        with file.open("rb") as opened:
-            opened.seek(max(0, os.fstat(opened.fileno()).st_size - TAIL))
-            text = opened.read(TAIL).decode(errors="replace")
-    except OSError:
-        return []
+    text = child_log.tail(file, TAIL).decode(errors="replace")
     return [line for line in map(printable, _TERMINAL_CODES.sub("", text).splitlines()) if line]
