@@ -23,6 +23,7 @@ from holdfast.wire.images import (
     SnapshotChange,
     SnapshotsReply,
     SnapshotsRequest,
+    ranked,
 )
 
 ASK_TIMEOUT = 5.0
@@ -71,15 +72,8 @@ class Survey(NamedTuple):
                 cure = f"choose one of {', '.join(reasons)}"
                 raise HoldfastError(f"there is no node {node}", place="--on", cure=cure)
             reasons = {node: reasons[node]}
-        if fit := [name for name, reason in reasons.items() if not reason]:
-            return sorted(
-                fit,
-                key=lambda name: (
-                    bool(self.replies[name].suspect),
-                    self.replies[name].primary,
-                    name,
-                ),
-            )
+        if fit := [name for name in ranked(self.replies) if name in reasons]:
+            return fit
         raise NoImage(
             "; ".join(f"{name}: {reason}" for name, reason in sorted(reasons.items())),
             place=f"group {group}",

@@ -4,6 +4,7 @@ A service of an earlier version does not reply. Sizes in bytes.
 """
 
 import os
+from collections.abc import Mapping
 from pathlib import Path
 from typing import Annotated
 
@@ -69,6 +70,12 @@ class SnapshotsReply(Message, frozen=True, kw_only=True, tag="snapshots_reply"):
     state_folder: Folder = ""
     identity: Text = ""
     """Of `state_folder`, by `identity_of`. A command that finds the same runs on this node."""
+
+
+def ranked(replies: Mapping[str, SnapshotsReply]) -> list[str]:
+    """The nodes that can give an image: standbys, then the owner, then suspect ones."""
+    fit = {node: one for node, one in replies.items() if not one.unfit}
+    return sorted(fit, key=lambda node: (bool(fit[node].suspect), fit[node].primary, node))
 
 
 def identity_of(folder: str) -> str:

@@ -2,8 +2,8 @@
 
 from holdfast.client.snapshots import Survey
 from holdfast.config.load import load
-from holdfast.storage_replication.shell.snapshots.cuts import rank, suspect
-from holdfast.wire.images import SnapshotsReply
+from holdfast.storage_replication.shell.snapshots.cuts import fitness
+from holdfast.wire.images import ranked
 from holdfast.wire.volumes import VolumePulse
 from tests.support.documents import DOCS
 
@@ -21,11 +21,7 @@ def test_a_standby_comes_first_and_a_copy_that_differs_last():
         "c": copy("replica", "behind"),
         "d": copy("replica"),
     }
-    assert rank(cluster, "shop", copies) == ["d", "b", "a"]
-    replies = {
-        "a": SnapshotsReply(suspect=suspect(cluster, "shop", copies["a"])),
-        "b": SnapshotsReply(primary=True),
-        "c": SnapshotsReply(unfit="not in sync"),
-        "d": SnapshotsReply(),
-    }
+    replies = {node: fitness(cluster, "shop", pulses) for node, pulses in copies.items()}
+    assert ranked(replies) == ["d", "b", "a"]
+    assert Survey(replies, ["e"]).sources("shop", "a") == ["a"]
     assert Survey(replies, ["e"]).sources("shop") == ["d", "b", "a"]

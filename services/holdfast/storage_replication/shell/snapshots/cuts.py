@@ -14,6 +14,7 @@ from holdfast.events.fields import group_entity
 from holdfast.ids import uuid7
 from holdfast.local.volume_image.image import Manifest, VolumeInfo
 from holdfast.service import Runtime
+from holdfast.wire.images import SnapshotsReply
 from holdfast.wire.views import CloseViews, OpenViews, View, ViewRequest, ViewsReply, ViewsRequest
 from holdfast.wire.volumes import VolumePulse
 
@@ -48,12 +49,6 @@ def unfit(cluster: ClusterFile, group: str, pulses: list[VolumePulse]) -> str:
     return ""
 
 
-def serves(cluster: ClusterFile, group: str, pulses: list[VolumePulse]) -> bool:
-    """Whether a node with these copies is the primary of one of the group's volumes. Pure."""
-    volumes = volumes_of(cluster, group)
-    return any(one.role == "primary" and one.volume in volumes for one in pulses)
-
-
 def suspect(cluster: ClusterFile, group: str, pulses: list[VolumePulse]) -> str:
     """Why an image of a node with these copies may be damaged; empty: nothing is known. Pure."""
     volumes = volumes_of(cluster, group)
@@ -63,14 +58,15 @@ def suspect(cluster: ClusterFile, group: str, pulses: list[VolumePulse]) -> str:
     return ""
 
 
-def rank(cluster: ClusterFile, group: str, copies: dict[str, list[VolumePulse]]) -> list[str]:
-    """The nodes that can give an image: standbys, then the owner, then suspect ones. Pure."""
-    order = (
-        (bool(suspect(cluster, group, pulses)), serves(cluster, group, pulses), node)
-        for node, pulses in copies.items()
-        if not unfit(cluster, group, pulses)
+def fitness(cluster: ClusterFile, group: str, pulses: list[VolumePulse]) -> SnapshotsReply:
+    """How a node with these copies suits for an image of the group. Pure."""
+    volumes = volumes_of(cluster, group)
+    return SnapshotsReply(
+        group=group,
+        unfit=unfit(cluster, group, pulses),
+        primary=any(one.role == "primary" and one.volume in volumes for one in pulses),
+        suspect=suspect(cluster, group, pulses),
     )
-    return [node for _, _, node in sorted(order)]
 
 
 class Cuts:

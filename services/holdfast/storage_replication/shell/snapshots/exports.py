@@ -16,15 +16,9 @@ from holdfast.local import unix_path
 from holdfast.local.files import PRIVATE
 from holdfast.service import Runtime
 from holdfast.storage_replication.shell.snapshots import store
-from holdfast.storage_replication.shell.snapshots.cuts import (
-    Cuts,
-    NotDone,
-    rank,
-    suspect,
-    unfit,
-)
+from holdfast.storage_replication.shell.snapshots.cuts import Cuts, NotDone, fitness, suspect, unfit
 from holdfast.wire import MonitorPulse, Pulse, RecoveryPulse
-from holdfast.wire.images import EXPORT_SOCKET, BeginExport, ExportBegun, ExportEnded
+from holdfast.wire.images import EXPORT_SOCKET, BeginExport, ExportBegun, ExportEnded, ranked
 from holdfast.wire.volumes import VolumePulse
 
 ASKED_WITHIN = 10.0
@@ -114,7 +108,7 @@ class Exports:
             for node, (at, pulses) in self._heard.items()
             if monotonic() - at < rt.timing.suspect_after
         } | {rt.place: self._cuts.pulses()}
-        return rank(rt.cluster, group, copies)
+        return ranked({node: fitness(rt.cluster, group, one) for node, one in copies.items()})
 
     def _on_pulse(self, pulse: MonitorPulse | RecoveryPulse) -> None:
         assert self._heard is not None

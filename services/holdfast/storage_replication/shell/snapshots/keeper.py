@@ -18,9 +18,7 @@ from holdfast.storage_replication.shell.snapshots.cuts import (
     Cuts,
     NotDone,
     Pulses,
-    serves,
-    suspect,
-    unfit,
+    fitness,
 )
 from holdfast.storage_replication.shell.snapshots.exports import Exports
 from holdfast.structs import replace
@@ -106,17 +104,12 @@ class Keeper:
         if job is not None:
             making = replace(job.snapshot, stored=job.source.done, to_read=job.source.total)
             found = [making, *(one for one in found if _key(one) != _key(making))]
-        pulses = self._cuts.pulses()
-        return SnapshotsReply(
-            snapshots=[one for one in found if not name or one.group == (group or name)][
-                :MOST_SNAPSHOTS
-            ],
+        found = [one for one in found if not name or one.group == (group or name)]
+        return replace(
+            fitness(rt.cluster, group, self._cuts.pulses()),
+            snapshots=found[:MOST_SNAPSHOTS],
             failed=self._failed,
             manifest=manifest,
-            group=group,
-            unfit=unfit(rt.cluster, group, pulses),
-            primary=serves(rt.cluster, group, pulses),
-            suspect=suspect(rt.cluster, group, pulses),
             state_folder=str(rt.state.absolute()),
             identity=identity_of(str(rt.state)),
         )
