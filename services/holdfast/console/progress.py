@@ -3,11 +3,12 @@
 A terminal gets one line that is redrawn. A log or a pipe gets a line now and then.
 """
 
+import asyncio
 import math
 from collections import deque
 from collections.abc import Callable
 from types import TracebackType
-from typing import Self
+from typing import Self, TypeVar
 
 from rich import progress
 from rich.table import Column
@@ -15,12 +16,15 @@ from rich.table import Column
 from holdfast import clock
 from holdfast.client.terminal import Console
 from holdfast.client.volume_view import size
+from holdfast.local.threads import in_thread
 
 LINE_EVERY = 5.0
 """Seconds between two lines where there is no terminal."""
 RATE_OVER = 15.0
 """The time left is estimated from the rate of the last so many seconds."""
 _SAMPLE_EVERY = 0.5
+_POLL = 0.25
+T = TypeVar("T")
 
 
 class Progress:
@@ -105,6 +109,18 @@ class Progress:
         if left is not None and not self._steps:
             parts.append(f"{roughly(left)} left")
         return f"{self._title}: {', '.join(filter(None, [*parts, note]))}"
+
+
+async def of_thread(title: str, work: Callable[[], T], state: Callable[[], tuple[int, int]]) -> T:
+    """The result of blocking work, done in a thread. `state` gives its bytes: done, and total."""
+    working = asyncio.wrap_future(in_thread(work))
+    try:
+        with Progress(title, state()[1]) as shown:
+            while not (await asyncio.wait([working], timeout=_POLL))[0]:
+                shown.update(*state())
+        return working.result()
+    finally:
+        working.cancel()
 
 
 def roughly(seconds: float) -> str:

@@ -15,16 +15,14 @@ from holdfast.client.connection import DEFAULT_CLUSTER, Which, state_folder
 from holdfast.client.snapshots import NoImage
 from holdfast.client.terminal import Console
 from holdfast.client.volume_view import size
+from holdfast.console import progress
 from holdfast.console.image_output import NewFile, StandardOutput
-from holdfast.console.progress import Progress
 from holdfast.errors import HoldfastError
 from holdfast.local import image, unix_path
-from holdfast.local.threads import in_thread
 from holdfast.local.volume_image.archive import archive_bytes
 from holdfast.local.volume_image.source import Source, ViewUnreadable
 from holdfast.wire.images import EXPORT_SOCKET, BeginExport, ExportBegun, ExportEnded
 
-POLL = 0.25
 ANSWER_WITHIN = 60.0
 Output = NewFile | StandardOutput
 T = TypeVar("T")
@@ -185,11 +183,5 @@ async def _copy(source: Source, output: Output, keep_free: dict[int, int]) -> in
     def copy() -> int:
         return output.write(archive_bytes(source.open(), source.extents), keep_free)
 
-    copying = asyncio.wrap_future(in_thread(copy))
-    try:
-        with Progress(f"export of {source.manifest.group}") as progress:
-            while not (await asyncio.wait([copying], timeout=POLL))[0]:
-                progress.update(source.done, source.total)
-        return copying.result()
-    finally:
-        copying.cancel()
+    title = f"export of {source.manifest.group}"
+    return await progress.of_thread(title, copy, lambda: (source.done, source.total))

@@ -9,7 +9,7 @@ from pathlib import Path
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.clock import monotonic
-from holdfast.console.progress import Progress
+from holdfast.console.progress import Progress, of_thread
 from holdfast.errors import HoldfastError
 from holdfast.local import unix_path
 from holdfast.local.threads import in_thread
@@ -89,11 +89,7 @@ async def verify(path: Path, manifest: Manifest) -> None:
         nonlocal done
         done = sum(sizes[:index]) + piece.offset
 
-    reading = asyncio.wrap_future(in_thread(lambda: _read(path, manifest, count)))
-    with Progress("verifying", sum(sizes)) as progress:
-        while not (await asyncio.wait([reading], timeout=POLL))[0]:
-            progress.update(done)
-    await reading
+    await of_thread("verifying", partial(_read, path, manifest, count), lambda: (done, sum(sizes)))
 
 
 def _read(path: Path, manifest: Manifest, take: Callable[[int, Piece], None]) -> None:
