@@ -28,15 +28,19 @@ _HERE = -100
 _libc = ctypes.CDLL(None, use_errno=True)
 
 
+def reserve(size: int) -> int:
+    """The bytes that are reserved on a file system of that size."""
+    return min(max(size * RESERVE_PERCENT // 100, MIN_RESERVE), MAX_RESERVE)
+
+
 def room(path_or_fd: os.PathLike[str] | str | int, leaving: float = 1.0) -> int:
     """The bytes that Holdfast may still write on the file system of an existing path or an open
     file, `leaving` this part of the reserve for votes, leases and the bus. Raises OSError."""
     disk = os.statvfs(path_or_fd)
     if not disk.f_blocks:  # ramfs and some FUSE file systems report no size
         return sys.maxsize
-    share = disk.f_blocks * disk.f_frsize * RESERVE_PERCENT // 100
-    reserve = min(max(share, MIN_RESERVE), MAX_RESERVE)
-    return max(0, disk.f_bavail * disk.f_frsize - int(leaving * reserve))
+    kept = int(leaving * reserve(disk.f_blocks * disk.f_frsize))
+    return max(0, disk.f_bavail * disk.f_frsize - kept)
 
 
 def require(path: Path, count: int) -> None:

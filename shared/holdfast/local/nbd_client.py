@@ -4,6 +4,7 @@ import contextlib
 import os
 import socket
 import struct
+from collections.abc import Iterator
 from pathlib import Path
 from typing import Self
 
@@ -148,6 +149,15 @@ class NbdClient:
                 raise ConnectionError("the NBD server has closed the connection")
             rest = rest[got:]
         return data
+
+
+def data_extents(client: NbdClient, offset: int, end: int) -> Iterator[tuple[int, int]]:
+    """Offset and length of each part of a range that may hold data. Raises OSError."""
+    while offset < end:
+        for length, zero in client.extents(offset, min(STATUS_SPAN, end - offset)):
+            if not zero:
+                yield offset, length
+            offset += length
 
 
 def _counted(text: bytes) -> bytes:

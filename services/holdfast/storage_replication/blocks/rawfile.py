@@ -53,6 +53,18 @@ def zero_range(fd: int, offset: int, length: int) -> None:
     _call_fallocate(fd, _ZERO_RANGE | _KEEP_SIZE, offset, length)
 
 
+def seek(fd: int, offset: int, whence: int, end: int) -> int:
+    """The next data or hole from `offset` on, at most `end`. Raises OSError."""
+    try:
+        return min(os.lseek(fd, offset, whence), end)
+    except OSError as error:
+        if error.errno == errno.ENXIO:  # no data from here on
+            return end
+        if error.errno in _NOT_POSSIBLE:  # then all of it is data
+            return offset if whence == os.SEEK_DATA else end
+        raise
+
+
 def _call_fallocate(fd: int, mode: int, offset: int, length: int) -> None:
     if _fallocate(fd, mode, offset, length) != 0:
         number = ctypes.get_errno()
@@ -175,7 +187,7 @@ class RawFile:
     def hole(self, offset: int, length: int) -> int:
         """How many bytes at the start of a range are a hole. Raises OSError."""
         self._require_sound()
-        return self._seek(offset, os.SEEK_DATA, offset + length) - offset
+        return seek(self._fd, offset, os.SEEK_DATA, offset + length) - offset
 
     def prefetch(self, offset: int, length: int) -> None:
         """Begin to read a range into the cache, without waiting. Only a hint."""
@@ -244,11 +256,11 @@ class RawFile:
         found: list[Extent] = []
         end = offset + length
         while offset < end and len(found) < MAX_EXTENTS:
-            data = self._seek(offset, os.SEEK_DATA, end)
+            data = seek(self._fd, offset, os.SEEK_DATA, end)
             if data > offset:
                 found.append((data - offset, True, True))
             if data < end:
-                hole = self._seek(data, os.SEEK_HOLE, end)
+                hole = seek(self._fd, data, os.SEEK_HOLE, end)
                 found.append((hole - data, False, False))
                 data = hole
             offset = data
@@ -317,17 +329,6 @@ class RawFile:
             part = min(length, len(zeroes))
             self.pwrite(offset, zeroes[:part])
             offset, length = offset + part, length - part
-
-    def _seek(self, offset: int, whence: int, end: int) -> int:
-        """The next data or hole from `offset` on, at most `end`."""
-        try:
-            return min(os.lseek(self._fd, offset, whence), end)
-        except OSError as error:
-            if error.errno == errno.ENXIO:  # no data from here on
-                return end
-            if error.errno in _NOT_POSSIBLE:  # then all of it is data
-                return offset if whence == os.SEEK_DATA else end
-            raise
 
 
 def _open(path: Path, read_only: bool) -> tuple[int, bool]:

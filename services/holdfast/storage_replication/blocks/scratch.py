@@ -8,7 +8,7 @@ from collections.abc import Iterable
 from pathlib import Path
 
 from holdfast.local import disk_reserve
-from holdfast.storage_replication.blocks.rawfile import punch_hole
+from holdfast.storage_replication.blocks.rawfile import punch_hole, seek
 
 
 def _room(where: Path | int, keep_free: float) -> int:
@@ -57,12 +57,7 @@ class ScratchFile:
 
     def hole(self, offset: int, length: int) -> int:
         """How many bytes at the start of a range are a hole."""
-        try:
-            return min(os.lseek(self._file.fileno(), offset, os.SEEK_DATA) - offset, length)
-        except OSError as error:
-            if error.errno == errno.ENXIO:  # no data from here on
-                return length
-            raise
+        return seek(self._file.fileno(), offset, os.SEEK_DATA, offset + length) - offset
 
     def room(self) -> int:
         """Bytes that are free on its disk, above what must stay free."""

@@ -2,7 +2,7 @@
 
 from collections.abc import Iterator, Mapping
 
-from holdfast.local.nbd_client import STATUS_SPAN, NbdClient
+from holdfast.local.nbd_client import NbdClient, data_extents
 from holdfast.local.volume_image.image import Extent, Image, Manifest, Piece, aligned, split
 
 
@@ -28,7 +28,7 @@ class Source:
             for volume, address in self._addresses.items():  # a view without a client would end
                 self._clients[volume] = NbdClient(*address)
             for volume, client in self._clients.items():
-                self.extents[volume] = aligned(_data_extents(client), client.size)
+                self.extents[volume] = aligned(data_extents(client, 0, client.size), client.size)
         except OSError as error:
             raise _unreadable(volume, error) from error
         self.total = sum(length for extents in self.extents.values() for _, length in extents)
@@ -51,15 +51,6 @@ class Source:
                     raise _unreadable(volume.name, error) from error
                 self.done += length
                 yield Piece(volume.name, offset, data)
-
-
-def _data_extents(client: NbdClient) -> Iterator[Extent]:
-    offset = 0
-    while offset < client.size:
-        for length, zero in client.extents(offset, min(STATUS_SPAN, client.size - offset)):
-            if not zero:
-                yield offset, length
-            offset += length
 
 
 def _unreadable(volume: str, error: OSError) -> ViewUnreadable:

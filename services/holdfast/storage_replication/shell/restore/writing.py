@@ -5,7 +5,7 @@ import socket
 from collections.abc import Iterable, Iterator
 from itertools import groupby
 
-from holdfast.local.nbd_client import STATUS_SPAN, NbdClient
+from holdfast.local.nbd_client import NbdClient, data_extents
 from holdfast.local.volume_image.image import BLOCK, PIECE, split
 from holdfast.wire import restores
 
@@ -44,14 +44,11 @@ class Writer:
             client.flush()
 
     def _zero(self, client: NbdClient, offset: int, end: int) -> None:
-        while offset < end:
-            for length, zero in client.extents(offset, min(STATUS_SPAN, end - offset)):
-                if zero:
-                    self.done += length
-                else:
-                    for start, count in split([(offset, length)]):
-                        self._make_equal(client, start, _ZEROES[:count])
-                offset += length
+        for start, count in split(data_extents(client, offset, end)):
+            self.done += start - offset
+            self._make_equal(client, start, _ZEROES[:count])
+            offset = start + count
+        self.done += end - offset
 
     def _make_equal(self, client: NbdClient, offset: int, data: bytes) -> None:
         try:

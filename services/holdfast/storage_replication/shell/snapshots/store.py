@@ -16,7 +16,7 @@ from pathlib import Path
 
 from holdfast.config.model import ClusterFile
 from holdfast.config.volume_check import replicated
-from holdfast.local.disk_reserve import MAX_RESERVE, MIN_RESERVE, RESERVE_PERCENT
+from holdfast.local.disk_reserve import reserve
 from holdfast.local.files import sync_folder
 from holdfast.local.paths import COPIES
 from holdfast.local.volume_image.folder import open_image, write_folder
@@ -107,7 +107,7 @@ def keep_free(cluster: ClusterFile, node: str, folders: list[Path]) -> dict[int,
                 disks[found.st_dev] = os.statvfs(path)
     return {
         device: int(size * cluster.monitor.disk_free_degraded / 100)
-        + min(max(size * RESERVE_PERCENT // 100, MIN_RESERVE), MAX_RESERVE)
+        + reserve(size)
         + min(holes[device], int(size * GROWTH_SHARE))
         for device, disk in disks.items()
         if (size := disk.f_blocks * disk.f_frsize)
