@@ -81,7 +81,7 @@ class Survey(NamedTuple):
         )
 
 
-async def survey(bus: Bus, cluster: ClusterFile, name: str = "") -> Survey:
+async def survey(bus: Bus, cluster: ClusterFile, name: str) -> Survey:
     """Ask every node about a group, a volume's group, or all. It needs no leading decider."""
     nodes = sorted(cluster.nodes)
     with contextlib.suppress(BusError):  # the local file may lack a node that was added
@@ -149,8 +149,8 @@ async def create_snapshot(
     cluster: ClusterFile,
     group: str,
     name: str,
-    node: str | None = None,
-    progress: Callable[[int, int], None] = lambda done, total: None,
+    node: str | None,
+    progress: Callable[[int, int], None],
 ) -> Snapshot:
     """Make a snapshot on a suitable node, and wait until it is complete. Raises HoldfastError."""
     found = await survey(bus, cluster, group)

@@ -125,8 +125,10 @@ def _described(request: Described) -> tuple[str, dict[str, str]]:
         case CreateSnapshot() | DeleteSnapshot():
             tag = str(request.__struct_config__.tag)
             return tag, {"group": request.group, "snapshot": request.name}
-        case OpenViews() | CloseViews():
-            return _views(request)
+        case OpenViews():
+            return "open_views", {"id": request.id, "volumes": ",".join(request.volumes)}
+        case CloseViews():
+            return "close_views", {"id": request.id}
         case _ if isinstance(request, VolumeRequest):
             return _volume(request)
         case _:
@@ -158,13 +160,6 @@ def _volume(request: VolumeRequest) -> tuple[str, dict[str, str]]:
     elif isinstance(request, RepairVolume):
         about |= _given(source=request.source, undo="yes" if request.undo else "")
     return name, about
-
-
-def _views(request: OpenViews | CloseViews) -> tuple[str, dict[str, str]]:
-    if isinstance(request, CloseViews):
-        return "close_views", {"id": request.id}
-    volumes = ",".join(request.volumes)
-    return "open_views", _given(id=request.id, volumes=volumes, purpose=request.purpose)
 
 
 def _image(request: RestoreVolumes) -> dict[str, str]:

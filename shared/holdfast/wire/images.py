@@ -11,7 +11,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from holdfast.events.fields import EventId, GroupName, Name, NodeName, Reason
+from holdfast.events.fields import GroupName, Name, NodeName, Reason
 from holdfast.local.volume_image.image import Manifest
 from holdfast.wire.message import Change, Message
 from holdfast.wire.views import View
@@ -105,7 +105,6 @@ ImageRequest = SnapshotsRequest | SnapshotChange
 class ImageAnswer(Message, frozen=True, kw_only=True, tag="image_answer"):
     """The answer to a `SnapshotChange`."""
 
-    incident: EventId
     problem: Reason = ""
     """Why it is refused."""
     cure: Reason = ""

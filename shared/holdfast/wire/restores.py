@@ -70,4 +70,3 @@ class RestoreReply(Message, frozen=True, kw_only=True, tag="restore_reply"):
     cure: Reason = ""
     socket: Annotated[str, Meta(max_length=4096)] = ""
     """Where the node takes the image: for each piece a PIECE, then its data."""
-    incident: EventId | None = None

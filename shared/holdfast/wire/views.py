@@ -10,7 +10,7 @@ from typing import Annotated
 import msgspec
 from msgspec import Meta
 
-from holdfast.events.fields import Epoch, EventId, Name, Reason, VolumeName
+from holdfast.events.fields import Epoch, Name, Reason, VolumeName
 from holdfast.wire.message import Change, Message
 from holdfast.wire.volumes import Count, Text
 
@@ -32,8 +32,6 @@ class OpenViews(Change, frozen=True, kw_only=True, tag="open_views"):
     """Clients may write. Only the view has their writes, and they end with it."""
     linger: Annotated[float, Meta(ge=1, le=3600)] = 30.0
     """A view ends once it has had no NBD client for this long. An idle connection keeps it."""
-    purpose: Text = ""
-    """For the record of an operator's request, such as `export`."""
 
 
 class CloseViews(Change, frozen=True, kw_only=True, tag="close_views"):
@@ -70,8 +68,6 @@ class View(msgspec.Struct, frozen=True, kw_only=True):
     read: Count = 0
     written: Count = 0
     """By its clients; zeroing counts as writing."""
-    stored: Count = 0
-    """What it takes on the node's disk."""
 
 
 class ViewsReply(Message, frozen=True, kw_only=True, tag="views_reply"):
@@ -85,5 +81,3 @@ class ViewsReply(Message, frozen=True, kw_only=True, tag="views_reply"):
     """The problem may pass by itself, as a resync does."""
     paused: float = 0.0
     """Of `OpenViews`: the longest that the cut held back a volume's writes."""
-    incident: EventId | None = None
-    """The event that records an operator's request."""

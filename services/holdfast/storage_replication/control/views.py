@@ -41,7 +41,6 @@ class ViewState(msgspec.Struct, frozen=True, kw_only=True):
     broken: str
     read: int
     written: int
-    stored: int
 
 
 class ViewDone(Done, frozen=True, kw_only=True, tag="view_done"):

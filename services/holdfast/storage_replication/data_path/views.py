@@ -144,7 +144,6 @@ class OpenView:
             broken=self._view.broken,
             read=self._served[1].bytes_read,
             written=self._served[1].bytes_written,
-            stored=0 if self._view.broken else self._view.stored,
         )
 
     def close(self) -> None:

@@ -14,7 +14,6 @@ from holdfast.storage_replication.core.transitions import ChangeRefused, require
 from holdfast.storage_replication.core.views import SEVERAL_ASYNCHRONOUS, refusal
 from holdfast.storage_replication.shell.replicated.agent import Agent
 from holdfast.storage_replication.shell.reports import Reports
-from holdfast.structs import replace
 from holdfast.volumes import VolumeRecord
 from holdfast.wire.changes import request_event
 from holdfast.wire.views import CloseViews, OpenViews, View, ViewRequest, ViewsReply
@@ -46,10 +45,9 @@ class Views:
 
     async def asked(self, request: ViewRequest) -> ViewsReply:
         """Record an operator's request, which gives access to all data, and carry it out."""
-        if not isinstance(request, OpenViews):
-            return await self.carry_out(request)
-        event = self._reports.publish(request.volumes[0], request_event(request), None)
-        return replace(await self.carry_out(request), incident=event)
+        if isinstance(request, OpenViews):
+            self._reports.publish(request.volumes[0], request_event(request), None)
+        return await self.carry_out(request)
 
     async def carry_out(self, request: ViewRequest) -> ViewsReply:
         """A refusal is a reply, not an exception."""

@@ -74,7 +74,6 @@ class Job:
             problem=f"{error.place}: {error.problem}"[:1000] if error else "",
             cure=error.cure[:1000] if error else "",
             socket=str(self._socket) if self._listener else "",
-            incident=self._cause.incident,
         )
 
     async def run(self) -> None:

@@ -88,10 +88,10 @@ class Keeper:
                 else:
                     await self._delete(request, incident)
         except NotDone as error:
-            return ImageAnswer(incident=incident, problem=error.problem, cure=error.cure)
+            return ImageAnswer(problem=error.problem, cure=error.cure)
         except OSError as error:
-            return ImageAnswer(incident=incident, problem=str(error)[:1000], cure="check that disk")
-        return ImageAnswer(incident=incident)
+            return ImageAnswer(problem=str(error)[:1000], cure="check that disk")
+        return ImageAnswer()
 
     async def _list(self, name: str, wanted: str) -> SnapshotsReply:
         rt, job = self._rt, self._job  # read first: a job that ends meanwhile must be listed
