@@ -3,24 +3,20 @@
 import argparse
 import asyncio
 import compileall
-import signal
 import sys
 from datetime import UTC, datetime
 from pathlib import Path
-
-import msgspec
 
 import holdfast
 from tests.benchmarks.idle import runner
 from tests.benchmarks.idle.report import page
 from tests.benchmarks.idle.results import Measurement
 from tests.benchmarks.machine import facts
+from tests.benchmarks.recording import record
 from tests.support.lab import unusable
 
-DATA, PAGE = "idle.json", "idle.md"
 SETTLE = 15.0
 """Seconds between a whole cluster and the first window, for the work that follows a start."""
-INTERRUPTED = 130
 
 
 def main() -> int:
@@ -36,24 +32,10 @@ def main() -> int:
         parser.error(reason)
     for folder in holdfast.__path__:  # as pip does when it installs
         compileall.compile_dir(folder, quiet=1)
-    try:
-        measurement = asyncio.run(_measure(options.runs, options.seconds))
-    except (asyncio.CancelledError, KeyboardInterrupt):
-        sys.stdout.write("interrupted; nothing is left of it, and nothing was written\n")
-        return INTERRUPTED
-    options.out.mkdir(parents=True, exist_ok=True)
-    (options.out / DATA).write_bytes(
-        msgspec.json.format(msgspec.json.encode(measurement), indent=1) + b"\n"
-    )
-    (options.out / PAGE).write_text(page(measurement))
-    sys.stdout.write(f"written: {options.out / PAGE}, {options.out / DATA}\n")
-    return 0
+    return record(_measure(options.runs, options.seconds), page, options.out / "idle")
 
 
 async def _measure(windows: int, window: float) -> Measurement:
-    task = asyncio.current_task()
-    assert task is not None
-    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
     machine = facts()
     taken = datetime.now(UTC).strftime("%Y-%m-%d %H:%M UTC")
     async with runner.clusters() as both:

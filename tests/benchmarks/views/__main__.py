@@ -1,20 +1,14 @@
 """`python -m tests.benchmarks.views [--runs N] [--seconds S] [--out FOLDER]`; needs root."""
 
 import argparse
-import asyncio
 import os
-import signal
 import sys
 import tempfile
 from pathlib import Path
 
-import msgspec
-
-from tests.benchmarks.views.report import Measurement, page
+from tests.benchmarks.recording import record
+from tests.benchmarks.views.report import page
 from tests.benchmarks.views.runner import measure
-
-DATA, PAGE = "views.json", "views.md"
-INTERRUPTED = 130
 
 
 def main() -> int:
@@ -28,27 +22,10 @@ def main() -> int:
         parser.error("at least one run of one second")
     if os.geteuid() != 0:
         parser.error("only root may mount the database's volume")
-    try:
-        with tempfile.TemporaryDirectory(prefix="holdfast-bench-") as made:
-            Path(made).chmod(0o711)
-            measurement = asyncio.run(_measure(Path(made), options.runs, options.seconds))
-    except (asyncio.CancelledError, KeyboardInterrupt):
-        sys.stdout.write("interrupted; nothing is left of it, and nothing was written\n")
-        return INTERRUPTED
-    options.out.mkdir(parents=True, exist_ok=True)
-    (options.out / DATA).write_bytes(
-        msgspec.json.format(msgspec.json.encode(measurement), indent=1) + b"\n"
-    )
-    (options.out / PAGE).write_text(page(measurement))
-    sys.stdout.write(f"written: {options.out / PAGE}, {options.out / DATA}\n")
-    return 0
-
-
-async def _measure(folder: Path, runs: int, seconds: int) -> Measurement:
-    task = asyncio.current_task()
-    assert task is not None
-    asyncio.get_running_loop().add_signal_handler(signal.SIGTERM, task.cancel)
-    return await measure(folder, runs, seconds)
+    with tempfile.TemporaryDirectory(prefix="holdfast-bench-") as made:
+        Path(made).chmod(0o711)
+        work = measure(Path(made), options.runs, options.seconds)
+        return record(work, page, options.out / "views")
 
 
 if __name__ == "__main__":
