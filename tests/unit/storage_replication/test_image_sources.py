@@ -1,10 +1,15 @@
-"""Which node makes a snapshot or an export."""
+"""Which node makes a snapshot or an export, and which snapshot it must keep."""
+
+from types import SimpleNamespace
+
+import pytest
 
 from holdfast.client.snapshots import Survey
 from holdfast.config.load import load
 from holdfast.storage_replication.shell.snapshots.cuts import fitness
-from holdfast.wire.images import ranked
-from holdfast.wire.volumes import VolumePulse
+from holdfast.storage_replication.shell.snapshots.keeper import Keeper
+from holdfast.wire.images import DeleteSnapshot, ranked
+from holdfast.wire.volumes import RestorePulse, VolumePulse
 from tests.support.documents import DOCS
 
 
@@ -25,3 +30,16 @@ def test_a_standby_comes_first_and_a_copy_that_differs_last():
     assert ranked(replies) == ["d", "b", "a"]
     assert Survey(replies, ["e"]).sources("shop", "a") == ["a"]
     assert Survey(replies, ["e"]).sources("shop") == ["d", "b", "a"]
+
+
+@pytest.mark.parametrize(("name", "needed"), [("friday", True), ("shop", False), ("a", False)])
+async def test_an_unfinished_restore_protects_only_its_own_snapshot(name, needed):
+    mark = RestorePulse(node="a", command="holdfast volume restore shop --on a --snapshot friday")
+    pulse = VolumePulse(
+        volume="orders", epoch=1, size=4096, role="replica", standing="in_sync", restore=mark
+    )
+    cluster = load(DOCS / "examples/compose/cluster.toml")
+    rt = SimpleNamespace(cluster=cluster, place="a", outbox=SimpleNamespace(emit=[].append))
+    keeper = Keeper(rt, None, lambda: [pulse])
+    answer = await keeper.asked(DeleteSnapshot(group="shop", name=name, operator="ana"))
+    assert ("restore needs it" if needed else "no such snapshot") in answer.problem

@@ -177,7 +177,7 @@ class Keeper:
         volumes = volumes_of(rt.cluster, request.group)
         for pulse in self._cuts.pulses():
             command = pulse.restore.command if pulse.restore and pulse.volume in volumes else ""
-            if request.name in command.split():
+            if command.endswith(f" --snapshot {request.name}"):
                 raise NotDone("an unfinished restore needs it", f"finish that first: {command}")
         cancels = job is not None and _key(job.snapshot) == _key(request)
         if job is not None and cancels:
