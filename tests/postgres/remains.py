@@ -25,13 +25,14 @@ def clear(folder: Path) -> None:
     """Kill who uses a mount below `folder`, unmount all, and see that no loop device is left."""
     noted = notes.folder(Task(mountpoint=str(folder / "root")))
     deadline = time.monotonic() + WITHIN
-    while left := _step(folder, noted):
+    detached = set[str]()
+    while left := _step(folder, noted, detached):
         assert time.monotonic() < deadline, f"of a host without power there is still: {left}"
         time.sleep(0.05)
     shutil.rmtree(noted, ignore_errors=True)
 
 
-def _step(folder: Path, noted: Path) -> list[str]:
+def _step(folder: Path, noted: Path, detached: set[str]) -> list[str]:
     """The innermost first: a loop device's file keeps its name only while its mount is there."""
     users = _users(folder)
     for pid in users:
@@ -41,9 +42,11 @@ def _step(folder: Path, noted: Path) -> list[str]:
     if mounted:
         run("umount", "--lazy", mounted[0])
     elif loops:
-        # It goes by itself, maybe at this moment.
-        with contextlib.suppress(AssertionError):
-            run("losetup", "--detach", loops[0].split()[0])
+        # It goes by itself, maybe at this moment, and another test may take its number.
+        for device in {one.split()[0] for one in loops} - detached:
+            detached.add(device)
+            with contextlib.suppress(AssertionError):
+                run("losetup", "--detach", device)
     elif disks:
         run("umount", "--lazy", disks[0])
     return [*map(str, users), *mounted, *disks, *loops]

@@ -92,7 +92,10 @@ class Standby:
 
     def left(self):
         """What there is of the last run."""
-        backing = [one.read_text() for one in Path("/sys/block").glob("loop*/loop/backing_file")]
+        backing = []
+        for one in Path("/sys/block").glob("loop*"):
+            with contextlib.suppress(OSError):  # it has no file, or another test just detached it
+                backing.append((one / "loop/backing_file").read_text())
         table = mounts.read()
         tops = [FOLDER, *(Path(one.point) for one in table if one.type.startswith("cgroup"))]
         names = [*backing, *(one.point for one in table)]

@@ -3,7 +3,6 @@ the whole tree. The sandbox itself has no block device."""
 
 import contextlib
 import os
-import time
 from pathlib import Path
 
 from holdfast.kinds.filesystem import content, disk, mounting, needs
@@ -77,7 +76,7 @@ def remove(plan: Plan) -> None:
     store = _store(plan)
     for note in store.folder.glob(".*.json"):
         if known := store.read(note.name[1:].removesuffix(".json")):
-            _release_loops(known.path)
+            disk.release_loops(known.path)
             attach.detach(store, known)
     if mounts.at(mounts.read(), str(plan.folder)):
         kernel.detach(plan.folder)
@@ -130,13 +129,3 @@ def _folders(plan: Plan, task: Folders) -> None:
             idmap.bind(task, translation, source, point)
         else:
             kernel.mount(source, point, flags=kernel.BIND)
-
-
-def _release_loops(file: str) -> None:
-    deadline = time.monotonic() + disk.RELEASED_WITHIN
-    for one in disk.loops(file):
-        run("losetup", "--detach", one)  # once: afterwards the device may be somebody else's
-    while found := disk.loops(file):
-        if time.monotonic() > deadline:
-            raise Problem(f"{found[0]} is still in use")
-        time.sleep(disk.ASK_AGAIN)

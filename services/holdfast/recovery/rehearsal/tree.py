@@ -86,16 +86,16 @@ def build(plan: Plan) -> list[str]:
                 ) from error
             left.append(one.point)
     _new_run(plan)
-    for path in [*plan.hidden, "/var/log/journal"]:
-        _hide(plan, path)
+    for number, path in enumerate([*plan.hidden, "/var/log/journal"]):
+        _hide(plan, path, plan.folder / "empty" / str(number))
     _empty_large_logs(plan)
     return left
 
 
 def written(plan: Plan) -> Iterator[tuple[str, Path]]:
     """The mount point of each overlay, and the folder that has what was written to it."""
-    for layer in (plan.folder / "layers").iterdir():
-        yield os.readlink(layer / "point"), layer / "upper"
+    for upper in (plan.folder / "layers").glob("*/upper"):  # none if the point had just gone
+        yield os.readlink(upper.with_name("point")), upper
 
 
 def _overlay(plan: Plan, point: str, layer: Path) -> None:
@@ -144,12 +144,11 @@ def _new_run(plan: Plan) -> None:
     kernel.mount(new, plan.outside("/run"), flags=kernel.BIND)
 
 
-def _hide(plan: Plan, path: str) -> None:
+def _hide(plan: Plan, path: str, empty: Path) -> None:
     target = plan.outside(path)
     if target == plan.root:
         return
     if target.is_dir():
-        empty = plan.folder / "empty" / str(len(mounts.read()))
         empty.mkdir(parents=True)
         kernel.mount(empty, target, flags=kernel.BIND)
     elif target.is_file():

@@ -136,7 +136,7 @@ class Disk:
             self.link.unlink()
         try:
             if known.how == "file":
-                self._release(known.path)
+                release_loops(known.path)
             with self._store.locked(self.volume):
                 attaching.detach(self._store, known)
         except AttachError as error:
@@ -181,15 +181,17 @@ class Disk:
             raise Problem(f"no loop device is available: {last(output)}")
         return last(output)
 
-    def _release(self, file: str) -> None:
-        deadline = time.monotonic() + RELEASED_WITHIN
-        while found := loops(file):
-            for one in found:
-                run("losetup", "--detach", one)
-            if time.monotonic() > deadline:
-                who = "; ".join(users(Path(found[0]))) or "perhaps a mount in a container"
-                raise Problem(f"{found[0]} is unmounted here, but still in use: {who}")
-            time.sleep(ASK_AGAIN)
+
+def release_loops(file: str) -> None:
+    """Detach the loop devices of a file, and wait until they are gone. Raises Problem."""
+    deadline = time.monotonic() + RELEASED_WITHIN
+    for one in loops(file):
+        run("losetup", "--detach", one)  # once: afterwards the device may be somebody else's
+    while found := loops(file):
+        if time.monotonic() > deadline:
+            who = "; ".join(users(Path(found[0]))) or "perhaps a mount in a container"
+            raise Problem(f"{found[0]} is unmounted here, but still in use: {who}")
+        time.sleep(ASK_AGAIN)
 
 
 def loops(file: str) -> list[str]:
