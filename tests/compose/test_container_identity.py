@@ -10,7 +10,7 @@ import pytest
 
 from holdfast.console.protect import containers
 from holdfast.events.fields import Health
-from holdfast.kinds.base import ResourceState, Unable
+from holdfast.kinds.base import ActionFailed, ResourceState, Unable
 from holdfast.kinds.container import members, watch
 from holdfast.kinds.container.engine import Engine
 from holdfast.kinds.container.kind import missing
@@ -210,3 +210,44 @@ async def test_protect_finds_data_in_the_own_layer_of_a_container(engine, tmp_pa
     natures = {one.file: one.nature for one in found.extras}
     assert natures == {"/closed": "data", "/open": "data", "/a.pid": "cache"}
     assert (found.written, found.notes) == ([str(tmp_path)], [])
+
+
+def project(engine, folder, name, first, check):
+    """`web` is started after `db`, and is up when `check` passes. `setup` has ended by then."""
+    health = {"Healthcheck": {"Test": ["CMD-SHELL", check]}}
+    for service, command, after, more in (
+        ("setup", ["sh", "-c", ":"], "", {}),
+        ("db", ["sh", "-c", first], "setup:service_completed_successfully", {}),
+        ("web", SLEEPS, "db:service_started", health),
+    ):
+        labels = {"project": name, "service": service, "oneoff": "False", "depends_on": after}
+        engine.make(
+            f"{name}-{service}-1",
+            command,
+            Labels={f"{COMPOSE}.{key}": value for key, value in labels.items()},
+            HostConfig={**NO_NETWORK, "Binds": [f"{folder}:/data"]},
+            **more,
+        )
+    return kind(engine, name=None, compose=f"/srv/{name}/compose.yaml")
+
+
+UNTIL_CHECKED = "until test -e /data/checked; do sleep 0.1; done"
+
+
+async def test_a_service_that_fails_while_the_next_one_starts_is_started_again(engine, tmp_path):
+    once = (
+        f"test -e /data/failed || {{ {UNTIL_CHECKED}; touch /data/failed; exit 5; }}; {SLEEPS[2]}"
+    )
+    shop = project(engine, tmp_path, "once", once, "touch /data/checked; sleep 2")
+    assert (await shop.start(action("start"))).instance == "epoch:1.1/2"
+    assert engine.runs("once-db-1")
+    await shop.stop(action("stop"))
+
+
+async def test_a_service_that_keeps_failing_fails_the_start_with_its_log(engine, tmp_path):
+    always = f"{UNTIL_CHECKED}; echo no key >&2; exit 5"
+    shop = project(engine, tmp_path, "always", always, "touch /data/checked; exit 1")
+    with pytest.raises(ActionFailed, match=r"always-db-1 .* exit code 5: no key"):
+        async with asyncio.timeout(20):
+            await shop.start(action("start", timeout=5))
+    await shop.stop(action("stop"))

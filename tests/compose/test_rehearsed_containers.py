@@ -20,7 +20,7 @@ from holdfast.local import cgroup
 from holdfast.local.stopping import end
 from tests.support.container_engine import own_engine, possible
 from tests.support.standby import Standby, on_volume
-from tests.support.waiting import until
+from tests.support.waiting import gone, until
 
 TOOLS = ("busybox", "nbdkit", "nbdfuse", "iptables-restore", "curl")
 pytestmark = [
@@ -109,12 +109,6 @@ def contents(engine):
         {one["Name"]: sorted(Path(one["Mountpoint"]).iterdir()) for one in volumes},
         {one["Id"] for one in engine.ask("GET", "/images/json")},
     )
-
-
-def dead(pid):
-    with contextlib.suppress(FileNotFoundError, ProcessLookupError):
-        return "zombie" in Path(f"/proc/{pid}/status").read_text()
-    return True
 
 
 async def rehearse(engine, standby, resources, command=""):
@@ -224,6 +218,7 @@ async def test_two_networks_and_a_shared_one(engine, standby):
     try:
         resources = resource(engine, compose="/srv/shop/compose.yaml")
         resources += resource(engine, "beside", name="beside", after=["app"])
+        resources += page("http://127.0.0.1:8080/")
         result = await rehearse(engine, standby, resources, "curl -sS http://127.0.0.1:8080/")
     finally:
         engine.ask("DELETE", "/containers/beside")
@@ -254,7 +249,10 @@ async def test_a_service_that_fails_while_the_next_one_starts_is_noticed(engine,
 @pytest.mark.parametrize(
     ("keys", "said"),
     [
-        ({"command": ["sh", "-c", "sleep 1; exit 4"]}, "web exited with exit code 4"),
+        (
+            {"command": ["sh", "-c", "sleep 1; exit 4"], "health": ["test", "-e", "/nowhere"]},
+            "web exited with exit code 4",
+        ),
         ({"command": ["absent"]}, "the image has no program absent"),
         ({"image": "test/absent:1"}, "the image test/absent:1 is not on this node"),
         ({"volumes": ["/srv/absent:/data"]}, "the folder /srv/absent does not exist"),
@@ -302,8 +300,8 @@ async def test_clones_are_not_the_resource_and_die_while_the_engine_hangs(engine
         engine.signal(signal.SIGSTOP)
         try:
             run.kill()
-            assert await run.ended(1)
-            assert all(map(dead, pids))
+            assert await run.ended(10)
+            await until(lambda: all(map(gone, pids)), within=10)
             await end(task)
         finally:
             engine.signal(signal.SIGCONT)

@@ -31,6 +31,8 @@ from holdfast.workloads.footprint import Footprint
 KILL_GRACE = 4.0
 """Seconds for what SIGKILL ends to be gone, and for the engine to say so."""
 POLL_AGAIN = 0.2
+REPORT_WITHIN = 3.0
+"""Seconds before a start's time is over in which a service that fails is reported with its log."""
 
 
 def make(config: ContainerResource, host: Host) -> "ContainerKind":
@@ -69,6 +71,8 @@ class ContainerKind:
 
     async def start(self, action: RunAction) -> Running:
         """Start it, or adopt what runs; up is what its health check says."""
+        limit = action.timeout + action.patience
+        retry_until = clock.monotonic() + max(0.8 * limit, limit - REPORT_WITHIN)
         try:
             engine = await self._answering(0.8 * action.timeout)
             await self._guard.allow()
@@ -79,10 +83,10 @@ class ContainerKind:
             raise explain_start_failure(error, self._config.image) from error
         try:
             await calm(engine, containers)
-            await bring_up(engine, containers, project=bool(self._config.compose))
+            project, retry_for = bool(self._config.compose), retry_until - clock.monotonic()
+            found = await bring_up(engine, containers, project=project, retry_for=retry_for)
         except Refused as error:
             raise await self._refused(engine, error) from error
-        found = await self._members.services(engine)
         running = [one for one in found if one.up]
         if not running and len(found) == 1:  # it was up for a moment
             raise await ended(engine, found[0])

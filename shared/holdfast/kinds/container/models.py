@@ -164,7 +164,9 @@ class Container(_Model):
             health = f", {self.state.health.status}" if self.state.health else ""
             return f"{self.state.status}{health}"
         why = ", killed for lack of memory" if self.state.oom_killed else ""
-        return f"{self.state.status or 'stopped'} with exit code {self.state.exit_code}{why}"
+        # podman says "stopped" for the moment in which it has not cleaned up yet.
+        status = "exited" if self.state.status == "stopped" else self.state.status
+        return f"{status or 'stopped'} with exit code {self.state.exit_code}{why}"
 
 
 class Image(_Model):

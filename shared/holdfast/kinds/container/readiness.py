@@ -1,7 +1,10 @@
 """Waits until a started container is up: until its own health check passes, if it has one."""
 
 import asyncio
+import math
+from dataclasses import dataclass, field
 
+from holdfast import clock
 from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.container.connection import Refused, Unsure
 from holdfast.kinds.container.creation import SECOND
@@ -16,43 +19,67 @@ CHECK_WITHIN = 30.0
 START_AGAIN = 1.0
 
 
-async def bring_up(engine: Engine, containers: list[Container], *, project: bool) -> None:
+async def bring_up(
+    engine: Engine, containers: list[Container], *, project: bool, retry_for: float = math.inf
+) -> list[Container]:
     """Start them in order, each when those it depends on are up. The caller limits the time.
 
     Many projects rely on being restarted until what they need is there: so what fails in one is
-    started again for as long as there is time.
+    started again for `retry_for` seconds, also if it had been up. Returns the containers as they
+    were last seen: each is up, or has ended with 0.
     """
-    to_end = ending(containers)
+    start = _Start(engine, ending(containers), project, clock.monotonic() + retry_for)
+    found: list[Container] = []
     for layer in layers(containers):
         for one in layer:
             if one.state.paused:
                 await engine.unpause(one.id)
             elif not one.up:
                 await engine.start(one.id)
-        for one in layer:
-            ends = one.labels.get(SERVICE) in to_end
-            while not await _up(engine, one, ends=ends, project=project):
+        found = await start.until_up([*found, *layer])
+    return found
+
+
+@dataclass(slots=True)
+class _Start:
+    engine: Engine
+    to_end: set[str]
+    project: bool
+    retry_until: float
+    working: set[str] = field(default_factory=set)
+    """Each `Container.run` whose health check has passed."""
+
+    async def until_up(self, begun: list[Container]) -> list[Container]:
+        """Ends with a look at all, since one may fail during the health check of another."""
+        pause = POLL_AGAIN
+        while True:
+            found = [await self._inspect(one) for one in begun]
+            # A service of a project that has ended with 0 had something to do, and has done it.
+            failed = [
+                one for one in found if not one.up and (one.state.exit_code or not self.project)
+            ]
+            awaited = [one for one in found if one.up and one.run not in self.working]
+            if not failed and not awaited:
+                return found
+            if failed and (not self.project or clock.monotonic() >= self.retry_until):
+                raise await ended(self.engine, failed[0])
+            for one in awaited:
+                if one.labels.get(SERVICE) not in self.to_end and await _works(self.engine, one):
+                    self.working.add(one.run)
+            if failed:
                 await asyncio.sleep(START_AGAIN)
-                await engine.start(one.id)
+                for one in failed:
+                    await self.engine.start(one.id)
+                pause = POLL_AGAIN
+            elif any(one.run not in self.working for one in awaited):
+                await asyncio.sleep(pause)
+                pause = backoff(pause, POLL_AT_LEAST)
 
-
-async def _up(engine: Engine, one: Container, *, ends: bool, project: bool) -> bool:
-    """Wait until it is. False: it failed, and may be started again."""
-    pause = POLL_AGAIN
-    while True:
-        now = await engine.container(one.id)
+    async def _inspect(self, one: Container) -> Container:
+        now = await self.engine.container(one.id)
         if now is None:
             raise ActionFailed(f"{one.called} was removed while it was starting")
-        if not now.up:
-            if project and now.state.exit_code == 0:
-                return True  # it had something to do, and has done it
-            if project:
-                return False
-            raise await ended(engine, now)
-        if not ends and await _works(engine, now):
-            return True
-        await asyncio.sleep(pause)
-        pause = backoff(pause, POLL_AT_LEAST)
+        return now
 
 
 async def ended(engine: Engine, one: Container) -> ActionFailed:

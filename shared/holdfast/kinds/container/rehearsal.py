@@ -24,7 +24,7 @@ from holdfast.kinds.container.creation import read_environment
 from holdfast.kinds.container.engine import NOT_FOUND, SOCKETS, Engine, find
 from holdfast.kinds.container.members import Members, explain_start_failure
 from holdfast.kinds.container.models import Container
-from holdfast.kinds.container.readiness import bring_up, ended
+from holdfast.kinds.container.readiness import bring_up
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.container.watch import judge
 from holdfast.kinds.rehearsing import Stage
@@ -35,7 +35,7 @@ from holdfast.structs import replace
 
 LOG_LINES = 20
 PROGRAM_WITHIN = 10.0
-POLL_AGAIN, LOOK_AGAIN = 0.02, 0.3
+POLL_AGAIN = 0.02
 LATE_CREATE = 1.0
 """Seconds in which an engine finishes a create whose caller has gone."""
 _TOOLS = "/.holdfast"
@@ -80,8 +80,10 @@ async def start(config: ContainerResource, stage: Stage) -> Running:
     await asyncio.to_thread(_note, engine, stage)
     try:
         made = await _Cloning(engine, stage).make(await _originals(config, engine, secrets))
-        await _bring_up(config, engine, stage, made)
-        running = sum(one.up for one in await _clones(engine, stage))
+        # The caller is patient with a slow start, but one that keeps failing gets no extra time.
+        project = bool(config.compose)
+        started = await bring_up(engine, made, project=project, retry_for=config.start_timeout)
+        running = sum(one.up for one in started)
     except Unable:
         raise
     except Unsure as error:
@@ -96,9 +98,7 @@ async def start(config: ContainerResource, stage: Stage) -> Running:
 
     async def lives() -> bool:
         nonlocal state
-        found = await _clones(engine, stage)
-        # One that failed before the others were counted is missing all the same.
-        health, state = judge(_failed(found) or found, max(running, 1))
+        health, state = judge(await _clones(engine, stage), max(running, 1))
         return health is Health.OK
 
     return Running(stage.id, lives=lives, how=lambda: state)
@@ -110,8 +110,9 @@ async def explain(config: ContainerResource, stage: Stage) -> tuple[list[str], s
     with contextlib.suppress(ActionFailed):
         engine = find(config.engine)
         found = await _clones(engine, stage)
+        failed = [one for one in found if not one.up and one.state.exit_code]
         started = [one for one in found if one.state.status != "created"]
-        for one in (shown := _failed(found) or started):
+        for one in (shown := failed or started):
             output = await engine.output(one.id, max(LOG_LINES // len(shown), 3))
             output.append(f"({printable(one.state.error) or one.describe()})")
             lines += [f"{one.called}: {line}" for line in output]
@@ -137,26 +138,6 @@ async def remove(id: str, notes: Path) -> None:
         await engine.discard(f"{RUN}={id}")
         await asyncio.sleep(LATE_CREATE)
         await engine.discard(f"{RUN}={id}")
-
-
-async def _bring_up(
-    config: ContainerResource, engine: Engine, stage: Stage, made: list[Container]
-) -> None:
-    """The caller is patient with a slow start, but one that keeps failing gets no extra time."""
-    starting = asyncio.create_task(bring_up(engine, made, project=bool(config.compose)))
-    try:
-        await asyncio.wait({starting}, timeout=config.start_timeout)
-        while not starting.done():
-            for one in _failed(await _clones(engine, stage)):
-                raise await ended(engine, one)
-            await asyncio.wait({starting}, timeout=LOOK_AGAIN)
-        starting.result()
-    finally:
-        starting.cancel()
-
-
-def _failed(containers: list[Container]) -> list[Container]:
-    return [one for one in containers if not one.up and one.state.exit_code]
 
 
 def _note(engine: Engine, stage: Stage) -> None:
