@@ -56,6 +56,8 @@ class MemberRecord(msgspec.Struct, frozen=True, kw_only=True):
     """Its service knows `VolumeRecord.restoring`. An earlier version drops both when it writes."""
     unrestored: bool = False
     """It was not in sync at the end of a restore, nor since. It may hold a part of the image."""
+    restore_epoch: Epoch = 0
+    """Of a restore during which its undo log may have begun; 0: it has dropped that log since."""
 
 
 class Restoring(msgspec.Struct, frozen=True, kw_only=True):

@@ -14,11 +14,14 @@ import pytest_asyncio
 
 from holdfast.clock import wall_time
 from holdfast.local.nbd_client import NbdClient
+from holdfast.local.stopping import end
+from holdfast.volumes import VolumeStore
 from tests.support.cluster import HOSTS
 from tests.support.cluster_fixture import running
 from tests.support.follower import event
 from tests.support.nats import free_ports
 from tests.support.volume_cluster import VolumeCluster
+from tests.support.waiting import until
 
 pytestmark = [pytest.mark.asyncio(loop_scope="module"), pytest.mark.chaos, pytest.mark.timeout(400)]
 MIB = 1 << 20
@@ -106,6 +109,22 @@ class TwoVolumes(VolumeCluster):
         await self.in_sync()
         assert [self.files(host) == WANTED for host in HOSTS] == [True, True]
 
+    async def may_fall_back_again(self):
+        """Until each copy has reported that no undo log of the restore is left."""
+        records = {}
+        bus = await self.local.connect("storage_replication@alpha")
+        store = VolumeStore(bus)
+        watching = asyncio.create_task(
+            store.watch(lambda record, _: records.update({record.volume: record}), lambda: None)
+        )
+
+        def epochs():
+            return [one.restore_epoch for of in records.values() for one in of.members.values()]
+
+        await until(lambda: epochs() == [0] * 4, what="no member has a `restore_epoch`")
+        await end(watching)
+        await bus.close()
+
     async def cure(self):
         """What `status` says to type."""
         await self.status_where(lambda s: "volume restore" in s.groups[0].command, "a cure")
@@ -135,6 +154,7 @@ async def test_only_what_differs_is_written_and_the_kept_state_comes_back(cluste
     began = wall_time()
     await cluster.does(*restore, "sound", "--keep", "wrong", "--yes")
     await cluster.is_restored(owner)
+    await cluster.may_fall_back_again()
     assert (await cluster.seen("volume_restored", since=began, volume="files")).data[
         "changed"
     ] == MIB

@@ -13,6 +13,7 @@ from holdfast.storage_replication.core import generations, restores, transitions
 from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.storage_replication.shell.replicated.catch_up import behind
 from holdfast.storage_replication.shell.restore.writing import Writer, received
+from holdfast.structs import replace
 from holdfast.volumes import Restoring, VolumeRecord
 from holdfast.wire.restores import PIECE
 from tests.unit.storage_replication.test_catch_up import AT, OF_B, STATE, led
@@ -64,6 +65,33 @@ def test_a_copy_that_missed_the_end_is_not_promoted_before_its_resync(follows):
         transitions.accept_loss(done, "b", "ana", "all", at=AT)
     resynced = transitions.take_in(done, "a", 2, "b", asynchronous=False)
     assert transitions.promote(resynced, "b", 3, set(), "").counted
+
+
+def resynced(before_the_end):
+    """b is taken in, crashes before it drops its undo log, and is left out of the next start."""
+    record = writing(marked())
+    if before_the_end:
+        record = transitions.take_in(record, "a", 2, "b", asynchronous=False)
+    record = restores.finish(record, "a", 2, "r")
+    record = transitions.take_in(record, "a", 2, "b", asynchronous=False)
+    return transitions.promote(record, "a", 3, set(), "").record
+
+
+@pytest.mark.parametrize("before_the_end", [False, True])
+def test_no_fallback_leads_into_a_restore(before_the_end):
+    with pytest.raises(ChangeRefused, match="part of the image"):
+        transitions.fall_back(resynced(before_the_end), "b")
+
+
+def test_a_copy_may_fall_back_again_once_it_has_settled_after_the_restore():
+    record = resynced(False)
+    for early in ({"epoch": 2, "settled": True}, {"epoch": 3}):
+        with pytest.raises(ChangeRefused, match="part of the image"):
+            transitions.fall_back(generations.remember(record, replace(OF_B, **early), "B"), "b")
+    for later in ({"settled": True}, {"role": "primary"}):
+        known = generations.remember(record, replace(OF_B, epoch=3, **later), "B")
+        assert transitions.fall_back(known, "b").went_back == ["b"]
+    assert not record.members["a"].restore_epoch, "the writer's promotion dropped its undo log"
 
 
 def test_a_restore_trusts_no_other_copy():

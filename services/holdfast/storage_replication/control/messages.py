@@ -359,6 +359,9 @@ class State(Message, frozen=True, kw_only=True, tag="state"):
     stale: bool = False
     """The copy has gone back in time. It lasts until all of it has been compared with a primary,
     or it is promoted with an accepted loss."""
+    settled: bool = False
+    """A replica: its comparison with the primary that it follows has ended, and it has no undo log.
+    False from the data path of an earlier version."""
 
     @property
     def leads(self) -> bool:

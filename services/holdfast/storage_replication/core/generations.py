@@ -35,6 +35,10 @@ def remember(record: VolumeRecord, state: State, instance: str) -> VolumeRecord:
     known = record.members.get(state.member)
     if known is None or known.instance != instance:
         return record
+    # Only the copy knows that it has dropped its undo log: the record takes it in before that.
+    if 0 < known.restore_epoch < state.epoch and (state.settled or state.leads):
+        members = {**record.members, state.member: replace(known, restore_epoch=0)}
+        record = replace(record, members=members)
     if not state.version:
         return _noted(record, state.member, known.generation, known.stale)
     generation = max(known.generation, state.generation)

@@ -63,7 +63,13 @@ def finish(record: VolumeRecord, node: str, epoch: int, restore: str) -> VolumeR
     for name in record.following:  # a prefix of the restore's writes is no state of the volume
         record = take_out(record, node, epoch, name)
     members = {
-        name: replace(one, unrestored=name not in record.in_sync, differs=0, differs_from="")
+        name: replace(
+            one,
+            unrestored=name not in record.in_sync,
+            restore_epoch=0 if name == node else epoch,
+            differs=0,
+            differs_from="",
+        )
         for name, one in record.members.items()
     }
     return replace(record, restoring=None, members=members)

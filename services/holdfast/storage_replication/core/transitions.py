@@ -267,6 +267,12 @@ def fall_back(record: VolumeRecord, node: str) -> VolumeRecord:
             cure="let its resync end; without a primary, start the group where a copy counted, "
             "or restore the volume from a backup",
         )
+    if known.restore_epoch:
+        raise ChangeRefused(
+            f"the resync of {node} may have begun from a part of the image of the last restore",
+            place=f"volume {record.volume}",
+            cure=f"let its resync end; without a primary, run `holdfast volume restore` on {node}",
+        )
     others = [name for name in record.went_back if name != node]
     return replace(record, went_back=[*others, node])
 

@@ -41,6 +41,7 @@ def state(node: Node, volume: str, port: int) -> State:
         resync_only=primary is not None and served is None,
         generation=node.disk.generation.number,
         stale=own.stale,
+        settled=isinstance(role, Replica) and bool(role.followed) and role.consistent,
     )
 
 
