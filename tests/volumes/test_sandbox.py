@@ -25,6 +25,7 @@ pytestmark = [
     pytest.mark.skipif(os.geteuid() != 0, reason="the sandbox needs root"),
     pytest.mark.skipif(not all(map(shutil.which, TOOLS)), reason=f"needs {', '.join(TOOLS)}"),
 ]
+PID_NAMESPACE = "/proc/self/ns/pid"
 PAGE = 'checks = [{ kind = "http", url = "http://127.0.0.1:8080/index.html" }]'
 WROTE = 'checks = [{ kind = "command", command = ["test", "-s", "/var/log/other.log"] }]'
 PORT = 'checks = [{ kind = "tcp", host = "127.0.0.1", port = 8080 }]'
@@ -60,12 +61,12 @@ async def test_a_sound_group_passes_and_reaches_nothing_of_the_node(standby, tmp
             "write": "echo changed >own",
             "unix": connect % ("AF_UNIX", '"daemon.sock"'),
             "tcp": connect % ("", f'("127.0.0.1", {tcp.getsockname()[1]})'),
-            "route": "ip route | grep default",
+            "link": "ip link | grep link-netns",
             "key": "cat secrets/recovery.nk",
             "sysctl": "test -w /proc/sys/vm/swappiness -o -w /sys/kernel/mm/ksm/run",
             "devices": "ls /dev | grep -E 'loop|nbd|vd|sd|watchdog|rtc|kmsg'",
             "mknod": "mknod node c 1 3",
-            "processes": f"grep -q pytest /proc/{os.getpid()}/cmdline",
+            "processes": f"readlink {PID_NAMESPACE} | grep -F '{os.readlink(PID_NAMESPACE)}'",
             "last for oom": "grep -qvx 1000 /proc/self/oom_score_adj",
         }
         script = "".join(f"({one}) >/dev/null 2>&1 && echo {name}\n" for name, one in tries.items())
@@ -78,6 +79,35 @@ async def test_a_sound_group_passes_and_reaches_nothing_of_the_node(standby, tmp
     assert (tmp_path / "own").read_text() == "the node's"
     assert not (tmp_path / "data").exists()
     assert "the real network" in result.untried
+
+
+OWN_ADDRESSES = """
+import socket
+for family, away in (socket.AF_INET, "198.51.100.7"), (socket.AF_INET6, "2001:db8:7::7"):
+    try:
+        with socket.socket(family, socket.SOCK_DGRAM) as asking:
+            asking.connect((away, 53))  # sends nothing
+            print(asking.getsockname()[0])
+    except OSError:
+        print("no route")
+"""
+CALL_AWAY = """
+import errno, socket
+with socket.socket() as calling:
+    calling.settimeout(2)  # less than the kernel usually asks for a neighbour
+    assert calling.connect_ex(("198.51.100.7", 80)) in (errno.EHOSTUNREACH, errno.ENETUNREACH)
+"""
+
+
+async def test_the_default_route_is_the_nodes_and_leads_nowhere(standby, tmp_path):
+    (tmp_path / "own.py").write_text(OWN_ADDRESSES)
+    (tmp_path / "call.py").write_text(CALL_AWAY)
+    look = f"{sys.executable} {tmp_path}/own.py; ip -4 route show default | cut -d' ' -f1-5"
+    if "default" not in (outside := sh(look)):
+        pytest.skip("needs a default route")
+    command = f"{look}; {sys.executable} {tmp_path}/call.py"
+    result = await standby.rehearse(program("exec sleep 100"), command)
+    assert (result.ran.exit_code, result.ran.output.split()) == (0, outside.split()), result
 
 
 async def test_a_program_that_ends_after_its_start_fails_with_its_logs(standby):

@@ -1,4 +1,4 @@
-"""Interfaces and addresses of this machine, by rtnetlink(7).
+"""Interfaces, addresses and routes of this machine, by rtnetlink(7).
 
 The kernel handles a request inside `send` and each part of a list inside `recv`, so no call here
 waits for a reply. Any thread may call them, also while the event loop hangs.
@@ -23,6 +23,7 @@ DUMP_TRIES = 20
 _HEADER = struct.Struct("=IHHII")  # length, type, flags, sequence, port
 _IFINFO = struct.Struct("=BxHiII")  # family, device type, index, flags, changed flags
 _IFADDR = struct.Struct("=BBBBI")  # family, prefix length, flags, scope, index
+_RTMSG = struct.Struct("=BBxxBBBBI")  # family, prefix length, table, protocol, scope, type, flags
 _NDMSG = struct.Struct("=BxxxiHBB")  # family, index, state, flags, type
 _ATTRIBUTE = struct.Struct("=HH")  # length, type
 _U32 = struct.Struct("=I")
@@ -31,6 +32,8 @@ _FAMILIES = {4: socket.AF_INET, 6: socket.AF_INET6}
 _NLMSG_ERROR, _NLMSG_DONE = 2, 3
 _RTM_NEWLINK, _RTM_DELLINK, _RTM_GETLINK, _RTM_SETLINK = 16, 17, 18, 19
 _RTM_NEWADDR, _RTM_DELADDR, _RTM_GETADDR = 20, 21, 22
+_RTM_NEWROUTE, _RTM_GETROUTE, _RTA_DST, _RTA_OIF, _RTA_GATEWAY, _RTA_PREFSRC = 24, 26, 1, 4, 5, 7
+_RT_TABLE_MAIN, _RTPROT_BOOT, _RTN_UNICAST, _RTNH_F_ONLINK = 254, 3, 1, 0x4
 _RTM_GETNEIGH, _NDA_DST, _NDA_CACHEINFO, _NUD_INCOMPLETE, _NUD_FAILED = 30, 1, 3, 0x1, 0x20
 _NLM_F_REQUEST, _NLM_F_ACK, _NLM_F_DUMP_INTR = 0x1, 0x4, 0x10
 _NLM_F_REPLACE, _NLM_F_DUMP, _NLM_F_CREATE = 0x100, 0x300, 0x400
@@ -79,6 +82,14 @@ class Address(msgspec.Struct, frozen=True):
     address: Interface
     flags: int = 0
     metric: int = 0
+
+
+class Route(msgspec.Struct, frozen=True):
+    """The way of a packet: the index of its interface, and two packed addresses or b""."""
+
+    link: int
+    gateway: bytes
+    source: bytes
 
 
 class Neighbour(msgspec.Struct, frozen=True):
@@ -144,6 +155,27 @@ def neighbour(index: int, address: IPv4Address | IPv6Address) -> Neighbour | Non
     times = _attributes(reply[_NDMSG.size :]).get(_NDA_CACHEINFO, bytes(16))
     _, used, _, _ = struct.unpack_from("=4I", times)
     return Neighbour(_NDMSG.unpack_from(reply)[2], used / os.sysconf("SC_CLK_TCK"))
+
+
+def route_to(address: IPv4Address | IPv6Address) -> Route:
+    """The route that the kernel would choose. Nothing is sent. Raises OSError if it has none."""
+    body = _RTMSG.pack(_FAMILIES[address.version], address.max_prefixlen, 0, 0, 0, 0, 0)
+    with _open() as kernel:
+        kernel.send(_request(_RTM_GETROUTE, 0, body + _attribute(_RTA_DST, address.packed)))
+        _, _, reply = next(_messages(_receive(kernel)))
+    found = _attributes(reply[_RTMSG.size :])
+    (link,) = _U32.unpack(found.get(_RTA_OIF, bytes(4)))
+    return Route(link, found.get(_RTA_GATEWAY, b""), found.get(_RTA_PREFSRC, b""))
+
+
+def add_default_route(version: int, route: Route) -> None:
+    """The gateway need not lie in a network of the interface. Raises OSError."""
+    flags = _RTNH_F_ONLINK if route.gateway else 0
+    body = _RTMSG.pack(_FAMILIES[version], 0, _RT_TABLE_MAIN, _RTPROT_BOOT, 0, _RTN_UNICAST, flags)
+    body += _attribute(_RTA_OIF, _U32.pack(route.link))
+    for kind, value in ((_RTA_GATEWAY, route.gateway), (_RTA_PREFSRC, route.source)):
+        body += _attribute(kind, value) if value else b""
+    _change(_RTM_NEWROUTE, _NLM_F_CREATE, body)
 
 
 def add_address(new: Address, *, deprecated: bool = False) -> None:

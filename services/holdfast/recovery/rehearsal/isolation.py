@@ -1,7 +1,7 @@
 """The sandbox's namespaces, and its process 1. They guard against accidents, not against attacks.
 
 Inside are the tree, a few harmless devices, a read-only view of the kernel's settings, and
-interfaces with the node's names and addresses that lead nowhere.
+interfaces with the node's names, addresses and default routes that lead nowhere.
 """
 
 import contextlib
@@ -9,6 +9,7 @@ import os
 import resource
 import signal
 import sys
+from ipaddress import ip_address
 from pathlib import Path
 from typing import NoReturn
 
@@ -49,6 +50,10 @@ _SETTINGS = (
     *("kernel/shmmax", "kernel/shmall", "kernel/shmmni", "kernel/sem"),
 )
 """Those that decide whether a service starts, and that a new namespace does not inherit."""
+_FAR_AWAY = (ip_address("203.0.113.1"), ip_address("2001:db8:ffff::1"))
+"""Addresses for documentation, to which only a default route leads."""
+_NO_NEIGHBOURS = {"mcast_solicit": "1", "retrans_time_ms": "10"}
+"""Nobody answers on these links: so a connection to another machine fails at once, not in 3 s."""
 _PLAIN = kernel.NO_SUID | kernel.NO_DEVICES | kernel.NO_EXEC
 
 
@@ -56,6 +61,10 @@ def enter(plan: Plan) -> None:
     """For process 1 of a new PID namespace: leave the host. Raises Cannot, OSError."""
     kernel.signal_at_parents_end(signal.SIGKILL)
     links, addresses = netlink.links(), [*netlink.addresses(4), *netlink.addresses(6)]
+    routes: dict[int, netlink.Route] = {}
+    for address in _FAR_AWAY:
+        with contextlib.suppress(OSError):
+            routes[address.version] = netlink.route_to(address)
     settings = {}
     for name in _SETTINGS:
         with contextlib.suppress(OSError):
@@ -73,6 +82,9 @@ def enter(plan: Plan) -> None:
     kernel.mount("cgroup2", plan.root / "sys/fs/cgroup", "cgroup2", _PLAIN)
     _mount_devices(plan)
     _copy_network(plan, links, addresses)
+    _copy_routes(routes, links, plan.root / "proc")
+    for path in filter(Path.exists, (plan.root / "proc" / name for name in _READ_ONLY)):
+        kernel.make_read_only(path)
     kernel.change_root(plan.root)
     kernel.mount("", "/", flags=kernel.RECURSIVE | kernel.SHARED)  # as systemd has it on a host
     if plan.systemd:
@@ -100,8 +112,6 @@ def _mount_proc(proc: Path, settings: dict[str, str]) -> None:
     for name, value in settings.items():
         with contextlib.suppress(OSError):
             (proc / "sys" / name).write_text(value)
-    for path in filter(Path.exists, (proc / name for name in _READ_ONLY)):
-        kernel.make_read_only(path)
 
 
 def _mount_devices(plan: Plan) -> None:
@@ -138,10 +148,25 @@ def _copy_network(plan: Plan, links: list[netlink.Link], addresses: list[netlink
     for link in filter(lambda link: link.up and not link.loopback, copied.values()):
         netlink.enable(inside[link.name])
         netlink.enable(inside[f"nowhere{link.index}"])
-    for one in own:
+    for one in filter(lambda one: one.link in copied, own):  # a link may be newer than `links`
         with contextlib.suppress(PermissionError):  # IPv6 is off for new interfaces
             flags = netlink.NO_DAD if one.address.version == 6 else 0
             netlink.add_address(netlink.Address(inside[copied[one.link].name], one.address, flags))
+
+
+def _copy_routes(routes: dict[int, netlink.Route], links: list[netlink.Link], proc: Path) -> None:
+    """Many services find their own address by the default route. `routes`: by IP version."""
+    inside = {one.name: one.index for one in netlink.links()}
+    names = {one.index: one.name for one in links if one.name in inside}
+    for version, route in routes.items():
+        if (name := names.get(route.link)) is None:
+            continue
+        own = {one.address.ip.packed for one in netlink.addresses(version)}
+        source = route.source if route.source in own else b""  # not a group's address
+        with contextlib.suppress(OSError):  # the sandbox is of use without the route, too
+            for setting, value in _NO_NEIGHBOURS.items():
+                (proc / f"sys/net/ipv{version}/neigh" / name / setting).write_text(value)
+            netlink.add_default_route(version, netlink.Route(inside[name], route.gateway, source))
 
 
 def _raise_limits() -> None:
