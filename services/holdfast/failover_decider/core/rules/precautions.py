@@ -29,6 +29,7 @@ from holdfast.probes import ProbeName
 from holdfast.rules import Rule
 from holdfast.structs import replace
 from holdfast.wire import SignalSummary
+from holdfast.wire.pulses import FAILED_REHEARSAL
 
 RULES = (Rule.HOST_FAILING, Rule.NOISY_NEIGHBOUR, Rule.NO_SOUND_HOST, Rule.PRECAUTION_TRIED)
 LASTS = 5.0
@@ -124,6 +125,11 @@ def _judge(state: State, view: GroupView, now: float) -> Verdict | _Later:
     choice = sound_host(state, view, found, now)
     if choice.target is None:
         text = f"{found.text[:400]}; no other host is better: {choice.reasons()}"[:1000]
+        if FAILED_REHEARSAL in text:
+            text = (
+                f"{text[:700]}. Correct that node and repeat `holdfast rehearse {view.group}`; "
+                f"`holdfast switchover {view.group}` moves the group anyway"
+            )
         return Refusal(Rule.NO_SOUND_HOST, _as_said_before(view, text), after, evidence)
     sound_since = state.nodes[choice.target].sound_since
     needed = min(_wait(state, view, found, one) for one in found.evidence)
