@@ -174,11 +174,15 @@ async def test_of_two_who_apply_at_once_one_is_told_of_the_other(
 
 
 async def test_a_place_that_was_away_gets_it_and_a_killed_service_still_has_it(
-    cluster: RunningCluster, ann: Operator
+    cluster: RunningCluster, ann: Operator, capsys: pytest.CaptureFixture[str]
 ) -> None:
     pid, owner = await pid_of_ledger(cluster), await _owner(cluster)
     await cluster.keep_streams_off("witness")
     await cluster.local.place("witness").stop()
+    rehearsed = ann.own.replace("[groups.ledger]\n", '[groups.ledger]\nrehearse_every = "7d"\n')
+    assert rehearsed != ann.own
+    assert await ann.applies(rehearsed) != 0, "the witness may be of a version without that key"
+    assert "witness does not answer" in capsys.readouterr().out
     typo = ann.own.replace("/healthz", "/healthy")
     assert typo != ann.own
     assert await ann.applies(typo + API.format(seconds=1004)) == 0

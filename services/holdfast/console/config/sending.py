@@ -98,6 +98,10 @@ async def _unusable(
     found = [f"{name}: {problem}" for name, reply in replies.items() for problem in reply.problems]
     if any("rehearse_" in one for one in found):
         found.append("the keys for rehearsals need 0.6.0 on every place: run `holdfast upgrade`")
+    if first_key:
+        cure = "the keys for rehearsals need 0.6.0 on every place; add them when it is back"
+        silent = [name for name in new.places() if name in old.places() and name not in replies]
+        found += [f"{name} does not answer, so its version is not known: {cure}" for name in silent]
     return found
 
 

@@ -6,7 +6,6 @@ last, because a group that no standby can rehearse would only be overdue.
 
 import asyncio
 
-from holdfast.client.configurations import ask_places
 from holdfast.console import rehearsing
 from holdfast.console.config.sending import send
 from holdfast.console.protect.takeover import Takeover
@@ -52,13 +51,9 @@ async def _on(takeover: Takeover, node: str) -> str:
 
 
 async def _schedule(takeover: Takeover) -> bool:
-    """`send` refuses the key if a place of an earlier version answers. A silent one may be, too."""
+    """`send` refuses the key while a place is of an earlier version, or may be."""
     bus, console, new = takeover.bus, takeover.console, takeover.scheduled(EVERY)
-    places = new.cluster.places()
     try:
-        if silent := {*places} - {*await ask_places(bus, places)}:
-            console.print(f"{', '.join(sorted(silent))} did not answer")
-            return False
         reason = f"protect {takeover.group}, rehearse it every {EVERY}"
         return await send(bus, takeover.where, new, await takeover.in_use(), reason, console)
     except HoldfastError as error:
