@@ -239,7 +239,7 @@ async def test_a_failure_shows_the_log_of_the_container_that_failed(engine, stan
 
 
 async def test_a_service_that_fails_while_the_next_one_starts_is_noticed(engine, standby):
-    service(engine, "db", "sleep 1.5; exit 5")
+    service(engine, "db", "sleep 0.7; exit 5")
     slow = {"Healthcheck": {"Test": ["CMD", "sleep", "2"]}, "depends_on": "db:service_started"}
     service(engine, "web", "exec sleep 100", **slow)
     result = await rehearse(engine, standby, resource(engine, compose="/srv/shop/compose.yaml"))
