@@ -44,17 +44,25 @@ def unless_gone() -> Iterator[None]:
             raise
 
 
-def opened(link: Path, listed: Container[int] = ()) -> Opened | None:
+def read(path: str) -> str:
+    """A file of /proc. A search reads thousands, and pathlib would triple its time."""
+    with open(path, "rb", buffering=0) as file:
+        return os.fsdecode(file.read())
+
+
+def opened(link: Path | str, listed: Container[int] = ()) -> Opened | None:
     """What a link of /proc leads to, unless the id of its mount is listed. Raises OSError."""
     with unless_gone():
         if not os.readlink(link).startswith("/"):  # a socket or a pipe
             return None
         fd = os.open(link, os.O_PATH | os.O_CLOEXEC)
         try:
-            mount = int(field(Path(f"/proc/self/fdinfo/{fd}").read_text(), "mnt_id"))
+            mount = int(field(read(f"/proc/self/fdinfo/{fd}"), "mnt_id"))
+            if mount in listed:
+                return None
             about = ctypes.create_string_buffer(_STATX_SIZE)
             # Not fstat, which waits for a server that hangs.
-            if mount not in listed and not _LIBC.statx(fd, b"", _OF_FD_CACHED, _ASK_INODE, about):
+            if not _LIBC.statx(fd, b"", _OF_FD_CACHED, _ASK_INODE, about):
                 major, minor = struct.unpack_from("=II", about, _STATX_DEVICE)
                 (inode,) = struct.unpack_from("=Q", about, _STATX_INODE)
                 return Opened(mount, f"{major}:{minor}", inode)

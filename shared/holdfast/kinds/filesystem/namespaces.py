@@ -121,7 +121,7 @@ def _open_namespaces(pid: int) -> Iterator[tuple[str, str]]:
                 if name.startswith("mnt:["):
                     yield name, link
                 # So reads one that was opened by a file to which it is no longer bound.
-                elif name == "/" and (file := opened(Path(link))) and file.device == device:
+                elif name == "/" and (file := opened(link)) and file.device == device:
                     yield f"mnt:[{file.inode}]", link
 
 

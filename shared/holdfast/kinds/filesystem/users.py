@@ -75,23 +75,23 @@ class Search:
     def _uses(self, pid: int) -> Iterator[str]:
         first = ""
         for entry in namespaces.threads(pid):
-            thread = Path("/proc", entry)
+            thread = f"/proc/{entry}"
             with unless_gone():
                 if not _shares(first, entry, _KCMP_FS):
                     for link, how in _LINKS.items():
-                        if self._is_on(thread / link):
-                            yield f"{how} {os.readlink(thread / link)}"
+                        if self._is_on(path := f"{thread}/{link}"):
+                            yield f"{how} {os.readlink(path)}"
                 if not _shares(first, entry, _KCMP_FILES):
-                    for number in os.listdir(thread / "fd"):
+                    for number in os.listdir(f"{thread}/fd"):
                         with unless_gone():
                             yield from self._by_descriptor(pid, thread, number)
-                if not first and os.readlink(thread / "root"):  # a thread that has ended has none
+                if not first and os.readlink(f"{thread}/root"):  # an ended thread has none
                     first = entry
                     yield from self._by_memory(thread)
 
-    def _by_descriptor(self, pid: int, thread: Path, number: str) -> Iterator[str]:
-        name = os.readlink(thread / "fd" / number)
-        if name in self._nodes or self._is_on(thread / "fd" / number):
+    def _by_descriptor(self, pid: int, thread: str, number: str) -> Iterator[str]:
+        name = os.readlink(descriptor := f"{thread}/fd/{number}")
+        if name in self._nodes or (name.startswith("/") and self._is_on(descriptor)):
             yield f"has {name} open"
         elif name == _RING:
             for path in files.registered(_about(thread, number)):
@@ -105,27 +105,29 @@ class Search:
                 uses = [how.format(os.readlink(link)) for how, link in links if self._is_on(link)]
             yield from uses
 
-    def _by_memory(self, thread: Path) -> Iterator[str]:
-        seen = set[str]()
-        for line in (thread / "maps").read_text(errors="surrogateescape").split("\n"):
+    def _by_memory(self, thread: str) -> Iterator[str]:
+        seen, maps = set[str](), files.read(f"{thread}/maps")
+        if not any(f" {number} " in maps for number in self._numbers):
+            return
+        for line in maps.split("\n"):
             fields = line.split(maxsplit=5)
             if len(fields) == 6 and fields[3] in self._numbers and fields[5] not in seen:
                 seen.add(path := fields[5])
                 span = "-".join(f"{int(one, 16):x}" for one in fields[0].split("-"))
                 # In a user namespace even root may not follow these links.
-                told = files.opened(link := thread / "map_files" / span) is not None
+                told = files.opened(link := f"{thread}/map_files/{span}") is not None
                 if self._is_on(link) if told else self._is_named(thread, path):
                     yield f"has {path} in its memory"
 
-    def _is_on(self, link: Path) -> bool:
+    def _is_on(self, link: Path | str) -> bool:
         if (file := files.opened(link, self._others)) is None:
             return False
         # The id may be a new mount's by now. Only the files of a disk surely have its number.
         device = self._ids.get(file.mount, "")
         return device == file.device or device.startswith("0:") or self._detached(file)
 
-    def _is_named(self, thread: Path, path: str) -> bool:
-        holder = mounts.holding(self._tables.get(os.readlink(thread / "ns/mnt"), ()), path)
+    def _is_named(self, thread: str, path: str) -> bool:
+        holder = mounts.holding(self._tables.get(os.readlink(f"{thread}/ns/mnt"), ()), path)
         return holder is not None and holder.id in self._ids
 
 
@@ -145,11 +147,11 @@ def suspects() -> list[User]:
     """The processes that hold files or file systems which the kernel does not name."""
 
     def hidden(pid: int) -> str:
-        process = Path("/proc", str(pid))
+        process = f"/proc/{pid}"
         with unless_gone():
-            for number in os.listdir(process / "fd"):
+            for number in os.listdir(f"{process}/fd"):
                 with unless_gone():
-                    name, about = os.readlink(process / "fd" / number), _about(process, number)
+                    name, about = os.readlink(f"{process}/fd/{number}"), _about(process, number)
                     if name == _CONTEXT:
                         return "is mounting something"
                     if any(not one.startswith("/") for one in files.registered(about)):
@@ -181,8 +183,8 @@ def spare(name: str, command: list[str]) -> bool:
     return bool(_NEVER.fullmatch(name)) or any(_OURS.fullmatch(word) for word in command[:5])
 
 
-def _about(process: Path, number: str) -> str:
-    return (process / "fdinfo" / number).read_text(errors="surrogateescape")
+def _about(process: str, number: str) -> str:
+    return files.read(f"{process}/fdinfo/{number}")
 
 
 def _shares(first: str, thread: str, what: int) -> bool:
