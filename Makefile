@@ -5,16 +5,16 @@ PYTHON ?= $(shell /usr/bin/python3 -c 'import ensurepip, tomllib; print("/usr/bi
 VENV := .venv
 BIN := $(VENV)/bin
 STAMP := $(VENV)/.installed
-# pip compiles what it installs, but not an editable project. Without bytecode every start of a service
-# compiles some hundred files, while its lease runs out.
+# Without bytecode every start of a service compiles some hundred files, while its lease runs out.
 unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: demo compose-demo test collected quick test-loaded test-newest test-oldest constraints check soak-part lab-part models-part chaos-part operator-part trust web soak-all compose-part compose chaos drills fencing network network-soak volumes postgres causes causes-part lab lab-all year year-part apps apps-part traces simulation simulate crash crash-replay soak model bench generate docs docs-serve clean
 
+# pip would compile on one processor, and not the editable project.
 $(STAMP): pyproject.toml constraints.txt
 	$(PYTHON) -m venv --clear $(VENV)
-	$(BIN)/pip install --quiet --disable-pip-version-check --constraint constraints.txt -e '.[dev]'
-	$(BIN)/python -m compileall -q services shared
+	$(BIN)/pip install --quiet --disable-pip-version-check --no-compile --constraint constraints.txt -e '.[dev]'
+	$(BIN)/python -m compileall -q -j0 $(VENV)/lib services shared
 	touch $@
 
 # A newer tested set: the newest versions that pyproject.toml allows. Test it before you keep it.
