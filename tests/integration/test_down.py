@@ -19,30 +19,22 @@ from tests.integration.test_up import DEADLINE, cluster_file, session_members, u
 from tests.support.waiting import gone
 
 
-async def test_a_service_that_says_restarting_is_useless_is_reported(tmp_path: Path) -> None:
-    reports: list[str] = []
-    state = tmp_path / "state"
+async def test_up_reports_what_gives_up_and_down_ends_what_outlives_it(tmp_path: Path) -> None:
+    config, state = cluster_file(tmp_path), tmp_path / "state"
     folder = state / "places" / "alpha" / "monitor"
     folder.mkdir(parents=True)
     with (folder / "lock").open("w") as held:
         fcntl.flock(held, fcntl.LOCK_EX)
-        async with LocalCluster(cluster_file(tmp_path), state, on_report=reports.append) as cluster:
-            await until(
-                lambda: any("alpha: monitor is not restarted" in line for line in reports),
-                "the report",
-            )
-            told = cluster.place("alpha").services()["monitor"]
-            assert told.gave_up
-            assert told.pid == 0
+        up = await holdfast("up", "-c", str(config), "-s", str(state))
+        assert up.stdout is not None
+        awaited = {b"running;", b"alpha: monitor is not restarted"}
+        async with asyncio.timeout(DEADLINE):
+            while awaited:
+                assert (line := await up.stdout.readline()), f"up ended without {awaited}"
+                awaited = {words for words in awaited if words not in line}
+    told = LocalCluster.of(state).place("alpha").services()["monitor"]
+    assert (told.gave_up, told.pid) == (True, 0)
 
-
-async def test_places_outlive_a_killed_up_and_down_ends_them(tmp_path: Path) -> None:
-    config, state = cluster_file(tmp_path), tmp_path / "state"
-    up = await holdfast("up", "-c", str(config), "-s", str(state))
-    assert up.stdout is not None
-    async with asyncio.timeout(DEADLINE):
-        while b"running;" not in (line := await up.stdout.readline()):
-            assert line, "up ended early"
     os.kill(up.pid, signal.SIGKILL)
     await up.communicate()
     cluster = LocalCluster.of(state)
@@ -83,16 +75,9 @@ async def test_down_ends_the_up_that_waits_and_all_that_left_the_session(tmp_pat
     assert up.returncode == 0
     assert b"stopped by `holdfast down`" in said
     assert away.stat().st_size == written
-    again = await holdfast("up", "-c", str(config), "-s", str(state))
-    await until((state / "cluster.json").exists, "the next one starts")
-    down = await holdfast("down", "-s", str(state))
-    _, told = await down.communicate()
-    assert down.returncode == 0, told
-    await again.communicate()
 
-
-async def test_down_also_stops_the_places_that_are_being_started(tmp_path: Path) -> None:
-    cluster = LocalCluster(cluster_file(tmp_path), tmp_path / "state")
+    # The next one can start, and `down` also stops the places that are being started.
+    cluster = LocalCluster(config, state)
     starting = asyncio.create_task(cluster.start())
     try:
         await until((cluster.state / "cluster.json").exists, "the start has begun")
