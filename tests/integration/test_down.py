@@ -30,7 +30,8 @@ async def test_up_reports_what_gives_up_and_down_ends_what_outlives_it(tmp_path:
         awaited = {b"running;", b"alpha: monitor is not restarted"}
         async with asyncio.timeout(DEADLINE):
             while awaited:
-                assert (line := await up.stdout.readline()), f"up ended without {awaited}"
+                line = await up.stdout.readline()
+                assert line, f"up ended without {awaited}"
                 awaited = {words for words in awaited if words not in line}
     told = LocalCluster.of(state).place("alpha").services()["monitor"]
     assert (told.gave_up, told.pid) == (True, 0)
@@ -78,6 +79,7 @@ async def test_down_ends_the_up_that_waits_and_all_that_left_the_session(tmp_pat
 
     # The next one can start, and `down` also stops the places that are being started.
     cluster = LocalCluster(config, state)
+    assert not (state / "cluster.json").exists()
     starting = asyncio.create_task(cluster.start())
     try:
         await until((cluster.state / "cluster.json").exists, "the start has begun")
