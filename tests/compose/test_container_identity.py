@@ -251,3 +251,11 @@ async def test_a_service_that_keeps_failing_fails_the_start_with_its_log(engine,
         async with asyncio.timeout(20):
             await shop.start(action("start", timeout=5))
     await shop.stop(action("stop"))
+
+
+async def test_the_arguments_of_a_health_check_keep_their_spaces(engine):
+    check = ["sh", "-c", 'test "$0/$1" = "a  b/"', "a  b", ""]
+    ours = shell(engine, name="spaces", health=check, network="none")
+    async with asyncio.timeout(30):
+        await ours.start(action("start"))
+    await ours.stop(action("stop"))

@@ -3,6 +3,7 @@
 import asyncio
 import contextlib
 import re
+import shlex
 from collections.abc import AsyncIterator
 from contextlib import asynccontextmanager
 from pathlib import Path
@@ -109,6 +110,11 @@ class Engine:
 
     async def create(self, name: str, body: dict[str, Any]) -> None:
         """Make a container; nothing runs yet. It may take as long as the caller has time."""
+        check = body.get("Healthcheck") or {}
+        form, *words = check.get("Test") or [""]
+        # podman splits the arguments again at each space (its issue 26519).
+        if form == "CMD" and " ".join(words).split() != words and await self.is_podman():
+            body = {**body, "Healthcheck": {**check, "Test": ["CMD-SHELL", shlex.join(words)]}}
         await call(self.socket, "POST", f"/containers/create?{urlencode({'name': name})}", body)
 
     async def start(self, one: str) -> None:
