@@ -185,7 +185,7 @@ async def test_a_place_that_was_away_gets_it_and_a_killed_service_still_has_it(
     assert "witness does not answer" in capsys.readouterr().out
     typo = ann.own.replace("/healthz", "/healthy")
     assert typo != ann.own
-    assert await ann.applies(typo + API.format(seconds=1004)) == 0
+    assert await ann.applies(typo) == 0
     number = (await configurations.fetch(cluster.operator)).number
     home = Home(state=cluster.local.place("witness").state, secrets=Path())
     kept = home.read()

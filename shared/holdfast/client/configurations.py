@@ -99,7 +99,7 @@ async def fetch_operators(bus: Bus) -> Operators | None:
 
 
 async def _request(bus: Bus, request: ConfigurationRequest) -> ConfigurationReply | Refused:
-    """Asked again while nobody answers: it changes nothing. Raises Unreachable."""
+    """Asked again while nobody can answer yet: it changes nothing. Raises Unreachable."""
     deadline, subject = monotonic() + ANSWERED_WITHIN, subjects.admin("decider")
     while True:
         try:
@@ -109,9 +109,10 @@ async def _request(bus: Bus, request: ConfigurationRequest) -> ConfigurationRepl
         except BusError as error:
             if monotonic() >= deadline:
                 raise _unanswered(error) from error
-            await asyncio.sleep(PAUSE)
         else:
-            return reply
+            if not (isinstance(reply, Refused) and reply.transient and monotonic() < deadline):
+                return reply
+        await asyncio.sleep(PAUSE)
 
 
 async def newest(bus: Bus, own: ClusterFile, applied: int) -> ClusterFile:

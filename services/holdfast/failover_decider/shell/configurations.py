@@ -172,7 +172,7 @@ class Configurations:
         self._follow_keys()
         unsettled = await self._unsettled()
         if unsettled and not self.problem:
-            return Refused(reason=unsettled)
+            return Refused(reason=unsettled, transient=True)
         history = [without_text(one) for _, one in sorted(self._known.items(), reverse=True)]
         # If the bucket was lost, a node may use one that this place has never seen.
         in_use = [
