@@ -76,10 +76,17 @@ async def test_down_ends_the_up_that_waits_and_all_that_left_the_session(tmp_pat
     assert up.returncode == 0
     assert b"stopped by `holdfast down`" in said
     assert away.stat().st_size == written
-
-    # The next one can start, and `down` also stops the places that are being started.
-    cluster = LocalCluster(config, state)
     assert not (state / "cluster.json").exists()
+    again = await holdfast("up", "-c", str(config), "-s", str(state))
+    await until((state / "cluster.json").exists, "the next one starts")
+    down = await holdfast("down", "-s", str(state))
+    _, told = await down.communicate()
+    assert down.returncode == 0, told
+    await again.communicate()
+
+
+async def test_down_also_stops_the_places_that_are_being_started(tmp_path: Path) -> None:
+    cluster = LocalCluster(cluster_file(tmp_path), tmp_path / "state")
     starting = asyncio.create_task(cluster.start())
     try:
         await until((cluster.state / "cluster.json").exists, "the start has begun")
