@@ -12,8 +12,8 @@ from holdfast.client.leader import read_status, status_where
 from holdfast.client.terminal import Console
 from holdfast.client.volume_view import restores, size
 from holdfast.clock import monotonic
-from holdfast.config.model import ClusterFile
-from holdfast.config.volume_check import copied, volumes_of
+from holdfast.config.model import ClusterFile, VolumeResource
+from holdfast.config.volume_check import copied
 from holdfast.errors import HoldfastError
 from holdfast.wire import StatusReply
 from holdfast.wire.volumes import AcceptLoss, MemberPulse, VolumeAnswer, VolumeRequest, VolumeStatus
@@ -105,7 +105,7 @@ async def accept_loss_on(bus: Bus, cluster: ClusterFile, group: str, node: str |
     if node is None:
         raise NotThere("no node is named", place="--accept-loss", cure="add `--on NODE`")
     console = Console(highlight=False, soft_wrap=True, stderr=True)
-    for name in (one for one in volumes_of(cluster, group) if one in copied(cluster)):
+    for name in volumes_of(cluster, group):
         statuses = [one for one in (await read_status(bus)).volumes if one.pulse.volume == name]
         mine = next((one for one in statuses if one.node == node), None)
         if mine is not None and mine.pulse.standing == "in_sync":
@@ -124,6 +124,16 @@ async def accept_loss_on(bus: Bus, cluster: ClusterFile, group: str, node: str |
             console.print("[bold red]the leader did not learn of it in time[/]; try again")
             return False
     return True
+
+
+def volumes_of(cluster: ClusterFile, group: str) -> list[str]:
+    """The group's volumes that have a copy on each node."""
+    resources = cluster.groups[group].resources if group in cluster.groups else {}
+    return [
+        resource.volume
+        for resource in resources.values()
+        if isinstance(resource, VolumeResource) and resource.volume in copied(cluster)
+    ]
 
 
 def _stated(statuses: list[VolumeStatus], node: str) -> str:

@@ -16,9 +16,8 @@ from holdfast.client.groups import UNDER_WAY_WITHIN, Outcome, request_and_wait
 from holdfast.client.leader import status_where
 from holdfast.client.terminal import Console
 from holdfast.client.volume_view import switchover_warnings
-from holdfast.client.volumes import accept_loss_on
+from holdfast.client.volumes import accept_loss_on, volumes_of
 from holdfast.config import ClusterFile
-from holdfast.config.volume_check import volumes_of
 from holdfast.errors import HoldfastError
 from holdfast.kinds.adoptable import stays_behind
 from holdfast.structs import replace
