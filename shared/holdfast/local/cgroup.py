@@ -103,7 +103,7 @@ class Cgroup:
     def remove(self) -> None:
         """Leave nothing of it, nor of the folder it lies in, if nobody is there."""
         if self.path.parent.name.startswith(_PREFIX):
-            _remove_empty(self.path.parent)
+            remove_empty(self.path.parent)
 
     def _all(self) -> Iterator[Path]:
         for folder, _, _ in os.walk(self.path, onerror=_raise_unless_absent):
@@ -154,10 +154,11 @@ def sweep() -> None:
     """Remove what owners who were killed left empty. Who is about to enter one makes it again."""
     for parent in _parents():
         for folder in parent.glob(f"{_PREFIX}{'[0-9a-f]' * _HEX}"):
-            _remove_empty(folder)
+            remove_empty(folder)
 
 
-def _remove_empty(folder: Path) -> None:
+def remove_empty(folder: Path) -> None:
+    """Remove each group at or below a folder that nobody is in."""
     for path, _, _ in os.walk(folder, topdown=False):
         with contextlib.suppress(OSError):
             os.rmdir(path)

@@ -124,7 +124,5 @@ def _kill_each(group: Cgroup) -> None:
 
 
 def _removed(path: Path) -> bool:
-    for folder, _, _ in os.walk(path, topdown=False):
-        with contextlib.suppress(OSError):
-            os.rmdir(folder)
+    cgroup.remove_empty(path)
     return not path.exists()
