@@ -45,7 +45,7 @@ def unless_gone() -> Iterator[None]:
 
 
 def read(path: str) -> str:
-    """A file of /proc. A search reads thousands, and pathlib would triple its time."""
+    """A file of /proc. A search reads thousands, and pathlib is slow at that."""
     with open(path, "rb", buffering=0) as file:
         return os.fsdecode(file.read())
 
