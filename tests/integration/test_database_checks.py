@@ -198,11 +198,9 @@ async def test_a_redis_in_a_long_script_is_slowed_by_its_own_load(tmp_path):
         endless_script(check),
     ):
         async with observed(process.pid, [check]) as seen:
-            found = await until_failed(seen)
+            finding, failure = await until_failed(seen)
         recheck, _ = looking(ProcessResource(command=["x"], checks=[check]))
         assert not await recheck.confirms("it", 1, failed("redis-1"))
-    # On a busy machine the script also waits for the processor, which is rightly reported.
-    finding, failure = (one for one in found if one.subject.probe != "neighbour-cpu")
     assert (finding.subject.probe, finding.state) == ("own-load", Health.DEGRADED)
     assert "BUSY" in finding.reason
     assert (failure.subject.probe, failure.slow) == ("redis-1", True)

@@ -39,6 +39,10 @@ async def observed(pid: int, checks=(), cgroups=(), after=False):
 
 
 async def until_failed(seen):
-    """What was not ok, up to the first failure."""
+    """What was not ok, up to the first failure. Probes repeat what they see, and the monitor
+    signals only the changes: so each probe's state counts once."""
     await until(lambda: any(one.state is Health.FAILED for one in seen))
-    return [one for one in seen if one.state is not Health.OK]
+    first = {}
+    for one in seen:
+        first.setdefault((one.subject, one.state), one)
+    return [one for one in first.values() if one.state is not Health.OK]
