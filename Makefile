@@ -10,11 +10,13 @@ unexport PYTHONDONTWRITEBYTECODE
 
 .PHONY: demo compose-demo test collected quick test-loaded test-newest test-oldest constraints check soak-part lab-part models-part chaos-part operator-part trust web soak-all compose-part compose chaos drills fencing network network-soak volumes postgres causes causes-part lab lab-all year year-part apps apps-part traces simulation simulate crash crash-replay soak model bench generate docs docs-serve clean
 
-# pip would compile on one processor, and not the editable project.
+# The pip of Debian 12 takes twice as long as a recent one. Either would compile on one processor,
+# and not the editable project. Large packages that no service imports are left uncompiled.
 $(STAMP): pyproject.toml constraints.txt
 	$(PYTHON) -m venv --clear $(VENV)
+	$(BIN)/pip install --quiet --disable-pip-version-check --no-compile pip==26.3.1
 	$(BIN)/pip install --quiet --disable-pip-version-check --no-compile --constraint constraints.txt -e '.[dev]'
-	$(BIN)/python -m compileall -q -j0 $(VENV)/lib services shared
+	$(BIN)/python -m compileall -q -j0 -x '/(mypyc?|pip|setuptools|selenium|trio|lexers)/' $(VENV)/lib services shared
 	touch $@
 
 # A newer tested set: the newest versions that pyproject.toml allows. Test it before you keep it.
