@@ -13,7 +13,15 @@ from pathlib import Path
 import pytest
 
 from holdfast.config.model import CommandResource, ProcessResource
-from holdfast.kinds.filesystem import holders, mounting, notes, remains, renewing, unmounting
+from holdfast.kinds.filesystem import (
+    holders,
+    mounting,
+    namespaces,
+    notes,
+    remains,
+    renewing,
+    unmounting,
+)
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.filesystem.task import Problem, Task
 from holdfast.local import block_device, mounts
@@ -278,7 +286,10 @@ def test_a_loop_device_on_it_is_detached(task, tmp_path, how, predicted):
         if "lazy" in how:
             run("umount", "--lazy", task.mountpoint)
         released(task, tmp_path)
-        assert other.poll() == (-signal.SIGTERM if how in ("open", "mounted") else None)
+        if how in ("open", "mounted"):
+            assert other.wait(10) == -signal.SIGTERM
+        else:
+            assert other.poll() is None
 
 
 @pytest.mark.parametrize("layer", ["lower", "upper"])
@@ -317,6 +328,37 @@ def test_a_frozen_file_system_is_named_and_thawed(task, tmp_path, predicted):
         subprocess.run(["fsfreeze", "--unfreeze", task.mountpoint], capture_output=True)
 
 
+def test_the_search_of_another_stop_is_no_user(task):
+    search = (left := remains.find(task)).search(left.placed)
+    script = "import sys, holdfast.kinds.filesystem.files as files; print(flush=True)\n"
+    script += "while files.opened(sys.argv[1]): pass"
+    with user(task.mountpoint) as real:
+        command = [sys.executable, "-c", script, f"/proc/{real.pid}/cwd"]
+        with subprocess.Popen(command, stdout=subprocess.PIPE) as other:
+            assert other.stdout.readline()
+            found = {one.pid for _ in range(30) for one in search.users([real.pid, other.pid])}
+            other.kill()
+    assert (found, other.returncode) == ({real.pid}, -signal.SIGKILL)
+
+
+def test_a_copy_whose_namespace_ends_is_not_blamed(task, sshd, monkeypatch):
+    unmount = namespaces.unmount
+    with (
+        holding("mapped", task.mountpoint, sshd) as spared,
+        user("/", "unshare", "--mount") as brief,
+    ):
+
+        def after_its_end(*arguments):
+            brief.kill()
+            brief.wait(10)
+            return unmount(*arguments)
+
+        monkeypatch.setattr(namespaces, "unmount", after_its_end)
+        with pytest.raises(Problem, match=rf"sshd \({spared.pid}: "):
+            unmounting.stop(replace(task, stop_timeout=0.0))
+        assert brief.returncode == -signal.SIGKILL
+
+
 def test_a_second_mount_and_a_cover_of_its_parent_are_named(task, tmp_path, predicted):
     (tmp_path / "other").mkdir()
     run("mount", task.device, tmp_path / "other")
@@ -331,6 +373,7 @@ def test_a_second_mount_and_a_cover_of_its_parent_are_named(task, tmp_path, pred
 def owner(tmp_path, monkeypatch):
     """Makes the readiness of a running group with a file system, and resources after it."""
     monkeypatch.setattr(ability, "WITHIN", 60.0)
+    monkeypatch.setattr("holdfast.recovery.shell.readiness.holders.WITHIN", 60.0)
 
     def make(processes=lambda _: ([], []), **later):
         plan = test_ability.plan(files=it.config, **later)

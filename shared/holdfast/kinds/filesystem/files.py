@@ -14,10 +14,11 @@ from pathlib import Path
 
 from holdfast.local import pidfds
 
-_LIBC = ctypes.CDLL(None)
+_LIBC = ctypes.CDLL(None, use_errno=True)
 _STATX_SIZE, _STATX_INODE, _STATX_DEVICE = 256, 32, 136
-_ASK_INODE = 0x100
-_OF_FD_CACHED = 0x1000 | 0x4000  # AT_EMPTY_PATH, AT_STATX_DONT_SYNC
+_ASK_INODE, _ASK_MOUNT = 0x100, 0x1000
+_CWD, _FOLLOW = -100, 0x400  # AT_FDCWD, AT_SYMLINK_FOLLOW
+_CACHED = 0x800 | 0x4000  # AT_NO_AUTOMOUNT, AT_STATX_DONT_SYNC
 _SIOCUNIXFILE, _SO_PEEK_OFF = 0x89E0, 42
 _MOST_SENT = 253
 """Descriptors in one message."""
@@ -55,20 +56,36 @@ def opened(link: Path | str, listed: Container[int] = ()) -> Opened | None:
     with unless_gone():
         if not os.readlink(link).startswith("/"):  # a socket or a pipe
             return None
-        fd = os.open(link, os.O_PATH | os.O_CLOEXEC)
-        try:
-            mount = int(field(read(f"/proc/self/fdinfo/{fd}"), "mnt_id"))
-            if mount in listed:
-                return None
-            about = ctypes.create_string_buffer(_STATX_SIZE)
-            # Not fstat, which waits for a server that hangs.
-            if not _LIBC.statx(fd, b"", _OF_FD_CACHED, _ASK_INODE, about):
-                major, minor = struct.unpack_from("=II", about, _STATX_DEVICE)
-                (inode,) = struct.unpack_from("=Q", about, _STATX_INODE)
-                return Opened(mount, f"{major}:{minor}", inode)
-        finally:
-            os.close(fd)
+        # Without a descriptor: another stop would take this process for a user, and end it.
+        path, about = os.fsencode(link), ctypes.create_string_buffer(_STATX_SIZE)
+        if _mount_by_handle(path) in listed:
+            return None
+        # Not stat, which waits for a server that hangs.
+        if _LIBC.statx(_CWD, path, _CACHED, _ASK_INODE | _ASK_MOUNT, about):
+            raise OSError(code := ctypes.get_errno(), os.strerror(code), link)
+        (answered,) = struct.unpack_from("=I", about)
+        (inode,) = struct.unpack_from("=Q", about, _STATX_INODE)
+        major, minor, mount = struct.unpack_from("=IIQ", about, _STATX_DEVICE)
+        if not answered & _ASK_MOUNT:  # before Linux 5.8
+            mount = _mount_by_descriptor(path)
+        return None if mount in listed else Opened(mount, f"{major}:{minor}", inode)
     return None
+
+
+def _mount_by_handle(path: bytes) -> int:
+    """The id of a file's mount; -1 if its file system has no handles. Unlike statx, this waits
+    for no lock of a cluster file system. The call fails for lack of room, but gives the id."""
+    handle, mount = (ctypes.c_uint * 2)(), ctypes.c_int(-1)
+    _LIBC.name_to_handle_at(_CWD, path, handle, ctypes.byref(mount), _FOLLOW)
+    return mount.value
+
+
+def _mount_by_descriptor(path: bytes) -> int:
+    fd = os.open(path, os.O_PATH | os.O_CLOEXEC)
+    try:
+        return int(field(read(f"/proc/self/fdinfo/{fd}"), "mnt_id"))
+    finally:
+        os.close(fd)
 
 
 def field(about: str, name: str) -> str:

@@ -74,16 +74,19 @@ class _Ending:
 
     def unmount(self, *, thorough: bool = False) -> Remains:
         """Take it out of the table of every namespace; what is left. Raises Problem: in use."""
-        first = set[tuple[str, int]]()
+        first, overdue = set[tuple[str, int]](), dict[tuple[str, int], str]()
         while (left := remains.find(self._task, thorough=thorough)).placed:
+            for one in left.placed:  # a copy that has ended with its namespace is no reason
+                if _key(one) in overdue:
+                    raise Problem(overdue[_key(one)])
             first = first or set(map(_key, left.placed))
             free = [one for one in left.placed if _key(one) not in self._locked]
             # New namespaces make new copies for as long as the host has the mount.
             free.sort(key=lambda one: one.foreign and _key(one) not in first)
             why = self._release(free[0], left) if free else self._leave_namespace(left)
             if why and time.monotonic() >= self._until:
-                raise Problem(why)
-            if why:
+                overdue[_key((free or left.placed)[0])] = why
+            elif why:
                 time.sleep(TRY_AGAIN)
         self._renew()  # the copies of a file system without a disk are no longer found
         return left
