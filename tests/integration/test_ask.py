@@ -17,6 +17,7 @@ from holdfast.structs import replace
 from holdfast.wire import AdminRequest, Begun, Refused, ScheduleRequest, StatusReply, StatusRequest
 from holdfast.wire.message import Challenge
 from tests.support.buses import ungated
+from tests.support.waiting import until
 
 BUSY = Refused(reason="another change is being stored", transient=True)
 FINAL = Refused(reason="there is no such group")
@@ -63,6 +64,7 @@ async def test_a_change_waits_for_the_new_leader_and_is_sent_once_if_it(
     request = ScheduleRequest(group="web", at=None, target=None, operator="ann")
     with contextlib.nullcontext() if reply else pytest.raises(Unreachable, match="is unknown"):
         assert await ask_with_retries(bus, request, 60.0) == reply
+    await until(lambda: bool(changes))
     assert changes == [[]]
 
 

@@ -299,12 +299,12 @@ async def test_a_run_that_was_overtaken_is_killed_before_its_deed(
 
 
 def exits(pid: int) -> bool:
-    """Whether a process runs no more: it closes its pipes before it becomes a zombie."""
+    """Whether a process runs no more: one that is killed may still wait for a processor."""
     try:
-        flags = Path(f"/proc/{pid}/stat").read_text().rpartition(")")[2].split()[6]
+        pending = Path(f"/proc/{pid}/status").read_text().partition("ShdPnd:")[2].split()[0]
     except (FileNotFoundError, ProcessLookupError):
         return True
-    return bool(int(flags) & 0x4)  # PF_EXITING
+    return bool(int(pending, 16) & 0x100) or gone(pid)  # SIGKILL
 
 
 async def test_there_is_one_run_per_target_at_a_time(tmp_path: Path) -> None:

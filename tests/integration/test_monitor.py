@@ -16,6 +16,7 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
 from holdfast.events import decode_data
 from holdfast.events.system import MessageRejected
+from holdfast.local.stopping import end
 from holdfast.outbox.spool import SLOT_BYTES, Cursor
 from holdfast.wire import MonitorPulse, RecoveryPulse, WatchedResource
 from tests.support import signals
@@ -115,8 +116,18 @@ async def test_the_silence_of_a_peer(host: Monitored) -> None:
     shown = await host.shows("pulse", "failed")
     assert (shown.entity, shown.node, shown.layer) == ("node/beta", "beta", "network")
     assert shown.reason.startswith("no pulse for ")
-    await host.bus.publish(subjects.pulse("beta"), pulse)
-    event, data = await host.signal("pulse", "ok")
+
+    async def beat() -> None:
+        while True:  # a monitor that stood still disregards what it heard before
+            await host.bus.publish(subjects.pulse("beta"), pulse)
+            await asyncio.sleep(0.2)
+
+    beating = asyncio.create_task(beat())
+    try:
+        await host.signal("pulse", "ok")
+    finally:
+        await end(beating)
+    event, data = host.signals("pulse", "ok")[0]
     assert event.correlationid == shown.incident
     assert data.observer == "alpha"
 

@@ -273,7 +273,8 @@ async def test_a_stubborn_workload_dies_before_the_lease_does(
         await made.done("start", 1, "a")
         await until(lambda: len(workloads(tmp_path)) >= 3)
         made.voters.silent = {"beta", "witness"}
-        promised = made.voters.states["witness"].promised_until["node/alpha"]
+        states = [made.voters.states[name] for name in made.voters.silent]
+        promised = max(one.promised_until["node/alpha"] for one in states)  # a takeover needs both
         await until(lambda: workloads(tmp_path) == [], within=PATIENCE, what="the kill")
         assert clock.monotonic() < promised
         stopped = decode_data(await made.event(ResourceStopped))

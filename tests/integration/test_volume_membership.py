@@ -113,8 +113,10 @@ async def test_a_copy_that_was_added_again_is_not_taken_in_by_an_earlier_questio
 
 
 async def test_a_collector_sees_how_each_member_stands(
-    two: tuple[Host, Host], collector: Collector
+    two: tuple[Host, Host], collector: Collector, monkeypatch
 ) -> None:
+    monkeypatch.setattr("holdfast.telemetry.otlp.SHUTDOWN_WITHIN", 60.0)
+    monkeypatch.setattr("holdfast.telemetry.otlp.EXPORT_TIMEOUT", 60)
     alpha, beta = two
     telemetry = Telemetry(
         collectors(collector.url, {}), cluster="c", place="alpha", service="storage_replication"

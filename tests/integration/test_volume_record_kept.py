@@ -110,6 +110,12 @@ async def test_whom_the_record_counts_and_its_primary_does_not_is_taken_out(
     await alpha.counts("alpha", "beta")
 
 
+def without_generations(record: VolumeRecord) -> VolumeRecord:
+    """Each copy stores its generation as time passes."""
+    members = {name: replace(one, generation=0) for name, one in record.members.items()}
+    return replace(record, members=members)
+
+
 async def test_a_fallback_that_is_refused_changes_nothing_for_who_serves(
     two: tuple[Host, Host],
 ) -> None:
@@ -130,7 +136,7 @@ async def test_a_fallback_that_is_refused_changes_nothing_for_who_serves(
     await until(back, within=WITHIN, what="beta's next data path runs")
     answer = await carry_out(beta.agent, FallBackVolume(volume=VOLUME, operator="ana"))
     assert (answer.ok, "no unfinished resync" in answer.text) == (False, True)
-    assert alpha.record == before
+    assert without_generations(alpha.record) == without_generations(before)
     await asyncio.to_thread(alpha.write, 0, b"goes on")
 
 

@@ -13,6 +13,12 @@ from tests.support.waiting import until
 pytestmark = pytest.mark.asyncio(loop_scope="package")
 
 INCIDENTS = event("incident_opened", "incident_updated", "incident_resolved")
+CROWDED = event("health_signal", probe="neighbour-cpu")
+
+
+def warnings(about):
+    """Except that the workload waits for a processor, which is true beside other tests."""
+    return [str(one) for one in about if one.envelope.severitytext != "info" and not CROWDED(one)]
 
 
 async def test_an_orderly_switchover_alarms_nobody(cluster: Told) -> None:
@@ -31,7 +37,7 @@ async def test_an_orderly_switchover_alarms_nobody(cluster: Told) -> None:
     )
     about = [seen for seen in cluster.follower.since(began) if seen.envelope.group == GROUP]
     assert [str(seen) for seen in about if INCIDENTS(seen)] == []
-    assert [str(seen) for seen in about if seen.envelope.severitytext != "info"] == []
+    assert warnings(about) == []
 
 
 async def test_a_lost_host_is_one_incident_and_its_return_is_none(cluster: Told) -> None:
@@ -58,6 +64,6 @@ async def test_a_lost_host_is_one_incident_and_its_return_is_none(cluster: Told)
     await cluster.active_on(other, 503)
     about = [seen for seen in cluster.follower.since(returned) if seen.envelope.group == GROUP]
     assert [str(seen) for seen in about if INCIDENTS(seen)] == []
-    assert [str(seen) for seen in about if seen.envelope.severitytext != "info"] == []
+    assert warnings(about) == []
     stops = [seen for seen in about if seen.name == "group_stopped"]
     assert all(seen.data["confirmed"] for seen in stops), "it reads like an outage"

@@ -174,7 +174,10 @@ def test_a_servers_answer_names_folders(disk, answer, prefix, folders):
 def test_a_server_that_does_not_answer_is_named(tmp_path):
     (tmp_path / "postgres").write_bytes(Path("/bin/cat").read_bytes())
     (tmp_path / "postgres").chmod(0o755)
-    with subprocess.Popen([tmp_path / "postgres"], stdin=subprocess.PIPE) as server:
+    pipe = subprocess.PIPE
+    with subprocess.Popen([tmp_path / "postgres"], bufsize=0, stdin=pipe, stdout=pipe) as server:
+        server.stdin.write(b"\n")  # Popen may return before the process has its name
+        assert server.stdout.readline()
         paths, (failure,) = questions.ask([server.pid, os.getpid()])
     assert paths == []
     assert failure.startswith(f"postgres did not say where its data is ({tmp_path}/psql: ")

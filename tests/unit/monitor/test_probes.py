@@ -336,12 +336,14 @@ def test_being_deaf_makes_no_silent_peer_well() -> None:
     assert silence.poll(now + 30 + STEP, True) == []
 
 
-async def test_a_cluster_file_is_judged_when_it_is_saved(tmp_path: Path) -> None:
+async def test_a_cluster_file_is_judged_when_it_is_saved(tmp_path: Path, monkeypatch) -> None:
+    monkeypatch.setattr("holdfast.monitor.shell.probes.cluster_file.POLL_INTERVAL", 0.01)
+    monkeypatch.setattr("holdfast.monitor.shell.probes.cluster_file.DEADLINE", 60.0)
     file, seen = write_cluster_file(tmp_path, []), asyncio.Queue()
     text = file.read_text()
     task = asyncio.create_task(ClusterFileProbe("alpha", file).run(seen.put_nowait))
     try:
-        async with asyncio.timeout(10):
+        async with asyncio.timeout(60):
             assert (await seen.get()).state is Health.OK
             file.write_text(text.replace("fencing", "fenicng"))
             wrong = await seen.get()

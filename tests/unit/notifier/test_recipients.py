@@ -84,7 +84,8 @@ async def test_a_full_mailbox_delays_nobody_else_also_across_a_restart(tmp_path,
     async with mail_server(to_recipient=answers.get) as server:
         async with notifier(server, tmp_path) as first:
             first.offer(*messages[:2])
-            await until(lambda: len(first.outcomes()) == 2, what="two mails to a")
+            record = tmp_path / "mail.delivered"  # written after the outcome is reported
+            await until(lambda: len(record.read_text().split()) == 2, what="two mails to a")
         assert first.outcomes() == 2 * ["notification_partly_sent"]
         assert (first.states(), first.settled) == ([False], [])
 

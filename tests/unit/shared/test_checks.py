@@ -62,7 +62,8 @@ async def test_a_2xx_answer_is_ok() -> None:
 
 async def test_a_user_and_password_sign_in_and_are_not_told() -> None:
     async with serving(b"HTTP/1.1 401 Unauthorized\r\n\r\n") as (port, requests):
-        result = await checks.run(HttpCheck(url=f"http://mon:secret%40@127.0.0.1:{port}/"))
+        url = f"http://mon:secret%40@127.0.0.1:{port}/"
+        result = await checks.run(HttpCheck(url=url, deadline=PATIENCE))
     assert b"\r\nAuthorization: Basic bW9uOnNlY3JldEA=\r\n" in requests[0]
     assert "secret" not in result.reason
 
@@ -147,7 +148,7 @@ async def test_an_unusable_url_is_a_failure_that_tells_no_secret(url: str) -> No
 
 async def test_tcp() -> None:
     async with serving(b"") as (port, _):
-        assert (await checks.run(TcpCheck(host="127.0.0.1", port=port))).ok
+        assert (await checks.run(TcpCheck(host="127.0.0.1", port=port, deadline=PATIENCE))).ok
     refused = await checks.run(TcpCheck(host="127.0.0.1", port=port))
     assert not refused.ok
     assert str(port) in refused.reason

@@ -2,6 +2,7 @@
 
 import asyncio
 import os
+from pathlib import Path
 
 import psutil
 import pytest
@@ -54,12 +55,21 @@ async def test_input_larger_than_a_pipe_arrives_whole_and_output_is_bounded():
 
 @pytest.mark.skipif(not os.access("/sys/fs/cgroup/freezer", os.W_OK), reason="no v1 freezer")
 @both
-def test_a_program_that_outlives_the_kill_is_left_behind_and_not_started_again(run):
+def test_a_program_that_outlives_the_kill_is_left_behind_and_not_started_again(run, monkeypatch):
     group = f"/sys/fs/cgroup/freezer/holdfast-test-{os.getpid()}"
     os.mkdir(group)
-    freeze = ["sh", "-c", f"echo $$ > {group}/cgroup.procs; echo FROZEN > {group}/freezer.state"]
+    freeze, watch = ["sleep", "601"], programs._Program.watch
+
+    def frozen_before_its_deadline(program):
+        Path(group, "cgroup.procs").write_text(str(program.process.pid))
+        (state := Path(group, "freezer.state")).write_text("FROZEN")
+        while state.read_text() != "FROZEN\n":  # until the kernel has caught it
+            os.sched_yield()
+        watch(program)
+
+    monkeypatch.setattr(programs._Program, "watch", frozen_before_its_deadline)
     try:
-        assert run(freeze, 2.0).late
+        assert run(freeze, 0.05).late
         assert "cannot be killed" in run(freeze, LONG).reason
     finally:
         with open(f"{group}/cgroup.procs") as members:
