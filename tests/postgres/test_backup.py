@@ -19,6 +19,9 @@ from tests.volumes.tools import need
 pytestmark = pytest.mark.postgres
 FOLDERS = ("/etc/systemd/system", "/usr/local/sbin", "/srv/backup", "/var/tmp", "/mnt")
 NEXT_NIGHT = "tag --set complete,2000-01-01"
+UNCHANGED = 32 << 20
+"""Random bytes. In pgbench's uniform rows restic finds no boundaries, so that it stores them
+again whenever a write shifts them in the archive."""
 CUT_SHORT = """
 restic() {
     if [[ $1 == backup ]]; then head -c 3000000 | command restic "$@"; else command restic "$@"; fi
@@ -82,6 +85,9 @@ async def test_a_dropped_table_comes_back_from_restic(folder):
         page, ask = Page(cluster, url), cluster.server.ask
         owner = await cluster.owner()
         (standby,) = set(HOSTS) - {owner}
+        with (folder / owner / "root/unchanged").open("wb") as file:
+            file.write(os.urandom(UNCHANGED))
+            os.fsync(file)
         first = added(await page.run(*page.set_up))
         assert len(heard) == 1
         await cluster.seen("export_finished", node=standby)
@@ -89,7 +95,7 @@ async def test_a_dropped_table_comes_back_from_restic(folder):
         assert "exists" in await page.on(standby, page.script)
 
         await page.restic(NEXT_NIGHT)
-        assert added(await page.on(standby, page.script)) < first / 2
+        assert added(await page.on(standby, page.script)) < first - UNCHANGED / 2
         heard.clear()
 
         # The standby is off, and the first run fails.
