@@ -27,7 +27,7 @@ from holdfast.ledger.client import LedgerClient
 from holdfast.ledger.report import Report
 from holdfast.wire import GroupStatus, LeadRequest, Pulse, RecoveryPulse, StatusReply, StatusRequest
 from tests.support.follower import Follower, Seen, Wanted, event
-from tests.support.scheduling import LEASE_HOLDER, set_session_nice
+from tests.support.scheduling import LEASE_HOLDER, RESTARTING, set_session_nice
 from tests.support.waiting import gone, until
 
 GROUP = "ledger"
@@ -235,6 +235,7 @@ class RunningCluster:
     def send(self, place: str, service: str, number: signal.Signals) -> int:
         """Signal a service; returns its pid."""
         pid = self.pid(place, service)
+        set_session_nice(int(self.local.place(place).last_boot()["session"]), RESTARTING)
         os.kill(pid, number)
         return pid
 

@@ -5,6 +5,8 @@ from pathlib import Path
 
 LEASE_HOLDER = -3
 """Nice value of a service that must restart within its lease while other tests boot clusters."""
+RESTARTING = -10
+"""The same for a place whose services a test ends: the weight that the shipped units have."""
 
 
 def set_session_nice(pid: int, nice: int) -> int:
