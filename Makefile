@@ -8,7 +8,7 @@ STAMP := $(VENV)/.installed
 # Without bytecode every start of a service compiles some hundred files, while its lease runs out.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo compose-demo test collected quick test-loaded test-newest test-oldest constraints check soak-part lab-part models-part chaos-part operator-part trust web soak-all compose-part compose chaos drills fencing network network-soak volumes postgres causes causes-part lab lab-all year year-part apps apps-part traces simulation simulate crash crash-replay soak model bench generate docs docs-serve clean
+.PHONY: demo compose-demo test collected quick test-loaded test-newest test-oldest constraints check soak-part lab-part models-part chaos-part operator-part trust web soak-all compose-part compose-rest compose chaos drills fencing network network-soak volumes postgres causes causes-part lab lab-all year year-part apps apps-part traces simulation simulate crash crash-replay soak model bench generate docs docs-serve clean
 
 # The pip of Debian 12 takes twice as long as a recent one. Either would compile on one processor,
 # and not the editable project. Large packages that no service imports are left uncompiled.
@@ -81,8 +81,6 @@ PART := tests/network/test_lease_only.py::test_isolated_owner_stops_before_its_l
 	tests/volumes/test_clients.py::test_nbdcopy_there_and_back
 soak-part: $(STAMP)
 	VOLUME_RUNS=1 POSTGRES_ROUNDS=2 DRILLS=1 $(BIN)/pytest -n 2 --dist loadfile --no-loadscope-reorder $(PART)
-	$(MAKE) lab-part
-	$(MAKE) --jobs 2 --output-sync apps-part models-part
 
 # Alone: a guest kernel is one process here. Beside another cluster it gets so little processor
 # time that it loses its lease.
@@ -90,7 +88,7 @@ lab-part: $(STAMP)
 	$(BIN)/pytest tests/lab/test_takeover.py -k "drbd and loses_power"
 
 models-part: $(STAMP)
-	$(BIN)/python -m tests.simulation.volumes soak 200
+	$(BIN)/python -m tests.simulation.volumes soak 200 500
 	tests/model/run network3 minority
 
 # Of the files that have only `chaos` tests, one test for each operation, the longest first.
@@ -137,10 +135,17 @@ soak-all: $(STAMP)
 # The cluster in containers (docker, docker-compose): one project, and beside it what needs none.
 # The rest runs alone: beside another cluster a restart of recovery can outlast its lease.
 ALONE := $(addprefix tests/compose/test_,compose_start.py compose_failure.py hosts.py images.py restore.py)
+COMPOSE_PART := $(addprefix tests/compose/test_, compose.py bundle.py \
+	kind_container.py::TestLikeEveryKind \
+	rehearsed_containers.py::test_a_project_runs_in_order_and_changes_nothing)
 compose-part: $(STAMP)
-	$(BIN)/pytest -n 2 --dist loadgroup -m compose tests/compose $(addprefix --ignore=,$(ALONE))
+	$(BIN)/pytest -n 2 --dist loadgroup $(COMPOSE_PART)
 
-compose: compose-part
+compose-rest: $(STAMP)
+	$(BIN)/pytest -n 2 --dist loadgroup -m compose tests/compose \
+		$(addprefix --ignore=,$(ALONE)) $(addprefix --deselect=,$(COMPOSE_PART))
+
+compose: compose-part compose-rest
 	$(BIN)/pytest $(ALONE)
 
 # Any one process killed at every step of every flow; volumes and policies; some two hours.

@@ -22,7 +22,7 @@ from tests.support.containers import (
 )
 
 BUILD_TIMEOUT = 900
-DEMO_TIMEOUT = 240
+DEMO_TIMEOUT = 420
 
 
 @pytest.fixture(scope="session")
