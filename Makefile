@@ -133,7 +133,7 @@ soak-all: $(STAMP)
 	tests/soak-all $(SUITES)
 
 # The cluster in containers (docker, docker-compose): one project, and beside it what needs none.
-# The rest runs alone: beside another cluster a restart of recovery can outlast its lease.
+# Those of ALONE run alone: beside another cluster a restart of recovery can outlast its lease.
 ALONE := $(addprefix tests/compose/test_,compose_start.py compose_failure.py hosts.py images.py restore.py)
 COMPOSE_PART := $(addprefix tests/compose/test_, compose.py bundle.py \
 	kind_container.py::TestLikeEveryKind \
