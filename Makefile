@@ -132,18 +132,16 @@ SUITES ?= simulation crash model compose fencing network volumes postgres lab-al
 soak-all: $(STAMP)
 	tests/soak-all $(SUITES)
 
-# The cluster in containers (docker, docker-compose): one project, and beside it what needs none.
-# Those of ALONE run alone: beside another cluster a restart of recovery can outlast its lease.
+# The cluster in containers (docker, docker-compose). The demonstration and the files of ALONE run
+# alone: beside another cluster a restart of recovery can outlast its lease. Of the others, one
+# project runs beside what needs none.
+COMPOSE_DEMO := tests/compose/test_compose.py
 ALONE := $(addprefix tests/compose/test_,compose_start.py compose_failure.py hosts.py images.py restore.py)
-COMPOSE_PART := $(addprefix tests/compose/test_, compose.py bundle.py \
-	kind_container.py::TestLikeEveryKind \
-	rehearsed_containers.py::test_a_project_runs_in_order_and_changes_nothing)
 compose-part: $(STAMP)
-	$(BIN)/pytest -n 2 --dist loadgroup $(COMPOSE_PART)
+	$(BIN)/pytest $(COMPOSE_DEMO)
 
 compose-rest: $(STAMP)
-	$(BIN)/pytest -n 2 --dist loadgroup -m compose tests/compose \
-		$(addprefix --ignore=,$(ALONE)) $(addprefix --deselect=,$(COMPOSE_PART))
+	$(BIN)/pytest -n 2 --dist loadgroup -m compose tests/compose $(addprefix --ignore=,$(COMPOSE_DEMO) $(ALONE))
 
 compose: compose-part compose-rest
 	$(BIN)/pytest $(ALONE)
