@@ -155,13 +155,10 @@ class Story:
     async def _kill_the_ledger(self) -> None:
         self._screen.step("killing the ledger's process (SIGKILL)")
         since = len(self._watcher.seen)
-        health = await self._watcher.wait_for(
-            "the ledger's start",
-            is_event("resource_started", resource="web", node="alpha"),
-            since=0,
-            timeout=10,
-        )
-        pid = int(fields(health)["instance"].split(":")[0])
+        started = is_event("resource_started", resource="web", node="alpha")
+        await self._watcher.wait_for("the ledger's start", started, since=0, timeout=10)
+        # The last start: on a busy machine there may have been several.
+        pid = int(fields([*filter(started, self._watcher.seen)][-1])["instance"].split(":")[0])
         await self._observer.mark("ledger killed")
         began = time.monotonic()
         await self._stage.kill_ledger(pid)
