@@ -152,13 +152,17 @@ class Story:
         status = await self._until(lambda status: bool(status["leader"] == place))
         self._screen.note(f"decider leader {status['leader']}, term {status['leader_term']}")
 
+    def _ledger_pid(self, node: str) -> int:
+        """The pid of the last start on that node: on a busy machine there may have been several."""
+        started = is_event("resource_started", resource="web", node=node)
+        return int(fields([*filter(started, self._watcher.seen)][-1])["instance"].split(":")[0])
+
     async def _kill_the_ledger(self) -> None:
         self._screen.step("killing the ledger's process (SIGKILL)")
         since = len(self._watcher.seen)
         started = is_event("resource_started", resource="web", node="alpha")
         await self._watcher.wait_for("the ledger's start", started, since=0, timeout=10)
-        # The last start: on a busy machine there may have been several.
-        pid = int(fields([*filter(started, self._watcher.seen)][-1])["instance"].split(":")[0])
+        pid = self._ledger_pid("alpha")
         await self._observer.mark("ledger killed")
         began = time.monotonic()
         await self._stage.kill_ledger(pid)
@@ -239,8 +243,7 @@ class Story:
         if len(os.sched_getaffinity(0)) < 2:
             self._screen.note("left out: with one processor it would starve the whole cluster")
             return
-        started = is_event("resource_started", resource="web", node="beta")
-        pid = int(fields([*filter(started, self._watcher.seen)][-1])["instance"].split(":")[0])
+        pid = self._ledger_pid("beta")
         since = len(self._watcher.seen)
         await self._observer.mark("starved")
         async with meanwhile(self._stage.neighbour("beta", pid)):
