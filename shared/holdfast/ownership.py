@@ -1,7 +1,7 @@
 """The ownership record of a group: owner, epoch and stored intent in one compare-and-set entry."""
 
 from enum import StrEnum
-from typing import Annotated
+from typing import Annotated, Literal
 
 import msgspec
 from msgspec import UNSET, Meta, UnsetType
@@ -64,6 +64,9 @@ class Intent(msgspec.Struct, frozen=True, kw_only=True):
     """Services in guests for which recovery had nothing left to try when the move began."""
     spent: Annotated[dict[str, float], Meta(max_length=16)] = {}
     """Seconds spent in finished phases, for the timeline; carried from leader to leader."""
+    live: Literal["preparing", "sending", "arrived"] | UnsetType = UNSET
+    """How far a live migration is. `preparing`: the owner has had no order yet. `sending`: only the
+    owner knows whether its guest still runs. `arrived`: the new owner may resume the guest."""
 
 
 class Precaution(msgspec.Struct, frozen=True, kw_only=True):

@@ -20,6 +20,7 @@ RELEASED = {
     "0.3.0": "bc0269f0",
     "0.4.0": "2a053b62",
     "0.5.0": "1fec7e31",
+    "0.6.0": "017fa9b7",
 }
 """The commit of each version that a year can begin with."""
 CACHE = ROOT / ".year/software"

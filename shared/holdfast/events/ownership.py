@@ -4,7 +4,7 @@ from enum import StrEnum
 from typing import Annotated
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from holdfast.events.fields import (
     BootId,
@@ -79,6 +79,7 @@ class DecisionMade(EventData, frozen=True, kw_only=True):
         list[EventId], Meta(max_length=32, description="the events the decision rests on")
     ]
     alternatives: Annotated[list[Alternative], Meta(max_length=32)]
+    live: Annotated[bool, Meta(description="a guest migrates live")] | UnsetType = UNSET
 
 
 @event("decision_refused")
@@ -186,6 +187,10 @@ class MoveCompleted(EventData, frozen=True, kw_only=True):
         list[ResourceName],
         Meta(max_length=64, description="services in guests that did not come up"),
     ] = []
+    pause: (
+        Annotated[float, Meta(ge=0, description="seconds for which a live migration paused it")]
+        | UnsetType
+    ) = UNSET
 
 
 @event("move_failed")

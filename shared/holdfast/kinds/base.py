@@ -21,7 +21,7 @@ import msgspec
 
 from holdfast.events.fields import Health
 
-Verb = Literal["start", "stop", "verify"]
+Verb = Literal["start", "stop", "verify", "receive", "discard", "migrate"]
 
 
 class ResourceState(msgspec.Struct, frozen=True, kw_only=True):
@@ -69,6 +69,10 @@ class RunAction(msgspec.Struct, frozen=True):
     """Of a guest's stop: it is switched off at once, without an orderly shutdown."""
     restart: bool = False
     """Of a start in a guest that kept running: what may still run of the service is restarted."""
+    move: str = ""
+    """The live migration that it belongs to. A start without one takes over no arrival."""
+    peer: str = ""
+    """The node at the other end of that migration."""
 
 
 class Spawned(msgspec.Struct, frozen=True):
@@ -114,6 +118,8 @@ class Running:
     died: asyncio.Event | None = None
     how: Callable[[], str] = str
     lives: Callable[[], Awaitable[bool]] | None = None
+    resumed_at: float | None = None
+    """Monotonic seconds at which the guest that a live migration brought was resumed."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -163,6 +169,32 @@ class Severable(Kind, Protocol):
 
         Called by a thread that has neither event loop, bus nor disk, again and again until a stop
         was seen to succeed. It must not wait for anybody.
+        """
+        ...
+
+
+@runtime_checkable
+class Receiving(Protocol):
+    """A kind that has a part in the arrival of a live migration. Both actions may be repeated."""
+
+    async def receive(self, action: RunAction) -> None:
+        """Be ready for `action.move`, without a way to write data. Raises ActionFailed."""
+        ...
+
+    async def discard(self, action: RunAction) -> None:
+        """Remove what any `receive` has left. Raises ActionFailed unless nothing of it remains."""
+        ...
+
+
+@runtime_checkable
+class Migrating(Receiving, Protocol):
+    """A guest that can move while it runs."""
+
+    async def migrate(self, action: RunAction, progress: Callable[[int, int, int], None]) -> float:
+        """Send it to `action.peer`, where it stays paused; the monotonic time of its pause.
+
+        Returns only when the whole guest has arrived and nothing of it runs here. Raises RunsOn if
+        it runs here as before, else ActionFailed. `progress` takes bytes: total, remaining, sent.
         """
         ...
 

@@ -195,6 +195,10 @@ class ResourceSection(KindSection, frozen=True, kw_only=True):
         """Whether its stop needs `RunAction.handover`, to leave something for the next start."""
         return False
 
+    def migrates_live(self) -> bool:
+        """Whether it is a guest that keeps running while its group moves in order."""
+        return False
+
     def on_node(self, node: str) -> Self:
         """As it is there, if what it names differs from node to node."""
         return self

@@ -21,6 +21,7 @@ from holdfast.wire.leases import (
     Vote,
     WatchdogExpired,
 )
+from holdfast.wire.migrations import Migration, Transfer
 from holdfast.wire.orders import (
     Acknowledged,
     Order,
@@ -94,6 +95,7 @@ __all__ = [
     "LossStatus",
     "MaintenanceRequest",
     "MarkStatus",
+    "Migration",
     "MonitorPulse",
     "NodeStatus",
     "OperatorConfirmation",
@@ -118,6 +120,7 @@ __all__ = [
     "StatusRequest",
     "Suspend",
     "Terms",
+    "Transfer",
     "Tried",
     "TryReply",
     "TryRequest",

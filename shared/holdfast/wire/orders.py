@@ -19,13 +19,16 @@ from holdfast.events.fields import (
     VolumeName,
 )
 from holdfast.wire.message import Message
+from holdfast.wire.migrations import Migration
 from holdfast.wire.pulses import GroupReport, Kill
 
 
 class Order(Message, frozen=True, kw_only=True, tag="order"):
     """Start or stop a group at an epoch. Sent again and again until `OrderReply.done`."""
 
-    action: Literal["start", "stop"]
+    action: Literal["start", "stop", "receive", "discard"]
+    """`receive` prepares a node for a live migration, and `discard` undoes that. Both leave the
+    group stopped there, and use up no epoch: theirs is the source's."""
     group: GroupName
     node: NodeName
     boot: BootId
@@ -45,6 +48,9 @@ class Order(Message, frozen=True, kw_only=True, tag="order"):
     rearm: bool | UnsetType = UNSET
     """Of a start at the epoch that runs: nothing is started, but recovery tries its unrestored
     services again. Sent once; an older recovery refuses it as stale."""
+    live: Migration | UnsetType = UNSET
+    """Of a stop: the guest is sent to the peer, or else runs on. Of a start: the guest that this
+    move has brought is resumed. Always set for `receive` and `discard`."""
 
 
 class PreflightRequest(Message, frozen=True, kw_only=True, tag="look"):
@@ -75,6 +81,8 @@ class PreflightReply(Message, frozen=True, kw_only=True, tag="looked"):
     Earlier deciders read it in `unable`."""
     pending: bool = False
     """The search for such holders goes on: ask again. That ends within seconds."""
+    not_live: Reason | UnsetType = UNSET
+    """Why the group's guest could not migrate live from or to this node, and the cure."""
 
 
 class Suspend(Message, frozen=True, kw_only=True, tag="suspend"):
@@ -115,6 +123,9 @@ class OrderReply(Message, frozen=True, kw_only=True, tag="order_reply"):
     """As in the group's report."""
     failing: Annotated[list[ResourceName], Meta(max_length=64)] = []
     """Of a start that is done: services in guests that did not come up."""
+    migrated: Annotated[float, Meta(ge=0, description="seconds")] | UnsetType = UNSET
+    """Of a live stop: the whole guest is at the target, and was paused so long ago. Of a live
+    start: it was resumed so long ago. Unset in a reply that is done: its memory is lost."""
 
 
 class WatchedResource(msgspec.Struct, frozen=True, kw_only=True):
@@ -148,7 +159,9 @@ class Watch(Message, frozen=True, kw_only=True, tag="watch"):
 class VolumeOrder(Message, frozen=True, kw_only=True, tag="volume_order"):
     """Activate or release a volume at an epoch. Idempotent."""
 
-    action: Literal["activate", "release"]
+    action: Literal["activate", "release", "receive", "discard"]
+    """`receive` opens the volume's socket on a standby for a guest that arrives: reads are
+    answered, and writes wait. `discard` closes it."""
     volume: VolumeName
     node: NodeName
     boot: BootId
@@ -156,6 +169,8 @@ class VolumeOrder(Message, frozen=True, kw_only=True, tag="volume_order"):
     intent: IntentId
     incident: EventId
     cause: EventId
+    move: IntentId | UnsetType = UNSET
+    """A live migration. Only an activation for the same move keeps the clients of `receive`."""
 
 
 class Acknowledged(Message, frozen=True, kw_only=True, tag="acknowledged"):

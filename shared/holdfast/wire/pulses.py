@@ -11,6 +11,7 @@ from holdfast.events.fields import (
     EventId,
     GroupName,
     Health,
+    IntentId,
     Layer,
     Name,
     NodeName,
@@ -19,6 +20,7 @@ from holdfast.events.fields import (
     Term,
 )
 from holdfast.wire.message import Message
+from holdfast.wire.migrations import Transfer
 from holdfast.wire.rehearsals import Standing
 from holdfast.wire.volumes import VolumePulse
 
@@ -120,6 +122,10 @@ class GroupReport(msgspec.Struct, frozen=True, kw_only=True):
     """The group is active, but its checks keep failing, and no restart follows for this cause."""
     rehearsal: Standing | msgspec.UnsetType = msgspec.UNSET
     """Unset without a result, a schedule or a rehearsal that runs."""
+    arrival: IntentId | msgspec.UnsetType = msgspec.UNSET
+    """The live migration for which the node may hold a paused guest. The group is `stopped`."""
+    transfer: Transfer | msgspec.UnsetType = msgspec.UNSET
+    """Of the source of a live migration, while it sends."""
 
 
 class WatchdogReport(msgspec.Struct, frozen=True, kw_only=True):

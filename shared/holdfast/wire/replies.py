@@ -8,6 +8,7 @@ from msgspec import Meta
 from holdfast.events.fields import Command, Epoch, EventId, GroupName, Name, NodeName, Reason, Term
 from holdfast.events.policies import Scope
 from holdfast.wire.message import Message
+from holdfast.wire.migrations import Transfer
 from holdfast.wire.pulses import Kill, SignalSummary, WatchdogReport
 from holdfast.wire.volumes import VolumeStatus
 
@@ -43,6 +44,14 @@ class NodeStatus(msgspec.Struct, frozen=True, kw_only=True):
     """What limits the proofs that it is off, if it is a virtual machine."""
 
 
+class MigrationStatus(msgspec.Struct, frozen=True, kw_only=True):
+    """A live migration, at the step that the ownership record names."""
+
+    target: NodeName
+    step: str
+    transfer: Transfer | None = None
+
+
 class GroupStatus(msgspec.Struct, frozen=True, kw_only=True):
     """One group as recorded and as its node reports it."""
 
@@ -72,6 +81,8 @@ class GroupStatus(msgspec.Struct, frozen=True, kw_only=True):
     """What a person has to type for it; `reason` says what to do before."""
     storing: bool = False
     """This record is not stored yet. Until it is, every request about the group is refused."""
+    migration: MigrationStatus | None = None
+    """A live migration under way: the guest serves meanwhile."""
 
     @property
     def runs(self) -> bool:

@@ -2,7 +2,7 @@
 
 from typing import Annotated, Literal
 
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from holdfast.events.fields import BootId, GroupName, Name, NodeName, Reason
 from holdfast.events.policies import Scope
@@ -37,6 +37,8 @@ class GroupRequest(Change, frozen=True, kw_only=True, tag="group"):
     reason: Annotated[str, Meta(max_length=200)] = ""
     force: bool = False
     """Of a stop: also if a file system of the group is held, so that the stop may fail."""
+    offline: bool | UnsetType = UNSET
+    """Of a switchover: a guest that could migrate live is shut down and booted instead."""
 
 
 class ScheduleRequest(Change, frozen=True, kw_only=True, tag="schedule"):

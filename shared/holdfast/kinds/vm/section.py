@@ -4,8 +4,9 @@ import re
 from collections.abc import Iterator
 from typing import Annotated, ClassVar
 
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
+from holdfast.events.fields import Name
 from holdfast.kinds.section import Claim, Fault, ResourceSection
 from holdfast.sections import Positive
 
@@ -19,6 +20,9 @@ class VmResource(ResourceSection, frozen=True, kw_only=True, tag="vm"):
     is_guest: ClassVar[bool] = True
     domain: Annotated[str, Meta(min_length=1, max_length=200)]
     memory_dir: Annotated[str, Meta(min_length=1, max_length=400)] | None = None
+    # Left out when unset, so that an earlier version reads this one's snapshots.
+    live_migration: bool | UnsetType = UNSET
+    state_volume: Name | UnsetType = UNSET
     start_timeout: Positive = 120.0
     stop_timeout: Positive = 120.0
 
@@ -29,6 +33,10 @@ class VmResource(ResourceSection, frozen=True, kw_only=True, tag="vm"):
     def carries_state(self) -> bool:
         """Its memory, if there is a folder for it."""
         return self.memory_dir is not None
+
+    def migrates_live(self) -> bool:
+        """If its key says so."""
+        return self.live_migration is True
 
     def claims(self) -> list[Claim]:
         """The domain."""
@@ -57,6 +65,10 @@ MEANINGS = {
         "domain": "its name in `virsh list --all`, the same on every node",
         "memory_dir": "a folder that moves with the group: a switchover saves the guest's memory "
         "there and resumes it on the other node, instead of shutting it down",
+        "live_migration": "a switchover, a drain and every other orderly move migrate the running "
+        "guest; unset: they shut it down",
+        "state_volume": "a small replicated volume of the group, which carries the guest's UEFI "
+        "variables and TPM state to the other nodes",
         "stop_timeout": "how long the guest has to shut down; then it is switched off",
     },
 }
