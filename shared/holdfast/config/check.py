@@ -5,7 +5,7 @@ from pathlib import PurePosixPath
 
 import msgspec
 
-from holdfast.config import addresses, claims, machines, volume_check
+from holdfast.config import addresses, claims, guests, machines, volume_check
 from holdfast.config.addresses import has_host, same
 from holdfast.config.model import (
     ClusterFile,
@@ -22,40 +22,15 @@ from holdfast.config.model import (
 from holdfast.config.ordering import find_cycle, guest_of
 from holdfast.config.policy_check import policy_problems
 from holdfast.config.problem import Problem, did_you_mean
-from holdfast.config.volumes import DrbdVolume, ReplicatedVolume, Volume
 from holdfast.config.web import web_problems
 from holdfast.diagnosis import Cause
 from holdfast.events.registry import event_types
 from holdfast.kinds.adoptable import unmanaged
-from holdfast.kinds.vm.section import VmResource
 from holdfast.sections import MAX_PERCENT, Percent
 from holdfast.timing import PROFILES
 
 RESERVED_PLACES = frozenset({"ca", "operator", "reader"})
 """Folders of `holdfast init` beside those of the places."""
-
-
-def vm_problems(cluster: ClusterFile) -> Iterator[Problem]:
-    """Memory that could be resumed over a disk that lags."""
-    lagging = {name for name, volume in cluster.volumes.items() if _lags(volume)}
-    for group_name, group in cluster.groups.items():
-        served = {r.volume for r in group.resources.values() if isinstance(r, VolumeResource)}
-        for name, resource in group.resources.items():
-            if not isinstance(resource, VmResource):
-                continue
-            where = f"groups.{group_name}.resources.{name}"
-            if resource.memory_dir and (late := served & lagging):
-                yield Problem(
-                    key=f"{where}.memory_dir",
-                    problem=f"volume `{min(late)}` is asynchronous, and may lag behind the memory",
-                    cure="remove this key, or make the volume synchronous",
-                )
-
-
-def _lags(volume: Volume) -> bool:
-    if isinstance(volume, DrbdVolume):
-        return volume.protocol == "A"
-    return isinstance(volume, ReplicatedVolume) and volume.mode != "sync"
 
 
 def fencing_problems(cluster: ClusterFile) -> Iterator[Problem]:
@@ -131,7 +106,7 @@ def problems(cluster: ClusterFile) -> list[Problem]:
         *_notifications(cluster),
         *_report_only(cluster),
         *policy_problems(cluster),
-        *vm_problems(cluster),
+        *guests.problems(cluster),
         *web_problems(cluster.web, cluster.places()),
         *(one for name, group in cluster.groups.items() for one in _group(cluster, name, group)),
     ]

@@ -223,6 +223,10 @@ class Group(GroupPolicy, Section, frozen=True, kw_only=True):
     rehearse_every: RehearsalPeriod | UnsetType = UNSET
     rehearse_without: Annotated[list[LeftOut], Meta(max_length=32)] | UnsetType = UNSET
 
+    def migrates_live(self) -> bool:
+        """Whether its guest keeps running in an orderly move."""
+        return any(one.migrates_live() for one in self.resources.values())
+
 
 class Unprotected(Section, frozen=True, kw_only=True):
     """`[unprotected.<g>]`: written by `holdfast unprotect`, until every node has released it."""

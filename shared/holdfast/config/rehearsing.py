@@ -2,11 +2,10 @@
 
 from collections.abc import Iterator
 
-from msgspec import UNSET
-
-from holdfast.config.model import ClusterFile, Group, ProcessCheck, Resource, VolumeResource
+from holdfast.config.model import Group, ProcessCheck, Resource, VolumeResource
 from holdfast.config.ordering import guest_of
 from holdfast.config.problem import Problem, did_you_mean
+from holdfast.kinds.vm.section import VmResource
 from holdfast.parsing import durations
 from holdfast.structs import replace
 
@@ -30,12 +29,6 @@ def rehearsed(group: Group) -> Group:
             after = [other for other in resource.after if other not in without]
             resources[name] = replace(resource, checks=checks, after=after)
     return replace(group, resources=resources)
-
-
-def has_keys(cluster: ClusterFile) -> bool:
-    """Whether a group has a key `rehearse_*`, which versions before 0.6.0 refuse."""
-    keys = ((one.rehearse_every, one.rehearse_without) for one in cluster.groups.values())
-    return any(both != (UNSET, UNSET) for both in keys)
 
 
 def problems(name: str, group: Group) -> Iterator[Problem]:
@@ -65,7 +58,10 @@ def problems(name: str, group: Group) -> Iterator[Problem]:
 
 def _runs_on(group: Group, name: str) -> set[str]:
     """The guest in which a resource runs, and the resource that provides its volume."""
-    volumes = {claim.name for claim in group.resources[name].claims() if claim.type == "volume"}
+    section = group.resources[name]
+    volumes = {claim.name for claim in section.claims() if claim.type == "volume"}
+    if isinstance(section, VmResource) and section.state_volume:
+        volumes.add(section.state_volume)
     return {
         other
         for other, resource in group.resources.items()

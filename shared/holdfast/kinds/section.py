@@ -199,6 +199,10 @@ class ResourceSection(KindSection, frozen=True, kw_only=True):
         """Whether it is a guest that keeps running while its group moves in order."""
         return False
 
+    def as_started(self) -> Self:
+        """The section without the keys that count at once, also while the resource runs."""
+        return self
+
     def on_node(self, node: str) -> Self:
         """As it is there, if what it names differs from node to node."""
         return self

@@ -7,11 +7,13 @@ import pytest
 
 from holdfast.config.live import fixed, with_live
 from holdfast.config.model import ClusterFile, CommandResource, ProcessResource, Thresholds, Witness
+from holdfast.console.config import versions
 from holdfast.console.config.copies import undone
 from holdfast.console.config.plan import differences, plan
 from holdfast.console.deploy.restarts import needed
 from holdfast.failover_decider.inputs.codec import Snapshot
 from holdfast.failover_decider.whatif.prediction import predict
+from holdfast.kinds.vm.section import VmResource
 from holdfast.structs import replace
 from holdfast.wire.configurations import Loaded, PlaceReply
 from tests.support.decider_world import World, cluster
@@ -54,6 +56,36 @@ def test_what_runs_changes_later_and_what_may_not_stay_moves() -> None:
     moved = effects(apart, cluster(policies={**apart, "g1": {"apart_from": ["g0"]}}))
     assert moved[0].startswith("moves g")
     assert moved[-1] == "fences nothing"
+
+
+@pytest.mark.parametrize(("before", "after"), [(msgspec.UNSET, True), (True, False)])
+def test_live_migration_is_turned_on_and_off_without_a_restart(before, after) -> None:
+    old, new = (
+        {"g0": {"resources": {"guest": VmResource(domain="erp", live_migration=value)}}}
+        for value in (before, after)
+    )
+    way = "by live migration" if after else "without live migration"
+    assert effects(old, cluster(policies=new)) == [
+        f"moves g0 {way} from now on; its guest is not restarted for that",
+        "moves nothing, fences nothing",
+    ]
+
+
+def test_the_first_key_of_a_version_needs_the_word_of_every_place() -> None:
+    def with_keys(group: dict[str, Any], **guest: Any) -> ClusterFile:
+        resources = {"guest": VmResource(domain="erp", **guest)}
+        return cluster(policies={"g0": {"resources": resources, **group}})
+
+    rehearsed = with_keys({"rehearse_every": 600.0})
+    live = with_keys({"rehearse_every": 600.0}, live_migration=False)
+    assert versions.first_used(with_keys({}), rehearsed) == ["rehearse_every"]
+    assert versions.first_used(live, with_keys({}, state_volume="state")) == []
+    keys = versions.first_used(rehearsed, live)
+    said = {"alpha": [], "beta": ["groups.g0.resources.guest.live_migration: unknown key"]}
+    old, silent = versions.refusals(keys, said, ["alpha", "beta", "witness"])
+    assert old.startswith("beta has an earlier version: `live_migration` needs 0.7.0")
+    assert silent.startswith("witness does not answer")
+    assert not list(versions.refusals([], {}, ["alpha"]))
 
 
 def test_a_group_that_nobody_would_run_is_said() -> None:

@@ -29,6 +29,8 @@ from holdfast.parsing import sizes
 from holdfast.parsing.durations import spelled
 from holdfast.timing import PROFILES
 
+_LIVE = "its guest keeps running in an orderly move, and boots after the loss of its host"
+
 
 class Place(msgspec.Struct, frozen=True, kw_only=True):
     """A host or witness. `proof`: what proves that it is off, the first that is tried first."""
@@ -166,10 +168,11 @@ def _group(cluster: ClusterFile, name: str) -> Group:
         for key, words in relations.items()
         if (others := getattr(group, key))
     ]
+    live = [_LIVE] if group.migrates_live() else []
     return Group(
         name=name,
         nodes=group.nodes,
-        policies=[*policies, back],
+        policies=[*policies, back, *live],
         resources=[_resource(one, group.resources[one]) for one in starting_order(group.resources)],
     )
 
@@ -181,7 +184,7 @@ def _resource(name: str, resource: ResourceSection) -> Resource:
     settings = {
         name: _setting(value)
         for name in sorted(fields, key=lambda name: name not in own)
-        if (value := getattr(resource, name)) not in (None, {}, [])
+        if (value := getattr(resource, name)) not in (None, msgspec.UNSET, {}, [])
     }
     return Resource(
         name=name,

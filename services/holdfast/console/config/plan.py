@@ -8,7 +8,7 @@ import msgspec
 from holdfast.channels import registry
 from holdfast.config import ClusterFile
 from holdfast.config.model import Group, ProcessResource, VolumeResource
-from holdfast.kinds.adoptable import AdoptableSection, unmanaged
+from holdfast.kinds.adoptable import unmanaged
 
 LONGEST = 80
 ABSENT = "nothing"
@@ -105,7 +105,7 @@ def plan(
     effects = [*steps, *_taken_over(old, new), *_decided(answer), *_unserved(old, new, answer)]
     effects += [f"leaves {name} stopped, as before: `holdfast start {name}`" for name in held]
     effects += [f"changes {name} at its next start, not now" for name in later]
-    effects += _removed(old, new)
+    effects += [*_migrating(old, new), *_removed(old, new)]
     quiet = [verb for verb, happens in _disturbing(answer, moves=moves) if not happens]
     if quiet:
         effects.append(", ".join(f"{verb} nothing" for verb in quiet))
@@ -129,6 +129,14 @@ def _taken_over(old: ClusterFile, new: ClusterFile) -> Iterator[str]:
                 by_nodes.setdefault(" or ".join(nodes), []).append(key)
         for where, keys in by_nodes.items():
             yield f"stops {', '.join(keys)} of {name} if already running on {where}"
+
+
+def _migrating(old: ClusterFile, new: ClusterFile) -> Iterator[str]:
+    """Groups whose guest moves in another way from now on."""
+    for name, group in new.groups.items():
+        if name in old.groups and group.migrates_live() != old.groups[name].migrates_live():
+            way = "by live migration" if group.migrates_live() else "without live migration"
+            yield f"moves {name} {way} from now on; its guest is not restarted for that"
 
 
 def _removed(old: ClusterFile, new: ClusterFile) -> Iterator[str]:
@@ -166,7 +174,8 @@ def _decided(answer: dict[str, Any]) -> Iterator[str]:
         elif source == target:
             yield f"restarts {group} on {target}, by rule {one['rule']}"
         else:
-            yield f"moves {group} from {source} to {target}, by rule {one['rule']}"
+            verb = "migrates" if one["live"] else "moves"
+            yield f"{verb} {group} from {source} to {target}, by rule {one['rule']}"
 
 
 def _unserved(old: ClusterFile, new: ClusterFile, answer: dict[str, Any]) -> Iterator[str]:
@@ -205,10 +214,7 @@ def _started_otherwise(old: Group, new: Group) -> bool:
 
 def _as_started(group: Group) -> list[tuple[str, object]]:
     """Its resources in order, without the keys that count at once."""
-    return [
-        (name, one.as_started() if isinstance(one, AdoptableSection) else one)
-        for name, one in group.resources.items()
-    ]
+    return [(name, one.as_started()) for name, one in group.resources.items()]
 
 
 def _disturbing(answer: dict[str, Any], *, moves: bool) -> Iterator[tuple[str, bool]]:

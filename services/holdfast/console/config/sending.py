@@ -13,8 +13,8 @@ from holdfast.client import configurations
 from holdfast.client.connection import Target
 from holdfast.client.leader import status_where
 from holdfast.clock import monotonic
-from holdfast.config import ClusterFile, rehearsing
-from holdfast.console.config import copies, verified
+from holdfast.config import ClusterFile
+from holdfast.console.config import copies, verified, versions
 from holdfast.console.config.validation import New
 from holdfast.console.provision.credentials import seed_file
 from holdfast.keys.confirmation import OPERATOR, signer_name
@@ -87,22 +87,18 @@ async def send(
 async def _unusable(
     bus: Bus, old: ClusterFile, new: ClusterFile, configuration: Configuration
 ) -> list[str]:
-    """What the places have against changed fence devices and watchdogs, or against the first key
-    for rehearsals: a place of an earlier version would follow no configuration from then on."""
+    """What the places have against changed fence devices and watchdogs, or against new keys."""
     before = {name: (node.fence, node.watchdog) for name, node in old.nodes.items()}
     after = {name: (node.fence, node.watchdog) for name, node in new.nodes.items()}
-    first_key = rehearsing.has_keys(new) and not rehearsing.has_keys(old)
-    if before == after and not first_key:
+    keys = versions.first_used(old, new)
+    if before == after and not keys:
         return []
     replies = await configurations.ask_places(bus, new.places(), configuration)
-    found = [f"{name}: {problem}" for name, reply in replies.items() for problem in reply.problems]
-    if any("rehearse_" in one for one in found):
-        found.append("the keys for rehearsals need 0.6.0 on every place: run `holdfast upgrade`")
-    if first_key:
-        cure = "the keys for rehearsals need 0.6.0 on every place; add them when it is back"
-        silent = [name for name in new.places() if name in old.places() and name not in replies]
-        found += [f"{name} does not answer, so its version is not known: {cure}" for name in silent]
-    return found
+    problems = {name: reply.problems for name, reply in replies.items()}
+    members = [name for name in new.places() if name in old.places()]
+    return list(versions.refusals(keys, problems, members)) or [
+        f"{name}: {problem}" for name, found in problems.items() for problem in found
+    ]
 
 
 def _late(status: StatusReply, number: int) -> list[str]:

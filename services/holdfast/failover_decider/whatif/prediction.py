@@ -44,6 +44,8 @@ class Made(msgspec.Struct, frozen=True, kw_only=True):
     source: str | None
     target: str | None
     alternatives: list[Alternative]
+    live: bool
+    """Its guest would keep running."""
 
 
 class NotMade(msgspec.Struct, frozen=True, kw_only=True):
@@ -239,6 +241,7 @@ def _outcomes(world: World) -> tuple[list[Made], list[NotMade], list[Moved], str
                         source=data.source,
                         target=data.target,
                         alternatives=data.alternatives,
+                        live=data.live is True,
                     )
                 )
             case DecisionRefused() as data:

@@ -13,7 +13,6 @@ from pathlib import Path
 import msgspec
 
 from holdfast.config.model import ClusterFile, CommandResource, Resource
-from holdfast.kinds.adoptable import AdoptableSection
 from holdfast.kinds.ocf.section import OcfResource
 from holdfast.kinds.section import Check, LocalRecovery, ProcessCheck
 from holdfast.local.files import replace_atomically
@@ -97,8 +96,7 @@ def _start(watched: WatchedResource) -> WatchedResource:
 
 def _without_timing(resource: Resource) -> Resource:
     """What it is when it runs: without times, and without what is done when it fails."""
-    if isinstance(resource, AdoptableSection):
-        resource = resource.as_started()
+    resource = resource.as_started()
     if isinstance(resource, CommandResource | OcfResource):
         resource = msgspec.structs.replace(resource, interval=1.0, deadline=1.0)
     return msgspec.structs.replace(

@@ -2,14 +2,17 @@
 
 import re
 from collections.abc import Iterator
-from typing import Annotated, ClassVar
+from typing import Annotated, ClassVar, Self
 
 from msgspec import UNSET, Meta, UnsetType
 
 from holdfast.events.fields import Name
 from holdfast.kinds.section import Claim, Fault, ResourceSection
 from holdfast.sections import Positive
+from holdfast.structs import replace
 
+STATE_VOLUME_SIZE = 8 << 20
+"""Bytes that a `state_volume` has at least."""
 _NAME = re.compile(r"\w[\w.+:@ -]*(?<! )", re.ASCII)
 _ID_OR_UUID = re.compile(r"\d+|(?:[0-9a-fA-F]-?){32}")
 
@@ -37,6 +40,10 @@ class VmResource(ResourceSection, frozen=True, kw_only=True, tag="vm"):
     def migrates_live(self) -> bool:
         """If its key says so."""
         return self.live_migration is True
+
+    def as_started(self) -> Self:
+        """Each move reads `live_migration` anew."""
+        return replace(super().as_started(), live_migration=UNSET)
 
     def claims(self) -> list[Claim]:
         """The domain."""

@@ -7,7 +7,7 @@ from holdfast import checks
 from holdfast.config.load import load
 from holdfast.config.model import Group, VolumeResource
 from holdfast.config.problem import ConfigError
-from holdfast.config.rehearsing import has_keys, problems, rehearsed
+from holdfast.config.rehearsing import problems, rehearsed
 from holdfast.kinds.filesystem.section import FilesystemResource
 from tests.support.cluster_file import write_cluster_file
 
@@ -33,7 +33,6 @@ def loaded(folder, keys):
 def test_a_file_without_the_keys_is_encoded_as_earlier_versions_read_it(tmp_path):
     cluster = loaded(tmp_path, "")
     assert b"rehearse" not in msgspec.json.encode(cluster)
-    assert not has_keys(cluster)
     assert rehearsed(cluster.groups["shop"]) == cluster.groups["shop"]
 
 
@@ -41,7 +40,6 @@ def test_a_file_without_the_keys_is_encoded_as_earlier_versions_read_it(tmp_path
 def test_the_period(tmp_path, typed, seconds):
     cluster = loaded(tmp_path, f'rehearse_every = "{typed}"')
     assert cluster.groups["shop"].rehearse_every == seconds
-    assert has_keys(cluster)
 
 
 def test_what_is_left_out_is_gone_and_other_checks_keep_their_names(tmp_path):

@@ -1,0 +1,49 @@
+"""The keys of the cluster file that earlier versions do not know. Pure.
+
+A place that cannot read one configuration follows none of the later ones. So the first use of such
+a key needs the word of every place.
+"""
+
+from collections.abc import Collection, Iterator, Mapping, Sequence
+
+import msgspec
+
+from holdfast.config import ClusterFile
+from holdfast.kinds.vm.section import VmResource
+
+SINCE = {
+    "rehearse_every": "0.6.0",
+    "rehearse_without": "0.6.0",
+    "live_migration": "0.7.0",
+    "state_volume": "0.7.0",
+    "migration_port": "0.7.0",
+}
+"""By key of `[cluster]`, a group or a `vm`: the first version that knows it."""
+
+
+def first_used(old: ClusterFile, new: ClusterFile) -> list[str]:
+    """The keys of `SINCE` in `new` of whose version `old` has no key."""
+    known = {SINCE[key] for key in _used(old)}
+    return [key for key in _used(new) if SINCE[key] not in known]
+
+
+def refusals(
+    keys: Sequence[str], problems: Mapping[str, Sequence[str]], places: Collection[str]
+) -> Iterator[str]:
+    """Why `keys` cannot be used yet. `problems`: what each place that answered has against them."""
+    for place in places if keys else ():
+        needs = f"`{keys[-1]}` needs {SINCE[keys[-1]]} on every place"
+        if place not in problems:
+            silent = f"{place} does not answer, so its version is not known"
+            yield f"{silent}: {needs}; apply this when it is back"
+        elif any(key in problem for key in keys for problem in problems[place]):
+            yield f"{place} has an earlier version: {needs}; run `holdfast upgrade` first"
+
+
+def _used(cluster: ClusterFile) -> list[str]:
+    """In the order of `SINCE`."""
+    groups = cluster.groups.values()
+    guests = (r for one in groups for r in one.resources.values() if isinstance(r, VmResource))
+    tables = [cluster.cluster, *groups, *guests]
+    unset = msgspec.UNSET
+    return [key for key in SINCE if any(getattr(one, key, unset) is not unset for one in tables)]
