@@ -21,8 +21,15 @@ Staying = Annotated[
 ]
 
 
-class AdoptableSection(ResourceSection, frozen=True, kw_only=True):
+class ManageableSection(ResourceSection, frozen=True, kw_only=True):
     """The section of such a kind. Changing one of these keys restarts nothing."""
+
+    # Left out when unset, so that an earlier version reads this one's snapshots.
+    managed: bool | UnsetType = UNSET
+
+
+class AdoptableSection(ManageableSection, frozen=True, kw_only=True):
+    """The section of a service that keeps its data in the folders of its host."""
 
     managed: bool = True
     local_data: bool | Staying | UnsetType = UNSET
@@ -57,7 +64,7 @@ class Adoptable(Severable, Protocol):
 
 def unmanaged(config: ResourceSection) -> bool:
     """Whether Holdfast must neither start nor stop it."""
-    return isinstance(config, AdoptableSection) and not config.managed
+    return isinstance(config, ManageableSection) and config.managed is False
 
 
 def needs_its_data(config: ResourceSection) -> bool:

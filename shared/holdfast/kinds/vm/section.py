@@ -7,7 +7,8 @@ from typing import Annotated, ClassVar, Self
 from msgspec import UNSET, Meta, UnsetType
 
 from holdfast.events.fields import Name
-from holdfast.kinds.section import Claim, Fault, ResourceSection
+from holdfast.kinds import adoptable
+from holdfast.kinds.section import Claim, Fault
 from holdfast.sections import Positive
 from holdfast.structs import replace
 
@@ -17,7 +18,7 @@ _NAME = re.compile(r"\w[\w.+:@ -]*(?<! )", re.ASCII)
 _ID_OR_UUID = re.compile(r"\d+|(?:[0-9a-fA-F]-?){32}")
 
 
-class VmResource(ResourceSection, frozen=True, kw_only=True, tag="vm"):
+class VmResource(adoptable.ManageableSection, frozen=True, kw_only=True, tag="vm"):
     """A virtual machine that is defined in libvirt on every node of the group."""
 
     is_guest: ClassVar[bool] = True
