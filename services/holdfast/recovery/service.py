@@ -163,6 +163,8 @@ class Recovery:
             sockets=lambda: sockets(rt.cluster, rt.place, rt.state.parent),
             booted=self._booting.over,
             unwatched=self._reporter.unwatched,
+            cluster=lambda: rt.cluster,
+            secrets=rt.secrets,
         )
         self._reconnections = Reconnections(rt.timing.suspect_after, builder.announce)
         self._lease.voted = self._reconnections.voted

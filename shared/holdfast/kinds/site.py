@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from holdfast.bus.bus import Bus
+from holdfast.config.model import ClusterFile
 from holdfast.kinds.base import Host, Spawned
 from holdfast.kinds.section import ResourceSection
 from holdfast.workloads.deadman import DeadMan
@@ -28,3 +29,7 @@ class Site(Host):
     """The guest in which the resource runs, if any."""
     screenshots: Path | None = None
     """The folder for pictures of guests' screens."""
+    cluster: Callable[[], ClusterFile] | None = None
+    """The cluster file in use."""
+    secrets: Path | None = None
+    """The node's folder of keys and certificates."""

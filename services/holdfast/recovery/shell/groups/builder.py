@@ -2,11 +2,12 @@
 
 import asyncio
 from collections.abc import Awaitable, Callable
+from pathlib import Path
 from weakref import WeakSet
 
 from holdfast import clock
 from holdfast.bus.bus import Bus
-from holdfast.config.model import Resource
+from holdfast.config.model import ClusterFile, Resource
 from holdfast.kinds import registry
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.adoptable import Adoptable, unmanaged
@@ -41,11 +42,14 @@ class Builder:
         sockets: Callable[[], dict[str, str]],
         booted: asyncio.Event | None = None,
         unwatched: Callable[[str], Awaitable[None]] | None = None,
+        cluster: Callable[[], ClusterFile] | None = None,
+        secrets: Path | None = None,
     ) -> None:
         """`sockets`: where this node serves its volumes, by the cluster file in use."""
         self._bus, self._journal, self._dead_man = bus, journal, dead_man
         self._emitter, self._changed, self._maintenance = emitter, changed, maintenance
         self._sockets, self._booted, self._unwatched = sockets, booted, unwatched
+        self._cluster, self._secrets = cluster, secrets
         self._addresses: dict[object, tuple[AddressResource, Kind]] = {}
         self._announcing: WeakSet[Announcing] = WeakSet()
         self._trackers: dict[str, list[FootprintTracker]] = {}
@@ -136,6 +140,8 @@ class Builder:
             in_maintenance=lambda: self._maintenance.covers(plan.group, clock.monotonic()),
             guest=plan.resources[guest] if guest else None,
             screenshots=self._journal.screenshots,
+            cluster=self._cluster,
+            secrets=self._secrets,
         )
         kind = registry.make(config, site)
         if isinstance(kind, Announcing):
