@@ -47,6 +47,7 @@ MEANINGS: dict[str, dict[str, str]] = {
         "refuses it",
         "early_elections": "`false` turns [early elections](design/contracts.md#early-elections) "
         "off; the loss of a host that leads a stream can then take up to 9 s to fail over",
+        "migration_port": "TCP port at which a node awaits a live migration; unset: 8475",
         "group_port": "port on which hosts answer `GET /groups/NAME`: 200 where it is active, "
         "else 503; [for load balancers](subscribe.md#load-balancers). Without it no host listens",
     },

@@ -2,10 +2,12 @@
 
 from collections.abc import Iterator
 
+import msgspec
+
 from holdfast.config.model import ClusterFile, Group, VolumeResource
 from holdfast.config.ordering import starting_order
 from holdfast.config.problem import Problem, did_you_mean
-from holdfast.config.volume_check import mounting
+from holdfast.config.volume_check import copied, mounting
 from holdfast.config.volumes import (
     DirectoryVolume,
     DrbdVolume,
@@ -38,6 +40,28 @@ def problems(cluster: ClusterFile) -> Iterator[Problem]:
             for fault in faults:
                 key = f"groups.{group_name}.resources.{fault.key}"
                 yield Problem(key=key, problem=fault.problem, cure=fault.cure)
+    yield from _port(cluster)
+
+
+def _port(cluster: ClusterFile) -> Iterator[Problem]:
+    """The port of migrations must be free on the nodes that await them."""
+    nodes = {node for one in cluster.groups.values() if one.migrates_live() for node in one.nodes}
+    taken = {"cluster.group_port": cluster.cluster.group_port}
+    taken["web.port"] = cluster.web.port if cluster.web else None
+    for name in sorted(nodes & cluster.nodes.keys()):
+        ports = msgspec.structs.asdict(cluster.nodes[name].bus)
+        taken |= {f"nodes.{name}.bus.{field}": port for field, port in ports.items()}
+    for name, volume in copied(cluster).items():
+        for node in sorted(nodes & volume.members.keys()):
+            for field in ("port", "nbd_port"):
+                port = getattr(volume.members[node], field, None)
+                taken[f"volumes.{name}.members.{node}.{field}"] = port
+    wanted = cluster.cluster.port_of_migrations()
+    for key, port in taken.items() if nodes else ():
+        if port == wanted:
+            problem = f"port {port} is also that of live migrations"
+            cure = "give `migration_port` under `[cluster]` a free port"
+            yield Problem(key=key, problem=problem, cure=cure)
 
 
 def _memory(cluster: ClusterFile, group: Group, name: str, guest: VmResource) -> Iterator[Fault]:

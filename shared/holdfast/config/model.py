@@ -114,6 +114,11 @@ class Cluster(Section, frozen=True, kw_only=True):
     # Left out when unset, so that an earlier version reads this one's snapshots.
     next_voters: Annotated[list[Name], Meta(min_length=3, max_length=15)] | UnsetType = UNSET
     early_elections: bool | UnsetType = UNSET
+    migration_port: Port | UnsetType = UNSET
+
+    def port_of_migrations(self) -> int:
+        """The TCP port at which a node awaits a live migration."""
+        return self.migration_port or 8475
 
     def voter_lists(self) -> list[list[str]]:
         """A lease needs a majority of each: one list, or two while the voters change."""

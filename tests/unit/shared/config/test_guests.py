@@ -83,6 +83,13 @@ def test_what_cannot_migrate_is_refused_only_with_the_key(tmp_path, old, new, ke
     loaded(tmp_path, FILE.replace(old, new).replace("= true", "= false"))
 
 
+def test_the_port_of_migrations_must_be_free_if_a_guest_migrates(tmp_path):
+    taken = FILE.replace("7802", "8475")
+    with pytest.raises(ConfigError, match=r"members\.beta\.port: .*\n.*`migration_port`"):
+        loaded(tmp_path, taken)
+    loaded(tmp_path, taken.replace("= true", "= false"))
+
+
 @pytest.mark.parametrize(("old", "new", "cure"), STATE)
 def test_an_unfit_state_volume_is_refused(tmp_path, old, new, cure):
     with pytest.raises(ConfigError) as refused:
