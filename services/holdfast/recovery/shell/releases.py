@@ -15,6 +15,8 @@ from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.folders.section import PROGRAM, FoldersResource
 from holdfast.kinds.systemd.section import SystemdResource
+from holdfast.kinds.vm.guard import Guard
+from holdfast.kinds.vm.section import VmResource
 from holdfast.local import programs
 from holdfast.local.stopping import end
 from holdfast.timing import backoff
@@ -109,6 +111,8 @@ async def _release(resources: list[Resource]) -> None:
     for one in resources:
         if isinstance(one, FoldersResource):
             await asyncio.to_thread(_remove_mount_points, one)
+        elif isinstance(one, VmResource):
+            Guard(one.domain).remove()
 
 
 def _remove_mount_points(folders: FoldersResource) -> None:

@@ -64,6 +64,11 @@ class Guard:
         """It may not, and a start that is under way fails. Never waits."""
         self._permit.unlink(missing_ok=True)
 
+    def remove(self) -> None:
+        """Leave the domain to libvirt again. Raises OSError."""
+        for file in (self._hook, self._loaded, self._permit):
+            file.unlink(missing_ok=True)
+
     def _write(self) -> None:
         with _writing:
             if os.access(self._hook, os.X_OK) and self._hook.read_bytes() == self._text.encode():

@@ -126,6 +126,19 @@ class VmKind:
             if qemu := self._qemu():
                 qemu.send(signal.SIGKILL)
 
+    async def running(self) -> list[str]:
+        """The process id of its QEMU."""
+        return [str(qemu.process.pid)] if (qemu := self._qemu()) else []
+
+    async def unguardable(self) -> str:
+        """Nothing: the hook works for every domain."""
+        return ""
+
+    def release(self) -> None:
+        """Remove the hook."""
+        with contextlib.suppress(OSError):  # it only keeps the guest from a start by hand
+            self._guard.remove()
+
     async def _launch(self, action: RunAction) -> None:
         """Paused at first: libvirt goes on with a start that was given up, and the guest must not
         run before its process can be killed."""

@@ -44,7 +44,7 @@ class VmResource(adoptable.ManageableSection, frozen=True, kw_only=True, tag="vm
 
     def as_started(self) -> Self:
         """Each move reads `live_migration` anew."""
-        return replace(super().as_started(), live_migration=UNSET)
+        return replace(super().as_started(), managed=UNSET, live_migration=UNSET)
 
     def claims(self) -> list[Claim]:
         """The domain."""
@@ -70,6 +70,7 @@ class VmResource(adoptable.ManageableSection, frozen=True, kw_only=True, tag="vm
 
 MEANINGS = {
     "VmResource": {
+        "managed": adoptable.MEANINGS["managed"],
         "domain": "its name in `virsh list --all`, the same on every node",
         "memory_dir": "a folder that moves with the group: a switchover saves the guest's memory "
         "there and resumes it on the other node, instead of shutting it down",
