@@ -62,15 +62,15 @@ class Host:
         self.register: RecordStore
         self._tasks: list[asyncio.Task[None]] = []
 
-    def start(self) -> None:
-        """The service; a data path that runs is found."""
+    def start(self, lease: float = 600.0) -> None:
+        """The service, with a lease for so many seconds; a data path that runs is found."""
         reports = Reports(self.node, self.events.append, lambda: None)
         self.register = RecordStore(
             VolumeStore(self.bus), lambda record: self.agent.recorded(record)
         )
         self.agent = Agent(self.place, BOOT, self.register, EpochStore(self.folder), reports)
         self.agent.lease(
-            NodeLease(node=self.node, boot=BOOT, since=1.0, valid_until=clock.monotonic() + 600)
+            NodeLease(node=self.node, boot=BOOT, since=1.0, valid_until=clock.monotonic() + lease)
         )
         self._tasks = [asyncio.create_task(one) for one in (self.register.run(), self.agent.run())]
 

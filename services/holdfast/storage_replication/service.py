@@ -17,6 +17,7 @@ from holdfast.events import EventData
 from holdfast.events.fields import volume_entity
 from holdfast.local.stopping import end
 from holdfast.service import Runtime
+from holdfast.storage_replication.core.arrivals import OFFLINE
 from holdfast.storage_replication.shell import filesystems
 from holdfast.storage_replication.shell.drbd.agent import DrbdAgent
 from holdfast.storage_replication.shell.drbd.member import Member
@@ -229,6 +230,8 @@ class Storage:
             if order.boot != self._rt.boot:
                 return None  # a copy of this machine may be there: the one that is meant answers
             return Acknowledged(ok=False, error=problem)
+        if order.action == "discard" and order.volume not in self._replicated.agents:
+            return Acknowledged(ok=True)
         if order.volume not in self._known():
             return self._unknown(order)
         try:
@@ -239,6 +242,9 @@ class Storage:
             return Acknowledged(ok=False, error=f"it cannot be recorded: {error.problem}")
 
     async def _obey(self, order: VolumeOrder) -> Acknowledged:
+        if order.action == "receive":
+            problem = f"a guest migrates live only on volumes of driver `replicated`: {OFFLINE}"
+            return Acknowledged(ok=False, error=problem)
         return await (self._drbd.get(order.volume) or self._shared_volumes[order.volume]).order(
             order
         )

@@ -15,7 +15,7 @@ How the data path of a member is started, always with the same arguments; at the
 makes its superblock, and the file if that is missing, with `--uuid` and `--size`:
 `python -m holdfast.storage_replication.data_path --volume NAME --file PATH --folder DIR
 --member NODE --uuid UUID --size BYTES --listen HOST:PORT [--secrets DIR] [--unix PATH]
-[--tcp HOST:PORT] [--blank]`. It is a replica until it is promoted; NBD is served by a primary only.
+[--tcp HOST:PORT] [--blank]`. It is a replica until it is promoted; only a primary takes writes.
 
 Times are seconds, sizes bytes, clocks holdfast.clock.monotonic.
 """
@@ -29,11 +29,13 @@ from holdfast.storage_replication.control.messages import (
     VERSION,
     Admit,
     Answer,
+    Arrival,
     Ask,
     Bounds,
     Comparison,
     DataPathEvent,
     Demote,
+    Discard,
     Done,
     Doubt,
     Failed,
@@ -44,6 +46,7 @@ from holdfast.storage_replication.control.messages import (
     Message,
     Order,
     Promote,
+    Receive,
     Repair,
     Resize,
     SetMembers,
@@ -61,12 +64,14 @@ __all__ = [
     "VERSION",
     "Admit",
     "Answer",
+    "Arrival",
     "Ask",
     "BadControl",
     "Bounds",
     "Comparison",
     "DataPathEvent",
     "Demote",
+    "Discard",
     "Done",
     "Doubt",
     "Failed",
@@ -79,6 +84,7 @@ __all__ = [
     "Message",
     "Order",
     "Promote",
+    "Receive",
     "Repair",
     "Resize",
     "SetMembers",
@@ -107,6 +113,8 @@ class BadControl(HoldfastError):
 FromService = (
     Promote
     | Demote
+    | Receive
+    | Discard
     | SetMembers
     | Resize
     | Verify

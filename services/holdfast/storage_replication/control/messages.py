@@ -25,9 +25,9 @@ from holdfast.storage_replication.engine.ports import (
     VerifyCut,
 )
 
-VERSION = 2
+VERSION = 3
 """Of the data path. 1: it keeps generations, and takes `Doubt` and `Promote.serve`. 2: it takes
-`Promote.private_socket`."""
+`Promote.private_socket`. 3: it takes `Receive`, `Discard` and `Promote.arrival`."""
 
 
 class Message(msgspec.Struct, frozen=True, kw_only=True, tag_field="type"):
@@ -72,6 +72,14 @@ class Bounds(msgspec.Struct, frozen=True, kw_only=True):
     """Bytes a second that a resync compares: however busy the clients are, and at most."""
 
 
+class Arrival(msgspec.Struct, frozen=True, kw_only=True):
+    """Names a waiting export."""
+
+    move: str
+    since: float
+    """`NodeLease.since` of the node's lease: after a gap, the same move is another arrival."""
+
+
 class Promote(Order, frozen=True, kw_only=True, tag="promote"):
     """Be the primary. The record says so already, durably; the fields are what it says.
 
@@ -101,6 +109,25 @@ class Promote(Order, frozen=True, kw_only=True, tag="promote"):
     private_socket: str = ""
     """Without `serve`: take the client of a restore at this Unix socket, and nowhere else. Only if
     `State.version` is at least 2."""
+    arrival: Arrival | None = None
+    """Keep the clients of this waiting export, and carry out what they sent. Failed if the export
+    does not wait any more. Any other promotion cuts them off."""
+
+
+class Receive(Order, frozen=True, kw_only=True, tag="receive"):
+    """Open the waiting export at the Unix socket, in place of any other. Only for a replica that is
+    in step with the primary of `epoch`, and if `State.version` is at least 3."""
+
+    arrival: Arrival
+    epoch: int
+
+
+class Discard(Order, frozen=True, kw_only=True, tag="discard"):
+    """Cut off the clients of a waiting export, and drop what they sent. `Demote` does not. Only if
+    `State.version` is at least 3."""
+
+    only: Arrival | None = None
+    """None: whichever waits."""
 
 
 class Demote(Order, frozen=True, kw_only=True, tag="demote"):
@@ -362,6 +389,8 @@ class State(Message, frozen=True, kw_only=True, tag="state"):
     settled: bool = False
     """A replica: its comparison with the primary that it follows has ended, and it has no undo log.
     False from the data path of an earlier version."""
+    waiting: Arrival | None = None
+    """A replica: its waiting export."""
 
     @property
     def leads(self) -> bool:

@@ -1,5 +1,7 @@
-"""The NBD listener of a member, open only while the member is the primary."""
+"""The NBD listener of a member, open while the member is the primary or has a waiting export."""
 
+from collections.abc import Iterator
+from contextlib import contextmanager
 from pathlib import Path
 
 from holdfast.storage_replication.data_path.admission import Admission
@@ -37,15 +39,29 @@ class NbdListener:
 
     async def open(self, volume: Volume, private: Path | None = None) -> None:
         """With `private`, only at that socket. Raises CannotListen; `cut` comes next then."""
-        server = Server(Export(name=self._name, size=volume.size), volume)
-        self._server = server
-        try:
-            if (unix := private or self._unix) is not None:
+        if await self.open_unix(volume, private) and private is None:
+            await self.open_tcp()
+
+    async def open_unix(self, volume: Volume, private: Path | None = None) -> bool:
+        """As `open`, without TCP; False if it was cut meanwhile."""
+        server = self._server = Server(Export(name=self._name, size=volume.size), volume)
+        if (unix := private or self._unix) is not None:
+            with self._unless_cut(server):
                 await server.listen_unix(unix)
-            if self._tcp is not None and private is None:
+        return self._server is server
+
+    async def open_tcp(self) -> None:
+        """The rest of `open`, after `open_unix`."""
+        if (server := self._server) is not None and self._tcp is not None:
+            with self._unless_cut(server):
                 self.port = await listen_tcp(server, self._tcp, self._tls)
+
+    @contextmanager
+    def _unless_cut(self, server: Server) -> Iterator[None]:
+        try:
+            yield
         finally:
-            if self._server is not server:  # cut meanwhile
+            if self._server is not server:
                 server.abort()
 
     def resize(self, size: int) -> None:

@@ -14,6 +14,7 @@ from holdfast import clock
 from holdfast.errors import HoldfastError
 from holdfast.storage_replication.control import (
     Answer,
+    Arrival,
     Ask,
     DataPathEvent,
     Member,
@@ -41,6 +42,7 @@ from holdfast.storage_replication.engine.ports import (
 from holdfast.storage_replication.engine.primary import Primary
 from holdfast.storage_replication.engine.promotion import Other, Promotion, promote
 from holdfast.storage_replication.engine.replica import Replica
+from holdfast.storage_replication.engine.waiting import WaitingExport
 
 TICK = 0.1
 """Seconds."""
@@ -102,6 +104,13 @@ class NotNow(HoldfastError):
     """The order cannot be carried out in the state that the member is in."""
 
 
+class Waiting(NamedTuple):
+    """A waiting export, and the live migration that it belongs to."""
+
+    arrival: Arrival
+    export: WaitingExport
+
+
 class Node:
     """`send` tells the service; `enlarge` makes the data file larger, raises OSError."""
 
@@ -122,6 +131,7 @@ class Node:
         self.dialer: Dialer | None = None
         self.serving = False
         """As a primary: it takes clients, and does not only resync the other copies."""
+        self.waiting: Waiting | None = None
         self.growth: Growth | None = None
         self.going_back: GoingBack | None = None
         self.changing = asyncio.Lock()
@@ -138,15 +148,16 @@ class Node:
     def primary(self) -> Primary:
         """Raises NotNow."""
         if not isinstance(self.role, Primary):
-            raise NotNow(
-                "it is not the primary here",
-                place=f"volume member {self.disk.superblock.member}",
-                cure="ask the data path of the primary",
-            )
+            raise self.not_now("it is not the primary here", "ask the data path of the primary")
         return self.role
+
+    def not_now(self, problem: str, cure: str) -> NotNow:
+        """The refusal of an order."""
+        return NotNow(problem, place=f"volume member {self.disk.superblock.member}", cure=cure)
 
     def tick(self) -> None:
         """Every TICK seconds."""
+        self._discard_if_spoiled()
         if self.going_back is not None:
             self.going_back.progress.tick(clock.monotonic())
         if isinstance(self.role, Primary):
@@ -166,17 +177,24 @@ class Node:
     def leave(self) -> None:
         """No role any more; clients are cut off, not answered: they come back and repeat."""
         self.nbd.cut()
+        self._end_role()
+
+    def _end_role(self) -> None:
         if self.dialer is not None:
             self.dialer.close()
         if self.role is not None:
             self.role.close()
-        self.role = self.dialer = self.growth = None
+        self.role = self.dialer = self.growth = self.waiting = None
         self.questions.forget()
         self.changed = True
 
     async def lead(self, order: Promote) -> None:
-        """As the primary. Raises PromotionRefused, CannotListen, OSError; then as a replica."""
-        self.leave()
+        """As the primary. Raises PromotionRefused, CannotListen, OSError; then as a replica. Raises
+        NotNow, and keeps its role, if the export of `order.arrival` does not wait."""
+        export = self._awaited(order)
+        if export is None:
+            self.nbd.cut()
+        self._end_role()
         self.settings, self.serving = _settings(order), order.serve
         ports = Ports(clock.monotonic, self._ask, self.report, self._slices)
         others = {
@@ -195,16 +213,18 @@ class Node:
             self.dialer = Dialer(primary, self._tls, lag)
             self.reach(order.members)
             primary.renew(order.valid_until if order.serve else math.inf)
-            if order.serve:
+            self.dialer.tick()
+            if export is not None:
+                self.nbd.resize(primary.size)
+                export.hand_over(primary)
+                await self.nbd.open_tcp()
+            elif order.serve:
                 await self.nbd.open(primary)
             elif order.private_socket:
                 await self.nbd.open(primary, Path(order.private_socket))
             if self.role is not primary:
-                raise NotNow(
-                    "another primary came meanwhile",
-                    place=f"volume member {self.disk.superblock.member}",
-                    cure="promote at a higher epoch, if it is still wanted",
-                )
+                cure = "promote at a higher epoch, if it is still wanted"
+                raise self.not_now("another primary came meanwhile", cure)
         except (HoldfastError, OSError):
             self.leave()
             self.follow()
@@ -255,6 +275,49 @@ class Node:
         finally:
             self.going_back = None
             self.follow()
+
+    # The waiting export.
+
+    async def receive(self, arrival: Arrival, epoch: int) -> None:
+        """Open the export, unless it waits already. Raises NotNow, CannotListen."""
+        self._discard_if_spoiled()
+        if self.waiting is not None and self.waiting.arrival == arrival:
+            return
+        self.discard()
+        export = WaitingExport(self.role) if isinstance(self.role, Replica) else None
+        if export is None or not export.readable or self.disk.superblock.epoch != epoch:
+            raise self.not_now(
+                f"the copy is not in step with a primary at epoch {epoch}",
+                "wait until `holdfast volume status` shows it in sync",
+            )
+        self.waiting = Waiting(arrival, export)
+        try:
+            await self.nbd.open_unix(export)
+        except HoldfastError:
+            self.discard()
+            raise
+
+    def discard(self, only: Arrival | None = None) -> None:
+        """Close that waiting export, or any. Held requests are neither answered nor carried out."""
+        if self.waiting is not None and only in (None, self.waiting.arrival):
+            self.nbd.cut()
+            self.waiting, self.changed = None, True
+
+    def _discard_if_spoiled(self) -> None:
+        if self.waiting is not None and (why := self.waiting.export.spoiled):
+            _log.warning("the waiting export is closed: %s", why)
+            self.discard()
+
+    def _awaited(self, order: Promote) -> WaitingExport | None:
+        """The export whose clients that promotion keeps. Raises NotNow."""
+        if order.arrival is None:
+            return None
+        self._discard_if_spoiled()
+        if self.waiting is None or self.waiting.arrival != order.arrival or not order.counted:
+            raise self.not_now(
+                "the arriving guest has lost its connection to the volume", "boot the guest"
+            )
+        return self.waiting.export
 
     # From the engine.
 

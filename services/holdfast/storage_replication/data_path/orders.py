@@ -12,6 +12,7 @@ from holdfast.storage_replication.control import (
     MAX_ORDERS,
     Answer,
     Demote,
+    Discard,
     Done,
     Doubt,
     Failed,
@@ -20,6 +21,7 @@ from holdfast.storage_replication.control import (
     Member,
     Order,
     Promote,
+    Receive,
     Repair,
     Resize,
     SetMembers,
@@ -109,6 +111,11 @@ class Orders:
                 await self._promote(order)
             case Demote():
                 return await self._demote(order.deadline)
+            case Receive():
+                async with self._node.changing:
+                    await self._node.receive(order.arrival, order.epoch)
+            case Discard():
+                self._node.discard(order.only)
             case SetMembers():
                 await self._set_members(order)
             case Resize():
@@ -291,9 +298,7 @@ class Orders:
             repair.begin(order.ranges, order.source, order.members, guarded=order.guarded)
 
     def _not_now(self, problem: str, cure: str) -> NotNow:
-        return NotNow(
-            problem, place=f"volume member {self._node.disk.superblock.member}", cure=cure
-        )
+        return self._node.not_now(problem, cure)
 
 
 async def _in_time(future: asyncio.Future[int], problem: str) -> None:

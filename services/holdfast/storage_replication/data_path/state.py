@@ -42,6 +42,7 @@ def state(node: Node, volume: str, port: int) -> State:
         generation=node.disk.generation.number,
         stale=own.stale,
         settled=isinstance(role, Replica) and bool(role.followed) and role.consistent,
+        waiting=None if node.waiting is None else node.waiting.arrival,
     )
 
 

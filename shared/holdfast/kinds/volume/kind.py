@@ -3,6 +3,8 @@
 import asyncio
 from typing import Literal
 
+from msgspec import UNSET
+
 from holdfast import clock
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
@@ -40,7 +42,7 @@ class VolumeKind:
         self._served = served
 
     async def start(self, action: RunAction) -> Running:
-        """Activate it."""
+        """Activate it; with `action.move`, only behind the waiting export of that move."""
         await self._order("activate", action)
         return Running(epoch_instance(action))
 
@@ -48,6 +50,14 @@ class VolumeKind:
         """Release it; whether it was active only the storage service's own events say."""
         await self._order("release", action)
         return Stopped(found=action.known.state != "stopped" and bool(action.known.instance))
+
+    async def receive(self, action: RunAction) -> None:
+        """Open the volume's socket for the arriving guest, whose writes wait."""
+        await self._order("receive", action)
+
+    async def discard(self, action: RunAction) -> None:
+        """Close that socket, and drop the writes that wait."""
+        await self._order("discard", action)
 
     async def footprint(self, known: ResourceState) -> Footprint:
         """The volume's block device, if it is one. A release ends all access to a socket."""
@@ -62,7 +72,9 @@ class VolumeKind:
     def hold(self, known: ResourceState) -> None:
         """The storage service has the end of the lease, and keeps to it."""
 
-    async def _order(self, action: Literal["activate", "release"], run: RunAction) -> None:
+    async def _order(
+        self, action: Literal["activate", "release", "receive", "discard"], run: RunAction
+    ) -> None:
         order = VolumeOrder(
             action=action,
             volume=self._config.volume,
@@ -72,6 +84,7 @@ class VolumeKind:
             intent=run.cause,
             incident=run.incident,
             cause=run.cause,
+            move=run.move or UNSET,
         )
         subject = subjects.command(self._node, "storage_replication")
         deadline = clock.monotonic() + run.timeout

@@ -15,14 +15,16 @@ from holdfast.events.storage import (
     VolumeReleased,
 )
 from holdfast.local.stopping import end
-from holdfast.storage_replication.control import Ask, DataPathEvent, Lease, State
+from holdfast.storage_replication.control import Arrival, Ask, DataPathEvent, Lease, State
 from holdfast.storage_replication.core.epochs import Mark, refusal
 from holdfast.storage_replication.core.pulse import lacking
 from holdfast.storage_replication.core.slow_copies import SlowCopies
 from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.storage_replication.shell.epoch_store import EpochStore, StoredEpoch
 from holdfast.storage_replication.shell.record_store import RecordStore
+from holdfast.storage_replication.shell.replicated.arrival import Arrivals
 from holdfast.storage_replication.shell.replicated.catch_up import CatchUp
+from holdfast.storage_replication.shell.replicated.client import DataPathFailed
 from holdfast.storage_replication.shell.replicated.events import publish_event
 from holdfast.storage_replication.shell.replicated.generations import Generations
 from holdfast.storage_replication.shell.replicated.growth import Growth
@@ -81,6 +83,7 @@ class Agent:
             lambda: self._lease.valid_until,
             self._set_changes.void,
         )
+        self._arrivals = Arrivals(copy, record_store, self.supervisor, self.role, self._lease)
         self._orders = 0
         """Orders of recovery that are being carried out, or wait for the lock."""
         self._restoring = False
@@ -127,6 +130,7 @@ class Agent:
             self._resume_again(),
             self._generations.run(),
             self._catch_up.run(),
+            self._arrivals.run(),
         )
         tasks = [
             asyncio.create_task(one) for one in (self.supervisor.run(), *parts, self.growth.run())
@@ -150,19 +154,26 @@ class Agent:
             self.supervisor.client.send(lease)
 
     async def order(self, order: VolumeOrder) -> Acknowledged:
-        """Activate or release; a refusal is an answer, not an exception."""
+        """Carry out an order of recovery; a refusal is an answer, not an exception."""
         self._orders += 1
         try:
             async with self._lock:
-                if self._restoring and order.action == "release":
+                if self._restoring and order.action in ("release", "discard"):
                     return Acknowledged(ok=True)
                 if self._restoring:
-                    return self._refuse(order, "it is being restored")
-                if order.action == "activate":
-                    return await self._activate(order)
-                return await self._release(order)
+                    return self._refuse(order, "it is being restored", "wait for the end of that")
+                match order.action:
+                    case "activate":
+                        return await self._activate(order)
+                    case "release":
+                        return await self._release(order)
+                    case "receive":
+                        await self._arrivals.receive(order.move or "", order.epoch)
+                    case "discard":
+                        await self._discard()
+                return Acknowledged(ok=True)
         except HoldfastError as error:
-            return self._refuse(order, error.problem)
+            return self._refuse(order, error.problem, error.cure)
         finally:
             self._orders -= 1
             self._catch_up.postpone()
@@ -178,9 +189,10 @@ class Agent:
         if known.active and known.mark == wanted and self._serves(order.epoch):
             await self._lease.confirm()
             return Acknowledged(ok=True)
+        arrival = await self._arrivals.of(order.move) if order.move else None
         self._epoch_store.store(self.volume, StoredEpoch(mark=wanted))
         cause = Cause(order.incident, order.cause)
-        await self._take(wanted, cause)
+        await self._take(wanted, cause, arrival)
         await self.growth.settled(within=GROW_FIRST)
         data = VolumeActivated(
             volume=self.volume,
@@ -192,9 +204,9 @@ class Agent:
         self.changed()
         return Acknowledged(ok=True, event=self.reports.publish(self.volume, data, cause))
 
-    async def _take(self, mark: Mark, cause: Cause | None) -> None:
+    async def _take(self, mark: Mark, cause: Cause | None, arrival: Arrival | None = None) -> None:
         since = self._lease.since
-        await self.role.take(mark.epoch, cause)
+        await self.role.take(mark.epoch, cause, arrival=arrival)
         self._epoch_store.store(self.volume, StoredEpoch(mark=mark, active=True, since=since))
         self._unserved = ""
         self._pass_on()
@@ -210,6 +222,8 @@ class Agent:
             return self._refuse(order, problem)
         complete = await self.role.leave()
         self._unserved = ""
+        if not (known.active and known.mark.boot == self._boot):
+            await self._arrivals.discard()
         if not known.active:
             return Acknowledged(ok=True)
         cause = Cause(order.incident, order.cause)
@@ -220,6 +234,16 @@ class Agent:
         data = VolumeReleased(volume=self.volume, node=order.node, epoch=known.mark.epoch)
         self.changed()
         return Acknowledged(ok=True, event=self.reports.publish(self.volume, data, cause))
+
+    async def _discard(self) -> None:
+        known = self._epoch_store.of(self.volume)
+        if known.active and known.mark.boot == self._boot:
+            return
+        with contextlib.suppress(DataPathFailed):
+            await self.role.healthy()  # a service that has just started is not connected yet
+        if self.supervisor.client is None:
+            await self.role.leave()
+        await self._arrivals.discard()
 
     # From the data path.
 
@@ -236,6 +260,7 @@ class Agent:
                 self.growth.wake()
                 self._generations.wake()
                 self._catch_up.wake()
+                self._arrivals.wake()
 
     def _on_state(self, state: State) -> None:
         record = self.record
@@ -322,8 +347,10 @@ class Agent:
         if client is not None and (member is None or not member.instance):
             client.close()
 
-    def _refuse(self, order: VolumeOrder, reason: str) -> Acknowledged:
-        if order.action == "release":
+    def _refuse(self, order: VolumeOrder, reason: str, cure: str = "") -> Acknowledged:
+        if order.action == "receive":  # the operator who asked for the move reads it
+            reason = f"{reason}: {cure}"
+        if order.action != "activate":
             return Acknowledged(ok=False, error=reason[:1000])
         data = VolumeRefused(
             volume=self.volume, node=order.node, epoch=order.epoch, reason=reason[:1000]

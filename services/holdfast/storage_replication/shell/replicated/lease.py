@@ -7,9 +7,11 @@ that is seen to be another node's never gets the lease.
 """
 
 import asyncio
+import contextlib
 from collections.abc import Callable
 from functools import partial
 
+from holdfast import clock
 from holdfast.errors import HoldfastError
 from holdfast.storage_replication.core import transitions
 from holdfast.storage_replication.shell.epoch_store import EpochStore, StoredEpoch
@@ -36,6 +38,7 @@ class VolumeLease:
         self._volume, self._record_store, self._epoch_store = volume, record_store, epoch_store
         self._lock, self._renewed = lock, renewed
         self._doubtful = asyncio.Event()
+        self._heard = asyncio.Event()
         self.problem = ""
         """Why what is active here is told of no lease; empty: it is."""
         self.valid_until = 0.0
@@ -49,6 +52,7 @@ class VolumeLease:
             return  # late: of a lease that is over
         self.valid_until = max(self.valid_until, lease.valid_until)
         self.since = lease.since
+        self._heard.set()
         known = self._epoch_store.of(self._volume)
         if known.active and not self.holds(known):
             self._doubtful.set()
@@ -56,6 +60,15 @@ class VolumeLease:
         self.problem = ""
         if known.active:
             self._renewed()
+
+    async def lasts(self, *, within: float) -> bool:
+        """Whether the node has a lease, now or within that many seconds."""
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(within):
+                while clock.monotonic() >= self.valid_until:
+                    self._heard.clear()
+                    await self._heard.wait()
+        return clock.monotonic() < self.valid_until
 
     def holds(self, known: StoredEpoch) -> bool:
         """Whether it is active and known to be ours under the lease of now, and nothing newer was

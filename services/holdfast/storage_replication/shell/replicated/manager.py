@@ -196,7 +196,7 @@ class ReplicatedVolumes:
                 self._tasks[name] = [spawn(removal.end_data_path(socket.parent), f"end of {name}")]
 
     async def order(self, order: VolumeOrder, spawn: Spawn) -> Acknowledged:
-        """Activate or release one of `agents`."""
+        """Carry out an order for one of `agents`."""
         agent = self.agents[order.volume]
         if order.action == "activate" and not agent.in_use:
             removal.save_copy(agent.copy)

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from holdfast import clock
 from holdfast.errors import HoldfastError
 from holdfast.events.storage import VolumeLossAccepted
-from holdfast.storage_replication.control import Demote, Promote, State
+from holdfast.storage_replication.control import Arrival, Demote, Promote, State
 from holdfast.storage_replication.core import generations, restores, transitions
 from holdfast.storage_replication.core.transitions import (
     ChangeRefused,
@@ -19,7 +19,7 @@ from holdfast.storage_replication.core.transitions import (
     distrust_if_restored,
 )
 from holdfast.storage_replication.shell.record_store import RecordStore
-from holdfast.storage_replication.shell.replicated.client import DataPathFailed
+from holdfast.storage_replication.shell.replicated.client import Client, DataPathFailed
 from holdfast.storage_replication.shell.replicated.local_copy import LocalCopy
 from holdfast.storage_replication.shell.replicated.supervisor import Supervisor, kill
 from holdfast.storage_replication.shell.reports import Cause, Reports
@@ -75,10 +75,16 @@ class Role:
         self._valid_until, self._void = valid_until, void
 
     async def take(
-        self, epoch: int, cause: Cause | None, *, serve: bool = True, restore: str = ""
+        self,
+        epoch: int,
+        cause: Cause | None,
+        *,
+        serve: bool = True,
+        restore: str = "",
+        arrival: Arrival | None = None,
     ) -> None:
         """Become the primary; without `serve`, only to resync the other copies, or for the restore
-        of that id. Raises HoldfastError: it is none then."""
+        of that id. Keeps the clients of `arrival`. Raises HoldfastError: it is none then."""
         state = await self.healthy()
         seen = self._record_store.record(self._volume)
         # A role without clients may not be reported yet. The record refuses its later requests
@@ -89,12 +95,7 @@ class Role:
             state = await self.healthy()
         self._void()
         record, kept_from = await self._recorded(epoch, state, cause, restore)
-        client = self._supervisor.client
-        if client is None:
-            raise DataPathFailed(
-                self._supervisor.problem, place=f"volume {self._volume}", cure="see its log"
-            )
-        await client.order(
+        await self.connected().order(
             lambda number: Promote(
                 id=number,
                 epoch=epoch,
@@ -106,9 +107,18 @@ class Role:
                 bounds=self._copy.bounds(),
                 serve=serve,
                 private_socket=str(self._copy.folder / RESTORE_SOCKET) if restore else "",
+                arrival=arrival,
             ),
             within=PROMOTE_WITHIN,
         )
+
+    def connected(self) -> Client:
+        """The connection to the data path. Raises DataPathFailed."""
+        if self._supervisor.client is None:
+            raise DataPathFailed(
+                self._supervisor.problem, place=f"volume {self._volume}", cure="see its log"
+            )
+        return self._supervisor.client
 
     async def _recorded(
         self, epoch: int, state: State, cause: Cause | None, restore: str
