@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 from pathlib import Path
-from xml.etree.ElementTree import Element
 
 from holdfast.kinds.vm.virsh import virsh
 
@@ -12,17 +11,11 @@ SOCKETS = "/run/holdfast-"
 _COMMON = "abstractions/libvirt-qemu"
 
 
-async def blocked(definition: Element) -> str:
-    """The cure if this node confines the domain and lacks the rule. Raises ActionFailed."""
-    hosts = definition.iterfind("devices/disk/source[@protocol='nbd']/host")
-    if not any(one.get("socket", "").startswith(SOCKETS) for one in hosts):
-        return ""
-    labels = definition.iterfind("seclabel[@type='none']")
-    if any(one.get("model", "apparmor") == "apparmor" for one in labels):
-        return ""
+async def blocked(uuid: str) -> str:
+    """The cure if this node confines its guests and lacks the rule. Raises ActionFailed."""
     if "<model>apparmor</model>" not in await virsh("capabilities", within=None):
         return ""
-    return await asyncio.to_thread(without_rule, PROFILES, definition.findtext("uuid", ""))
+    return await asyncio.to_thread(without_rule, PROFILES, uuid)
 
 
 def without_rule(profiles: Path, uuid: str) -> str:
