@@ -1,0 +1,71 @@
+"""The guest of live_guest.py as a group on a replicated volume, and its moves."""
+
+import asyncio
+import contextlib
+import threading
+
+from holdfast.client.connection import Which
+from holdfast.client.leader import status_where
+from tests.apps import live_guest
+from tests.apps.host import WITHIN
+from tests.support import lab
+
+_DISK = """<disk type="network">
+<driver name="qemu" type="raw" error_policy="stop" rerror_policy="stop"/>
+<source protocol="nbd" name="erp"><host transport="unix" socket="/run/holdfast-erp.sock"/></source>
+<target dev="vda" bus="virtio"/></disk>"""
+_GROUP = """
+[volumes.erp]
+driver = "replicated"
+size = "32MiB"
+members.alpha = { path = "/srv/erp.raw", port = 7801, socket = "/run/holdfast-erp.sock" }
+members.beta = { path = "/srv/erp.raw", port = 7801, socket = "/run/holdfast-erp.sock" }
+
+[groups.erp]
+nodes = ["alpha", "beta"]
+
+[groups.erp.resources]
+disk = { kind = "volume", volume = "erp" }
+guest = { kind = "vm", domain = "erp", live_migration = true }
+"""
+
+
+def add_group(site):
+    """`erp` is defined on both hosts of a deployed site, and starts on alpha."""
+    site.on_each(lambda host: live_guest.define(host, _DISK), site.hosts)
+    site.desk.describe(_GROUP)
+    site.holdfast(f"config apply {site.desk.home}/cluster.toml --yes")
+
+
+def ends(site, group="erp"):
+    """The owner and the other host, once the cluster is healthy."""
+    owner = next(one["owner"] for one in site.desk.status()["groups"] if one["group"] == group)
+    return sorted(site.hosts, key=lambda one: one.name != owner)
+
+
+@contextlib.contextmanager
+def status_reader(site):
+    """A function that waits for a status. Unlike the command, it returns within milliseconds."""
+    loop = asyncio.new_event_loop()
+    thread = threading.Thread(target=loop.run_forever)
+    with lab.inside(site.alpha.namespace):
+        thread.start()
+
+    def run(work):
+        return asyncio.run_coroutine_threadsafe(work, loop).result()
+
+    def until(wanted):
+        status = run(status_where(bus, wanted, WITHIN))
+        assert status is not None, "the status does not become as wanted"
+        return status
+
+    try:
+        bus = run(Which(state=site.desk.home).find().connect())
+        try:
+            yield until
+        finally:
+            run(bus.close())
+    finally:
+        loop.call_soon_threadsafe(loop.stop)
+        thread.join()
+        loop.close()
