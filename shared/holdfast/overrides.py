@@ -8,7 +8,7 @@ from datetime import UTC, datetime
 from typing import Annotated, Literal
 
 import msgspec
-from msgspec import Meta
+from msgspec import UNSET, Meta, UnsetType
 
 from holdfast.events.fields import Epoch, EventId, Name, Reason
 from holdfast.events.policies import Scope
@@ -57,6 +57,8 @@ class Switchover(msgspec.Struct, frozen=True, kw_only=True):
     reason: Annotated[str, Meta(max_length=200)] = ""
     epoch: Epoch | None = None
     """The group's when this became due: it is moved from that one only."""
+    offline: bool | UnsetType = UNSET
+    """A guest that could migrate live is shut down and booted instead."""
 
 
 class Overrides(msgspec.Struct, frozen=True, kw_only=True):

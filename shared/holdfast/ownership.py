@@ -67,6 +67,22 @@ class Intent(msgspec.Struct, frozen=True, kw_only=True):
     live: Literal["preparing", "sending", "arrived"] | UnsetType = UNSET
     """How far a live migration is. `preparing`: the owner has had no order yet. `sending`: only the
     owner knows whether its guest still runs. `arrived`: the new owner may resume the guest."""
+    paused: Annotated[float, Meta(ge=0)] | UnsetType = UNSET
+    """Of `arrived`: seconds for which the guest had been paused when this was written."""
+
+
+class MigrationEnd(msgspec.Struct, frozen=True, kw_only=True):
+    """How a live migration ended: with a `pause`, `called_off`, or `booted`."""
+
+    incident: EventId
+    pause: Annotated[float, Meta(ge=0)] | None = None
+    """Seconds from the guest's pause on the source until it was resumed on the target."""
+    called_off: Reason = ""
+    """Why the guest stayed where it was."""
+    booted: Reason = ""
+    """Why the guest's memory was lost."""
+    failures: Annotated[int, Meta(ge=0)] = 0
+    """Migrations that failed in a row, this one included."""
 
 
 class Precaution(msgspec.Struct, frozen=True, kw_only=True):
@@ -102,6 +118,15 @@ class OwnershipRecord(msgspec.Struct, frozen=True, kw_only=True):
     precaution: Precaution | None = None
     """Of the last decision: the finding that it moved the group away from, or in spite of which an
     operator moved the group there."""
+    last_migration: MigrationEnd | UnsetType = UNSET
+    """Kept until a decision that is an operator's, or is no live migration."""
+
+    @property
+    def migration(self) -> Literal["preparing", "sending", "arrived"] | None:
+        """The step of the live migration that is under way, unless its owner is being fenced."""
+        if self.intent is None or self.phase == Phase.FENCING:
+            return None
+        return self.intent.live or None
 
     @property
     def ordered_down(self) -> bool:

@@ -39,7 +39,7 @@ class Rule(StrEnum):
     REBOOT_UNCONFIRMED = "reboot_unconfirmed"
     """The owner has rebooted but does not report the group stopped, so it is ordered to stop it."""
     OWNER_LEAVES = "owner_leaves"
-    """The owner stopped the group for a clean shutdown, so it starts elsewhere without fencing."""
+    """The owner shuts down cleanly, so the group migrates or starts elsewhere without fencing."""
 
     # Fencing
     FENCE_UNPROVEN = "fence_unproven"

@@ -157,11 +157,11 @@ class OwnershipChanged(EventData, frozen=True, kw_only=True):
 
 @event("order_sent")
 class OrderSent(EventData, frozen=True, kw_only=True):
-    """The decider orders a node's recovery to start or stop a group."""
+    """The decider orders a node's recovery to start or stop a group, or to expect its guest."""
 
     group: GroupName
     node: NodeName
-    action: Annotated[str, Meta(max_length=20, description="start or stop")]
+    action: Annotated[str, Meta(max_length=20, description="start, stop, receive or discard")]
     epoch: Epoch
     intent: IntentId
 
@@ -204,6 +204,10 @@ class MoveFailed(EventData, frozen=True, kw_only=True):
     epoch: Epoch
     step: Annotated[str, Meta(max_length=20)]
     reason: Reason
+    runs_on: (
+        Annotated[bool, Meta(description="a live migration is called off: the group stays")]
+        | UnsetType
+    ) = UNSET
 
 
 @event("group_held")

@@ -7,6 +7,7 @@ from msgspec import Meta
 
 from holdfast.events.fields import Command, Epoch, EventId, GroupName, Name, NodeName, Reason, Term
 from holdfast.events.policies import Scope
+from holdfast.ownership import MigrationEnd
 from holdfast.wire.message import Message
 from holdfast.wire.migrations import Transfer
 from holdfast.wire.pulses import Kill, SignalSummary, WatchdogReport
@@ -83,6 +84,8 @@ class GroupStatus(msgspec.Struct, frozen=True, kw_only=True):
     """This record is not stored yet. Until it is, every request about the group is refused."""
     migration: MigrationStatus | None = None
     """A live migration under way: the guest serves meanwhile."""
+    last_migration: MigrationEnd | None = None
+    """How the group's last move ended, if that was a live migration."""
 
     @property
     def runs(self) -> bool:

@@ -51,6 +51,8 @@ class ScheduleRequest(Change, frozen=True, kw_only=True, tag="schedule"):
     at: UnixTime | None
     target: NodeName | None = None
     reason: Annotated[str, Meta(max_length=200)] = ""
+    offline: bool | UnsetType = UNSET
+    """As in GroupRequest."""
 
 
 class TryRequest(Message, frozen=True, kw_only=True, tag="try"):

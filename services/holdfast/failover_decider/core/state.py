@@ -190,6 +190,11 @@ class NodeView(msgspec.Struct, frozen=True, dict=True):
         return {one.group: one for one in self.recovery.groups[::-1]} if self.recovery else {}
 
     @cached_property
+    def arrivals(self) -> dict[str, str]:
+        """By group, the live migration for which the node may hold a paused guest."""
+        return {group: one.arrival for group, one in self.reports.items() if one.arrival}
+
+    @cached_property
     def _copies(self) -> dict[str, VolumePulse]:
         return {one.volume: one for one in self.volumes[::-1]}
 
@@ -202,10 +207,21 @@ class Preflight(msgspec.Struct, frozen=True, omit_defaults=True):
     answered: bool = False
     unable: str = ""
     held: str = ""
+    not_live: str = ""
 
 
 PREFLIGHT_LASTS = 10.0
 """Seconds for which an answer counts."""
+
+
+class Discard(msgspec.Struct, frozen=True):
+    """A node is being ordered to discard the arrival of a live migration."""
+
+    node: str
+    move: str
+    order: Cause
+    """The order_sent event."""
+    ordered_at: float
 
 
 class GroupView(msgspec.Struct, frozen=True):
@@ -251,6 +267,7 @@ class GroupView(msgspec.Struct, frozen=True):
     """Since when its owner says that it failed, or cannot tell; 0: it does not say so."""
     preflights: dict[str, Preflight] = msgspec.field(name="glances", default_factory=dict)
     """By node."""
+    discard: Discard | msgspec.UnsetType = msgspec.UNSET
 
     def preflight(self, node: NodeView, now: float) -> Preflight | None:
         """The preflight of the node's present boot, if it is recent."""

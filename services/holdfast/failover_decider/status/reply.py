@@ -12,7 +12,7 @@ from holdfast.failover_decider.core.placement import constraints
 from holdfast.failover_decider.core.placement.placement import alive, choose, failed_start
 from holdfast.failover_decider.core.placement.redundancy import losses
 from holdfast.failover_decider.core.requests.scheduled import obstacle
-from holdfast.failover_decider.core.rules import planned, retry
+from holdfast.failover_decider.core.rules import live, planned, retry
 from holdfast.failover_decider.core.rules.verdicts import DISABLED
 from holdfast.failover_decider.core.state import GroupView, NodeView, State
 from holdfast.failover_decider.status.rehearsals import rehearsals
@@ -21,6 +21,7 @@ from holdfast.overrides import Mark, Switchover, utc
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.structs import replace
 from holdfast.wire import (
+    GroupReport,
     GroupStatus,
     LossStatus,
     MarkStatus,
@@ -29,6 +30,7 @@ from holdfast.wire import (
     ScheduledStatus,
     StatusReply,
 )
+from holdfast.wire.replies import MigrationStatus
 from holdfast.wire.volumes import VolumePulse, VolumeStatus
 
 
@@ -203,6 +205,8 @@ def _group(state: State, view: GroupView, now: float) -> GroupStatus:
     refused = view.refused[1]
     first = refused if cure is not None and f"`{cure.command}`" in refused else record.reason
     reason = _held_by(state, view, now) or first or refused or (report.reason if report else "")
+    if view.writing is None and (failure := live.recent_failure(view, now)):
+        reason = failure if reason in failure else f"{reason}; {failure}"
     nodes = state.cluster.groups[view.group].nodes
     return GroupStatus(
         group=view.group,
@@ -225,6 +229,17 @@ def _group(state: State, view: GroupView, now: float) -> GroupStatus:
             for name, node in state.nodes.items()
             if (there := node.report(view.group)) is not None and there.kill is not None
         },
+        migration=_migration(record, report),
+        last_migration=record.last_migration or None,
+    )
+
+
+def _migration(record: OwnershipRecord, report: GroupReport | None) -> MigrationStatus | None:
+    if record.migration is None or record.intent is None or record.intent.target is None:
+        return None
+    transfer = report.transfer if report is not None and record.migration == "sending" else None
+    return MigrationStatus(
+        target=record.intent.target, step=record.migration, transfer=transfer or None
     )
 
 
@@ -245,7 +260,7 @@ def _local_data(state: State, group: str, now: float) -> dict[str, str]:
 
 
 def _since(record: OwnershipRecord) -> str:
-    when = moment(record.since) if record.phase == Phase.ACTIVE else None
+    when = moment(record.since) if record.phase == Phase.ACTIVE or record.migration else None
     return when.isoformat(timespec="seconds").replace("+00:00", "Z") if when else ""
 
 

@@ -17,6 +17,7 @@ from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, Sta
 from holdfast.failover_decider.status.reply import life
 from holdfast.ownership import Intent, Phase
 from holdfast.structs import replace
+from holdfast.wire import GroupReport
 from holdfast.wire.volumes import VolumePulse
 
 FORCED = (MoveKind.FAILOVER, MoveKind.RELOCATE)
@@ -30,6 +31,8 @@ _PHASES: dict[Phase, GroupStanding] = {
 STEADY = 5.0
 """Seconds for which a group must serve before its incident is over: a program that ends again at
 once after each start is one outage, not several."""
+PAUSE_WITHIN = 5.0
+"""Seconds for which the handover of a live migration is no change of the group's state."""
 BLOCKED_AFTER = 10.0
 """Seconds for which a volume may be frozen: a promotion, or the removal of a lost copy, takes less.
 """
@@ -146,14 +149,17 @@ def _with_cure(state: State, view: GroupView, one: GroupSummary, now: float) -> 
 def _group(state: State, view: GroupView, now: float) -> GroupSummary | None:
     """None: nobody has said yet how it is."""
     record, intent = view.record, view.record.intent
-    if record.phase == Phase.ACTIVE:
+    if record.phase == Phase.ACTIVE or record.migration in ("preparing", "sending"):
         return _owned(state, view, now)
+    if record.migration == "arrived" and now - view.phase_since < PAUSE_WITHIN:
+        return None
     if record.epoch == 0 and record.phase == Phase.STOPPED:
         return None
     if record.phase == Phase.HELD and view.writing is not None:
         return None  # why it is held is outdated, and what follows is being stored
     after = view.changed or (Cause(intent.incident, intent.cause) if intent else None)
     state_name = _PHASES[record.phase]
+    fenced = record.phase == Phase.FENCING and intent is not None and bool(intent.live)
     if record.ordered_down and record.phase == Phase.HELD:
         state_name = "stopped"
     return GroupSummary(
@@ -162,7 +168,8 @@ def _group(state: State, view: GroupView, now: float) -> GroupSummary | None:
         node=record.owner,
         epoch=record.epoch,
         reason=record.reason or (intent.failure if intent else ""),
-        unwanted=not record.ordered_down and (record.phase == Phase.HELD or _forced(intent)),
+        unwanted=not record.ordered_down
+        and (record.phase == Phase.HELD or _forced(intent) or fenced),
         silent_for=intent.spent.get("suspect", 0.0) if intent else 0.0,
         after=after,
     )
@@ -185,8 +192,10 @@ def _owned(state: State, view: GroupView, now: float) -> GroupSummary | None:
         silent = f"{owner.node} is silent"
         unknown = _of_owner(view, "unknown", silent, unwanted=False, after=owner.suspicion.cause)
         return replace(unknown, silent_for=owner.suspicion.raised - owner.suspicion.since)
+    if _outdated(view, report, now):
+        return None
     after = Cause(report.incident, report.event) if report.incident and report.event else None
-    match report.state:
+    match "active" if record.migration and report.state == "stopping" else report.state:
         case "active" if report.unrestored:
             return _of_owner(view, "failed", report.reason, unwanted=True, after=after)
         case "active" if report.withheld:
@@ -213,6 +222,14 @@ def _owned(state: State, view: GroupView, now: float) -> GroupSummary | None:
             return _of_owner(view, "failed", report.reason, unwanted=True, after=after)
         case _:
             return _of_owner(view, report.state, report.reason, unwanted=True, after=after)
+
+
+def _outdated(view: GroupView, report: GroupReport, now: float) -> bool:
+    """Whether the report shows a step of a live migration that is over, or is about to be."""
+    if view.record.migration:
+        return view.record.migration == "sending" and report.state == "stopped"
+    just_ended = bool(view.record.last_migration) and now - view.phase_since < PAUSE_WITHIN
+    return just_ended and report.state in ("starting", "stopping")
 
 
 def owner_leaves(owner: NodeView) -> str:

@@ -3,6 +3,7 @@
 from holdfast.failover_decider.core.moves.transitions import (
     changed,
     confirm,
+    interrupt,
     owner_rebooted,
     start_or_hold,
 )
@@ -56,7 +57,8 @@ def _call_off(step: Step, view: GroupView, owner: NodeView) -> None:
     """The owner lives. Where a stop failed before it was silent, the group is held as it was.
 
     Of an order that its silence interrupted nobody knows whether it was taken: the group is emptied
-    there, in the same epoch, and the move goes on. Only what merely ran there is left to it.
+    there, in the same epoch, and the move goes on. Only what merely ran there is left to it. A live
+    migration repeats its order instead, whose reply tells where the guest is.
     """
     reason = f"{owner.node} is heard again, in the same boot"
     refuse(step, view, Refusal(Rule.OWNER_CAME_BACK, reason, cause_of(view)))
@@ -64,6 +66,9 @@ def _call_off(step: Step, view: GroupView, owner: NodeView) -> None:
     if proofs.stop_failed(view.record):
         intent = next_intent(step, view, "fence")
         write(step, view, changed(view, phase=Phase.HELD, intent=intent))
+    elif view.record.intent is not None and view.record.intent.live:
+        phase = Phase.STARTING if view.record.intent.live == "arrived" else Phase.STOPPING
+        interrupt(step, view, phase, "fence")
     elif view.record.intent is not None and view.record.intent.interrupted:
         intent = next_intent(step, view, "fence")
         write(step, view, changed(view, phase=Phase.STOPPING, intent=intent))

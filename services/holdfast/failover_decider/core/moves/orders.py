@@ -7,14 +7,14 @@ import msgspec
 from holdfast.events.fields import group_entity
 from holdfast.events.ownership import OrderSent
 from holdfast.failover_decider.core.messages import OrderAnswered, SendOrder
-from holdfast.failover_decider.core.moves.writing import ORDERLY, cause_of
+from holdfast.failover_decider.core.moves.writing import cause_of
 from holdfast.failover_decider.core.rules.retry import extra_start_time
-from holdfast.failover_decider.core.rules.verdicts import owner_of
+from holdfast.failover_decider.core.rules.verdicts import ORDERLY, owner_of
 from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, State
 from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import Phase
 from holdfast.structs import replace
-from holdfast.wire import GroupReport, Order, OrderReply
+from holdfast.wire import GroupReport, Migration, Order, OrderReply
 
 ORDER_AGAIN = 0.3
 """Seconds between two sendings of an order; the answer to a repetition tells how it stands."""
@@ -23,7 +23,7 @@ SLACK = 10.0
 
 
 def keep_ordering(step: Step, view: GroupView, owner: NodeView) -> None:
-    """Send the current phase's order if it is due."""
+    """Send the current phase's order if it is due. For `receive`, `owner` is the next one."""
     if view.order is None:
         view = _announce(step, view, owner)
     if step.now < view.ordered_at + ORDER_AGAIN:
@@ -44,11 +44,12 @@ def keep_ordering(step: Step, view: GroupView, owner: NodeView) -> None:
                 intent=view.record.intent.step,
                 incident=view.order.incident,
                 cause=view.order.cause,
-                not_after=_expiry(step, owner),
+                not_after=expiry(step, owner),
                 leader_term=step.state.leadership.term,
                 patience=extra_start_time(step.state, view, step.now) if action == "start" else 0.0,
                 handover=_handover(step.state, view) or msgspec.UNSET,
                 unrestored=view.record.intent.unrestored if action == "start" else msgspec.UNSET,
+                live=_migration(view),
             )
         )
     )
@@ -67,16 +68,26 @@ def rearm(step: Step, view: GroupView, request: Cause) -> None:
         intent=step.mint(),
         incident=request.incident,
         cause=request.cause,
-        not_after=_expiry(step, owner),
+        not_after=expiry(step, owner),
         leader_term=step.state.leadership.term,
         rearm=True,
     )
     step.do(SendOrder(order))
 
 
-def _expiry(step: Step, owner: NodeView) -> float:
+def expiry(step: Step, owner: NodeView) -> float:
     """On the receiver's clock, and early if anything: its pulse was older than we think."""
     return owner.clock + (step.now - owner.heard) + step.state.timing.order_expiry
+
+
+def _migration(view: GroupView) -> Migration | msgspec.UnsetType:
+    """The live migration that the current order is a step of."""
+    intent = view.record.intent
+    if intent is None or not intent.live:
+        return msgspec.UNSET
+    peer = intent.target if intent.live == "sending" else intent.origin
+    assert peer is not None
+    return Migration(move=intent.id, peer=peer)
 
 
 def _handover(state: State, view: GroupView) -> bool:
@@ -139,9 +150,11 @@ def turned_down(view: GroupView, owner: NodeView, now: float) -> bool:
     return starting and bool(view.not_taken) and holds and now - view.phase_since > SLACK
 
 
-def action_of(view: GroupView) -> Literal["start", "stop"]:
+def action_of(view: GroupView) -> Literal["start", "stop", "receive"]:
     """What the current phase orders."""
     assert view.record.phase in (Phase.STARTING, Phase.STOPPING)
+    if view.record.migration == "preparing":
+        return "receive"
     return "start" if view.record.phase == Phase.STARTING else "stop"
 
 

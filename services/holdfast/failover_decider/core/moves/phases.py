@@ -4,7 +4,9 @@ Nothing here relies on memory: a new leader reads the record and continues from 
 the same orders under the same intent ids.
 """
 
-from holdfast.failover_decider.core.moves import diagnosing, lost_records
+from msgspec import UNSET
+
+from holdfast.failover_decider.core.moves import diagnosing, live_move, lost_records
 from holdfast.failover_decider.core.moves.fencing_phase import await_proof
 from holdfast.failover_decider.core.moves.ordering_phase import see_order_through
 from holdfast.failover_decider.core.moves.preflight import asked_first
@@ -63,6 +65,8 @@ def advance(step: Step, group: str) -> None:
             await_proof(step, view)
         case Phase.STOPPING | Phase.STARTING:
             see_order_through(step, view)
+    if (view := step.group(group)).writing is None and state.buckets_checked:
+        live_move.discard_stray(step, view)
 
 
 def _held(step: Step, view: GroupView) -> None:
@@ -72,7 +76,8 @@ def _held(step: Step, view: GroupView) -> None:
     elif failures.owner_runs_it_still(step.state, view, step.now):
         reason = f"it is still healthy on {view.record.owner}: the stop had no effect"
         refuse(step, view, Refusal(Rule.OWNER_RUNS_IT_STILL, reason, cause_of(view)))
-        write(step, step.group(view.group), changed(view, phase=Phase.ACTIVE, intent=None))
+        runs = changed(view, phase=Phase.ACTIVE, intent=None, last_migration=UNSET)
+        write(step, step.group(view.group), runs)
     else:
         _first(step, view, *_of_the_owner(), failures.stop_failed_there)
 
@@ -80,6 +85,7 @@ def _held(step: Step, view: GroupView) -> None:
 def _active(step: Step, view: GroupView) -> None:
     view = diagnosing.review_finding(step, _noted(step, view))
     further = (
+        reboots.guest_leaves,
         unmanaged.unmanaged_at_owner,
         failures.failed_at_owner,
         failures.owner_lost_track,

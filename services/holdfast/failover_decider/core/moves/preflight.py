@@ -6,8 +6,8 @@ know the request, and the move goes on. A failover never waits for the owner.
 """
 
 from holdfast.failover_decider.core.messages import PreflightDone, RunPreflight
-from holdfast.failover_decider.core.moves.writing import ORDERLY
-from holdfast.failover_decider.core.rules.verdicts import Decision, Refusal, Verdict
+from holdfast.failover_decider.core.rules import live
+from holdfast.failover_decider.core.rules.verdicts import ORDERLY, Decision, Refusal, Verdict
 from holdfast.failover_decider.core.state import GroupView, NodeView, Preflight, State
 from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import Phase
@@ -24,6 +24,8 @@ def asked_first(step: Step, view: GroupView, verdict: Verdict) -> Verdict:
         return verdict
     if not verdict.target:
         return _disabling(step, view, verdict) if verdict.by_file else verdict
+    if live.postponed(view, verdict, step.now):
+        return None
     orderly = verdict.kind in ORDERLY
     owner = view.record.owner if orderly else None
     waits = False
@@ -33,7 +35,7 @@ def asked_first(step: Step, view: GroupView, verdict: Verdict) -> Verdict:
         return None
     if owner is not None and (why := unstoppable(step.state, view, step.now)):
         return Refusal(verdict.rule, why, verdict.after, verdict.evidence)
-    return verdict
+    return live.refusal(step.state, view, verdict, step.now) or verdict
 
 
 def unstoppable(state: State, view: GroupView, now: float) -> str:
@@ -67,7 +69,14 @@ def on_preflight_done(step: Step, done: PreflightDone) -> None:
         return
     reply = done.reply
     said = reply or PreflightReply()
-    preflight = Preflight(done.boot, step.now, answered=True, unable=said.unable, held=said.held)
+    preflight = Preflight(
+        done.boot,
+        step.now,
+        answered=True,
+        unable=said.unable,
+        held=said.held,
+        not_live=said.not_live or "",
+    )
     preflights = {**view.preflights, done.node: preflight}
     if said.pending:  # a move that still wants the answer asks again
         del preflights[done.node]

@@ -5,20 +5,32 @@ import msgspec
 from holdfast.events.fields import group_entity
 from holdfast.events.ownership import MoveFailed
 from holdfast.failover_decider.core.moves.orders import action_of
-from holdfast.failover_decider.core.moves.writing import cause_of, next_intent, refuse, write
+from holdfast.failover_decider.core.moves.writing import (
+    cause_of,
+    next_intent,
+    paused_for,
+    refuse,
+    spent,
+    write,
+)
 from holdfast.failover_decider.core.placement import constraints
 from holdfast.failover_decider.core.placement.placement import alive, choose
 from holdfast.failover_decider.core.rules import failures, reboots, reports
 from holdfast.failover_decider.core.rules.verdicts import Refusal, why_down
 from holdfast.failover_decider.core.state import Cause, GroupView, NodeView
 from holdfast.failover_decider.core.step import Step
-from holdfast.ownership import OwnershipRecord, Phase
+from holdfast.ownership import MigrationEnd, OwnershipRecord, Phase
 from holdfast.rules import Rule
 from holdfast.structs import replace
 
 
-def start_or_hold(step: Step, view: GroupView, finished: str) -> None:
-    """The old owner is surely out: order the start on the best node left, or hold the group."""
+def start_or_hold(step: Step, view: GroupView, finished: str, why: str = "") -> None:
+    """The old owner is surely out: order the start on the best node left, or hold the group.
+
+    `why`: what has cost a live migration the guest's memory, if not the loss of the owner.
+    """
+    migrated = view.record.intent is not None and bool(view.record.intent.live)
+    view = _no_longer_live(step, view, why or f"{view.record.owner} was lost or shut down")
     intent = view.record.intent
     assert intent is not None
     if view.record.ordered_down:
@@ -33,6 +45,9 @@ def start_or_hold(step: Step, view: GroupView, finished: str) -> None:
     # If it died before it had stopped, a copy that follows may lack something.
     orderly = origin is not None and alive(step.state, origin, step.now)
     choice = choose(step.state, view.group, step.now, intent.tried, wanted, intent.origin, orderly)
+    if migrated and (choice.target != wanted or wanted == view.record.owner):
+        back = intent.origin
+        choice = choose(step.state, view.group, step.now, intent.tried, back, back, orderly)
     missing = constraints.missing(step.state, view.group)
     elsewhere = reports.runs_somewhere(step.state, view, step.now)
     if missing or elsewhere or choice.target is None:
@@ -57,9 +72,46 @@ def start_or_hold(step: Step, view: GroupView, finished: str) -> None:
 
 def called_off(step: Step, view: GroupView, reason: str) -> None:
     """The stop had no effect, and all runs as well as before: so it is left to."""
-    _emit_failed(step, view, reason)
+    intent, last = view.record.intent, view.record.last_migration
+    assert intent is not None
+    if intent.live:
+        reason = f"the live migration to {intent.target} was called off: {reason}"[:1000]
+        last = replace(_one_more_failure(view), called_off=reason)
+    _emit_failed(step, view, reason, runs_on=bool(intent.live))
     view = step.group(view.group)
-    write(step, view, changed(view, phase=Phase.ACTIVE, intent=None, reason=""))
+    stays = changed(view, phase=Phase.ACTIVE, intent=None, reason="", last_migration=last)
+    write(step, view, stays)
+
+
+def memory_lost(step: Step, view: GroupView, why: str) -> MigrationEnd:
+    """Log that a live migration ends in a boot."""
+    end = _booted(view, why)
+    _emit_failed(step, view, end.booted, action="migrate")
+    return end
+
+
+def _booted(view: GroupView, why: str) -> MigrationEnd:
+    reason = f"the live migration lost the guest's memory: {why}"
+    return replace(_one_more_failure(view), booted=reason[:1000])
+
+
+def _one_more_failure(view: GroupView) -> MigrationEnd:
+    intent, last = view.record.intent, view.record.last_migration
+    assert intent is not None
+    return MigrationEnd(incident=intent.incident, failures=1 + (last.failures if last else 0))
+
+
+def _no_longer_live(step: Step, view: GroupView, why: str, *, logged: bool = False) -> GroupView:
+    """The view from which a live migration goes on as an ordinary move after a fault.
+
+    Its `record` is only the draft of the next one; `write` keeps the stored one.
+    """
+    intent = view.record.intent
+    if intent is None or not intent.live:
+        return view
+    end = _booted(view, why) if logged else memory_lost(step, view, why)
+    intent = replace(intent, live=msgspec.UNSET, paused=msgspec.UNSET, unplanned=True)
+    return replace(step.group(view.group), record=changed(view, intent=intent, last_migration=end))
 
 
 def step_failed(step: Step, view: GroupView, reason: str, *, lease_ended: bool = False) -> None:
@@ -68,7 +120,7 @@ def step_failed(step: Step, view: GroupView, reason: str, *, lease_ended: bool =
     assert record.intent is not None
     assert record.owner is not None
     action, failure = _emit_failed(step, view, reason)
-    view = step.group(view.group)
+    view = _no_longer_live(step, step.group(view.group), reason, logged=True)
     description = f"{record.owner}: {reason}"[:1000]
     if record.phase == Phase.STARTING:
         boots = list(filter(None, [record.boot]))
@@ -99,12 +151,15 @@ def step_failed(step: Step, view: GroupView, reason: str, *, lease_ended: bool =
         write(step, view, changed(view, phase=Phase.FENCING, intent=intent, reason=text))
 
 
-def _emit_failed(step: Step, view: GroupView, reason: str) -> tuple[str, Cause]:
+def _emit_failed(
+    step: Step, view: GroupView, reason: str, *, action: str = "", runs_on: bool = False
+) -> tuple[str, Cause]:
     """Log the failure; returns the action that failed, and the event."""
     record = view.record
     assert record.intent is not None
     assert record.owner is not None
-    action = action_of(view)
+    after = (view.done if record.intent.live else None) or view.order or cause_of(view)
+    action = action or action_of(view)
     failure = step.emit(
         MoveFailed(
             group=view.group,
@@ -114,9 +169,10 @@ def _emit_failed(step: Step, view: GroupView, reason: str) -> tuple[str, Cause]:
             epoch=record.epoch,
             step=action,
             reason=reason[:1000],
+            runs_on=runs_on or msgspec.UNSET,
         ),
         group_entity(view.group),
-        view.order or cause_of(view),
+        after,
     )
     step.set_group(replace(view, done=failure))
     return action, failure
@@ -128,16 +184,33 @@ def owner_rebooted(step: Step, view: GroupView, owner: NodeView, finished: str) 
         start_or_hold(step, view, finished)
     elif reason := reboots.unconfirmed(step.state, view, step.now):
         refuse(step, view, Refusal(Rule.REBOOT_UNCONFIRMED, reason, cause_of(view)))
+        view = _no_longer_live(step, step.group(view.group), f"{owner.node} has rebooted")
         intent = next_intent(step, view, finished)
         record = changed(view, phase=Phase.STOPPING, boot=owner.boot, intent=intent, reason="")
-        write(step, step.group(view.group), record)
+        write(step, view, record)
     elif waits := reboots.owner_booting(step.state, view, step.now, cause_of(view)):
         refuse(step, view, waits)
 
 
 def confirm(step: Step, view: GroupView) -> None:
     """A predecessor's record, as our watch shows it, which may lag: stored again, then obeyed."""
-    write(step, view, view.record)
+    write(step, view, _same_step(view, step.now))
+
+
+def interrupt(step: Step, view: GroupView, phase: Phase, finished: str) -> None:
+    """Take a live migration into `fencing`, or out of it. Its order stays the same one."""
+    record = _same_step(view, step.now)
+    assert record.intent is not None
+    intent = replace(record.intent, spent=spent(view, finished, step.now))
+    write(step, view, replace(record, phase=phase, intent=intent))
+
+
+def _same_step(view: GroupView, now: float) -> OwnershipRecord:
+    """The record, to be stored anew with the same order; a guest's pause is brought up to date."""
+    intent = view.record.intent
+    if intent is not None and intent.live == "arrived":
+        intent = replace(intent, paused=round(paused_for(view, now), 4))
+    return changed(view, intent=intent)
 
 
 def changed(view: GroupView, **changes: object) -> OwnershipRecord:

@@ -29,16 +29,14 @@ from holdfast.failover_decider.core.messages import (
     WriteDone,
 )
 from holdfast.failover_decider.core.nodes import boots, restraint
-from holdfast.failover_decider.core.rules import reports, retry
-from holdfast.failover_decider.core.rules.verdicts import Decision, Refusal, Verdict
+from holdfast.failover_decider.core.rules import live, reports, retry
+from holdfast.failover_decider.core.rules.verdicts import ORDERLY, Decision, Refusal, Verdict
 from holdfast.failover_decider.core.state import Cause, GroupView
 from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import Intent, OwnershipRecord, Phase
 from holdfast.structs import replace
 
 WRITE_AGAIN = 0.5
-ORDERLY = (MoveKind.SWITCHOVER, MoveKind.FAILBACK)
-"""Moves of a group that runs well: they are rolled back if the target fails."""
 """Seconds until a write is tried again after a conflict or a time-out."""
 
 
@@ -90,6 +88,7 @@ def write(step: Step, view: GroupView, record: OwnershipRecord) -> None:
     """Ask for a compare-and-set against the revision we know."""
     assert view.writing is None, "one write per group at a time"
     assert record.epoch >= view.record.epoch, "epochs only rise"
+    view = replace(view, record=step.group(view.group).record)
     step.set_group(replace(view, writing=record, in_flight=True, writing_since=step.now))
     step.do(Write(record, view.revision))
 
@@ -175,6 +174,12 @@ def next_intent(step: Step, view: GroupView, phase: str, **changes: object) -> I
     return msgspec.structs.replace(view.record.intent, spent=spent(view, phase, step.now), **anew)
 
 
+def paused_for(view: GroupView, now: float) -> float:
+    """Seconds since the source paused the guest that has arrived."""
+    assert view.record.intent is not None
+    return (view.record.intent.paused or 0.0) + view.store_took + now - view.phase_since
+
+
 def _decide(step: Step, view: GroupView, decision: Decision) -> None:
     record = view.record
     intent_id = step.mint()
@@ -185,6 +190,7 @@ def _decide(step: Step, view: GroupView, decision: Decision) -> None:
         owner, boot, epoch = decision.target, step.node(decision.target).boot, next_epoch
     elif decision.phase == Phase.HELD:
         owner = boot = None
+    migrates = live.migrates(step.state, view, decision)
     made = step.emit(
         DecisionMade(
             group=view.group,
@@ -196,6 +202,7 @@ def _decide(step: Step, view: GroupView, decision: Decision) -> None:
             epoch=next_epoch,
             evidence=decision.evidence,
             alternatives=decision.alternatives,
+            live=migrates or msgspec.UNSET,
         ),
         group_entity(view.group),
         decision.after,
@@ -217,7 +224,9 @@ def _decide(step: Step, view: GroupView, decision: Decision) -> None:
         wish=decision.wish or _wish_still(record, decision),
         unrestored=unrestored or msgspec.UNSET,
         spent=_spent_before(decision),
+        live="preparing" if migrates else msgspec.UNSET,
     )
+    counts_failures = migrates and not decision.by_operator
     write(
         step,
         replace(view, deciding_since=decision.needed_since or step.now),
@@ -235,6 +244,7 @@ def _decide(step: Step, view: GroupView, decision: Decision) -> None:
             avoid=[] if decision.by_operator else [*record.avoid, *decision.failed][-15:],
             failed_starts={} if decision.by_operator else record.failed_starts,
             precaution=decision.precaution,
+            last_migration=record.last_migration if counts_failures else msgspec.UNSET,
         ),
     )
 
@@ -341,6 +351,7 @@ def _completed(step: Step, fresh: GroupView, before: GroupView, intent: Intent) 
     if before.record.phase != Phase.STARTING:
         return  # a move that was called off
     phases = spent(before, "start", step.now)
+    pause = record.last_migration.pause if intent.live and record.last_migration else None
     step.emit(
         MoveCompleted(
             group=fresh.group,
@@ -351,6 +362,7 @@ def _completed(step: Step, fresh: GroupView, before: GroupView, intent: Intent) 
             total=round(sum(phases.values()), 4),
             phases=phases,
             failing=list(before.failing),
+            pause=msgspec.UNSET if pause is None else pause,
         ),
         group_entity(fresh.group),
         fresh.changed,

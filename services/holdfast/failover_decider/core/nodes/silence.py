@@ -23,6 +23,14 @@ def silent_past_ttl(state: State, suspicion: Suspicion, now: float) -> bool:
     return now - since >= state.timing.ttl
 
 
+def is_lost(state: State, view: NodeView, now: float) -> bool:
+    """Whether a node is proven to be off, or has been silent for longer than its lease."""
+    suspicion = view.suspicion
+    return suspicion is not None and (
+        suspicion.proof is not None or silent_past_ttl(state, suspicion, now)
+    )
+
+
 def booting(view: NodeView, now: float) -> str:
     """What the boot of a node that is heard still waits for; empty if it is complete or overdue."""
     began = view.boot_since if view.booted is None else view.booted

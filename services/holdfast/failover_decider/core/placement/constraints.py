@@ -94,11 +94,11 @@ def apart(state: State, group: str) -> list[str]:
 
 
 def missing(state: State, group: str) -> list[str]:
-    """The required groups that are not active."""
+    """The required groups that are not active. One that migrates live is."""
     return [
         other
         for other in state.cluster.groups[group].requires
-        if _settled_on(state.groups[other]) is None
+        if _settled_on(state.groups[other]) is None and not _migrates(state.groups[other])
     ]
 
 
@@ -130,6 +130,12 @@ def unplaced_companions(state: State, group: str) -> list[str]:
 def _settled_on(view: GroupView) -> str | None:
     record = view.record
     return record.owner if record.phase == Phase.ACTIVE and view.writing is None else None
+
+
+def _migrates(view: GroupView) -> bool:
+    record = view.writing or view.record
+    ends = record.phase == Phase.ACTIVE and view.record.migration is not None
+    return ends or record.migration is not None
 
 
 def _places(view: GroupView) -> set[str]:

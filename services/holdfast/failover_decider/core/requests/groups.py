@@ -12,7 +12,7 @@ from holdfast.failover_decider.core.moves.preflight import held, unstoppable
 from holdfast.failover_decider.core.moves.writing import carry_out
 from holdfast.failover_decider.core.placement import constraints, layers
 from holdfast.failover_decider.core.placement.placement import Choice, choose
-from holdfast.failover_decider.core.rules import reports, unmanaged
+from holdfast.failover_decider.core.rules import live, reports, unmanaged
 from holdfast.failover_decider.core.rules.verdicts import (
     DISABLED,
     Decision,
@@ -96,11 +96,17 @@ def judge(
     orderly = kind == MoveKind.SWITCHOVER
     if orderly and (why := unstoppable(state, view, now)):
         return Refusal(rule, why, root)
-    choice = choose(state, view.group, now, not_on, request.target, orderly=orderly)
+    offline = request.offline is True
+    against = live.against(state, view, now) if orderly and not offline else None
+    choice = choose(
+        state, view.group, now, not_on, request.target, orderly=orderly, against=against
+    )
     if choice.target is None or (request.target and choice.target != request.target):
         reason = f"no node may run it: {choice.reasons(request.target)}"
         return Refusal(rule, reason[:1000], root)
-    decision = chosen(rule, kind, first, choice, root)
+    decision = replace(chosen(rule, kind, first, choice, root), offline=offline)
+    if refusal := live.refusal(state, view, decision, now):
+        return refusal
     accepted = _accepted(state, view.group, choice.target) if orderly else None
     return replace(decision, by_operator=True, wish=request.reason, precaution=accepted)
 
@@ -142,6 +148,8 @@ def _impossible(state: State, view: GroupView, request: GroupRequest, now: float
         return reports.contradiction(state, view)
     retry = request.action == "start" and record.phase == Phase.ACTIVE and bool(view.down_since)
     if record.phase not in wanted and not retry:
+        if record.migration and record.intent is not None:
+            return f"its guest is migrating live to {record.intent.target}: try again afterwards"
         return f"the group is {record.phase}"
     if request.action == "start" and not state.cluster.groups[view.group].enabled:
         return DISABLED

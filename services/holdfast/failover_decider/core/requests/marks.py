@@ -160,9 +160,15 @@ def _forgiven(view: GroupView) -> OwnershipRecord | None:
         return None
     if intent is not None and intent.tried:
         intent = msgspec.structs.replace(intent, tried=[])
-    failed = record.avoid or record.failed_starts or record.precaution
+    last = record.last_migration
+    failed = record.avoid or record.failed_starts or record.precaution or (last and last.failures)
     if intent == record.intent and not failed:
         return None
     return msgspec.structs.replace(
-        record, intent=intent, avoid=[], failed_starts={}, precaution=None
+        record,
+        intent=intent,
+        avoid=[],
+        failed_starts={},
+        precaution=None,
+        last_migration=msgspec.UNSET,
     )

@@ -54,6 +54,7 @@ def on_asked(step: Step, asked: ScheduleAsked) -> None:
             at=request.at,
             operator=request.operator,
             reason=request.reason,
+            offline=request.offline,
         )
         overrides.schedule(step, wanted)
     step.do(Answer(asked.number, Begun(incident=root.incident, target=request.target)))
@@ -124,6 +125,7 @@ def _judge(state: State, one: Switchover, now: float) -> Decision | Refusal:
         target=one.target,
         operator=one.operator,
         reason=one.reason,
+        offline=one.offline,
     )
     return groups.judge(state, view, request, _cause_of(one), now)
 
@@ -163,7 +165,8 @@ def _decided(state: State, one: Switchover) -> bool:
 
 
 def _holds(record: OwnershipRecord, one: Switchover) -> bool:
-    return record.intent is not None and record.intent.incident == one.id
+    move = record.intent or record.last_migration or None
+    return move is not None and move.incident == one.id
 
 
 def _cause_of(one: Switchover) -> Cause:

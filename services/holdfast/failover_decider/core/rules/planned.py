@@ -12,7 +12,7 @@ from holdfast.events.ownership import MoveKind
 from holdfast.events.policies import Scope
 from holdfast.failover_decider.core.placement import constraints
 from holdfast.failover_decider.core.placement.placement import Choice, choose, marked
-from holdfast.failover_decider.core.rules import retry
+from holdfast.failover_decider.core.rules import live, retry
 from holdfast.failover_decider.core.rules.sound_hosts import recently_left
 from holdfast.failover_decider.core.rules.verdicts import (
     DISABLED,
@@ -44,7 +44,9 @@ def misplaced(state: State, view: GroupView, now: float) -> Verdict:
     if now - view.phase_since < MISPLACED_FOR or constraints.missing(state, view.group):
         return None
     avoid = [*view.record.avoid, *filter(None, [owner.boot])]
-    choice = choose(state, view.group, now, avoid, orderly=True)
+    choice = choose(
+        state, view.group, now, avoid, orderly=True, against=live.against(state, view, now)
+    )
     if choice.target is None:
         text = f"{reason}; no node may run it instead: {choice.reasons()}"
         return Refusal(Rule.MISPLACED, text[:1000], owner.seen, [owner.seen.cause])
@@ -71,7 +73,14 @@ def failback(state: State, view: GroupView, now: float) -> Verdict:
     report = current_report(state, view, now)
     if report is None or report.state != "active" or constraints.missing(state, view.group):
         return None
-    choice = choose(state, view.group, now, view.record.avoid, orderly=True)
+    choice = choose(
+        state,
+        view.group,
+        now,
+        view.record.avoid,
+        orderly=True,
+        against=live.against(state, view, now),
+    )
     if choice.target not in ready:
         return None
     target = state.nodes[choice.target]

@@ -8,15 +8,16 @@ stop, which is confirmed, fails, or ends in fencing.
 """
 
 from holdfast.events.ownership import MoveKind
-from holdfast.failover_decider.core.nodes.silence import booting, stopped_with_it
+from holdfast.failover_decider.core.nodes.silence import booting, leaves, stopped_with_it
 from holdfast.failover_decider.core.placement import constraints
 from holdfast.failover_decider.core.placement.placement import Choice, alive, choose
-from holdfast.failover_decider.core.rules import maintenance, reports
+from holdfast.failover_decider.core.rules import live, maintenance, reports
 from holdfast.failover_decider.core.rules.verdicts import (
     Decision,
     Refusal,
     Verdict,
     chosen,
+    current_report,
     onward,
     owner_of,
     why_down,
@@ -29,6 +30,8 @@ from holdfast.structs import replace
 RECOVERY_START = 20.0
 """Seconds that recovery may come up later than the monitor when a machine boots. What runs then is
 nothing of ours; to wait costs less than to switch off a machine that is about to answer."""
+JUST_CALLED_OFF = 30.0
+"""Seconds for which a migration that was called off is not tried again for a shutdown."""
 
 
 def rebooted(owner: NodeView, record: OwnershipRecord) -> bool:
@@ -113,6 +116,28 @@ def owner_leaves(state: State, view: GroupView, now: float) -> Verdict:
         why = f"{owner.node} was shut down; {waits or choice.nobody()}"[:1000]
         return replace(chosen(Rule.OWNER_LEAVES, kind, Phase.HELD, nobody, after), reason=why)
     return chosen(Rule.OWNER_LEAVES, kind, Phase.STARTING, choice, after)
+
+
+def guest_leaves(state: State, view: GroupView, now: float) -> Verdict:
+    """The owner's machine shuts down, and keeps a live guest running for its migration.
+
+    The machine cannot wait, so a guest that cannot migrate is stopped and moved at once.
+    """
+    owner = owner_of(state, view)
+    if not leaves(owner) or not live.is_live(state, view.group):
+        return None
+    report, after = current_report(state, view, now), _cause_of(state, view)
+    if report is None or after is None or report.state != "active":
+        return None
+    last = view.record.last_migration
+    failed = last and last.called_off and now - view.phase_since < JUST_CALLED_OFF
+    against = live.against(state, view, now)
+    choice = choose(state, view.group, now, [], orderly=True, against=against)
+    offline = bool(failed or choice.target is None or against(owner))
+    if offline:
+        choice = choose(state, view.group, now, [], orderly=True)
+    move = chosen(Rule.OWNER_LEAVES, MoveKind.SWITCHOVER, Phase.STOPPING, choice, after)
+    return replace(move, offline=offline)
 
 
 def resumed_in_maintenance(state: State, view: GroupView, now: float) -> Verdict:

@@ -13,7 +13,7 @@ from holdfast.failover_decider.core.placement.placement import (
     why_not,
 )
 from holdfast.failover_decider.core.placement.redundancy import placed_on
-from holdfast.failover_decider.core.rules import maintenance, retry, volumes
+from holdfast.failover_decider.core.rules import live, maintenance, retry, volumes
 from holdfast.failover_decider.core.rules.verdicts import owner_of
 from holdfast.failover_decider.core.state import GroupView, NodeView, State
 from holdfast.probes import ProbeName
@@ -45,6 +45,8 @@ def _against(state: State, view: GroupView, found: Diagnosis, now: float, node: 
     reasons = doubts(state, view.group, node)
     if failed := failed_start(state, view.group, node.node):
         reasons.append(failed)
+    if not_live := live.not_live(state, view, now, node):
+        reasons.append(not_live)
     if node.boot in view.record.avoid:
         reasons.append(
             f"the group has failed there; `holdfast group clear {view.group}` forgets it"

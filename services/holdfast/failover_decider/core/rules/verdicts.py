@@ -13,6 +13,8 @@ from holdfast.wire import GroupReport
 
 ORDERED_DOWN = "an operator stopped it; `holdfast start` starts it again"
 DISABLED = "the cluster file has it disabled: `enabled = false`"
+ORDERLY = (MoveKind.SWITCHOVER, MoveKind.FAILBACK)
+"""Moves of a group that runs well: they are rolled back if the target fails."""
 
 
 class Decision(msgspec.Struct, frozen=True):
@@ -49,6 +51,8 @@ class Decision(msgspec.Struct, frozen=True):
     diagnosis: str = ""
     """The name of the cause, if the move follows from a fault."""
     precaution: Precaution | None = None
+    offline: bool = False
+    """A guest that could migrate live is shut down and booted instead."""
 
 
 class Refusal(msgspec.Struct, frozen=True):
