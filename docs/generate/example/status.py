@@ -2,7 +2,7 @@
 
 from docs.generate.example.recorder import Recorder
 from holdfast.events.envelope import Envelope
-from holdfast.events.hands import RoleCommandFailed
+from holdfast.events.hands import MigrationStep, RoleCommandFailed
 from holdfast.events.incidents import IncidentOpened, IncidentResolved, IncidentUpdated
 from holdfast.events.standings import GroupFailed, GroupState, NodeState, VolumeState
 from holdfast.events.system import OperatorRequest
@@ -90,3 +90,6 @@ def standings_told(record: Recorder, signal: Envelope, held: Envelope) -> None:
         ),
         request,
     )
+    sent = MigrationStep(group="mail", node="alpha", peer="beta", epoch=7, step="sent", took=6.2)
+    move = OperatorRequest(operator="ana", request="switchover", arguments={"group": "mail"})
+    record("alpha", "recovery", sent, record("witness", DECIDER, move))

@@ -139,6 +139,22 @@ class GroupStopped(EventData, frozen=True, kw_only=True):
     ] = []
 
 
+@event("migration_step")
+class MigrationStep(EventData, frozen=True, kw_only=True):
+    """A node has done a step of a guest's live migration."""
+
+    group: GroupName
+    node: NodeName
+    peer: NodeName
+    epoch: Epoch
+    step: Annotated[
+        Literal["ready", "sent", "discarded"],
+        Meta(description="the target awaits the guest; the source sent it; the target gave it up"),
+    ]
+    took: Seconds
+    reason: Reason = ""
+
+
 @event("recovery_started")
 class RecoveryStarted(EventData, frozen=True, kw_only=True):
     """Local recovery: the resource, and those that depend on it, are restarted on this node."""

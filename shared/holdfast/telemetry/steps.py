@@ -8,6 +8,7 @@ import msgspec
 from holdfast.events import EventData
 from holdfast.events.hands import (
     GroupVerified,
+    MigrationStep,
     OrderAccepted,
     RecoveryExhausted,
     RecoveryStarted,
@@ -64,6 +65,8 @@ def book(data: EventData, now: float, before: Progress) -> tuple[list[Step], Pro
             return [] if data.adopted else [Step("start", data.took, resource=data.resource)], after
         case ResourceStopped():
             return [Step("stop", data.took, resource=data.resource)], after
+        case MigrationStep() if data.step != "discarded":
+            return [Step("receive" if data.step == "ready" else "migrate", data.took)], after
         case ResourceFailed():
             return [Step(data.action, elapsed, resource=data.resource, error=data.reason)], after
         case GroupVerified():

@@ -7,6 +7,7 @@ from holdfast.failover_decider.core.messages import PulseHeard, Tick, Write
 from holdfast.failover_decider.core.moves.orders import ORDER_AGAIN
 from holdfast.failover_decider.inputs import codec
 from holdfast.failover_decider.shell import pace
+from holdfast.failover_decider.shell.effects import ORDER_TIMEOUT
 from holdfast.recovery.shell.groups.actor import HOLD_REPLY
 from holdfast.structs import replace
 from holdfast.wire import GroupReport, RecoveryPulse
@@ -89,5 +90,5 @@ def test_the_journal_keeps_the_mark_and_has_none_for_other_pulses() -> None:
     assert [codec.decode_input(*one).routine for one in (first, again)] == [False, True]
 
 
-def test_a_held_reply_comes_before_the_order_is_repeated() -> None:
-    assert HOLD_REPLY < ORDER_AGAIN
+def test_a_held_reply_lasts_until_the_repetition_and_is_still_awaited() -> None:
+    assert ORDER_AGAIN < HOLD_REPLY < ORDER_TIMEOUT

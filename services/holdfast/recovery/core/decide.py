@@ -8,13 +8,14 @@ never from the job.
 from holdfast.events import Health, Layer
 from holdfast.events.fields import resource_entity
 from holdfast.ids import Mint
-from holdfast.recovery.core import causes, escalation, jobs, orders, results, resume
+from holdfast.recovery.core import arrivals, causes, escalation, jobs, orders, results, resume
 from holdfast.recovery.core.messages import (
     ActionDone,
     ChecksPassed,
     Effect,
     Input,
     LeaseEnded,
+    NotWanted,
     OrderReceived,
     ProbeNow,
     Resumed,
@@ -24,11 +25,13 @@ from holdfast.recovery.core.messages import (
     Tick,
 )
 from holdfast.recovery.core.plan import GroupPlan
-from holdfast.recovery.core.state import GroupState, Job
+from holdfast.recovery.core.state import GroupState, Job, Shutdown
 from holdfast.recovery.core.step import Step
 from holdfast.wire import SignalSummary
 
 RUNNING = ("active", "recovering")
+MIGRATION_ORDERED_WITHIN = 20.0
+"""Seconds for which a machine that goes down keeps a live guest running for the leader's order."""
 
 
 def decide(
@@ -54,12 +57,21 @@ def decide(
             _spawned(step, event)
         case ActionDone():
             results.action_done(step, event)
+        case ShutdownBegan() if _may_migrate(step):
+            until = now + (plan.leaves_within if state.sending() else MIGRATION_ORDERED_WITHIN)
+            awaited = Shutdown(event.event, event.incident, event.reason, until)
+            step.set(shutdown=state.shutdown or awaited)
         case LeaseEnded() | ShutdownBegan():
             _end_all(step, event)
         case Resumed():
             resume.resume(step, event)
+        case Tick() if state.shutdown is not None and now >= state.shutdown.until:
+            _end_all(step, state.shutdown)
         case Tick():
             jobs.on_tick(step)
+            arrivals.expire(step)
+        case NotWanted():
+            arrivals.not_wanted(step)
         case ProbeNow():
             jobs.probe_now(step)
     return step.finish()
@@ -95,7 +107,8 @@ def _awaited_guest(plan: GroupPlan, state: GroupState) -> str | None:
 
 def _on_signal(step: Step, received: SignalReceived) -> None:
     """A failed application is restarted here, if its cause allows that."""
-    if (name := failed_resource(step.plan, step.state, received.signal)) is not None:
+    name = failed_resource(step.plan, step.state, received.signal)
+    if name is not None and step.state.shutdown is None:
         causes.respond(step, name, received)
 
 
@@ -105,9 +118,24 @@ def _spawned(step: Step, event: Spawned) -> None:
         step.set_resource(event.resource, instance=event.instance, pid=event.pid)
 
 
-def _end_all(step: Step, event: LeaseEnded | ShutdownBegan) -> None:
+def _may_migrate(step: Step) -> bool:
+    """Whether the group's guest may yet leave a machine that goes down without being stopped."""
+    movable = step.plan.moving is not None and step.now >= step.suspended_until
+    live = step.state.phase == "active" and step.plan.live_guest is not None
+    return step.state.sending() or (live and movable)
+
+
+def _end_all(step: Step, event: LeaseEnded | ShutdownBegan | Shutdown) -> None:
     """Stop everything. Only an order with a higher epoch starts the group again."""
+    step.set(shutdown=None)
     state = step.state
+    if state.sending():
+        given_up = ActionDone(number=state.action, ok=False, took=0.0, reason=event.reason)
+        results.action_done(step, given_up)
+        return
+    if state.phase == "stopped" and state.held_arrival() is not None:
+        arrivals.discard(step, event.reason)
+        return
     stopping = state.work is not None and state.work.kind in ("stop", "lease", "confirm")
     if stopping:
         jobs.probe_now(step)
@@ -120,7 +148,7 @@ def _end_all(step: Step, event: LeaseEnded | ShutdownBegan) -> None:
         step,
         Job(
             kind="lease",
-            steps=jobs.stop_actions(step.plan.names),
+            steps=(*arrivals.give_up(step, event.reason), *jobs.stop_actions(step.plan.names)),
             root=event.event,
             last=event.event,
             incident=event.incident,

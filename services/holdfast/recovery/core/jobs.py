@@ -2,9 +2,10 @@
 
 from holdfast.recovery.core.state import Action, Job, Phase
 from holdfast.recovery.core.step import Step
+from holdfast.structs import replace
 
-UNORDERED = ("lease", "confirm")
-"""Stops that nobody ordered, so nobody repeats the order: they are tried again from here."""
+UNORDERED = ("lease", "confirm", "discard")
+"""Jobs that must not depend on somebody repeating an order: they are tried again from here."""
 
 
 def stop_actions(names: tuple[str, ...]) -> tuple[Action, ...]:
@@ -28,6 +29,8 @@ def begin(step: Step, job: Job, *, phase: Phase) -> None:
         event=job.last,
         incident=job.incident,
     )
+    if not step.state.sending():
+        step.set(shutdown=None)
     run_action(step)
 
 
@@ -55,6 +58,10 @@ def run_action(step: Step) -> None:
             starts=known.starts + 1,
             earlier=False,
         )
+        arrival = step.state.held_arrival()
+        if arrival is not None and action.resource == step.plan.live_guest:
+            # From here on the guest may run, so only a stop ends it.
+            step.set(arrival=replace(arrival, stage="over"))
     step.run(action, job)
 
 

@@ -66,7 +66,8 @@ class ActionDone(msgspec.Struct, frozen=True):
     `unbegun`: nothing of a failed start was executed. `runs_on`: a failed stop had no effect.
     `slow`: a start lived, and was given up at its time-out. `ended`: how the process of a failed
     start or verify ended. `postponed`: a start in a guest could only wait. `screenshot`: the file
-    that shows a guest's screen before its reset.
+    that shows a guest's screen before its reset. `migrated_at`: when a migration paused the guest,
+    or a start resumed it, in monotonic seconds.
     """
 
     number: int
@@ -83,6 +84,7 @@ class ActionDone(msgspec.Struct, frozen=True):
     ended: str = ""
     postponed: bool = False
     screenshot: str = ""
+    migrated_at: float | None = None
 
 
 class LeaseEnded(msgspec.Struct, frozen=True):
@@ -120,6 +122,10 @@ class ProbeNow(msgspec.Struct, frozen=True):
     """Somebody wants to know now: a stop that waits for its retry runs at once."""
 
 
+class NotWanted(msgspec.Struct, frozen=True):
+    """By a new cluster file, no guest of the group migrates live to this node."""
+
+
 Input = (
     OrderReceived
     | SignalReceived
@@ -131,6 +137,7 @@ Input = (
     | Resumed
     | Tick
     | ProbeNow
+    | NotWanted
 )
 
 # --- effects, to be carried out in the order given -------------------------------------------

@@ -12,6 +12,8 @@ from holdfast.structs import replace
 
 OVERTIME = 6.0
 """What a stop may take beyond its timeout: killing, and being sure."""
+ARRIVAL_STEP = 60.0
+"""Seconds in which a resource must be ready for a migrated guest, or rid of one."""
 
 
 @dataclass(frozen=True, slots=True)
@@ -50,11 +52,36 @@ class GroupPlan:
         """Resources in starting order; stopping is the reverse."""
         return tuple(self.resources)
 
-    def takes(self, action: Literal["start", "stop"]) -> float:
+    @property
+    def live_guest(self) -> str | None:
+        """The guest that migrates live, if the group has one."""
+        return next((n for n in self.startable if self.resources[n].migrates_live()), None)
+
+    @property
+    def receiving(self) -> tuple[str, ...]:
+        """The resources that are prepared for an arrival: the live guest, after its volumes."""
+        names, guest = self.startable, self.live_guest
+        return names[: names.index(guest) + 1] if guest else ()
+
+    @property
+    def discarding(self) -> tuple[str, ...]:
+        """The resources that may hold a part of an arrival, by any cluster file: guests first."""
+        guests = [name for name, one in self.resources.items() if one.is_guest]
+        volumes = [name for name, one in self.resources.items() if isinstance(one, VolumeResource)]
+        return (*guests, *reversed(volumes))
+
+    @property
+    def leaves_within(self) -> float:
+        """Seconds that the live guest has to migrate from a machine that goes down."""
+        return self.resources[guest].stop_timeout if (guest := self.live_guest) else 0.0
+
+    def takes(self, action: Literal["start", "stop", "receive", "discard"]) -> float:
         """Seconds that an order may take if all of it is slow; a start stops what is left first."""
         stops = sum(config.stop_timeout + OVERTIME for config in self.resources.values())
         if action == "stop":
             return stops
+        if action != "start":
+            return 2 * (ARRIVAL_STEP + OVERTIME) * len(self.receiving)
         started = [self.resources[name] for name in self.startable]
         checks = sum(
             check.deadline * check.failures

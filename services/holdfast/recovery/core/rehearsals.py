@@ -71,7 +71,7 @@ def preempted_by(order: Order, group: str, boot: str, now: float) -> str:
     """Why an order ends the group's rehearsal; empty: it does not. `now` is monotonic."""
     if order.boot != boot or now > order.not_after or order.rearm:
         return ""
-    if order.group == group or order.action == "start":
+    if order.group == group or order.action in ("start", "receive"):
         return f"{order.node} was ordered to {order.action} {order.group}"
     return ""
 

@@ -5,6 +5,7 @@ from holdfast.events.hands import (
     GroupStarted,
     GroupStopped,
     GroupVerified,
+    MigrationStep,
     RecoverySucceeded,
     ResourceFailed,
     ResourceStarted,
@@ -12,7 +13,7 @@ from holdfast.events.hands import (
 )
 from holdfast.events.health import HealthSignal
 from holdfast.probes import ProbeName
-from holdfast.recovery.core import escalation, jobs, restart
+from holdfast.recovery.core import arrivals, escalation, jobs, restart
 from holdfast.recovery.core.messages import ActionDone
 from holdfast.recovery.core.state import Action, Job
 from holdfast.recovery.core.step import Step
@@ -49,6 +50,11 @@ def finish(step: Step) -> None:
             jobs.settle(step, "stopped", event=event, reason=job.reason)
             if step.state.order is not None and step.state.order.action == "stop":
                 step.set_order(done=True, error="", event=event)
+        case "receive":
+            arrivals.ready(step, job)
+            step.set(work=None)
+        case "discard":
+            step.set(work=None)
 
 
 def failed(step: Step, action: Action, done: ActionDone) -> None:
@@ -56,9 +62,9 @@ def failed(step: Step, action: Action, done: ActionDone) -> None:
     job = step.state.work
     assert job is not None
     reason = done.reason or "no reason was given"
-    if action.verb == "start" and done.unbegun:
+    if action.verb == "start" and done.unbegun and not job.move:
         step.set_resource(action.resource, state="stopped", instance="", pid=0, token="")
-    elif action.verb != "verify":
+    elif action.verb in ("start", "stop"):
         step.set_resource(action.resource, state="unknown")
     message = f"{action.verb} of {action.resource} failed: {reason}"[:1000]
     if job.kind in jobs.UNORDERED and job.attempt >= REPORTED_RETRIES:
@@ -77,7 +83,11 @@ def failed(step: Step, action: Action, done: ActionDone) -> None:
         cause=job.root or None,
         resource=action.resource,
     )
-    if action.verb != "stop" and step.plan.guest_of(action.resource) is not None:
+    if action.verb == "migrate":
+        _not_migrated(step, event, message, runs_on=done.runs_on)
+    elif job.kind == "receive":
+        arrivals.discard(step, message, event)
+    elif action.verb != "stop" and step.plan.guest_of(action.resource) is not None:
         if escalation.start_failed(step, action, done, event) and not jobs.next_action(step):
             finish(step)
     elif job.kind in jobs.UNORDERED:
@@ -85,9 +95,8 @@ def failed(step: Step, action: Action, done: ActionDone) -> None:
     elif job.kind == "stop":
         _stop_failed(step, job, action, event, message, runs_on=done.runs_on)
     elif job.kind != "recover":
-        jobs.settle(
-            step, "failed" if action.verb != "stop" else "unknown", event=event, reason=message
-        )
+        unsure = action.verb in ("stop", "discard")
+        jobs.settle(step, "unknown" if unsure else "failed", event=event, reason=message)
         step.set(incident=job.incident or event)
         step.set_order(done=True, error=message, event=event)
     elif action.verb == "stop":
@@ -103,6 +112,16 @@ def failed(step: Step, action: Action, done: ActionDone) -> None:
         # What fails on the host uses the guest's attempts, not the steps of a service in it.
         again = step.plan.guest_of(job.resource) or job.resource
         restart.recover(step, again, event, job.incident, job.began, done.ended)
+
+
+def _not_migrated(step: Step, event: str, message: str, *, runs_on: bool) -> None:
+    """The stop goes on only if the guest has ended, or must end with the machine or the lease."""
+    if runs_on and step.state.shutdown is None:
+        step.set_order(done=True, error=message, event=event, runs_on=True)
+        jobs.settle(step, "active", event=event, reason=message)
+    else:
+        step.set_job(last=event, move="", peer="")
+        jobs.next_action(step)
 
 
 def _stop_failed(
@@ -124,7 +143,9 @@ def _retry_later(step: Step, job: Job, event: str | None, message: str) -> None:
     """Nobody repeats this stop, so it is tried again from here, ever more rarely."""
     pause = backoff(RETRY_FIRST, RETRY_LONGEST, job.attempt)
     step.set_job(attempt=job.attempt + 1, not_before=step.now + pause)
-    step.set(action=0, phase="unknown", reason=message, event=event)
+    step.set(action=0)
+    if job.kind != "discard":  # a paused guest that cannot write does not run
+        step.set(phase="unknown", reason=message, event=event)
 
 
 def _verified(step: Step, job: Job) -> str:
@@ -178,12 +199,31 @@ def action_done(step: Step, done: ActionDone) -> None:
             _stopped(step, job, action, done)
         case "verify":
             step.set_job(checks=job.checks + done.checks)
+        case "migrate":
+            _migrated(step, job, done)
+        case "discard":
+            arrivals.discarded(step, job)
     if not jobs.next_action(step):
         finish(step)
 
 
+def _migrated(step: Step, job: Job, done: ActionDone) -> None:
+    step.set_order(migrated_at=done.migrated_at)
+    sent = MigrationStep(
+        group=step.plan.group,
+        node=step.plan.node,
+        peer=job.peer,
+        epoch=step.state.epoch,
+        step="sent",
+        took=done.took,
+    )
+    step.set_job(last=step.emit(sent, incident=job.incident, cause=job.root))
+
+
 def _started(step: Step, job: Job, action: Action, done: ActionDone) -> None:
     step.set_resource(action.resource, state="running", instance=done.instance)
+    if job.move and done.migrated_at is not None:
+        step.set_order(migrated_at=done.migrated_at)
     last = step.emit(
         ResourceStarted(
             group=step.plan.group,

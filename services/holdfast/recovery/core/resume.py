@@ -2,13 +2,14 @@
 
 from holdfast.events.hands import ResourceStarted
 from holdfast.kinds.adoptable import unmanaged
-from holdfast.recovery.core import jobs, results
+from holdfast.recovery.core import arrivals, jobs, results
 from holdfast.recovery.core.messages import Resumed
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import Action, Job, ResourceState
 from holdfast.recovery.core.step import Step
 
 LEASE_PASSED = "the lease ran out while the recovery service was away"
+_ENDING = ("stop", "discard", "migrate")
 ADDED = "the cluster file has new resources for it: checking whether they run"
 
 
@@ -20,6 +21,7 @@ def resume(step: Step, resumed: Resumed) -> None:
         boot=resumed.boot,
         action=0,
         kill=state.kill if same_boot else None,
+        arrival=state.arrival if same_boot else None,
         withheld=state.withheld if same_boot else {},
         escalations=state.escalations if same_boot else {},
         unrestored={
@@ -41,6 +43,7 @@ def resume(step: Step, resumed: Resumed) -> None:
     for name in unseen:
         step.set_resource(name, state="unknown")
     if not same_boot:
+        step.set_order(not_after=0.0)
         _confirm(step, results.NEW_BOOT)
     elif resumed.adopt:
         _adopt(step, resumed, unseen)
@@ -78,13 +81,16 @@ def _adopt(step: Step, resumed: Resumed, unseen: tuple[str, ...]) -> None:
                 cause=state.event,
                 resource=name,
             )
-    if job is not None:
+    if state.held_arrival() is not None and not _arrival_fits(step):
+        _confirm(step, arrivals.CHANGED)
+    elif job is not None:
         head, left = job.steps[0], _planned(step.plan, job)
-        if job.kind not in ("start", "recover"):
+        if job.kind not in ("start", "recover", *arrivals.JOBS) and not state.sending():
             # A stop that is under way has passed over what was unmanaged until now.
             left = (*jobs.stop_actions(unseen), *left)
         begun = head.verb == "start" and head.resource in step.plan.resources
-        if begun and state.resource(head.resource).state == "starting":
+        # A stop would end a guest that has arrived, so the starts of a migration are only repeated.
+        if begun and state.resource(head.resource).state == "starting" and not job.move:
             # How far that start came nobody knows: undo it, then do it again.
             left = (Action("stop", head.resource), *left)
         step.set_job(steps=left)
@@ -92,8 +98,15 @@ def _adopt(step: Step, resumed: Resumed, unseen: tuple[str, ...]) -> None:
             jobs.run_action(step)
         else:
             results.finish(step)
-    elif state.phase == "stopped" and not state.all_stopped():
+    elif state.phase == "stopped" and not state.all_stopped() and not state.held_arrival():
         _confirm(step, ADDED)
+
+
+def _arrival_fits(step: Step) -> bool:
+    """Whether the arrival was prepared for the resources that the cluster file has now."""
+    plan, state = step.plan, step.state
+    added = any(one.state == "unknown" for one in state.resources.values())
+    return plan.live_guest is not None and not (plan.retired or plan.former or added)
 
 
 def _planned(plan: GroupPlan, job: Job) -> tuple[Action, ...]:
@@ -101,7 +114,7 @@ def _planned(plan: GroupPlan, job: Job) -> tuple[Action, ...]:
     return tuple(
         action
         for action in job.steps
-        if action.resource in (plan.resources if action.verb == "stop" else plan.startable)
+        if action.resource in (plan.resources if action.verb in _ENDING else plan.startable)
     )
 
 
@@ -109,13 +122,14 @@ def _confirm(step: Step, reason: str) -> None:
     """Probe each resource, and stop what runs: without a lasting lease it is not ours."""
     state = step.state
     known = state.event or ""
+    step.set_order(migrated_at=None)
     if state.order is not None and state.order.action == "start":
         step.set_order(done=True, error=reason, lease_ended=True)
     jobs.begin(
         step,
         Job(
             kind="confirm",
-            steps=jobs.stop_actions(step.plan.names),
+            steps=(*arrivals.give_up(step, reason), *jobs.stop_actions(step.plan.names)),
             root=known,
             last=known,
             incident=state.incident or "",

@@ -8,7 +8,7 @@ from holdfast.kinds.base import ResourceState, Verb
 from holdfast.wire.pulses import Diagnosed, Kill, SignalSummary
 
 __all__ = ["Action", "GroupState", "Job", "OrderState", "Phase", "ResourceState", "Verb", "blank"]
-JobKind = Literal["start", "stop", "recover", "lease", "confirm"]
+JobKind = Literal["start", "stop", "recover", "lease", "confirm", "receive", "discard"]
 
 Phase = Literal["stopped", "starting", "active", "stopping", "recovering", "failed", "unknown"]
 
@@ -28,6 +28,38 @@ class OrderState(msgspec.Struct, frozen=True, kw_only=True):
     handover: bool = False
     unrestored: tuple[str, ...] = ()
     failing: tuple[str, ...] = ()
+    move: str = ""
+    """The live migration that the order names."""
+    not_after: float = 0.0
+    migrated_at: float | None = None
+    """When the migrated guest was paused (of a stop) or resumed (of a start); monotonic."""
+
+
+class Arrival(msgspec.Struct, frozen=True, kw_only=True):
+    """The last live migration to this node. The entry outlasts the arrival, to answer late orders.
+
+    `epoch` and `not_after` are those of its `receive`. `until`: when it is discarded unasked.
+    """
+
+    move: str
+    peer: str
+    epoch: int
+    not_after: float
+    until: float
+    event: str
+    incident: str
+    stage: Literal["receiving", "ready", "discarding", "over"] = "receiving"
+    error: str = ""
+    """Why it was given up."""
+
+
+class Shutdown(msgspec.Struct, frozen=True):
+    """The machine goes down, and the guest may migrate `until` this monotonic time."""
+
+    event: str
+    incident: str
+    reason: str
+    until: float
 
 
 class Action(msgspec.Struct, frozen=True):
@@ -63,6 +95,9 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     """Of a local recovery: the rule that it follows."""
     unwell: tuple[str, ...] = ()
     """Services in guests whose start has failed, without ending the job."""
+    move: str = ""
+    """The live migration that its starts or stops belong to."""
+    peer: str = ""
 
 
 class Escalation(msgspec.Struct, frozen=True):
@@ -124,6 +159,8 @@ class GroupState(msgspec.Struct, frozen=True, kw_only=True):
     """By guest."""
     unrestored: dict[str, Unrestored] = {}
     """By resource."""
+    arrival: Arrival | None = None
+    shutdown: Shutdown | None = None
     work: Job | None = None
     """The job in progress."""
     action: int = 0
@@ -148,13 +185,24 @@ class GroupState(msgspec.Struct, frozen=True, kw_only=True):
         return list({**self.unrestored, **self.failing()}) if self.phase == "active" else []
 
     def all_stopped(self) -> bool:
-        """Whether each resource was seen not to run."""
-        return all(r.state == "stopped" for r in self.resources.values())
+        """Whether each resource was seen not to run, and no guest may have arrived."""
+        stopped = all(r.state == "stopped" for r in self.resources.values())
+        return stopped and self.held_arrival() is None
+
+    def held_arrival(self) -> Arrival | None:
+        """The arrival, as long as anything of it may exist."""
+        return self.arrival if self.arrival and self.arrival.stage != "over" else None
+
+    def sending(self) -> bool:
+        """Whether the guest is being migrated from here. The group serves meanwhile."""
+        return self.work is not None and any(one.verb == "migrate" for one in self.work.steps)
 
     def wake_at(self) -> float | None:
         """When the core wants a Tick, in monotonic seconds."""
-        waiting = self.work is not None and self.action == 0
-        return self.work.not_before if waiting and self.work is not None else None
+        if self.work is not None and not self.sending():
+            return self.work.not_before if self.action == 0 else None
+        awaited = self.held_arrival() or self.shutdown
+        return awaited.until if awaited else None
 
 
 def blank(group: str, resources: tuple[str, ...]) -> GroupState:

@@ -8,7 +8,7 @@ from holdfast.events import Draft, EventData
 from holdfast.events.fields import group_entity, resource_entity
 from holdfast.ids import Mint
 from holdfast.recovery.core.messages import Effect, Emit, Journal, RunAction
-from holdfast.recovery.core.plan import GroupPlan
+from holdfast.recovery.core.plan import ARRIVAL_STEP, GroupPlan
 from holdfast.recovery.core.state import Action, GroupState, Job, OrderState, ResourceState
 from holdfast.rules import Rule
 
@@ -92,6 +92,7 @@ class Step:
         self.set(action=number, actions=number)
         timeout = config.stop_timeout if action.verb == "stop" else config.start_timeout
         order = self.state.order
+        arrival = self.state.arrival if action.verb in ("receive", "discard") else None
         ordered = action.verb == "start" and job.kind == "start" and not config.in_guest
         failed_guest = self.plan.guest_of(job.resource) or job.resource
         guest = self.plan.guest_of(action.resource)
@@ -102,14 +103,16 @@ class Step:
                 verb=action.verb,
                 group=self.plan.group,
                 resource=action.resource,
-                epoch=self.state.epoch,
+                epoch=(arrival or self.state).epoch,
                 known=self.state.resource(action.resource),
-                timeout=timeout,
+                timeout=ARRIVAL_STEP if arrival else timeout,
                 incident=job.incident,
                 cause=job.root,
                 patience=order.patience if ordered and order is not None else 0.0,
                 handover=job.kind == "stop" and job.ran and order is not None and order.handover,
                 reset=job.rule in RESETS and action == Action("stop", failed_guest),
                 restart=bool(restarted) and guest not in self.plan.with_dependents(job.resource),
+                move=(arrival or job).move,
+                peer=(arrival or job).peer,
             )
         )

@@ -5,8 +5,8 @@ At boot it starts ahead of that order (holdfast-early.service) to hold the node'
 `Booting` waits for the units that it has overtaken.
 
 During a shutdown `Leaving` stops the groups and reports so in every pulse. The deciders then
-recognise a reboot, and start the groups elsewhere at once. A request to end only the recovery
-service is no shutdown (I10).
+recognise a reboot, and start the groups elsewhere at once. A live guest first gets the time to be
+migrated. A request to end only the recovery service is no shutdown (I10).
 """
 
 import asyncio
@@ -21,7 +21,9 @@ from holdfast.events.health import HealthSignal
 from holdfast.local import shutdown
 from holdfast.local.shutdown import systemctl
 from holdfast.probes import ProbeName
+from holdfast.recovery.core.decide import MIGRATION_ORDERED_WITHIN
 from holdfast.recovery.core.messages import ShutdownBegan
+from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.shell.groups.actor import Actor
 from holdfast.service import Runtime
 
@@ -104,11 +106,11 @@ class Leaving:
             actor.send(ShutdownBegan(seen, seen, SHUTTING_DOWN))
         self._changed()
         began = clock.monotonic()
-        longest = max((a.plan.takes("stop") for a in self._actors.values()), default=0.0)
+        longest = max((_stops_within(a.plan) for a in self._actors.values()), default=0.0)
         while not all(map(_is_stopped, self._actors.values())):
             passed = clock.monotonic() - began
             stuck = [a.plan.group for a in self._actors.values() if not _is_stopped(a)]
-            idle = all(a.state.work is None for a in self._actors.values())
+            idle = not any(a.state.work or a.state.shutdown for a in self._actors.values())
             if passed > longest or (idle and passed > STOP_BEGINS_WITHIN):
                 _log.critical("groups that could not be stopped: %s", ", ".join(stuck))
                 return
@@ -141,6 +143,11 @@ class Leaving:
         draft = Draft(id=ids.uuid7(), data=data, entity=node_entity(place))
         self._emit(draft)
         return draft.id
+
+
+def _stops_within(plan: GroupPlan) -> float:
+    migration = MIGRATION_ORDERED_WITHIN + plan.leaves_within if plan.live_guest else 0.0
+    return migration + plan.takes("stop")
 
 
 def _is_stopped(actor: Actor) -> bool:

@@ -151,7 +151,10 @@ class Roles:
     def _states(self) -> dict[str, str]:
         """Without a lease nothing is active, whatever still runs."""
         held = self._lease.tenure.held
-        phases = {name: actor.state.phase for name, actor in self._actors.items()}
+        phases = {
+            name: "active" if actor.state.sending() else actor.state.phase
+            for name, actor in self._actors.items()
+        }
         return {
             name: "stopping" if phase == "active" and not held else phase
             for name, phase in phases.items()

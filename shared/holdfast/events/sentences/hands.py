@@ -7,6 +7,10 @@ from holdfast.rules import Rule
 _GUEST_STEPS: dict[str, str] = {Rule.REBOOT_GUEST: "rebooted", Rule.RESET_GUEST: "reset"}
 
 
+def _verb(data: hands.OrderAccepted | hands.OrderRefused) -> str:
+    return "discard the arrival of" if data.action == "discard" else data.action
+
+
 @say.register
 def _(data: hands.LeaseAcquired) -> str:
     return f"{data.node} holds its lease (term {data.term}, {seconds(data.ttl)})"
@@ -19,12 +23,12 @@ def _(data: hands.LeaseLost) -> str:
 
 @say.register
 def _(data: hands.OrderAccepted) -> str:
-    return f"{data.node} accepts the order to {data.action} {data.group} (epoch {data.epoch})"
+    return f"{data.node} accepts the order to {_verb(data)} {data.group} (epoch {data.epoch})"
 
 
 @say.register
 def _(data: hands.OrderRefused) -> str:
-    return f"{data.node} refuses to {data.action} {data.group} (epoch {data.epoch}): {data.reason}"
+    return f"{data.node} refuses to {_verb(data)} {data.group} (epoch {data.epoch}): {data.reason}"
 
 
 @say.register
@@ -67,6 +71,16 @@ def _(data: hands.GroupStopped) -> str:
     if data.confirmed:
         return f"{data.node} confirms that no part of {data.group} is running there"
     return f"All of {data.group} stopped cleanly on {data.node} in {seconds(data.took)}"
+
+
+@say.register
+def _(data: hands.MigrationStep) -> str:
+    guest = f"the guest of {data.group}"
+    if data.step == "ready":
+        return f"{data.node} is ready to receive {guest} from {data.peer}"
+    if data.step == "sent":
+        return f"{data.node} sent {guest} to {data.peer} in {seconds(data.took)}"
+    return f"{data.node} no longer awaits {guest} from {data.peer}: {data.reason}"
 
 
 @say.register

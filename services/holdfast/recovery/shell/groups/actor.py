@@ -49,8 +49,9 @@ from holdfast.wire.orders import WatchedProcesses
 MAX_WAITING = 64
 GIVE_UP_WITHIN = 5.0
 STORE_AGAIN_AFTER = 1.0
-HOLD_REPLY = 0.28
-"""Seconds; just less than the decider waits before it repeats an order."""
+HOLD_REPLY = 0.6
+"""Seconds; more than the decider waits before it repeats an order, and less than for the reply."""
+ANSWERED_WITHIN = 0.25
 KILL_REPORTED_FOR = 86_400.0
 MOST_LOCAL_DATA = 2
 """Resources that a report names: the pulse of 64 groups must fit one message."""
@@ -134,6 +135,7 @@ class Actor:
         """Set at the end of the next step."""
         self._waits = False
         """For an input."""
+        self._newest_order: OrderReceived | None = None
 
     @property
     def rests(self) -> bool:
@@ -141,12 +143,17 @@ class Actor:
         go on from there."""
         acts = self._action is not None and not self._action.done()
         idle = self._waits and self._inputs.empty and not acts
-        return idle and self.state.work is None and not self._problem
+        return idle and self._between_jobs
 
     @property
     def settles(self) -> bool:
         """Whether it comes to rest this moment."""
-        return self.state.work is None and not self._problem and not self.rests
+        return self._between_jobs and not self.rests
+
+    @property
+    def _between_jobs(self) -> bool:
+        """An arrival counts as a job: the kinds that received the guest must also resume it."""
+        return not (self.state.work or self.state.held_arrival() or self._problem)
 
     def send(self, event: Input) -> None:
         """An input that must not be lost."""
@@ -184,24 +191,27 @@ class Actor:
 
     async def order(self, event: OrderReceived) -> OrderReply | None:
         """The answer to an order; None (no answer, ask again) when too many inputs wait."""
+        self._newest_order = event
         return None if self._inputs.full else await self._inputs.ask(event)
 
     async def outcome(self, event: OrderReceived, accepted: OrderReply) -> OrderReply:
-        """The final reply to an order that ends within HOLD_REPLY; else `accepted`.
+        """The final reply to an order that ends before its repetition comes; else `accepted`.
 
         The decider would otherwise learn of the end only when it repeats the order.
         """
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(HOLD_REPLY):
-                while (known := self.state.order) and not known.done:
+                while orders.is_under_way(self.state, event.order):
+                    if self._newest_order is not event:
+                        return accepted  # the bus serves only so many requests at once
                     await self._changes.wait()
-                if orders.is_repeated(self.state, event.order, clock.monotonic() + HOLD_REPLY):
+                if orders.is_repeated(self.state, event.order, clock.monotonic() + ANSWERED_WITHIN):
                     return await self.order(event) or accepted
         return accepted
 
     def report(self) -> GroupReport:
         """What the pulse says. What is not stored is not said: a crash would take it back."""
-        state, kill = self.state, self.state.kill
+        state, kill, arrival = self.state, self.state.kill, self.state.held_arrival()
         why, withheld = causes.report(state, clock.monotonic())
         given_up = ", ".join(state.unrestored)[:800] if state.phase == "active" else ""
         given_up = given_up and f"recovery has stopped trying to restore {given_up}"
@@ -224,6 +234,8 @@ class Actor:
             withheld=withheld,
             rehearsal=self.readiness.rehearsal or msgspec.UNSET,
             kill=kill if kill and clock.monotonic() - kill.at < KILL_REPORTED_FOR else None,
+            arrival=arrival.move if arrival else msgspec.UNSET,
+            transfer=self._executor.transfer or msgspec.UNSET,
         )
 
     async def preflight(self, asked: PreflightRequest) -> PreflightReply:
@@ -369,8 +381,9 @@ class Actor:
         await self._give_up_action()
         unstored = self._problem or self._journal.problem(action.group)
         problem = unstored or self._emitter.problem
-        if action.verb == "start" and problem:
-            self.send(ActionDone(number=action.number, ok=False, took=0.0, reason=problem))
+        if action.verb in ("start", "receive", "migrate") and problem:
+            failed = ActionDone(number=action.number, ok=False, took=0.0, reason=problem)
+            self.send(replace(failed, runs_on=action.verb == "migrate"))
             return
         self._action = asyncio.create_task(self._act(action), name=f"{action.verb} {action.group}")
 

@@ -98,9 +98,12 @@ class Builder:
         self, plan: GroupPlan, state: GroupState, kinds: dict[str, Kind], *, lease_lasts: bool
     ) -> Resumed:
         alive = set()
+        arrived = state.boot == plan.boot and state.held_arrival() is not None
         for name, kind in kinds.items():
             known = state.resource(name)
             kind.hold(known if state.boot == plan.boot else replace(known, earlier=True))
+            if arrived and name in plan.discarding and isinstance(kind, ConfirmedKind):
+                kind.hold_arrival(known)
             # Of what has no process nobody has checked whether it runs: the monitor will.
             if known.state == "running" and known.pid and kind.alive(known):
                 alive.add(name)

@@ -22,8 +22,9 @@ from holdfast.kinds.base import (
 from holdfast.local.stopping import end
 from holdfast.recovery.core.messages import ActionDone, RunAction
 from holdfast.recovery.core.plan import OVERTIME
-from holdfast.recovery.shell.groups.wrappers import ConfirmedKind
+from holdfast.recovery.shell.groups.wrappers import ConfirmedKind, discard, migrate, receive
 from holdfast.structs import replace
+from holdfast.wire import Transfer
 
 CHECK_EVERY = 0.05
 """Between tries while something comes up: that a port answers is not an event anywhere."""
@@ -51,6 +52,8 @@ class Executor:
         self._started: dict[str, Running] = {}
         self.slow = ""
         """What a start waits for that is beyond its time-out, in words."""
+        self.transfer: Transfer | None = None
+        """The progress of the migration in flight."""
 
     def ended(self, resource: str, instance: str) -> str:
         """How the process of that start ended; "" if it runs, or was not started by this object."""
@@ -85,7 +88,7 @@ class Executor:
         except OSError as error:
             done = replace(failed, reason=f"{type(error).__name__}: {error}"[:900])
         finally:
-            self.slow = ""
+            self.slow, self.transfer = "", None
         return replace(done, took=clock.monotonic() - began)
 
     async def _run(self, action: RunAction) -> ActionDone:
@@ -93,7 +96,8 @@ class Executor:
         done = ActionDone(number=action.number, ok=True, took=0.0)
         match action.verb:
             case "start":
-                return replace(done, instance=await self._start(kind, action))
+                running = await self._start(kind, action)
+                return replace(done, instance=running.instance, migrated_at=running.resumed_at)
             case "stop":
                 stopped = await self._stop(kind, action)
                 return replace(
@@ -101,6 +105,25 @@ class Executor:
                 )
             case "verify":
                 return replace(done, checks=await self._verify(kind, action))
+            case "receive" | "discard":
+                async with asyncio.timeout(action.timeout):
+                    await (receive if action.verb == "receive" else discard)(kind, action)
+                return done
+            case "migrate":
+                return replace(done, migrated_at=await self._migrate(kind, action))
+
+    async def _migrate(self, kind: Kind, action: RunAction) -> float:
+        """The kind limits the time. After any error, a guest whose process is there runs on."""
+
+        def progress(total: int, remaining: int, sent: int) -> None:
+            self.transfer = Transfer(total=total, remaining=remaining, sent=sent)
+
+        try:
+            return await migrate(kind, action, progress)
+        except Exception as error:
+            if kind.alive(action.known):
+                raise RunsOn(str(error) or repr(error)) from error
+            raise
 
     async def _stop(self, kind: Kind, action: RunAction) -> Stopped:
         """A Redis in a long script would be killed at the time-out, with its data unsaved."""
@@ -116,7 +139,7 @@ class Executor:
         finally:
             await end(*scripts)
 
-    async def _start(self, kind: Kind, action: RunAction) -> str:
+    async def _start(self, kind: Kind, action: RunAction) -> Running:
         progress, began = [""], clock.monotonic()
         limit = action.timeout + action.patience
         slow = asyncio.get_running_loop().call_later(action.timeout, self._report_slow, action)
@@ -131,7 +154,7 @@ class Executor:
             ) from None
         finally:
             slow.cancel()
-        return running.instance
+        return running
 
     def _report_slow(self, action: RunAction) -> None:
         if action.patience:

@@ -98,6 +98,7 @@ class FootprintTracker:
         self, kind: Kind, claims: Sequence[Claim], journal: Journal, name: str, boot: str
     ) -> None:
         self._kind, self._claims = kind, claims
+        self._claims_places = any(claim.type in CLAIMS for claim in claims)
         self._journal, self._name = journal, name
         self._current = self._stored = StoredFootprint(boot=boot)
         self._writing = threading.Lock()
@@ -110,8 +111,11 @@ class FootprintTracker:
         """All that the resource is known to have."""
         return self._current.footprint
 
-    async def begin(self, known: ResourceState) -> None:
-        """Before a start: note what is in the claimed places already, then follow the start."""
+    async def begin(self, known: ResourceState, *, paused: bool = False) -> None:
+        """Before a start: note what is in the claimed places already, then follow the start.
+
+        `paused`: a migrated guest waits, so a resource that claims no such place is traced later.
+        """
         self.pause()
         self._current = replace(self._current, token=known.token, before=None, started=False)
         try:
@@ -123,16 +127,20 @@ class FootprintTracker:
         wanted = {claim.name for claim in self._claims if claim.type == "address"}
         addresses = Footprint(addresses=frozenset(wanted - before.addresses))
         self._current = replace(self._current, footprint=self.footprint | addresses, before=before)
-        await self.trace(known)
-        self.follow(known, WHILE_STARTING)
+        if paused and not self._claims_places:
+            self.follow(known, WHILE_STARTING, pause=WHILE_STARTING)
+        else:
+            await self.trace(known)
+            self.follow(known, WHILE_STARTING)
 
-    async def started(self, known: ResourceState) -> None:
+    async def started(self, known: ResourceState, *, paused: bool = False) -> None:
         """After a start that succeeded. A mount that was there before has been adopted; an
         address that was may be the host's own."""
         self.pause()
         before = Footprint(addresses=(self._current.before or Footprint()).addresses)
         self._current = replace(self._current, before=before, started=True)
-        await self.trace(known)
+        if not paused or self._claims_places:
+            await self.trace(known)
         self.follow(known, WHILE_RUNNING, pause=WHILE_STARTING)
 
     def resume(self, known: ResourceState) -> None:
@@ -188,7 +196,7 @@ class FootprintTracker:
             pause = backoff(max(pause, FIRST_PAUSE / 2), longest)
 
     async def _claimed(self) -> Footprint:
-        if not any(claim.type in CLAIMS for claim in self._claims):
+        if not self._claims_places:
             return Footprint()
         return await asyncio.to_thread(claimed, self._claims)
 

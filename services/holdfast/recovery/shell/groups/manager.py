@@ -16,6 +16,7 @@ from dataclasses import replace
 
 from holdfast.config.model import ClusterFile, Resource
 from holdfast.local.stopping import end
+from holdfast.recovery.core.messages import NotWanted
 from holdfast.recovery.core.plan import GroupPlan, plans, with_retired
 from holdfast.recovery.core.state import GroupState
 from holdfast.recovery.shell.groups.actor import Actor
@@ -73,7 +74,7 @@ def _left(kept: dict[str, Resource], state: GroupState | None) -> dict[str, Reso
     return {
         name: config
         for name, config in kept.items()
-        if state is None or state.resource(name).state != "stopped"
+        if state is None or state.held_arrival() or state.resource(name).state != "stopped"
     }
 
 
@@ -122,6 +123,9 @@ class GroupManager:
         for name in {*configured, *self._configured}:
             if not _alike(configured.get(name), self._configured.get(name)):
                 self._busy.add(name)
+                plan, actor = configured.get(name), self.actors.get(name)
+                if actor and actor.state.held_arrival() and not (plan and plan.live_guest):
+                    actor.send(NotWanted())
         self._configured = configured
         self.renew()
 

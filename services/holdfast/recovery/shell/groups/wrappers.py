@@ -1,7 +1,7 @@
 """The wrappers that recovery puts around a kind.
 
 - `ConfirmedKind`: only an empty footprint confirms a stop (I11). The dead man's switch kills the
-  same footprint, from before a start until a confirmed stop.
+  same footprint, from before a start until a confirmed stop. An arrival is held in the same way.
 - `ChangedKind`: the cluster file changed while the resource ran. Until its next start either
   configuration may be running, so both must confirm a stop.
 - `UnmanagedKind`: a resource with `managed = false` is never touched. Its stop proves nothing,
@@ -18,6 +18,8 @@ from holdfast.kinds.adoptable import Adoptable
 from holdfast.kinds.base import (
     ActionFailed,
     Kind,
+    Migrating,
+    Receiving,
     ResourceState,
     RunAction,
     Running,
@@ -28,7 +30,11 @@ from holdfast.kinds.base import (
 )
 from holdfast.kinds.command.kind import CommandKind
 from holdfast.recovery.shell.groups import footprints
-from holdfast.recovery.shell.groups.footprints import WHILE_RUNNING, FootprintTracker
+from holdfast.recovery.shell.groups.footprints import (
+    WHILE_RUNNING,
+    WHILE_STARTING,
+    FootprintTracker,
+)
 from holdfast.recovery.shell.journal import JournalError
 from holdfast.workloads import processes
 from holdfast.workloads.deadman import DeadMan
@@ -43,7 +49,29 @@ LAST_GRACE = 1.5
 RELEASED_WITHIN = 3.0
 """Seconds for the kernel to release a device. A stop that fails for that is repeated."""
 POLL = 0.1
+NOT_LIVE = "its kind cannot take part in a live migration"
+Progress = Callable[[int, int, int], None]
 _log = logging.getLogger("holdfast.recovery")
+
+
+async def receive(kind: Kind, action: RunAction) -> None:
+    """As `Receiving.receive`, of any kind."""
+    if not isinstance(kind, Receiving):
+        raise ActionFailed(NOT_LIVE)
+    await kind.receive(action)
+
+
+async def discard(kind: Kind | None, action: RunAction) -> None:
+    """As `Receiving.discard`, of any kind."""
+    if isinstance(kind, Receiving):
+        await kind.discard(action)
+
+
+async def migrate(kind: Kind, action: RunAction, progress: Progress) -> float:
+    """As `Migrating.migrate`, of any kind."""
+    if not isinstance(kind, Migrating):
+        raise ActionFailed(NOT_LIVE)
+    return await kind.migrate(action, progress)
 
 
 class ConfirmedKind:
@@ -56,24 +84,48 @@ class ConfirmedKind:
 
     async def start(self, action: RunAction) -> Running:
         """Record the footprint, then start, unless the lease is about to end."""
-        await self._tracker.begin(action.known)
+        await self._tracker.begin(action.known, paused=bool(action.move))
         if clock.monotonic() >= self._dead_man.due_at():
             raise ActionFailed(LATE)
         self._dead_man.cut_off(self._name, self.sever)
         try:
             running = await self._kind.start(action)
         except Unable:  # nothing was begun, and no stop follows
-            self._release()
+            if not action.move:
+                self._release()
             raise
-        await self._tracker.started(action.known)
+        await self._tracker.started(action.known, paused=bool(action.move))
         return running
+
+    async def receive(self, action: RunAction) -> None:
+        """Put the guest that will arrive under the switch, unless the lease is about to end."""
+        if clock.monotonic() >= self._dead_man.due_at():
+            raise ActionFailed(LATE)
+        self.hold_arrival(action.known)
+        await receive(self._kind, action)
+
+    async def discard(self, action: RunAction) -> None:
+        """Let the kind remove the arrival, then end the processes that are left of it."""
+        self._tracker.pause()
+        await self._tracker.trace(action.known, TRACE_WITHIN)
+        await discard(self._kind, action)
+        await self._tracker.trace(action.known, strict=True)
+        await _end_processes(self._tracker.footprint, clock.monotonic())
+        if action.known.state == "stopped":
+            self._release()
+
+    async def migrate(self, action: RunAction, progress: Progress) -> float:
+        """The footprint is traced now, so that the stop need not do that during the pause."""
+        await self._tracker.trace(action.known, TRACE_WITHIN)
+        return await migrate(self._kind, action, progress)
 
     async def stop(self, action: RunAction) -> Stopped:
         """Let the kind stop the resource, then end what the kernel still has of it."""
         began, known = clock.monotonic(), action.known
         self._tracker.pause()
         try:
-            await self._tracker.trace(known, TRACE_WITHIN)
+            if not action.move:
+                await self._tracker.trace(known, TRACE_WITHIN)
             stopped = await self._kind.stop(action)
             await self._tracker.trace(known, strict=known.may_run)
             footprint = self._tracker.footprint
@@ -106,6 +158,11 @@ class ConfirmedKind:
             self._tracker.resume(known)
         if known.state != "stopped" and (known.instance or known.token):
             self._dead_man.cut_off(self._name, self.sever)
+
+    def hold_arrival(self, known: ResourceState) -> None:
+        """A guest may arrive, or may have arrived: the switch kills it, too."""
+        self._dead_man.cut_off(self._name, self.sever)
+        self._tracker.follow(known, WHILE_RUNNING, pause=WHILE_STARTING)
 
     def sever(self) -> None:
         """For the dead man's switch. The kind goes first, so that its manager restarts nothing."""
@@ -163,14 +220,32 @@ class ChangedKind:
         self._now, self._forget = now, forget
 
     async def start(self, action: RunAction) -> Running:
-        """As the file has it. It was seen to be stopped before, so nothing runs as it was."""
+        """As the file has it."""
+        await self._drop_former()
+        return await self._now.start(action)
+
+    async def receive(self, action: RunAction) -> None:
+        """As the file has it."""
+        await self._drop_former()
+        await receive(self._now, action)
+
+    async def discard(self, action: RunAction) -> None:
+        """Both ways."""
+        await discard(self._former, action)
+        await discard(self._now, action)
+
+    async def migrate(self, action: RunAction, progress: Progress) -> float:
+        """As the file has it, because the target receives the guest by that file."""
+        return await migrate(self._now, action, progress)
+
+    async def _drop_former(self) -> None:
+        """The resource was seen to be stopped, so nothing runs as it was."""
         if self._former is not None:
             try:
                 await self._forget()
             except JournalError as error:
                 raise ActionFailed(f"the journal cannot be written: {error.problem}") from error
             self._former = None
-        return await self._now.start(action)
 
     async def stop(self, action: RunAction) -> Stopped:
         """Both ways. Of commands the new ones first: they may mend the old ones."""
