@@ -85,6 +85,11 @@ def failed(step: Step, action: Action, done: ActionDone) -> None:
     )
     if action.verb == "migrate":
         _not_migrated(step, event, message, runs_on=done.runs_on)
+    elif job.kind == "start" and job.move and step.state.held_arrival() is not None:
+        # A volume has lost the guest that arrived, so the guest boots.
+        again = (*arrivals.give_up(step, message), *jobs.start_actions(step.plan.startable))
+        step.set_job(steps=again, last=event, move="", peer="")
+        jobs.run_action(step)
     elif job.kind == "receive":
         arrivals.discard(step, message, event)
     elif action.verb != "stop" and step.plan.guest_of(action.resource) is not None:
