@@ -25,6 +25,7 @@ from holdfast.probes import ProbeName
 from holdfast.recovery.core.messages import LeaseEnded, OrderReceived, ProbeNow
 from holdfast.recovery.core.orders import NOT_ARMED, begins, refuse
 from holdfast.recovery.shell.ancestry import AncestryTracker
+from holdfast.recovery.shell.domains import Domains
 from holdfast.recovery.shell.emitter import Emitter
 from holdfast.recovery.shell.groups.actor import Actor
 from holdfast.recovery.shell.groups.builder import Builder
@@ -54,6 +55,7 @@ from holdfast.wire import (
     Suspend,
 )
 from holdfast.wire.comparisons import Compared, Describe
+from holdfast.wire.domains import DefineRequest, NeedsRequest, Offer
 from holdfast.wire.message import Message
 from holdfast.wire.observations import MONITOR_WITHIN, ObservationsReply, ObservationsRequest
 from holdfast.wire.rehearsals import FollowRequest, RehearsalTurn, RehearseRequest
@@ -175,6 +177,7 @@ class Recovery:
         self._reporter.booting = lambda: self._booting.reason
         self._roles = Roles(rt, self._actors, self._lease, self._emitter)
         self._surveyor = Surveyor(Host(rt.place, rt.boot))
+        self._domains = Domains(rt.place, self._emitter.emit)
         self._releases = Releases(lambda: rt.cluster, rt.place, self._groups.dropped)
         self._rehearsals = Rehearsals(rt, self._actors, self._emitter, self._booting, self._leaving)
         rt.reconfigured = self._reconfigured
@@ -219,19 +222,27 @@ class Recovery:
         await self._rt.bus.ready.wait()
         await self._rt.bus.subscribe(subjects.pulse(self._rt.place), Pulse, self._on_pulse)
         requests = Order | Suspend | PreflightRequest | Survey | ObservationsRequest
-        background = Describe | Compared | RehearsalTurn
+        background = Describe | Compared | RehearsalTurn | NeedsRequest
         await self._rt.bus.serve(self._subject, requests | background, self._on_any)
-        admin, asked = subjects.recovery_admin(self._rt.place), RehearseRequest | FollowRequest
-        await self._rt.bus.serve(admin, asked, self._rehearsals.serve, Gate(self._rt))
+        asked = RehearseRequest | FollowRequest | Offer | DefineRequest
+        admin = subjects.recovery_admin(self._rt.place)
+        await self._rt.bus.serve(admin, asked, self._on_operator, Gate(self._rt))
+
+    async def _on_operator(self, request: Any) -> Message:
+        if isinstance(request, Offer | DefineRequest):
+            return await self._domains.serve(request)
+        return await self._rehearsals.serve(request)
 
     async def _on_any(self, request: Any) -> Message | None:
         if isinstance(request, RehearsalTurn):
             return self._rehearsals.take_turn(request)
-        if not isinstance(request, Describe | Compared):
+        if not isinstance(request, Describe | Compared | NeedsRequest):
             return await self._on_request(request)
         actor = self._actors.get(request.group)
         if actor is None or request.boot != self._rt.boot:
             return None
+        if isinstance(request, NeedsRequest):
+            return await actor.readiness.live_moves.needs()
         if isinstance(request, Describe):
             return await settings.describe(actor.plan, self._rt.state)
         actor.readiness.compared(request.differs)

@@ -12,6 +12,7 @@ from holdfast.events.system import OperatorRequest
 from holdfast.overrides import utc
 from holdfast.wire.audit import LossRequest
 from holdfast.wire.configurations import PlaceRequest
+from holdfast.wire.domains import DefineRequest
 from holdfast.wire.images import CreateSnapshot, DeleteSnapshot
 from holdfast.wire.notifier import ChannelTestRequest
 from holdfast.wire.rehearsals import FollowRequest, RehearseRequest
@@ -41,6 +42,7 @@ QUESTIONS = frozenset(
         "excerpt",
         "facts",
         "heads",
+        "offer_domain",
         "page",
         "restore_state",
         "snapshot",
@@ -71,6 +73,7 @@ Described = (
     | CloseViews
     | CreateSnapshot
     | DeleteSnapshot
+    | DefineRequest
 )
 """The changes whose event `request_event` makes."""
 
@@ -125,6 +128,8 @@ def _described(request: Described) -> tuple[str, dict[str, str]]:
         case CreateSnapshot() | DeleteSnapshot():
             tag = str(request.__struct_config__.tag)
             return tag, {"group": request.group, "snapshot": request.name}
+        case DefineRequest():
+            return "define domain", {"domain": request.domain, "digest": request.digest}
         case OpenViews():
             return "open_views", {"id": request.id, "volumes": ",".join(request.volumes)}
         case CloseViews():

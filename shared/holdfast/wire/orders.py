@@ -18,6 +18,7 @@ from holdfast.events.fields import (
     Term,
     VolumeName,
 )
+from holdfast.wire.domains import GuestNeeds
 from holdfast.wire.message import Message
 from holdfast.wire.migrations import Migration
 from holdfast.wire.pulses import GroupReport, Kill
@@ -66,6 +67,8 @@ class PreflightRequest(Message, frozen=True, kw_only=True, tag="look"):
     """For people: also what does not keep it from running."""
     idle: bool = False
     """The group runs on no node, so its address should be free."""
+    guest: GuestNeeds | UnsetType = UNSET
+    """For the target of a live migration: what the guest needs as it runs now."""
 
 
 class PreflightReply(Message, frozen=True, kw_only=True, tag="looked"):

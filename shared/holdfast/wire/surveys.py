@@ -14,7 +14,9 @@ from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.folders.section import FoldersResource
 from holdfast.kinds.systemd.section import SystemdResource
+from holdfast.kinds.vm.section import VmResource
 from holdfast.sections import Port
+from holdfast.wire.domains import GuestFit, GuestNeeds
 from holdfast.wire.message import Message
 
 MOST = 64
@@ -24,7 +26,7 @@ MOST = 64
 class Proposal(msgspec.Struct, frozen=True, kw_only=True):
     """A service, and what it needs of a node."""
 
-    service: SystemdResource | ContainerResource
+    service: SystemdResource | ContainerResource | VmResource
     address: AddressResource | None = None
     ports: Annotated[list[Port], Meta(max_length=MOST)] = []
     """TCP."""
@@ -40,6 +42,8 @@ class Proposal(msgspec.Struct, frozen=True, kw_only=True):
     """The resources that would bring its data."""
     places: Annotated[list[Annotated[str, Meta(max_length=4096)]], Meta(max_length=2 * MOST)] = []
     """The paths for which it must be known where they lead."""
+    guest: GuestNeeds | None = None
+    """Of a `vm`. `moving` then also has the image files that would be copied onto volumes."""
 
 
 class SurveyRequest(Message, frozen=True, kw_only=True, tag="survey_request"):
@@ -96,6 +100,8 @@ class Surveyed(Message, frozen=True, kw_only=True, tag="surveyed"):
     """None from an earlier version."""
     unreleased: dict[str, Reason] | None = None
     """By entry of `[unprotected]`, why it is not released there; None from an earlier version."""
+    guest: GuestFit | None = None
+    """If the proposal has `guest`."""
 
 
 class SurveyReply(Message, frozen=True, kw_only=True, tag="survey_reply"):

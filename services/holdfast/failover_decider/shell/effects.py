@@ -6,6 +6,8 @@ import logging
 from collections.abc import Callable, Coroutine
 from typing import Any, assert_never
 
+from msgspec import UNSET, UnsetType
+
 from holdfast import clock
 from holdfast.bus import subjects
 from holdfast.bus.bus import BusError, BusTimeout
@@ -42,6 +44,7 @@ from holdfast.failover_decider.shell.buckets import Buckets
 from holdfast.failover_decider.shell.distrust import Distrust
 from holdfast.failover_decider.shell.fence_runs import FenceRuns
 from holdfast.failover_decider.shell.voter_store import VoterStoreError
+from holdfast.ownership import Phase
 from holdfast.service import Runtime
 from holdfast.wire import (
     Begun,
@@ -52,11 +55,12 @@ from holdfast.wire import (
     Refused,
     Vote,
 )
+from holdfast.wire.domains import GuestNeeds, NeedsRequest
 
 VOTE_TIMEOUT = 1.0
 ORDER_TIMEOUT = 1.0
-PREFLIGHT_TIMEOUT = 2.0
-"""Less than an operator's command waits for its answer."""
+PREFLIGHT_TIMEOUT, NEEDS_TIMEOUT = 2.0, 1.0
+"""Together less than an operator's command waits for its answer."""
 THOROUGH_TIMEOUT = 18.0
 WRITE_TIMEOUT = 3.0
 STREAMS_AGAIN = 0.5
@@ -184,15 +188,33 @@ class Effects:
         reply: PreflightReply | None = None
         view = self._state().groups.get(group)
         idle = view is not None and view.record.owner is None
+        guest = await self._guest_needs(group, node)
         with contextlib.suppress(BusError):
             reply = await self._rt.bus.request(
                 subjects.command(node, "recovery"),
-                PreflightRequest(group=group, node=node, boot=boot, thorough=thorough, idle=idle),
+                PreflightRequest(
+                    group=group, node=node, boot=boot, thorough=thorough, idle=idle, guest=guest
+                ),
                 PreflightReply,
                 timeout=THOROUGH_TIMEOUT if thorough else PREFLIGHT_TIMEOUT,
             )
         self._feed(PreflightDone(group, node, boot, reply))
         return reply
+
+    async def _guest_needs(self, group: str, node: str) -> GuestNeeds | UnsetType:
+        """What a guest that could migrate live to this node needs, as its owner says now."""
+        state = self._state()
+        view, config = state.groups.get(group), state.cluster.groups.get(group)
+        if view is None or config is None or view.record.phase != Phase.ACTIVE:
+            return UNSET
+        owner = state.nodes.get(view.record.owner or "")
+        live = any(one.migrates_live() for one in config.resources.values())
+        if live and owner is not None and owner.node != node and owner.boot is not None:
+            subject = subjects.command(owner.node, "recovery")
+            with contextlib.suppress(BusError):
+                asked = NeedsRequest(group=group, boot=owner.boot)
+                return await self._rt.bus.request(subject, asked, GuestNeeds, timeout=NEEDS_TIMEOUT)
+        return UNSET
 
     async def _prepare_streams(self) -> None:
         if self._preparing:

@@ -19,7 +19,7 @@ from holdfast.kinds.base import (
     epoch_instance,
 )
 from holdfast.kinds.site import Site
-from holdfast.kinds.vm import definition, screenshots, states
+from holdfast.kinds.vm import definition, requirements, screenshots, states
 from holdfast.kinds.vm.guard import Guard
 from holdfast.kinds.vm.memory import Memory
 from holdfast.kinds.vm.qemu import Qemu, find, qemu_footprint
@@ -51,7 +51,7 @@ async def missing(config: VmResource) -> str:
     if os.geteuid() != 0:
         return "only root may control libvirt's domains: run recovery as root"
     try:
-        return await definition.lacking(await definition.read(Domain(config.domain)))
+        return await requirements.lacking(await definition.read(Domain(config.domain)))
     except (Unable, NotRunning) as error:
         return str(error)
     except ActionFailed:

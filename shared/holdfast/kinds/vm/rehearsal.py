@@ -19,7 +19,7 @@ from holdfast.config.ordering import guest_of
 from holdfast.kinds.base import ActionFailed, Running, TooSlow, Unable
 from holdfast.kinds.rehearsing import Stage
 from holdfast.kinds.section import HttpCheck, TcpCheck
-from holdfast.kinds.vm import answers, clone_files, clone_network, definition
+from holdfast.kinds.vm import answers, clone_files, clone_network, definition, requirements
 from holdfast.kinds.vm import clone as clones
 from holdfast.kinds.vm.qemu import PID_FILES, Qemu, find
 from holdfast.kinds.vm.section import VmResource
@@ -148,7 +148,7 @@ class Guest:
             original = await definition.read(Domain(label), "--inactive")
         except Unable as error:  # a real start would fail
             raise ActionFailed(str(error)) from error
-        if lacking := await definition.lacking(original):
+        if lacking := await requirements.lacking(original):
             raise ActionFailed(lacking)
         views = {stage.sockets[name]: view for name, view in stage.views.items()}
         clone = clones.make(original, stage.id, stage.folder, views)

@@ -14,8 +14,10 @@ from holdfast.kinds import registry
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.adoptable import unmanaged
 from holdfast.kinds.base import Trial
+from holdfast.kinds.vm.section import VmResource
 from holdfast.local import programs
 from holdfast.recovery.core.plan import GroupPlan
+from holdfast.recovery.shell.readiness import guests
 from holdfast.recovery.shell.readiness.ability import uncheckable
 
 WITHIN = 4.0
@@ -57,6 +59,8 @@ async def _obstacle(plan: GroupPlan, name: str, idle: bool) -> str:
             if unmanaged(config) or (plan.shares_machine and not idle):
                 return ""  # what is found would be the resource itself
             found = await registry.obstacle(config, Trial(plan.node, idle, alone))
+            if isinstance(config, VmResource):
+                found = await guests.obstacle(plan, name, config)
             return found or await _taken_port(plan, config)
     except TimeoutError:
         return too_slow(WITHIN)

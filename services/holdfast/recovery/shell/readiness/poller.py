@@ -13,11 +13,12 @@ from holdfast.probes import ProbeName
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import GroupState
 from holdfast.recovery.shell.readiness import ability, inspection, settings
+from holdfast.recovery.shell.readiness.guests import LiveMoves
 from holdfast.recovery.shell.readiness.holders import Holders, Processes
 from holdfast.recovery.shell.readiness.local_data import left_behind
 from holdfast.recovery.shell.readiness.written_data import WrittenData
 from holdfast.structs import replace
-from holdfast.wire import PreflightReply
+from holdfast.wire import PreflightReply, PreflightRequest
 from holdfast.wire.comparisons import with_cure
 from holdfast.wire.pulses import FAILED_REHEARSAL
 from holdfast.wire.rehearsals import Standing
@@ -49,6 +50,7 @@ class Readiness:
         self._inspect_at = clock.monotonic() + POLL_INTERVAL
         self._of_containers: dict[str, str] = {}
         self._holders = Holders(plan, state, processes)
+        self.live_moves = LiveMoves(plan)
         self._written = WrittenData(plan, changed)
         self._differs: str | UnsetType | None = None if settings.comparable(plan) else UNSET
         self.rehearsal: Standing | UnsetType | None = UNSET
@@ -138,6 +140,16 @@ class Readiness:
     @property
     def _stopped(self) -> bool:
         return self._state().phase == "stopped"
+
+    async def answer(self, asked: PreflightRequest) -> PreflightReply:
+        """What speaks against a move from or to this node, and against a live one."""
+        phase, within = self._state().phase, BACKGROUND_WITHIN if asked.thorough else ability.WITHIN
+        found = self.inspect(idle=asked.idle) if asked.thorough else self.preflight()
+        if asked.idle or phase not in ("active", "stopped"):
+            return await found
+        live = self.live_moves.not_live(asked.guest or None, owner=phase == "active", within=within)
+        reply, not_live = await asyncio.gather(found, live)
+        return replace(reply, not_live=not_live or UNSET)
 
     async def preflight(self) -> PreflightReply:
         """Before a move. If that takes too long, the last finding stands."""

@@ -17,10 +17,12 @@ from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.folders.section import FoldersResource
 from holdfast.kinds.registry import explain_absent
 from holdfast.kinds.section import TcpCheck
-from holdfast.kinds.setup import setup_of
+from holdfast.kinds.setup import Setup, setup_of
+from holdfast.kinds.vm import qemu
+from holdfast.kinds.vm.section import VmResource
 from holdfast.local import image
 from holdfast.local.mounts import storage_of
-from holdfast.recovery.shell.readiness import details
+from holdfast.recovery.shell.readiness import details, guests
 from holdfast.recovery.shell.readiness.inspection import package_of
 from holdfast.recovery.shell.readiness.local_data import left_behind
 from holdfast.wire.surveys import Proposal, Surveyed
@@ -55,6 +57,8 @@ class Surveyor:
 
     async def _survey(self, proposal: Proposal) -> Surveyed:
         service = proposal.service
+        if isinstance(service, VmResource):
+            return await self._of_guest(service, proposal)
         for config in filter(None, [service, proposal.address, *proposal.needs]):
             # On a busy node a first import takes seconds, in which the lease must be renewed.
             module = f"holdfast.kinds.{config.__struct_config__.tag}.kind"
@@ -78,6 +82,19 @@ class Surveyor:
             package=await package_of(service),
             local_data=await _local_data(proposal),
             details=await self._read(partial(details.read, proposal, setup, lacks)),
+        )
+
+    async def _of_guest(self, service: VmResource, proposal: Proposal) -> Surveyed:
+        """Unlike a unit or a container, its domain need not be installed on the node."""
+        if unfit := await guests.unfit():
+            return Surveyed(unable=unfit)
+        needs, found = proposal.guest, qemu.find(service.domain)
+        return Surveyed(
+            running=[str(found.process.pid)] if found else [],
+            storage=await self._read(partial(storage_of, proposal.paths)),
+            package=await package_of(service),
+            details=await self._read(partial(details.read, proposal, Setup([], {}, []))),
+            guest=await guests.survey(service, needs, proposal.moving or []) if needs else None,
         )
 
     async def _read(self, reading: Callable[[], _T]) -> _T:

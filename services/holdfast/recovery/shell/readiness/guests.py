@@ -1,0 +1,120 @@
+"""Examines this node for a guest: one that is proposed, may boot here, or may migrate live."""
+
+import asyncio
+import contextlib
+import logging
+import os
+
+from holdfast.config.model import VolumeResource
+from holdfast.kinds.address.section import AddressResource
+from holdfast.kinds.base import ActionFailed, Unable
+from holdfast.kinds.filesystem.section import FilesystemResource
+from holdfast.kinds.vm import apparmor, definition, qemu, requirements
+from holdfast.kinds.vm.requirements import Brought
+from holdfast.kinds.vm.section import VmResource
+from holdfast.kinds.vm.virsh import Domain, NotRunning, virsh
+from holdfast.recovery.core.plan import GroupPlan
+from holdfast.structs import replace
+from holdfast.wire.domains import GuestFit, GuestNeeds
+
+NEEDS_WITHIN = 20.0
+"""Seconds. The leader may stop waiting earlier, but libvirt's answers are then remembered."""
+_log = logging.getLogger("holdfast.recovery")
+
+
+async def unfit() -> str:
+    """Why this node can run no guest at all. Raises ActionFailed if libvirt does not answer."""
+    if requirements.in_container():
+        return requirements.IN_CONTAINER
+    if os.geteuid() != 0:
+        return "only root may control libvirt's domains: run recovery as root"
+    await virsh("uri")
+    return ""
+
+
+async def survey(config: VmResource, needs: GuestNeeds, moving: list[str]) -> GuestFit:
+    """For a domain that the node need not have yet. Raises ActionFailed."""
+    wanted = definition.parse(needs.definition)
+    fit = await requirements.examine(wanted, Brought(moving), needs.processor)
+    defined, conflict = await requirements.identity(wanted)
+    lacks = [one[:1000] for one in (conflict, await apparmor.blocked(wanted)) if one]
+    fit = replace(fit, lacks=[*lacks, *fit.lacks], defined=defined)
+    if qemu.find(config.domain) is None:
+        return fit
+    why = await requirements.unsendable(Domain(config.domain))
+    return replace(fit, doubts=[], not_live=[*fit.not_live, *filter(None, [why])])
+
+
+async def obstacle(plan: GroupPlan, name: str, config: VmResource) -> str:
+    """What is likely to keep the guest from booting here, apart from what `ability` reports."""
+    with contextlib.suppress(ActionFailed):
+        own = await definition.read(Domain(config.domain), "--inactive")
+        if not await requirements.lacking(own):
+            fit = await requirements.examine(own, _brought(plan, name))
+            arrives = qemu.find(config.domain) is not None  # and has taken its memory
+            return "; ".join([*fit.lacks, *([] if arrives else fit.doubts)])
+    return ""
+
+
+class LiveMoves:
+    """This node's part in the preflight of a group whose guest migrates live."""
+
+    def __init__(self, plan: GroupPlan) -> None:
+        self._plan = plan
+        guests = ((name, plan.resources[name]) for name in plan.startable)
+        self._guest = next(
+            ((n, one) for n, one in guests if isinstance(one, VmResource) and one.migrates_live()),
+            None,
+        )
+        self._processor = ""
+        """The last one that an owner named: libvirt itself may not check that."""
+
+    async def needs(self) -> GuestNeeds | None:
+        """Of the guest that runs here; None if they are not known."""
+        with contextlib.suppress(ActionFailed, TimeoutError):
+            async with asyncio.timeout(NEEDS_WITHIN):
+                if self._guest is not None:
+                    return await requirements.needs(Domain(self._guest[1].domain))
+        return None
+
+    async def not_live(self, needs: GuestNeeds | None, *, owner: bool, within: float) -> str:
+        """Why the guest could not migrate from or to here. In doubt a migration is tried, since
+        the guest runs on if that fails."""
+        if self._guest is None:
+            return ""
+        if requirements.in_container():
+            return requirements.IN_CONTAINER
+        name, domain = self._guest[0], Domain(self._guest[1].domain)
+        brought = Brought(volumes=_brought(self._plan, name).volumes)
+        try:
+            async with asyncio.timeout(within):
+                asked = _of_source(domain, brought) if owner else self._of_target(domain, needs)
+                return "; ".join(filter(None, await asked))[:1000]
+        except (Unable, NotRunning) as error:
+            return str(error)[:1000]
+        except Exception as error:  # a question must not end the service that holds the lease
+            _log.warning("whether %s can migrate is not known: %r", domain.name, error)
+            return ""
+
+    async def _of_target(self, domain: Domain, needs: GuestNeeds | None) -> list[str]:
+        self._processor = needs.processor if needs else self._processor
+        wanted = definition.parse(needs.definition) if needs else await definition.read(domain)
+        fit, (_, conflict) = await asyncio.gather(
+            requirements.examine(wanted, Brought(), self._processor), requirements.identity(wanted)
+        )
+        arrives = qemu.find(domain.name) is not None
+        return [conflict, *fit.lacks, *([] if arrives else fit.doubts), *fit.not_live]
+
+
+async def _of_source(domain: Domain, brought: Brought) -> list[str]:
+    running, why = await asyncio.gather(definition.read(domain), requirements.unsendable(domain))
+    return [why, *await requirements.unmovable(running, brought)]
+
+
+def _brought(plan: GroupPlan, name: str) -> Brought:
+    before = [plan.resources[one] for one in plan.startable[: plan.startable.index(name)]]
+    volumes = {one.volume for one in before if isinstance(one, VolumeResource)}
+    known = AddressResource | FilesystemResource | VolumeResource | VmResource
+    if plan.moving is None or not all(isinstance(one, known) for one in before):
+        return Brought(["/"], volumes)
+    return Brought([*plan.moving, *(["/dev"] if volumes & plan.disks.keys() else [])], volumes)
