@@ -245,10 +245,7 @@ class Actor:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(ability.WITHIN):
                     await self._changed_phase()
-        if asked.thorough:
-            reply = await self.readiness.inspect(idle=asked.idle)
-        else:
-            reply = await self.readiness.preflight()
+        reply = await self.readiness.answer(asked)
         return replace(reply, report=self.report())
 
     async def _poll_readiness(self) -> None:

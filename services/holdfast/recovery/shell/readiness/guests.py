@@ -16,6 +16,7 @@ from holdfast.kinds.vm.virsh import Domain, NotRunning, virsh
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.structs import replace
 from holdfast.wire.domains import GuestFit, GuestNeeds
+from holdfast.wire.surveys import Proposal
 
 NEEDS_WITHIN = 20.0
 """Seconds. The leader may stop waiting earlier, but libvirt's answers are then remembered."""
@@ -32,16 +33,18 @@ async def unfit() -> str:
     return ""
 
 
-async def survey(config: VmResource, needs: GuestNeeds, moving: list[str]) -> GuestFit:
+async def survey(domain: str, needs: GuestNeeds, proposal: Proposal) -> GuestFit:
     """For a domain that the node need not have yet. Raises ActionFailed."""
     wanted = definition.parse(needs.definition)
-    fit = await requirements.examine(wanted, Brought(moving), needs.processor)
+    fit = await requirements.examine(wanted, Brought(proposal.moving or ()), needs.processor)
     defined, conflict = await requirements.identity(wanted)
-    lacks = [one[:1000] for one in (conflict, await apparmor.blocked(wanted)) if one]
+    onto_volumes = proposal.copy and proposal.moving
+    blocked = await apparmor.blocked(wanted.findtext("uuid", "")) if onto_volumes else ""
+    lacks = [one[:1000] for one in (conflict, blocked) if one]
     fit = replace(fit, lacks=[*lacks, *fit.lacks], defined=defined)
-    if qemu.find(config.domain) is None:
+    if qemu.find(domain) is None:
         return fit
-    why = await requirements.unsendable(Domain(config.domain))
+    why = await requirements.unsendable(Domain(domain))
     return replace(fit, doubts=[], not_live=[*fit.not_live, *filter(None, [why])])
 
 

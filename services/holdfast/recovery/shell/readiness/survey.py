@@ -94,7 +94,7 @@ class Surveyor:
             storage=await self._read(partial(storage_of, proposal.paths)),
             package=await package_of(service),
             details=await self._read(partial(details.read, proposal, Setup([], {}, []))),
-            guest=await guests.survey(service, needs, proposal.moving or []) if needs else None,
+            guest=await guests.survey(service.domain, needs, proposal) if needs else None,
         )
 
     async def _read(self, reading: Callable[[], _T]) -> _T:
