@@ -178,6 +178,26 @@ def stops(world: ScenarioWorld, node: str, outcome: str) -> None:
     world.hosts[node].stop_fails = outcome == "fail"
 
 
+# --- live migrations ------------------------------------------------------------------------
+
+
+@action("migrations take SECONDS")
+def migrations_take(world: ScenarioWorld, seconds: float) -> None:
+    world.migrations.takes = seconds
+
+
+@action("migrations fail TEXT")
+def migrations_fail(world: ScenarioWorld, text: str) -> None:
+    """Near their end, and the guest runs on. With an empty text they succeed again."""
+    world.migrations.failure = text
+
+
+@action("preflight NODE forbids migrations TEXT")
+def preflight_forbids(world: ScenarioWorld, node: str, text: str) -> None:
+    world.hosts[node].looks = True
+    world.not_live[node] = text
+
+
 # --- the monitor on a host ------------------------------------------------------------------
 
 
@@ -277,7 +297,12 @@ def operator_stop(world: ScenarioWorld, group: str) -> Reply:
 
 @action("operator switchover GROUP NODE")
 def operator_switchover(world: ScenarioWorld, group: str, node: str) -> Reply:
-    return world.ask("switchover", node, group)
+    return world.switch_over(group, node)
+
+
+@action("operator switchover GROUP NODE offline")
+def operator_switchover_offline(world: ScenarioWorld, group: str, node: str) -> Reply:
+    return world.switch_over(group, node, offline=True)
 
 
 @action("operator switchover GROUP NODE at SECONDS")

@@ -107,6 +107,8 @@ def _shown(data: EventData) -> bool:
     match data:
         case ownership.FenceStarted():
             return data.action == "off"
+        case ownership.OrderSent():
+            return data.action == "discard"
         case ownership.FenceFinished():
             return "off" in (data.action, data.outcome)
     return isinstance(data, SHOWN)

@@ -1,22 +1,33 @@
-"""The model of the decider's unit tests, with the two inputs that only scenarios need: the wall
-time, and what the storage services report of shared disks."""
+"""The model of the decider's unit tests, with what only scenarios need: the wall time, what the
+storage services report of shared disks, and guests that migrate live."""
 
 from holdfast.config.model import ClusterFile
 from holdfast.events import Health, Layer
 from holdfast.events.fields import volume_entity
-from holdfast.failover_decider.core.messages import PulseHeard, ScheduleAsked, WallTime
+from holdfast.failover_decider.core.messages import (
+    Effect,
+    GroupAsked,
+    PreflightDone,
+    PulseHeard,
+    RunPreflight,
+    ScheduleAsked,
+    WallTime,
+)
 from holdfast.structs import replace
 from holdfast.wire import (
     Begun,
+    GroupRequest,
     MonitorPulse,
     Order,
     OrderReply,
+    PreflightReply,
     Refused,
     ScheduleRequest,
     SignalSummary,
 )
 from holdfast.wire.volumes import VolumePulse
 from tests.scenarios.local_recovery import LocalRecovery
+from tests.scenarios.migrations import Migrations
 from tests.support.decider_world import Host, World
 from tests.support.recovery_world import GROUP
 
@@ -33,6 +44,9 @@ class ScenarioWorld(World):
         self._disks: dict[str, dict[str, SignalSummary]] = {}
         """By node and volume, the last change that the node's probe found."""
         self.local_recovery: LocalRecovery | None = None
+        self.migrations = Migrations(self)
+        self.not_live: dict[str, str] = {}
+        """By node, why no guest could migrate from or to it."""
         self._deliver()
 
     @property
@@ -43,6 +57,36 @@ class ScenarioWorld(World):
         """Ask the leader for a switchover at a time of the scenario."""
         request = ScheduleRequest(group=group, at=MIDNIGHT + at, target=target, operator="ann")
         return self._asked(ScheduleAsked(1, request, MIDNIGHT + self.elapsed))
+
+    def switch_over(self, group: str, target: str, *, offline: bool = False) -> Begun | Refused:
+        """Ask the leader, whose shell runs the preflights first."""
+        for node in self.not_live:
+            self.feed(self.leader() or "", self._preflight(group, node))
+        request = GroupRequest(
+            action="switchover", group=group, target=target, operator="ann", offline=offline
+        )
+        return self._asked(GroupAsked(1, request))
+
+    def _preflight(self, group: str, node: str) -> PreflightDone:
+        reply = PreflightReply(not_live=self.not_live[node])
+        return PreflightDone(group, node, self.hosts[node].boot, reply)
+
+    def _carry_out(self, name: str, effect: Effect) -> None:
+        if isinstance(effect, RunPreflight) and effect.node in self.not_live:
+            self.after(0.0, lambda: self.feed(name, self._preflight(effect.group, effect.node)))
+        else:
+            super()._carry_out(name, effect)
+
+    def shut_down(self, name: str, *, after: float = 1.0, stops: bool = True) -> None:
+        """A live guest keeps running, and its host waits for as long as a migration takes."""
+        reports = self.hosts[name].groups
+        live = {
+            group: reports[group]
+            for group, config in self.file.groups.items()
+            if any(one.migrates_live() for one in config.resources.values())
+        }
+        super().shut_down(name, after=after + bool(live) * (self.migrations.takes + 2), stops=stops)
+        reports.update(live)
 
     def probe(self, node: str, volume: str, problem: str) -> None:
         """From now on the node's probe of a disk finds this problem, or none."""
@@ -61,6 +105,8 @@ class ScenarioWorld(World):
 
     def _obey(self, host: Host, order: Order) -> OrderReply:
         """A broken service moves with its guest's disk."""
+        if order.live:
+            return self.migrations.obey(host, order)
         new = order.action == "start" and order.intent not in host.done
         reply = super()._obey(host, order)
         broken = self.local_recovery is not None and self.local_recovery.service_fails

@@ -39,7 +39,8 @@ def behind(state: State, view: GroupView, rule: Rule, after: Cause) -> CauseDiag
         case Rule.OWNER_REBOOTED | Rule.REBOOT_UNCONFIRMED:
             return _of_the_host(owner, ProbeName.PULSE, "it has rebooted", after)
         case Rule.OWNER_LEAVES:
-            stopped = f"it has stopped {view.group}"
+            runs = report is not None and report.state == "active"
+            stopped = f"{view.group} has to leave it" if runs else f"it has stopped {view.group}"
             return replace(
                 _of_the_host(owner, ProbeName.SHUTDOWN, stopped, after), group=view.group
             )
