@@ -72,6 +72,7 @@ nav:
       - docs/status.md
       - docs/web.md
       - Routine work: docs/operate.md
+      - docs/live-migration.md
       - docs/rehearse.md
       - docs/snapshots.md
       - Nightly backup: docs/backup.md
