@@ -11,14 +11,17 @@ from rich.text import Text
 
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
+from holdfast.client.leader import status_where
 from holdfast.client.terminal import Console
 from holdfast.config import ClusterFile
 from holdfast.errors import HoldfastError
 from holdfast.local import programs
-from holdfast.wire import Refused, SnapshotReply, SnapshotRequest
+from holdfast.wire import Refused, SnapshotReply, SnapshotRequest, TryReply, TryRequest
 
 ASK_TIMEOUT = 3.0
 MOST_REPORT = 1024**3
+TRY_WITHIN = 8.0
+"""Seconds: the leader keeps an answer for only a little longer."""
 
 
 class ProgramFailed(HoldfastError):
@@ -60,6 +63,20 @@ async def predict(bus: Bus, cluster: ClusterFile, text: bytes, timeout: float) -
         given = msgspec.json.encode(snapshots)
         _, answer = await run("whatif", "config", file.name, given=given, timeout=timeout)
     return answer
+
+
+async def run_preflights(bus: Bus, words: list[str]) -> None:
+    """Have the nodes asked, as before the real move. The leader's state then has the answers."""
+    if len(words) < 2 or words[0] not in ("switchover", "stop", "drain"):
+        return
+    status = await status_where(bus, lambda _: True, ASK_TIMEOUT)
+    asked = [
+        bus.request(subjects.admin("decider"), request, TryReply | Refused, timeout=TRY_WITHIN)
+        for one in (status.groups if status else ())
+        if words[1] == (one.owner if words[0] == "drain" else one.group)
+        for request in [TryRequest(group=one.group)]
+    ]
+    await asyncio.gather(*asked, return_exceptions=True)  # a real move goes on without an answer
 
 
 async def read_snapshots(bus: Bus, cluster: ClusterFile, console: Console) -> list[SnapshotReply]:

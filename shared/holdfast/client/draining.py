@@ -7,6 +7,7 @@ import msgspec
 from rich.text import Text
 
 from holdfast.bus.bus import Bus
+from holdfast.client import migrations
 from holdfast.client.connection import Unreachable
 from holdfast.client.findings import kills
 from holdfast.client.groups import request_and_wait, waiting
@@ -14,6 +15,7 @@ from holdfast.client.leader import LEADER_WITHIN, status_where, store_override
 from holdfast.client.terminal import Console
 from holdfast.errors import HoldfastError
 from holdfast.events.policies import Scope
+from holdfast.ownership import MigrationEnd
 from holdfast.wire import GroupRequest, GroupStatus, MaintenanceRequest, StatusReply
 
 MOST_STEPS = 200
@@ -32,6 +34,14 @@ class Drained(msgspec.Struct, frozen=True, kw_only=True):
     """Why nothing was done."""
     killed: list[str] = []
     """A sentence for each group whose stop had to kill."""
+    migrated: dict[str, MigrationEnd] = {}
+    """Of those that moved by live migration: the pause, or why the guest had to boot."""
+
+    def line(self, group: str) -> str:
+        """The sentence about a group that has moved."""
+        end = self.migrated.get(group)
+        how = f": {migrations.outcome(group, end)}" if end else ""
+        return f"{group} runs on {self.moved[group]}{how}"
 
 
 async def empty(
@@ -44,10 +54,11 @@ async def empty(
     timeout: float,
     quiet: bool,
     parallel: int = 1,
+    offline: bool = False,
 ) -> Drained:
     """Drain a node for so many seconds, `parallel` groups at a time. Raises HoldfastError.
 
-    `timeout` is for each group.
+    `timeout` is for each group. `offline`: guests are shut down and booted, and none migrates live.
     """
     await status_with(bus, node)
     why = reason or "it is drained"
@@ -69,7 +80,13 @@ async def empty(
             return group.reason or f"it is {group.phase}"
         if not quiet:
             Console(highlight=False).print(Text(f"{group.group} is to leave {node}"))
-        wanted = GroupRequest(action="switchover", group=group.group, operator=operator, reason=why)
+        wanted = GroupRequest(
+            action="switchover",
+            group=group.group,
+            operator=operator,
+            reason=why,
+            offline=offline or msgspec.UNSET,
+        )
         try:
             return (await request_and_wait(bus, wanted, timeout, quiet=quiet, itself=False)).reason
         except Unreachable:
@@ -95,8 +112,11 @@ async def _emptied(
     def at_rest(status: StatusReply) -> bool:
         return not any(waiting(one) for one in groups_on(status, node))
 
+    def advance(status: StatusReply) -> object:
+        return migrations.advance(g for g in status.groups if g.owner == node or g.group in why)
+
     for _ in range(MOST_STEPS):
-        status = await status_where(bus, at_rest, timeout)
+        status = await status_where(bus, at_rest, timeout, advance)
         groups = next_groups(status, node, tried)[:parallel] if status is not None else []
         if status is None or not groups:
             break
@@ -110,7 +130,7 @@ async def _emptied(
         return not any(waiting(one) for one in status.groups if one.group in why)
 
     # One that follows another group leaves by itself, and may be on its way still.
-    last = await status_where(bus, arrived, timeout)
+    last = await status_where(bus, arrived, timeout, advance)
     return outcome_of(last or await _status(bus), node, incident, why)
 
 
@@ -149,8 +169,19 @@ def outcome_of(status: StatusReply, node: str, incident: str, why: Mapping[str, 
         else:
             left[one.group] = f"it has left, and runs nowhere now: {one.reason or one.phase}"
     killed = [text for one in status.groups if one.group in moved for text in kills(one, node=node)]
+    migrated = {
+        one.group: one.last_migration
+        for one in status.groups
+        if one.group in moved and one.last_migration and not one.last_migration.called_off
+    }
     return Drained(
-        node=node, empty=not left, incident=incident, moved=moved, left=left, killed=killed
+        node=node,
+        empty=not left,
+        incident=incident,
+        moved=moved,
+        left=left,
+        killed=killed,
+        migrated=migrated,
     )
 
 

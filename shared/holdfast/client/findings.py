@@ -9,7 +9,7 @@ from collections.abc import Iterator
 
 import msgspec
 
-from holdfast.client import arguments, rehearsals, volume_view
+from holdfast.client import arguments, migrations, rehearsals, volume_view
 from holdfast.events.fields import Health, Layer
 from holdfast.events.sentences.words import number
 from holdfast.kinds.adoptable import stays_behind
@@ -39,7 +39,7 @@ def describe_switchover(one: ScheduledStatus) -> str:
     """For people, in local time."""
     who = ": ".join(filter(None, [one.operator, one.reason]))
     but = f"; it could not move now: {one.obstacle}" if one.obstacle else ""
-    where = one.target or "another node"
+    where = (one.target or "another node") + (", offline," if one.offline else "")
     return f"group {one.group} moves to {where} at {arguments.local_time(one.at)} ({who}){but}"
 
 
@@ -255,6 +255,8 @@ def _group(group: GroupStatus, rehearsed: list[str]) -> Iterator[Finding]:
         yield Finding(text, command=group.command)
     elif group.stopped_by_operator and group.phase == "held" and group.owner is None:
         yield Finding(f"group {group.group} is stopped{why}", wrong=False)
+    elif group.migration is not None:
+        yield Finding(f"group {group.group} {migrations.describe(group.migration)}", wrong=False)
     elif group.phase != "active":
         yield Finding(f"group {group.group} is {group.phase}{why}")
     elif group.reported != "active":

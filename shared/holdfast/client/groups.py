@@ -7,6 +7,7 @@ import msgspec
 from rich.markup import escape
 
 from holdfast.bus.bus import Bus
+from holdfast.client import migrations
 from holdfast.client.findings import describe_switchover, kills
 from holdfast.client.leader import ask_with_retries, status_where
 from holdfast.client.terminal import Console
@@ -25,6 +26,7 @@ from holdfast.wire import (
 
 REPORT_AFTER = 3.0
 """Seconds in one phase after which it is worth a word what it waits for."""
+REPORT_MIGRATION_EVERY = 2.0
 _WAITS = {
     "stopping": "it is being stopped on {owner}",
     "starting": "it is being started on {owner}",
@@ -50,17 +52,22 @@ class Progress:
         found = next((one for one in status.groups if one.group == self.group), None)
         if found is None:
             return ""
-        if (found.phase, found.owner) != self._phase:
-            self._phase, self._since = (found.phase, found.owner), now
+        phase = (found.migration.step if found.migration else found.phase, found.owner)
+        begins = phase != self._phase
+        if begins:
+            self._phase, self._since = phase, now
         if found.phase in ("stopping", "fencing") and found.owner:
             boot = next((n.boot for n in status.nodes if n.node == found.owner), "")
             known = self._left.setdefault(found.owner, (boot, ""))
             if found.phase == "fencing" and found.reason:
                 self._left[found.owner] = (known[0], found.reason)
         waits = _WAITS.get(found.phase, "").format(owner=found.owner)
-        if not waits or now - self._since < REPORT_AFTER:
+        if found.migration and (begins or now - self._since >= REPORT_MIGRATION_EVERY):
+            text, self._since = f"{self.group} {migrations.describe(found.migration)}", now
+        elif found.migration or not waits or now - self._since < REPORT_AFTER:
             return ""
-        text = f"{waits}: {found.reason}" if found.reason else waits
+        else:
+            text = f"{waits}: {found.reason}" if found.reason else waits
         if text == self._reported:
             return ""
         self._reported = text
@@ -90,12 +97,14 @@ class Outcome(msgspec.Struct, frozen=True, kw_only=True):
     phase: str = ""
     owner: str | None = None
     reason: str = ""
+    pause: float | None = None
+    """Seconds for which a live migration paused the guest."""
 
 
 async def request_and_wait(
     bus: Bus, request: GroupRequest, timeout: float, *, quiet: bool, itself: bool
 ) -> Outcome:
-    """Ask, and follow the group to its end.
+    """Ask, and follow the group to its end. A migration is waited for as long as it advances.
 
     `itself`: a refusal is none if the group is on its way already, as a held one may be.
     """
@@ -122,7 +131,10 @@ async def request_and_wait(
         found = of(status)
         return found is not None and not waiting(found)
 
-    status = await status_where(bus, settled, timeout)
+    def advance(status: StatusReply) -> object:
+        return migrations.advance(one for one in status.groups if one.group == request.group)
+
+    status = await status_where(bus, settled, timeout, advance)
     end = of(status) if status else None
     if status is None or end is None:
         late = f"not finished within {timeout:.0f} s and still under way; see `holdfast status`"
@@ -140,13 +152,19 @@ def ended(request: GroupRequest, reply: Begun, end: GroupStatus) -> Outcome:
     # Held with an owner: it could not be stopped there, and may run still.
     wanted = ("held", None) if request.action == "stop" else ("active", reply.target)
     kept = (end.phase, end.owner) == wanted
-    reasons = [end.reason if kept else _undone(reply, end), *kills(end, incident=reply.incident)]
+    reasons = [end.reason if kept else _undone(reply, end)]
+    if migration := migrations.ending(end, reply.incident):
+        told = migrations.outcome(end.group, migration)
+        reasons = [told] if end.phase == "active" else [told, *reasons]
+        kept = kept and migration.pause is not None
+    reasons += kills(end, incident=reply.incident)
     return Outcome(
         done=kept,
         incident=reply.incident,
         phase=end.phase,
         owner=end.owner,
         reason="; ".join(filter(None, reasons)),
+        pause=migration.pause if migration else None,
     )
 
 

@@ -84,11 +84,17 @@ async def ask_with_retries(
 
 
 async def status_where(
-    bus: Bus, wanted: Callable[[StatusReply], bool], timeout: float
+    bus: Bus,
+    wanted: Callable[[StatusReply], bool],
+    timeout: float,
+    advance: Callable[[StatusReply], object] = lambda _: None,
 ) -> StatusReply | None:
-    """The leader's status as soon as it is as wanted; None if that takes more than `timeout` s."""
+    """The leader's status as soon as it is as wanted; None if that takes more than `timeout` s.
+
+    That time begins anew whenever the value of `advance` changes.
+    """
     began = monotonic()
-    deadline = began + timeout
+    deadline, reached = began + timeout, None
     while monotonic() < deadline:
         try:
             reply = await bus.request(
@@ -99,6 +105,8 @@ async def status_where(
         else:
             if wanted(reply):
                 return reply
+            if (now := advance(reply)) != reached:
+                deadline, reached = monotonic() + timeout, now
         # The pause grows with the wait, so it adds little to a short one.
         await asyncio.sleep(min(POLL, FIRST_POLL + (monotonic() - began) / 4))
     return None

@@ -192,6 +192,13 @@ class MoveCompleted(EventData, frozen=True, kw_only=True):
         | UnsetType
     ) = UNSET
 
+    @property
+    def outage(self) -> float:
+        """Seconds of `total` without service. A guest serves while its memory is copied."""
+        if self.pause is not UNSET:
+            return self.pause
+        return max(0.0, self.total - sum(self.phases.get(one, 0) for one in ("prepare", "migrate")))
+
 
 @event("move_failed")
 class MoveFailed(EventData, frozen=True, kw_only=True):

@@ -6,7 +6,7 @@ from holdfast.events.fields import Health
 from holdfast.events.hands import ResourceStopped
 from holdfast.events.health import CauseDiagnosed, HealthSignal
 from holdfast.events.incidents import IncidentOpened, IncidentUpdated
-from holdfast.events.ownership import FenceFinished, GroupHeld, MoveCompleted
+from holdfast.events.ownership import FenceFinished, GroupHeld, MoveCompleted, MoveFailed
 from holdfast.events.registry import EventData, event_name
 from holdfast.events.rehearsals import RehearsalFinished
 from holdfast.events.standings import VolumeState
@@ -80,7 +80,9 @@ def severity(data: EventData) -> Severity:
             return "warning" if data.outcome in ("failed", "timeout") else "info"
         case ChannelState():
             return "info" if data.works else "warning"
-        case ResourceStopped(killed=True) | MoveCompleted(failing=[_, *_]):
+        case (
+            ResourceStopped(killed=True) | MoveCompleted(failing=[_, *_]) | MoveFailed(runs_on=True)
+        ):
             return "warning"
         case VolumeVerified() if data.differences or data.unreadable:
             return "warning"

@@ -39,8 +39,8 @@ class Summary(msgspec.Struct, frozen=True, kw_only=True):
     the work was planned."""
     outcome: str
     """cured, open, or cured later: by what another incident tells of. No outages: ordered (a
-    stop), planned (a start or an orderly move), refused (a request), reported (a cause about
-    which nothing was done)."""
+    stop), planned (a start or an orderly move), refused (a request), called off (a live
+    migration), reported (a cause about which nothing was done)."""
     cause: str = ""
     """The name of the first cause that was diagnosed; empty if none was."""
 
@@ -69,7 +69,7 @@ def summaries(event_log: Iterable[Envelope]) -> list[Summary]:
     for index, one in enumerate(found):
         if one.outcome == "open" and one.group in served:
             found[index] = msgspec.structs.replace(one, outcome="cured later")
-        if one.outcome in ("cured", "planned"):
+        if one.outcome in ("cured", "planned", "called off"):
             served.add(one.group)
     return found
 
@@ -93,7 +93,9 @@ def _as_resolved(made: Summary, ends: list[IncidentResolved]) -> Summary:
     """With the figure of `incident_resolved`, which also counts waiting and failed attempts."""
     if not ends:
         return made
-    outcome = {"open": "cured later", "planned": "cured"}.get(made.outcome, made.outcome)
+    outcome = {"open": "cured later", "planned": "cured", "called off": "cured"}.get(
+        made.outcome, made.outcome
+    )
     return msgspec.structs.replace(
         made,
         began=min(end.since for end in ends),
@@ -116,7 +118,7 @@ def _summary(
             case MoveCompleted() if not any(map(_unplanned, own)):
                 outcome = "planned"
             case MoveCompleted():
-                outage, outcome = outage + data.total, "cured"
+                outage, outcome = outage + data.outage, "cured"
             case RecoverySucceeded():
                 outage, outcome = outage + data.took, "cured"
             case GroupHeld() if _was_stopped(own):
@@ -125,6 +127,8 @@ def _summary(
                 outcome = outcome or "refused"
             case CauseDiagnosed() if data.response in WITHOUT_ACTION:
                 outcome = outcome or "reported"
+            case MoveFailed(runs_on=True):
+                outcome = outcome if outcome in ("open", "cured") else "called off"
             case MoveFailed() | RecoveryExhausted() | GroupHeld() | DecisionRefused():
                 outcome = "open"
             case _:
@@ -145,7 +149,9 @@ def _unplanned(data: EventData | None) -> bool:
     """Whether the event shows that a failure caused the move, or disturbed it."""
     if isinstance(data, DecisionMade) and data.rule in _RESTARTS:
         return True
-    return isinstance(data, MoveFailed) or getattr(data, "kind", "") in ("failover", "relocate")
+    if isinstance(data, MoveFailed):
+        return not data.runs_on
+    return getattr(data, "kind", "") in ("failover", "relocate")
 
 
 def _begins(step: Envelope, data: EventData | None, group: str) -> bool:

@@ -27,6 +27,8 @@ COLOURS = {
     "decide": "cyan",
     "wait": "bright_black",
     "fence": "red",
+    "receive": "cyan",
+    "migrate": "bright_green",
     "stop": "magenta",
     "start": "blue",
     "verify": "green",
@@ -149,8 +151,8 @@ def _move(
     first = decision.epoch if decision else done.epoch
 
     def belongs(one: _Reported) -> bool:
-        # What a move stops has the epoch before that of its next start.
-        epoch = one.epoch + 1 if one.step.name == "stop" else one.epoch
+        # What a move stops or migrates has the epoch before that of its next start.
+        epoch = one.epoch + 1 if one.step.name in ("receive", "migrate", "stop") else one.epoch
         return (one.part, one.group) == (MOVE, done.group) and first <= epoch <= done.epoch
 
     reported = sorted(filter(belongs, every), key=lambda one: one.epoch)
@@ -160,6 +162,8 @@ def _move(
         verify = min(verify, spent["start"])
         spent |= {"start": spent["start"] - verify, "verify": verify}
     title = f"{done.kind} of {done.group} to {done.node}"
+    if isinstance(done.pause, float):
+        title = f"live {title} with a pause of {seconds(done.pause)}"
     return _timeline(title, done.total, spent, _merged(phases, reported))
 
 

@@ -37,6 +37,7 @@ from holdfast.events.ownership import (
     LeaderElected,
     LeaseRevoked,
     MoveCompleted,
+    MoveFailed,
 )
 from holdfast.events.rehearsals import RehearsalFinished
 from holdfast.events.sentences import describe, seconds, sentence
@@ -72,7 +73,7 @@ def traces(found: Incident) -> dict[str, str]:
     made: dict[str, str] = {}
     for step in found.steps():
         match step.data:
-            case MoveCompleted() | GroupHeld():
+            case MoveCompleted() | GroupHeld() | MoveFailed(runs_on=True):
                 name, part = f"move of {step.data.group}", ""
             case RecoverySucceeded() | RecoveryExhausted():
                 name, part = f"recovery of {step.data.group}", RECOVERY
@@ -330,6 +331,8 @@ def _evidence(id_: str, known: dict[str, Envelope], found: Incident) -> str:
 
 def _style(step: Step) -> str:
     if isinstance(step.data, MoveCompleted) and step.data.failing:
+        return "bold yellow"
+    if isinstance(step.data, MoveFailed) and step.data.runs_on:
         return "bold yellow"
     if _name(step) in GOOD:
         return "bold green"

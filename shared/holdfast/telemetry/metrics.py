@@ -37,7 +37,8 @@ METRICS = (
         "s",
         (GROUP, KIND),
         "the leading decider",
-        "duration of a move, from the last sign of life until the group is recorded as active",
+        "duration of a move, from the last sign of life until the group is recorded as active; "
+        "of a [live migration](live-migration.md), its pause",
     ),
     Metric(
         "holdfast.moves",

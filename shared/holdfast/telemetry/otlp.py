@@ -139,7 +139,7 @@ class Telemetry:
             self._counters[name].add(1, self._with_node(name, attributes))
         if isinstance(draft.data, MoveCompleted):
             about = {GROUP: draft.data.group, KIND: str(draft.data.kind)}
-            self._failovers.record(draft.data.total, self._with_node(FAILOVERS, about))
+            self._failovers.record(draft.data.outage, self._with_node(FAILOVERS, about))
 
     def shutdown(self) -> None:
         """Send what is queued; give up after SHUTDOWN_WITHIN seconds. Blocks that long at most."""

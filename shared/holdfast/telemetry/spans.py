@@ -181,6 +181,9 @@ def _complete(
             course.began = course.began or now
         case MoveFailed():
             course.failure = f"{data.step} on {data.node}: {data.reason}"
+            if data.runs_on:  # nothing follows a migration that is called off
+                took = now - (course.began or now)
+                yield _root(str(data.kind), data, incident, course, took, course.failure)
         case VolumeActivated():
             yield _span(Step("promote", data.took), data, incident, group, MOVE)
         case MoveCompleted():
@@ -280,7 +283,8 @@ def _root(
     attributes = _attributes(data, incident) | course.cause
     if course.decision is not None and not part:
         decision = course.decision
-        fields = {"from": decision.source, "to": getattr(data, "node", None), "rule": decision.rule}
+        to = decision.target if isinstance(data, MoveFailed) else getattr(data, "node", None)
+        fields = {"from": decision.source, "to": to, "rule": decision.rule}
         attributes |= {f"holdfast.{key}": value for key, value in fields.items() if value}
         attributes["holdfast.kind"] = str(decision.kind)
     # A group that is tried again after it was held has its root already.

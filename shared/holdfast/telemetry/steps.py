@@ -25,7 +25,7 @@ OF_THE_DECIDER = ("detect", "decide", "fence")
 """The steps that only the decider can time. Recovery reports the others for each resource."""
 SOON = 10.0
 """Seconds after a move in which a failure of the group counts as an error of that move."""
-_NAMES = {"suspect": "detect", "stopping": "stop", "starting": "start"}
+_NAMES = {"suspect": "detect", "prepare": "receive", "stopping": "stop", "starting": "start"}
 """Steps by the phases of `move_completed`, where the names differ."""
 
 

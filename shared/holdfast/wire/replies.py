@@ -128,6 +128,7 @@ class ScheduledStatus(msgspec.Struct, frozen=True, kw_only=True):
     reason: Reason
     incident: EventId
     obstacle: Reason = ""
+    offline: bool = False
 
 
 class LossStatus(msgspec.Struct, frozen=True, kw_only=True):
@@ -208,6 +209,9 @@ class Tried(msgspec.Struct, frozen=True, kw_only=True):
     versions: dict[Name, Reason] = {}
     differs: Reason | None = ""
     """How its setup has come to differ from the owner's; None if they could not be compared."""
+    not_live: Reason | None = None
+    """Why the guest could not migrate live from or to the node; None: the group has no such guest.
+    """
 
 
 class TryReply(Message, frozen=True, kw_only=True, tag="try_reply"):

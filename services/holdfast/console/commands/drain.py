@@ -26,6 +26,7 @@ async def drain(
     reason: Reason = "",
     timeout: Timeout = 120.0,
     parallel: int = 1,
+    offline: bool = False,
     json: bool = False,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
@@ -46,13 +47,17 @@ async def drain(
     reason
         Why; shown by `holdfast status` and on the record.
     timeout
-        How long to wait for each group: seconds, or a duration such as 2m.
+        How long to wait for each group: seconds, or a duration such as 2m. A live migration is
+        waited for as long as it advances.
     parallel
         How many groups to move at a time, up to 16. The host is empty sooner, but groups that
         stop and start together may each be down for longer.
+    offline
+        Shut guests down and boot them on the other node, also those that migrate live.
     json
         Print the outcome as JSON: node, empty, incident, moved (by group, where to), left (by
-        group, why), killed (stops that had to kill) and problem (why nothing was done).
+        group, why), killed (stops that had to kill), migrated (by group, the pause) and problem
+        (why nothing was done).
     """
     seconds = duration(lasts, "--for", LONGEST)
     if not 1 <= parallel <= MOST_PARALLEL:
@@ -63,7 +68,15 @@ async def drain(
     try:
         who = getpass.getuser()
         drained = await empty(
-            bus, node, seconds, reason, operator=who, timeout=timeout, quiet=json, parallel=parallel
+            bus,
+            node,
+            seconds,
+            reason,
+            operator=who,
+            timeout=timeout,
+            quiet=json,
+            parallel=parallel,
+            offline=offline,
         )
     finally:
         await bus.close()
@@ -115,8 +128,9 @@ def _show(drained: Drained, lasts: str, console: Console) -> None:
     if drained.problem:
         console.print(Text(f"not done: {drained.problem}", "bold red"))
         return
-    for group, owner in drained.moved.items():
-        console.print(Text(f"{group} runs on {owner}", "green"))
+    for group in drained.moved:
+        booted = group in drained.migrated and drained.migrated[group].booted
+        console.print(Text(drained.line(group), "yellow" if booted else "green"))
     for group, why in drained.left.items():
         console.print(Text(f"{group}: {why}", "bold red"))
     for text in drained.killed:

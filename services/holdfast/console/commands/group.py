@@ -31,6 +31,7 @@ async def switchover(
     to: str | None = None,
     at: str | None = None,
     cancel: bool = False,
+    offline: bool = False,
     reason: Reason = "",
     timeout: Timeout = 120.0,
     json: bool = False,
@@ -38,11 +39,12 @@ async def switchover(
 ) -> int:
     """Stop a group cleanly and start it on another node. If that fails, it moves back.
 
-    Before anything is stopped, both nodes are asked whether it can succeed.
+    Before anything is stopped, both nodes are asked whether it can succeed. A guest with
+    `live_migration` keeps running; if it cannot migrate, it stays where it is.
 
-    Exit code 0: it runs on the new node; 1: refused, rolled back, not finished in time, or a host
-    was switched off because it did not stop there. With --at or --cancel, 0 means that the request
-    is stored.
+    Exit code 0: it runs on the new node; 1: refused, called off, rolled back, not finished in time,
+    a migrating guest had to boot, or a host was switched off because the group did not stop there.
+    With --at or --cancel, 0 means that the request is stored.
 
     Parameters
     ----------
@@ -54,24 +56,28 @@ async def switchover(
         Schedule it for this local time: 02:00, "sunday 02:00", "in 2h".
     cancel
         Cancel the switchover that --at has scheduled.
+    offline
+        Shut its guest down and boot it on the other node, instead of migrating it live.
     reason
         Why, for the record: `status`, `why` and `events --group` show it.
     timeout
-        How long to wait for the result: seconds, or a duration such as 2m.
+        How long to wait for the result: seconds, or a duration such as 2m. A live migration is
+        waited for as long as it advances.
     json
-        Print the outcome as JSON: done, incident, phase, owner and reason.
+        Print the outcome as JSON: done, incident, phase, owner, reason and pause.
     """
+    way = offline or msgspec.UNSET
     if at is None and not cancel:
-        request = _request("switchover", group, to, reason)
+        request = replace(_request("switchover", group, to, reason), offline=way)
         bus = await which.connect()
         await _warn(bus, which, group, to)
         return await _carry_out(bus, request, timeout, json=json)
-    if cancel and (at is not None or to is not None):
+    if cancel and (at is not None or to is not None or offline):
         cure = "give it alone; a new --at replaces the earlier one by itself"
         raise HoldfastError("it takes no time and no node", place="--cancel", cure=cure)
     due = None if at is None else groups.due_time(at, datetime.now(UTC))
     later = ScheduleRequest(
-        group=group, at=due, target=to, operator=getpass.getuser(), reason=reason
+        group=group, at=due, target=to, operator=getpass.getuser(), reason=reason, offline=way
     )
     bus = await which.connect()
     if not cancel:
@@ -204,8 +210,8 @@ async def _carry_out(
     elif not outcome.phase:
         console.print(f"[bold red]{escape(outcome.reason)}[/]")
     else:
-        where = f"on {outcome.owner}" if outcome.owner else ""
+        where = f" on {outcome.owner}" if outcome.owner else ""
         colour = "green" if outcome.done else "bold red"
-        text = f"[{colour}]{request.group} is {outcome.phase} {where}[/]"
-        console.print(f"{text} {escape(outcome.reason)}")
+        text = f"[{colour}]{request.group} is {outcome.phase}{where}[/]"
+        console.print(f"{text}{': ' * bool(outcome.reason)}{escape(outcome.reason)}")
     return 0 if outcome.done else 1

@@ -180,11 +180,12 @@ def _paths(reply: StatusReply) -> Table:
 def _groups(reply: StatusReply) -> Table:
     table = Table("group", "owner", "phase", "reported", "since", "epoch", "reason")
     for group in reply.groups:
+        migrates = group.migration is not None
         table.add_row(
             group.group,
             group.owner or "none",
-            _coloured(group.phase, good=group.phase == "active"),
-            _coloured(group.reported, good=group.reported == "active"),
+            "migrating" if migrates else _coloured(group.phase, good=group.phase == "active"),
+            _coloured(group.reported, good=migrates or group.reported == "active"),
             arguments.local_time(group.since),
             str(group.epoch),
             escape(group.reason),

@@ -9,7 +9,7 @@ from holdfast.client.connection import DEFAULT_CLUSTER, Unreachable, Which
 from holdfast.client.leader import await_leader
 from holdfast.client.tables import Table
 from holdfast.client.terminal import Console
-from holdfast.client.trials import differing
+from holdfast.client.trials import differing, migrations
 from holdfast.wire import Refused, Tried, TryReply, TryRequest
 from holdfast.wire.comparisons import with_cure
 
@@ -26,6 +26,7 @@ async def try_(
 ) -> int:
     """Find out whether each node could run a group, without starting anything.
 
+    For a guest with `live_migration`, it also says whether a move to each would be live.
     Exit code 0: each could; 1: one could not, and the table says why.
 
     Parameters
@@ -54,6 +55,8 @@ async def try_(
         console.out(msgspec.json.encode(tried).decode())
     else:
         _show(console, group, tried)
+        for live, text in migrations(group, reply.nodes, on):
+            console.print(f"{'' if live else '[yellow]![/] '}{escape(text)}")
     return 1 if any(one.unable for one in tried) else 0
 
 

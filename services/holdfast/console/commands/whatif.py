@@ -1,24 +1,16 @@
 """`holdfast whatif`: the live state, the deciders' own cores, and one change."""
 
-import asyncio
 from typing import Any
 
 import msgspec
 from rich.text import Text
 
-from holdfast.bus import subjects
-from holdfast.bus.bus import Bus
 from holdfast.client import decider_programs
 from holdfast.client.arguments import Timeout
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.client.decider_programs import read_snapshots
-from holdfast.client.leader import ASK_TIMEOUT, status_where
 from holdfast.client.tables import Table
 from holdfast.client.terminal import Console
-from holdfast.wire import Refused, TryReply, TryRequest
-
-TRY_WITHIN = 8.0
-"""Seconds: the leader keeps an answer for only a little longer."""
 
 
 async def whatif(
@@ -47,7 +39,7 @@ async def whatif(
     where = which.find()
     bus = await where.connect()
     try:
-        await _preflights(bus, " ".join(question).split())
+        await decider_programs.run_preflights(bus, " ".join(question).split())
         snapshots = await read_snapshots(bus, where.cluster, console)
     finally:
         await bus.close()
@@ -59,20 +51,6 @@ async def whatif(
     else:
         show(answer, console)
     return 1 if answer["unserved"] else 0
-
-
-async def _preflights(bus: Bus, words: list[str]) -> None:
-    """Have the nodes asked, as before the real move. The leader's state then has the answers."""
-    if len(words) < 2 or words[0] not in ("switchover", "stop", "drain"):
-        return
-    status = await status_where(bus, lambda _: True, ASK_TIMEOUT)
-    asked = [
-        bus.request(subjects.admin("decider"), request, TryReply | Refused, timeout=TRY_WITHIN)
-        for one in (status.groups if status else ())
-        if words[1] == (one.owner if words[0] == "drain" else one.group)
-        for request in [TryRequest(group=one.group)]
-    ]
-    await asyncio.gather(*asked, return_exceptions=True)  # a real move goes on without an answer
 
 
 def show(answer: dict[str, Any], console: Console) -> None:
@@ -102,6 +80,7 @@ def show(answer: dict[str, Any], console: Console) -> None:
 
 def _decision(made: dict[str, Any]) -> Text:
     way = f"from {made['source'] or 'nowhere'} to {made['target'] or 'nowhere'}"
+    way += " by live migration" if made["live"] else ""
     text = Text.assemble(
         (f"{made['group']}: {made['kind']} {way}", "bold"), f", by rule {made['rule']}"
     )

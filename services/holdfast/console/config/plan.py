@@ -9,6 +9,7 @@ from holdfast.channels import registry
 from holdfast.config import ClusterFile
 from holdfast.config.model import Group, ProcessResource, VolumeResource
 from holdfast.kinds.adoptable import unmanaged
+from holdfast.kinds.vm.section import VmResource
 
 LONGEST = 80
 ABSENT = "nothing"
@@ -105,7 +106,7 @@ def plan(
     effects = [*steps, *_taken_over(old, new), *_decided(answer), *_unserved(old, new, answer)]
     effects += [f"leaves {name} stopped, as before: `holdfast start {name}`" for name in held]
     effects += [f"changes {name} at its next start, not now" for name in later]
-    effects += [*_migrating(old, new), *_removed(old, new)]
+    effects += [*_of_guests(old, new), *_removed(old, new)]
     quiet = [verb for verb, happens in _disturbing(answer, moves=moves) if not happens]
     if quiet:
         effects.append(", ".join(f"{verb} nothing" for verb in quiet))
@@ -131,12 +132,22 @@ def _taken_over(old: ClusterFile, new: ClusterFile) -> Iterator[str]:
             yield f"stops {', '.join(keys)} of {name} if already running on {where}"
 
 
-def _migrating(old: ClusterFile, new: ClusterFile) -> Iterator[str]:
-    """Groups whose guest moves in another way from now on."""
+def _of_guests(old: ClusterFile, new: ClusterFile) -> Iterator[str]:
+    """The changes of guests that count at once."""
+    unharmed = "its guest is not restarted for that"
     for name, group in new.groups.items():
-        if name in old.groups and group.migrates_live() != old.groups[name].migrates_live():
-            way = "by live migration" if group.migrates_live() else "without live migration"
-            yield f"moves {name} {way} from now on; its guest is not restarted for that"
+        for key, guest in group.resources.items():
+            before = old.groups[name].resources.get(key) if name in old.groups else None
+            if not (isinstance(before, VmResource) and isinstance(guest, VmResource)):
+                continue
+            if guest.migrates_live() != before.migrates_live():
+                way = "by" if guest.migrates_live() else "without"
+                yield f"moves {name} {way} live migration from now on; {unharmed}"
+            if guest.state_volume and guest.state_volume != before.state_volume:
+                yield (
+                    f"keeps the UEFI variables and TPM state of {name} on {guest.state_volume}, "
+                    f"as soon as the group has started that volume; {unharmed}"
+                )
 
 
 def _removed(old: ClusterFile, new: ClusterFile) -> Iterator[str]:

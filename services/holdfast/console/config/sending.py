@@ -9,7 +9,7 @@ from rich.text import Text
 
 from holdfast.applied.signed import sign
 from holdfast.bus.bus import Bus
-from holdfast.client import configurations
+from holdfast.client import configurations, migrations
 from holdfast.client.connection import Target
 from holdfast.client.leader import status_where
 from holdfast.clock import monotonic
@@ -137,7 +137,7 @@ async def fulfilled(
                 console.print(Text(f"waiting: {sentence}", "dim"))
         return not left
 
-    status = await status_where(bus, met, timeout)
+    status = await status_where(bus, met, timeout, lambda now: migrations.advance(now.groups))
     if status is None:
         message = f"the configuration is in use, but after {timeout:g} s {'; '.join(left)}"
         console.print(Text(message, "bold red"))

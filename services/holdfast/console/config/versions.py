@@ -16,6 +16,7 @@ SINCE = {
     "rehearse_without": "0.6.0",
     "live_migration": "0.7.0",
     "state_volume": "0.7.0",
+    "managed": "0.7.0",
     "migration_port": "0.7.0",
 }
 """By key of `[cluster]`, a group or a `vm`: the first version that knows it."""

@@ -77,7 +77,8 @@ def health_problems(
         ],
     )
     leaving = [f"node {one.node}: {one.leaving}" for one in relevant.nodes if one.leaving]
-    return [*degradations(relevant), *leaving]
+    migrating = [f"group {one.group} migrates" for one in relevant.groups if one.migration]
+    return [*degradations(relevant), *leaving, *migrating]
 
 
 def lost_copies(cluster: ClusterFile, blank: Collection[str]) -> list[tuple[str, str]]:

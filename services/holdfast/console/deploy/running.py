@@ -1,15 +1,17 @@
 """The rolling step of `upgrade`, `config apply` and `keys rotate`: announce the work, change one
 place, wait for health, and see that no group has moved."""
 
+import asyncio
 import getpass
 from collections.abc import AsyncIterator, Awaitable, Callable, Collection
-from contextlib import asynccontextmanager
+from contextlib import asynccontextmanager, suppress
 from dataclasses import dataclass
 
 from cyclopts import Parameter
 
 from holdfast.bus.bus import Bus
 from holdfast.bus.members import keepers
+from holdfast.client import migrations
 from holdfast.client.connection import Target
 from holdfast.client.groups import request_and_wait
 from holdfast.client.leader import ASK_TIMEOUT, hand_over, status_where, store_override
@@ -33,6 +35,7 @@ from holdfast.console.deploy.preflight import (
 from holdfast.console.progress import Progress
 from holdfast.errors import HoldfastError
 from holdfast.events.policies import Scope
+from holdfast.local.stopping import end
 from holdfast.structs import replace
 from holdfast.timing import PROFILES
 from holdfast.wire import GroupRequest, MaintenanceRequest, StatusReply
@@ -113,7 +116,9 @@ class Running:
             answered = now
             return not found and now - since >= steady
 
-        status = await status_where(self.bus, well, self.timeout + steady)
+        status = await status_where(
+            self.bus, well, self.timeout + steady, lambda now: migrations.advance(now.groups)
+        )
         if status is None:
             problem = f"is not healthy: {'; '.join(wrong)}"
             raise HoldfastError(problem, place=self._cluster.name, cure=self.cure)
@@ -165,7 +170,11 @@ class Running:
             await step(plan.services)
         elif move or not owned(await self.status(), place):
             async with self.maintenance(place):
-                await self.empty(place)
+                renewing = asyncio.create_task(self._renew_maintenance(place))
+                try:
+                    await self.empty(place)
+                finally:
+                    await end(renewing)
                 await step(plan.services)
         else:
             # A voter that restarts during announced work cannot be released from its promises,
@@ -174,6 +183,13 @@ class Running:
             if "recovery" in plan.services:
                 async with self.maintenance(None):
                     await step(["recovery"])
+
+    async def _renew_maintenance(self, node: str) -> None:
+        """Until cancelled: migrations can take longer than the maintenance was announced for."""
+        while True:
+            await asyncio.sleep(MAINTENANCE / 4)
+            with suppress(HoldfastError):  # the next round is early enough
+                await self.begin_maintenance(node, MAINTENANCE)
 
     async def move_leader_off(self, place: str, file: ClusterFile) -> None:
         """If this place leads, let another one."""
@@ -215,10 +231,13 @@ class Running:
                 action="switchover", group=group, operator=getpass.getuser(), reason=self._reason
             )
             outcome = await request_and_wait(
-                self.bus, request, self.timeout, quiet=True, itself=False
+                self.bus, request, self.timeout, quiet=False, itself=False
             )
             if not outcome.done:
-                raise HoldfastError(f"did not move: {outcome.reason}", place=group, cure=AGAIN)
+                what = "did not move" if outcome.owner in (None, node) else "moved, but"
+                raise HoldfastError(f"{what}: {outcome.reason}", place=group, cure=AGAIN)
+            if outcome.pause is not None:
+                report(f"{group} runs on {outcome.owner}: {outcome.reason}")
 
     @asynccontextmanager
     async def maintenance(

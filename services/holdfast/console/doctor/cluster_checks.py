@@ -116,6 +116,9 @@ def groups(evidence: Evidence) -> Iterator[Verdict]:
             if one.unable:
                 text = f"cannot {'stop' if one.runs else 'run'} {name}: {one.unable}"
                 problems.append(Verdict("fail", text, cure, one.node))
+            elif one.not_live:
+                text = f"cannot migrate {name} live: {one.not_live}"
+                problems.append(Verdict("warn", text, cure, one.node))
             about = f"runs {name}, but" if one.runs else f"may not start {name}:"
             problems += [
                 Verdict("warn", f"{about} {text}", cure, one.node) for text in one.obstacles

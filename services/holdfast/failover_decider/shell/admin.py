@@ -176,8 +176,14 @@ def _tried(state: State, group: str, node: str, preflight_reply: PreflightReply)
     obstacles = [*filter(None, [failed_start(state, group, node)]), *preflight_reply.obstacles]
     if report := preflight_reply.report:
         obstacles += [stays_behind(group, *one) for one in report.local_data.items()]
+    not_live = SILENT if preflight_reply is UNANSWERED else preflight_reply.not_live or ""
     return Tried(
-        node=node, unable=unable, runs=runs, obstacles=obstacles, versions=preflight_reply.versions
+        node=node,
+        unable=unable,
+        runs=runs,
+        obstacles=obstacles,
+        versions=preflight_reply.versions,
+        not_live=not_live if state.cluster.groups[group].migrates_live() else None,
     )
 
 

@@ -89,6 +89,7 @@ def _scheduled(state: State, one: Switchover, now: float) -> ScheduledStatus:
         reason=one.reason,
         incident=one.id,
         obstacle=obstacle(state, one, now)[:200],
+        offline=one.offline is True,
     )
 
 

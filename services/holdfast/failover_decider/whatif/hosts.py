@@ -5,6 +5,8 @@ What the model assumes is in `ASSUMPTIONS`, which every prediction repeats.
 
 from typing import Literal
 
+from msgspec import UNSET
+
 from holdfast.config.model import ClusterFile
 from holdfast.failover_decider.core.state import NodeView
 from holdfast.lease import HolderState, VoterState, node_lease
@@ -24,6 +26,10 @@ ASSUMPTIONS = (
     "every other place, voter and nats-server answers at once; the store of ownership may really "
     "stall for a second, at worst for several, when the place that leads it is lost",
     "signals and copies of volumes stay as they are; nothing else fails meanwhile",
+)
+OF_MIGRATIONS = (
+    f"every live migration that begins is completed; its copy takes {STOP_TAKES} s, but really as "
+    "long as the guest's memory needs"
 )
 
 
@@ -100,12 +106,23 @@ class Host:
         known = report.epoch if report else 0
         if order.boot != self.boot or clock > order.not_after or order.epoch < known:
             return OrderReply(intent=order.intent, accepted=False, error="it is not for this host")
+        if order.action in ("receive", "discard"):
+            return self._await_guest(order)
         takes = START_TAKES if order.action == "start" else STOP_TAKES
         done_at = self._done.setdefault(order.intent, now + takes)
         done = now >= done_at
         state = _STATES[order.action, done]
         self.groups[order.group] = GroupReport(group=order.group, epoch=order.epoch, state=state)
-        return OrderReply(intent=order.intent, accepted=True, done=done)
+        migrated = now - done_at if done and order.live else UNSET
+        return OrderReply(intent=order.intent, accepted=True, done=done, migrated=migrated)
+
+    def _await_guest(self, order: Order) -> OrderReply:
+        """Begin or cease to: the group stays stopped here, at its epoch."""
+        assert order.live
+        arrival = order.live.move if order.action == "receive" else UNSET
+        stopped = GroupReport(group=order.group, epoch=0, state="stopped")
+        self.groups[order.group] = replace(self.groups.get(order.group, stopped), arrival=arrival)
+        return OrderReply(intent=order.intent, accepted=True, done=True)
 
     def configure(self, cluster: ClusterFile, number: int) -> None:
         """Recovery loads a new configuration: it knows the new groups, which do not run."""

@@ -15,7 +15,7 @@ from holdfast.events.ownership import (
     MoveCompleted,
 )
 from holdfast.failover_decider.inputs.codec import Snapshot
-from holdfast.failover_decider.whatif.hosts import ASSUMPTIONS
+from holdfast.failover_decider.whatif.hosts import ASSUMPTIONS, OF_MIGRATIONS
 from holdfast.failover_decider.whatif.question import Question, parse
 from holdfast.failover_decider.whatif.world import World
 from holdfast.ownership import Phase
@@ -140,6 +140,7 @@ def predict(
         at_rest_after=round(world.changed_at, 3) if rested else None,
         removed={name: before.get(name) for name in cluster.groups if name not in kept},
         missing=[place for place in cluster.cluster.all_voters() if place not in snapshots],
+        assumptions=ASSUMPTIONS + (OF_MIGRATIONS,) * any(one.live for one in made),
     )
 
 

@@ -5,7 +5,7 @@ Virtual time in seconds, 0 is the moment of the question; each place keeps its o
 
 import heapq
 import itertools
-from collections.abc import Callable
+from collections.abc import Callable, Iterator
 from typing import Any, Literal
 
 from holdfast.config.machines import devices_outlive
@@ -27,6 +27,7 @@ from holdfast.failover_decider.core.messages import (
     OverrideAsked,
     OverridesSeen,
     OverridesWritten,
+    PreflightDone,
     PrepareStreams,
     PulseHeard,
     RecordSeen,
@@ -46,7 +47,15 @@ from holdfast.lease import LEADER_LEASE, answer
 from holdfast.overrides import Overrides
 from holdfast.ownership import OwnershipRecord
 from holdfast.structs import replace
-from holdfast.wire import Begun, GroupRequest, MaintenanceRequest, Refused, Release, Vote
+from holdfast.wire import (
+    Begun,
+    GroupRequest,
+    MaintenanceRequest,
+    PreflightReply,
+    Refused,
+    Release,
+    Vote,
+)
 
 TICK = 0.1
 DELAY = 0.002
@@ -81,6 +90,18 @@ def _unfinished_again(state: State) -> State:
     return replace(state, groups=groups, nodes=nodes, overrides=overrides)
 
 
+def _preflights(snapshot: Snapshot) -> Iterator[PreflightDone]:
+    """The recent objections of nodes that this decider knows."""
+    for group, view in snapshot.state.groups.items():
+        for name, node in snapshot.state.nodes.items():
+            known = view.preflight(node, snapshot.now)
+            if known is not None and (known.unable or known.held or known.not_live):
+                reply = PreflightReply(
+                    unable=known.unable, held=known.held, not_live=known.not_live
+                )
+                yield PreflightDone(group, name, known.boot, reply)
+
+
 class World:
     """Everything, and what was emitted so far."""
 
@@ -103,6 +124,7 @@ class World:
                 if group.revision > self.records.get(name, (None, 0))[1]:
                     self.records[name] = (group.record, group.revision)
         self.hosts = self._hosts(snapshots)
+        self._preflights = [one for place in snapshots.values() for one in _preflights(place)]
         for name in self.places:
             self._tick(name)
         for host in self.hosts.values():
@@ -124,6 +146,10 @@ class World:
         """An operator asks something of the leader."""
         leader = self.leader()
         if leader is not None:
+            # The nodes are asked before each request, and answer as they did before the question.
+            for done in self._preflights:
+                if isinstance(request, GroupRequest) and done.group == request.group:
+                    self._feed(leader, done)
             self._feed(
                 leader,
                 GroupAsked(1, request)

@@ -10,7 +10,7 @@ from holdfast.events.audit import read
 from holdfast.events.health import HealthSignal, NodeSuspected
 from holdfast.events.incidents import IncidentOpened, IncidentResolved, IncidentUpdated
 from holdfast.events.notices import IncidentAcknowledged, NoticeIssued, NotificationPartlySent
-from holdfast.events.ownership import DecisionMade, LeaderElected
+from holdfast.events.ownership import DecisionMade, LeaderElected, MoveFailed
 from holdfast.events.policies import (
     MaintenanceBegan,
     MaintenanceEnded,
@@ -96,6 +96,8 @@ def _groups(step: Step, data: EventData) -> None:
             outages.resolved(step, data)
         case GroupState():
             findings.group(step, data)
+        case MoveFailed(runs_on=True):
+            step.known.moves.pop(data.group, None)
         case DecisionMade():
             outages.decided(step, data)
             for fault in step.known.faults() if data.rule == Rule.HOST_FAILING else ():

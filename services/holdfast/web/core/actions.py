@@ -120,7 +120,8 @@ def preview(action: Action, answer: dict[str, Any] | None) -> Preview:
     if answer["answer"] != "begun":
         return Preview(lines=[], harm=[answer["answer"]], command=asked)
     refused = {one["group"]: one["reason"] for one in answer["refusals"]}
-    lines, harm = [], []
+    live = {one["group"] for one in answer["decisions"] if one["live"]}
+    lines, harm, stops = [], [], False
     for end in answer["groups"]:
         name, before, owner = end["group"], end["before"], end["owner"]
         if before is None and not end["served"]:
@@ -129,13 +130,17 @@ def preview(action: Action, answer: dict[str, Any] | None) -> Preview:
             harm.append(f"{name} would not be served: {end['reason'] or end['phase']}")
         elif owner != before:
             way = f"moves from {before} to {owner}" if before else f"starts on {owner}"
-            lines.append(f"{name} {way}")
+            lines.append(
+                f"{name} {way}" + " by live migration, with a short pause" * (name in live)
+            )
+            stops |= name not in live
         elif name in refused or (action.kind == "drain" and owner == action.node):
             harm.append(f"{name} would stay on {owner}: {refused.get(name, 'it cannot move')}")
     if not lines:
         lines.append("No group starts or moves.")
-    elif action.kind in ("switchover", "drain"):
-        lines.append("A group does not serve between its stop and its start.")
+    elif stops and action.kind in ("switchover", "drain"):
+        other = "Each other group" if live else "A group"
+        lines.append(f"{other} does not serve between its stop and its start.")
     if action.kind == "maintenance_on":
         what = action.group or (f"what runs on {action.node}" if action.node else "any group")
         lines.append(f"For that time, Holdfast does not act on a failure of {what}.")

@@ -10,13 +10,23 @@ from holdfast.config.model import Telemetry
 from holdfast.events import Envelope, event_name, event_type
 from holdfast.events.audit import Incident, Step, read
 from holdfast.events.incidents import IncidentOpened, IncidentResolved
+from holdfast.events.ownership import MoveFailed
 from holdfast.events.sentences import describe, seconds
 from holdfast.events.standings import GroupState
 from holdfast.history import timeline, why
 from holdfast.history.incidents import Summary, summaries
 
 MOST_LINES, MOST_STEPS = 50, 1000
-_WORST_FIRST = ("open", "cured later", "cured", "refused", "reported", "ordered", "planned")
+_WORST_FIRST = (
+    "open",
+    "cured later",
+    "cured",
+    "called off",
+    "refused",
+    "reported",
+    "ordered",
+    "planned",
+)
 _ABOUT_GROUPS = {event_type(GroupState), event_type(IncidentOpened), event_type(IncidentResolved)}
 
 
@@ -149,6 +159,8 @@ def _between(first: str, later: str) -> float:
 
 def _tone(step: Step) -> str:
     name = event_name(step.data) if step.data is not None else ""
+    if isinstance(step.data, MoveFailed) and step.data.runs_on:
+        return "warn"
     if name in why.BAD | why.WORSE:
         return "critical"
     if name == "health_signal" or getattr(step.data, "failing", None):

@@ -4,7 +4,7 @@ from typing import Literal
 
 import msgspec
 
-from holdfast.client import rehearsals
+from holdfast.client import migrations, rehearsals
 from holdfast.client.findings import life
 from holdfast.config.model import ClusterFile
 from holdfast.structs import replace
@@ -26,7 +26,7 @@ class Cell(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     ]
     why: str = ""
     word: str = ""
-    """In place of `unable`, if the state of the host is the reason."""
+    """In place of the state's own word: that of a host that is the reason, or `receiving`."""
     rehearsal: str = ""
     """A standby's last rehearsal, and its age."""
 
@@ -140,6 +140,8 @@ def _row(
         state, tone, why = "stopped", "note", group.reason
     elif unserved:
         state, tone, why = "down", "note" if work else "critical", unserved
+    elif group.migration:
+        state, tone, why = "migrating", "note", f"it {migrations.describe(group.migration)}"
     elif mark := work or quarantine:
         state, tone, why = mark.kind, "note" if work else "warn", mark.reason
     # This place's configuration may lag behind the leader's for a moment.
@@ -151,7 +153,11 @@ def _row(
         else _rehearsed(_standby(group, one, nodes, standbys), rehearsed.get(one.name, ""))
         for one in columns
     ]
-    move = [] if unserved else [offer("Switchover", Action(kind="switchover", group=name))]
+    move = (
+        []
+        if unserved or group.migration
+        else [offer("Switchover", Action(kind="switchover", group=name))]
+    )
     return Row(
         name=name,
         owner=group.owner,
@@ -182,6 +188,8 @@ def _standby(
     group: GroupStatus, column: Column, nodes: list[str] | None, standbys: StandbysReply | None
 ) -> Cell:
     place = column.name
+    if group.migration and group.migration.target == place:
+        return Cell(state="starting", word="receiving")
     if nodes is not None and place not in nodes:
         return Cell(state="never")
     if nodes is None or standbys is None or place not in standbys.nodes:

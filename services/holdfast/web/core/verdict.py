@@ -5,6 +5,7 @@ from typing import Literal
 
 import msgspec
 
+from holdfast.client import migrations
 from holdfast.client.findings import Finding, life
 from holdfast.config.model import ClusterFile
 from holdfast.events.sentences.words import number
@@ -39,12 +40,12 @@ def stopped(group: GroupStatus) -> bool:
 def why_unserved(group: GroupStatus, status: StatusReply) -> str:
     """Empty if the group serves. The last report of an owner that is silent does not count."""
     owner = next((node for node in status.nodes if node.node == group.owner), None)
-    if group.phase != "active":
+    if group.phase != "active" and not group.migration:
         under_way = _UNDER_WAY.get(group.phase, "").format(group.owner)
         return "; ".join(filter(None, [under_way, group.reason])) or f"it is {group.phase}"
     if owner is not None and owner.state != "alive":
         return f"its host {owner.node} is {life(owner)}"
-    if group.reported != "active":
+    if group.reported != "active" and not group.migration:
         report = f"reports it {group.reported}" if group.reported else "does not report it"
         return "; ".join(filter(None, [f"{group.owner} {report}", group.reason]))
     return ""
@@ -74,6 +75,9 @@ def verdict(
             detail=(wrong[0] if command else next(causes, wrong[0])).text,
             command=command,
         )
+    if moving := {one.group: one.migration for one in status.groups if one.migration}:
+        told = [f"{name} {migrations.describe(one)}" for name, one in moving.items()]
+        return Verdict(tone="note", text=served, detail="; ".join(told[:MOST_NAMED]))
     work = [mark for mark in status.marks if mark.kind == "maintenance"]
     if work:
         names = ["the cluster" if mark.scope == "cluster" else mark.name for mark in work]

@@ -31,6 +31,8 @@ async def predict(bus: Bus, cluster: ClusterFile, action: Action) -> Preview:
     question = actions.question(action)
     if question is None:
         return actions.preview(action, None)
+    if any(one.migrates_live() for one in cluster.groups.values()):
+        await decider_programs.run_preflights(bus, question.split())
     snapshots = await decider_programs.read_snapshots(bus, cluster, Console(stderr=True))
     given = msgspec.json.encode(snapshots)
     _, answer = await decider_programs.run(
@@ -71,7 +73,7 @@ async def _drain(bus: Bus, node: str, action: Action, operator: str) -> Result:
     )
     lines = [
         drained.problem,
-        *(f"{group} runs on {owner}" for group, owner in drained.moved.items()),
+        *map(drained.line, drained.moved),
         *(f"{group}: {why}" for group, why in drained.left.items()),
         *drained.killed,
         f"{node} is empty" if drained.empty else "",

@@ -33,6 +33,7 @@ def _(data: ownership.DecisionMade) -> str:
     if data.target is None:
         return f"Decided to take {data.group} from {data.source}; no other node can run it now"
     where = f"on {data.target}" if data.source is None else f"from {data.source} to {data.target}"
+    where += " by live migration" if data.live else ""
     return f"Decided to {verb} {data.group} {where} (epoch {data.epoch})"
 
 
@@ -78,13 +79,16 @@ def _(data: ownership.OwnershipChanged) -> str:
 
 @say.register
 def _(data: ownership.OrderSent) -> str:
-    return f"{data.node} is ordered to {data.action} {data.group} (epoch {data.epoch})"
+    what = f"what it has received of {data.group}" if data.action == "discard" else data.group
+    return f"{data.node} is ordered to {data.action} {what} (epoch {data.epoch})"
 
 
 @say.register
 def _(data: ownership.MoveCompleted) -> str:
     _, noun = _MOVES[data.kind]
     took = f"the {noun} took {seconds(data.total)}"
+    if isinstance(data.pause, float):
+        took = f"the live {noun} took {seconds(data.total)}, with a pause of {seconds(data.pause)}"
     if data.failing:
         failing = ", ".join(data.failing)
         return f"{data.group} runs on {data.node}, but {failing} did not come up; {took}"
@@ -95,6 +99,8 @@ def _(data: ownership.MoveCompleted) -> str:
 @say.register
 def _(data: ownership.MoveFailed) -> str:
     _, noun = _MOVES[data.kind]
+    if data.runs_on:
+        return f"{data.group} stays on {data.node}: {data.reason}"
     return f"The {noun} of {data.group} failed on {data.node} at {data.step}: {data.reason}"
 
 

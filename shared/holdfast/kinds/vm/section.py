@@ -43,8 +43,10 @@ class VmResource(adoptable.ManageableSection, frozen=True, kw_only=True, tag="vm
         return self.live_migration is True
 
     def as_started(self) -> Self:
-        """Each move reads `live_migration` anew."""
-        return replace(super().as_started(), managed=UNSET, live_migration=UNSET)
+        """Without the keys that are read anew for each move and each copy of the state."""
+        return replace(
+            super().as_started(), managed=UNSET, live_migration=UNSET, state_volume=UNSET
+        )
 
     def claims(self) -> list[Claim]:
         """The domain."""
