@@ -170,7 +170,7 @@ class World:
     ) -> OrderReply:
         """Send an order; returns the reply."""
         order = Order(
-            action="start" if action == "start" else "stop",
+            action=action,
             group=GROUP,
             node=self.plan.node,
             boot=self.plan.boot,

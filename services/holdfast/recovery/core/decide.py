@@ -58,9 +58,7 @@ def decide(
         case ActionDone():
             results.action_done(step, event)
         case ShutdownBegan() if _may_migrate(step):
-            until = now + (plan.leaves_within if state.sending() else MIGRATION_ORDERED_WITHIN)
-            awaited = Shutdown(event.event, event.incident, event.reason, until)
-            step.set(shutdown=state.shutdown or awaited)
+            _await_migration(step, event)
         case LeaseEnded() | ShutdownBegan():
             _end_all(step, event)
         case Resumed():
@@ -123,6 +121,16 @@ def _may_migrate(step: Step) -> bool:
     movable = step.plan.moving is not None and step.now >= step.suspended_until
     live = step.state.phase == "active" and step.plan.live_guest is not None
     return step.state.sending() or (live and movable)
+
+
+def _await_migration(step: Step, began: ShutdownBegan) -> None:
+    if step.state.shutdown is not None:
+        return
+    sending = step.state.sending()
+    until = step.now + (step.plan.leaves_within if sending else MIGRATION_ORDERED_WITHIN)
+    step.set(shutdown=Shutdown(began.event, began.incident, began.reason, until))
+    if not sending:  # the leader takes the move's cause from the report
+        step.set(event=began.event, incident=began.incident)
 
 
 def _end_all(step: Step, event: LeaseEnded | ShutdownBegan | Shutdown) -> None:

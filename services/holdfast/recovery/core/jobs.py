@@ -1,6 +1,7 @@
 """A group's job: building its list of actions, running the next one, and ending the job."""
 
-from holdfast.recovery.core.state import Action, Job, Phase
+from holdfast.recovery.core.plan import GroupPlan
+from holdfast.recovery.core.state import Action, GroupState, Job, Phase
 from holdfast.recovery.core.step import Step
 from holdfast.structs import replace
 
@@ -72,6 +73,18 @@ def _wait_for_maintenance(step: Step, job: Job, action: Action) -> None:
     step.set(action=0)
 
 
+def alongside(plan: GroupPlan, state: GroupState) -> list[str]:
+    """The other volumes on which the shell begins the action in flight, while a guest is paused.
+
+    They do not depend on each other, and their own turn then only finds the work done.
+    """
+    if state.work is None or not state.pauses_guest():
+        return []
+    volumes, head = plan.receiving[:-1], state.work.steps[0]
+    names = [a.resource for a in state.work.steps if a.verb == head.verb and a.resource in volumes]
+    return names[1:] if head.resource in volumes and len(names) == len(volumes) else []
+
+
 def next_action(step: Step) -> bool:
     """Drop the finished action and run the next; False when there is none left."""
     job = step.state.work
@@ -100,4 +113,4 @@ def probe_now(step: Step) -> None:
 
 def settle(step: Step, phase: Phase, *, event: str | None, reason: str = "") -> None:
     """End the job in progress, and leave the group in `phase`."""
-    step.set(work=None, action=0, phase=phase, event=event, reason=reason)
+    step.set(work=None, action=0, phase=phase, event=event, reason=reason, shutdown=None)

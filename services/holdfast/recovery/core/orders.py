@@ -237,6 +237,8 @@ def _accept(step: Step, order: Order, action: Literal["start", "stop"], leaving:
         # Whatever may be left of an earlier epoch goes first; nothing is taken for stopped.
         left = tuple(n for n in names if step.state.resource(n).state != "stopped")
         todo = jobs.stop_actions(left) + jobs.start_actions(step.plan.startable)
+        for volume in step.plan.receiving[:-1] if resumes else ():
+            step.set_resource(volume, state="starting")  # all at once: see `jobs.alongside`
     else:
         # Also what is believed stopped is probed again: the reply is a fence proof.
         todo = jobs.stop_actions(names)

@@ -197,6 +197,11 @@ class GroupState(msgspec.Struct, frozen=True, kw_only=True):
         """Whether the guest is being migrated from here. The group serves meanwhile."""
         return self.work is not None and any(one.verb == "migrate" for one in self.work.steps)
 
+    def pauses_guest(self) -> bool:
+        """Whether a migrated guest waits, paused, for what follows the action in flight."""
+        job = self.work
+        return job is not None and bool(job.move and (job.kind == "stop" or self.held_arrival()))
+
     def wake_at(self) -> float | None:
         """When the core wants a Tick, in monotonic seconds."""
         if self.work is not None and not self.sending():

@@ -99,6 +99,7 @@ class Journal:
         self.screenshots = folder / "screenshots"
         self._volatile = Volatile(folder)
         self._unstored: dict[Path, str] = {}
+        self._deferred: set[Path] = set()
         self._stored: dict[Path, bytes] = {}
         """What is on disk, as far as is known."""
         try:
@@ -128,9 +129,16 @@ class Journal:
             )
             return None
 
-    def store(self, state: GroupState) -> None:
-        """It survives our death when this returns; see `problem`. Raises JournalError."""
-        self._store(self._groups / f"{state.group}.json", msgspec.json.encode(state), sync=True)
+    def store(self, state: GroupState, *, defer: bool = False) -> None:
+        """It survives our death when this returns; see `problem`. Raises JournalError.
+
+        `defer`: without waiting for the disk, if `/run` takes it. The caller stores it again later.
+        """
+        path, content = self._groups / f"{state.group}.json", msgspec.json.encode(state)
+        if defer and self._volatile.store(path, content, self._stored.get(path, b"")):
+            self._deferred.add(path)
+        else:
+            self._store(path, content, sync=True)
 
     def problem(self, group: str) -> str:
         """Why the state that was stored last would not survive the host: nothing may be started."""
@@ -148,7 +156,8 @@ class Journal:
             self._unstored[path] = f"the journal cannot be written: {failed.problem}"
         else:
             self._stored[path] = content
-            if self._unstored.pop(path, ""):
+            if self._unstored.pop(path, "") or path in self._deferred:
+                self._deferred.discard(path)
                 self._volatile.forget(path)
 
     def _read(self, path: Path) -> bytes:

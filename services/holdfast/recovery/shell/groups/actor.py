@@ -10,7 +10,7 @@ import msgspec
 from holdfast import clock, ids
 from holdfast.events.fields import Health, resource_entity
 from holdfast.local.stopping import end
-from holdfast.recovery.core import causes, orders
+from holdfast.recovery.core import causes, jobs, orders
 from holdfast.recovery.core.decide import decide, failed_resource
 from holdfast.recovery.core.messages import (
     ActionDone,
@@ -49,6 +49,8 @@ from holdfast.wire.orders import WatchedProcesses
 MAX_WAITING = 64
 GIVE_UP_WITHIN = 5.0
 STORE_AGAIN_AFTER = 1.0
+RESUMED_WITHIN = 2.0
+"""Seconds after a migration in which the readiness poll, which runs programs, stands back."""
 HOLD_REPLY = 0.6
 """Seconds; more than the decider waits before it repeats an order, and less than for the reply."""
 ANSWERED_WITHIN = 0.25
@@ -126,6 +128,8 @@ class Actor:
         self._action: asyncio.Task[None] | None = None
         self._problem = ""
         """Why the newest state is not on disk."""
+        self._deferred = False
+        """The newest state is only in `/run`, because a paused guest would wait for the disk."""
         self.readiness = Readiness(plan, lambda: self.state, changed, executor.processes)
         self._recheck = Recheck(plan, emitter.emit)
         self._watched: tuple[object, list[WatchedResource]] = None, []
@@ -257,6 +261,8 @@ class Actor:
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(POLL_INTERVAL):
                     await self._changed_phase()
+            if self._deferred:
+                await asyncio.sleep(RESUMED_WITHIN)
 
     async def _changed_phase(self) -> None:
         phase = self.state.phase
@@ -318,7 +324,7 @@ class Actor:
     async def _next(self) -> tuple[Input, Answer | None]:
         wake_at = self.state.wake_at()
         wait = None if wake_at is None else max(0.0, wake_at - clock.monotonic())
-        if self._problem:
+        if self._problem or self._deferred:
             wait = STORE_AGAIN_AFTER if wait is None else min(wait, STORE_AGAIN_AFTER)
         self._waits = True
         try:
@@ -327,6 +333,7 @@ class Actor:
             self._waits = False
 
     async def _step(self, event: Input, answer: Answer | None) -> None:
+        defer = isinstance(event, ActionDone) and self.state.pauses_guest()
         self.state, effects = decide(
             self.plan,
             self.state,
@@ -335,20 +342,20 @@ class Actor:
             ids.uuid7,
             self._suspended_until(),
         )
-        if self._problem:
+        if self._problem or (self._deferred and isinstance(event, Tick)):
             await self._store(self.state)
         for effect in effects:
-            await self._carry_out(effect, answer)
+            await self._carry_out(effect, answer, defer=defer)
         self._changes.set()
         self._changes = asyncio.Event()
         self._changed()
 
-    async def _carry_out(self, effect: Effect, answer: Answer | None) -> None:
+    async def _carry_out(self, effect: Effect, answer: Answer | None, *, defer: bool) -> None:
         match effect:
             case Emit():
                 self._emitter.emit(effect.draft)
             case StoreState():
-                await self._store(effect.state)
+                await self._store(effect.state, defer=defer)
             case RunAction():
                 await self._begin(effect)
             case Refuse():
@@ -357,10 +364,10 @@ class Actor:
             case Reply():
                 _answer(answer, self._unless_unstored(effect.reply))
 
-    async def _store(self, state: GroupState) -> None:
+    async def _store(self, state: GroupState, *, defer: bool = False) -> None:
         try:
-            await asyncio.to_thread(self._journal.store, state)
-            self._problem = ""
+            await asyncio.to_thread(self._journal.store, state, defer=defer)
+            self._problem, self._deferred = "", defer
         except JournalError as error:
             if not self._problem:
                 _log.critical("group %s: %s", self.plan.group, error)
@@ -388,8 +395,12 @@ class Actor:
         job = self.state.work
         if job is not None and job.kind == "stop" and job.ran and self._unwatched is not None:
             await self._unwatched(action.group)
+        others = [
+            replace(action, resource=name, known=self.state.resource(name))
+            for name in jobs.alongside(self.plan, self.state)
+        ]
         try:
-            done = await self._executor.run(action)
+            done, *_ = await asyncio.gather(*map(self._executor.run, [action, *others]))
         except Exception as error:
             _log.exception("group %s: %s of %s", action.group, action.verb, action.resource)
             done = ActionDone(number=action.number, ok=False, took=0.0, reason=f"defect: {error!r}")
