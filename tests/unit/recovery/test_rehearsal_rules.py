@@ -69,6 +69,7 @@ def test_real_work_on_the_node_ends_a_rehearsal(now, ends):
         ({"group": "mail", "rearm": True}, False),
         ({"boot": "another"}, False),
         ({"not_after": 1.0}, False),
+        ({"group": "mail", "action": "receive"}, True),
     ],
 )
 def test_any_order_for_the_group_and_any_start_ends_it(changes, ends):

@@ -230,4 +230,6 @@ class Readiness:
                 self._changed()
 
     def _rested(self, before: GroupState) -> bool:
+        if self._state().held_arrival():
+            return False  # the arriving guest itself uses memory and sockets
         return self._stopped and (before.phase, before.epoch) == ("stopped", self._state().epoch)

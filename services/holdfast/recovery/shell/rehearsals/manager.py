@@ -156,7 +156,7 @@ class Rehearsals:
     def _node(self) -> rules.Node:
         place, groups = self._rt.place, self._rt.cluster.groups
         phases = {
-            name: actor.state.phase
+            name: "starting" if actor.state.held_arrival() else actor.state.phase
             for name, actor in self._actors.items()
             if name in groups and place in groups[name].nodes
         }
