@@ -16,6 +16,8 @@ MEANINGS = {
     "[other data that would stay is reported](storage.md#data-that-stays-on-a-node)",
 }
 MOST_STAYING = 64
+OF_A_GUEST = "a failover would lose "
+"""How a finding about a guest's firmware state begins. Unlike a list of files, it has its cure."""
 Staying = Annotated[
     list[Annotated[str, Meta(pattern="^/", max_length=400)]], Meta(max_length=MOST_STAYING)
 ]
@@ -80,6 +82,8 @@ def may_stay(config: ResourceSection) -> list[str]:
 
 def stays_behind(group: str, resource: str, data: str) -> str:
     """The sentence about data that does not follow its group."""
+    if data.startswith(OF_A_GUEST):
+        return f"{resource} of group {group}: {data}"
     return (
         f"{resource} of group {group} keeps data in {data}, which a move would leave behind: put "
         "it on a volume of the group, or name it in `local_data` if each node may have its own"

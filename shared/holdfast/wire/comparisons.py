@@ -4,6 +4,8 @@ A password can be guessed from the digest of its file, so these messages are nei
 logged. They are sent only to a recovery whose report has `GroupReport.differs`.
 """
 
+import re
+import shlex
 from typing import Annotated
 
 import msgspec
@@ -14,6 +16,8 @@ from holdfast.wire.message import Message
 
 PACKAGE, LINK = "the package ", "the link "
 """How the names of these two kinds of setting begin. The name of a file is its path."""
+OF_DOMAIN, ELEMENT = " of the domain ", "<"
+"""Joins a guest's setting and its domain's name; and how the name of a part of its XML begins."""
 MOST_ACCEPTED = 1500
 SETTINGS_BYTES = 40_000
 """With MOST_ACCEPTED, a `Described` fits into one message."""
@@ -21,9 +25,20 @@ Accepted = Annotated[list[Annotated[str, Meta(max_length=8)]], Meta(max_length=M
 """A short digest of each difference that is not reported. Every node of the group keeps them."""
 
 
+def cure_of(group: str, differs: str) -> str:
+    """What to do about a standby that differs."""
+    guest = re.search(rf"{OF_DOMAIN}(.+?)(?: \(|,| and \d+ more$|$)", differs)
+    alike = (
+        f"run `holdfast protect {shlex.quote(guest[1])}` on the owner"
+        if guest
+        else "make them alike"
+    )
+    return f"{alike}, or accept that with `holdfast group clear {group}`"
+
+
 def with_cure(group: str, differs: str) -> str:
     """The sentence for people about a standby that differs."""
-    return f"{differs}: make them alike, or accept that with `holdfast group clear {group}`"
+    return f"{differs}: {cure_of(group, differs)}"
 
 
 class Setting(msgspec.Struct, frozen=True, array_like=True):

@@ -11,6 +11,7 @@ from holdfast.config.model import FenceDevice, LogChannel, Node
 from holdfast.console.deploy import preflight
 from holdfast.console.deploy.machine import unit_name
 from holdfast.console.doctor.evidence import Evidence, Verdict
+from holdfast.wire.comparisons import cure_of
 
 _BOARDS = re.compile(
     r"fence_(ipmilan(plus)?|redfish|idrac|drac5?|ilo(\d|_mp)?(_ssh)?|imm|amt(_ws)?|rsa|rsb|alom)"
@@ -139,7 +140,7 @@ def setup(evidence: Evidence) -> Iterator[Verdict]:
                 text, cure = f"its setup of {name} could not be compared", "see its log of recovery"
                 problems.append(Verdict("skip", text, cure, one.node))
             elif one.differs:
-                cure = f"make them alike, or accept that with `holdfast group clear {name}`"
+                cure = cure_of(name, one.differs)
                 problems.append(Verdict("warn", f"in {name}, {one.differs}", cure))
     yield from problems or [Verdict("pass", "no standby is seen to have come to differ")]
 

@@ -1,7 +1,8 @@
 """Finds how the standbys of a group have come to differ from its owner. Pure.
 
 Hosts that were installed separately differ from the start, in generated passwords and host names.
-So the differences that two nodes have at their first comparison count as accepted.
+So the differences that two nodes have at their first comparison count as accepted, except
+in packages, links and what an operator wrote into a guest's definition.
 """
 
 import hashlib
@@ -9,7 +10,7 @@ from collections.abc import Iterator, Mapping
 from itertools import combinations
 from typing import NamedTuple
 
-from holdfast.wire.comparisons import LINK, MOST_ACCEPTED, PACKAGE, Described, Setting
+from holdfast.wire.comparisons import ELEMENT, LINK, MOST_ACCEPTED, PACKAGE, Described, Setting
 
 MOST_NAMED, LONGEST = 3, 300
 
@@ -69,12 +70,12 @@ def _between(
                 lacking = first if one is None else second
                 digest = _digest(name, first, second, lacking)
                 phrase = f"{name} (missing on {lacking})"
-                yield Difference(phrase, digest, not name.startswith(LINK))
+                yield Difference(phrase, digest, not name.startswith((LINK, ELEMENT)))
         elif one.value != other.value:
             digest = _digest(name, first, second, _distance(one, other))
             versions = f" ({one.value} on {first}, {other.value} on {second})"
             phrase = name + versions if name.startswith(PACKAGE) else name
-            yield Difference(phrase, digest, not name.startswith((PACKAGE, LINK)))
+            yield Difference(phrase, digest, not name.startswith((PACKAGE, LINK, ELEMENT)))
 
 
 def _distance(one: Setting, other: Setting) -> object:

@@ -15,6 +15,7 @@ from holdfast.config.model import ClusterFile
 from holdfast.kinds import rehearsing
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.base import ActionFailed, Running, Unable
+from holdfast.kinds.vm.section import VmResource
 from holdfast.kinds.volume import served
 from holdfast.local import programs
 from holdfast.local.environment import clean_environment
@@ -196,11 +197,14 @@ class Steps:
             for name, config in self._resources.items()
             if not verdict.is_storage(config) and not isinstance(config, AddressResource)
         ]
-        if not self._plan.views or not services:
+        # Holdfast itself reads a guest's firmware state, so that shows no use.
+        guests = (one for one in self._resources.values() if isinstance(one, VmResource))
+        judged = self._plan.views.keys() - {one.state_volume for one in guests}
+        if not judged or not services:
             return
         self._progress("look for use of the data")
         traces = await self._examine("use", self._since)
-        direct = [one for one in await self._look() if one.volume in self._plan.sockets]
+        direct = [one for one in await self._look() if one.volume in judged & {*self._plan.sockets}]
         used = traces.used | {one.volume: bool(one.read or one.written) for one in direct}
         self._untried += verdict.judge_use(used, traces.elsewhere, services[-1])
 

@@ -13,11 +13,11 @@ from pathlib import Path
 from xml.etree.ElementTree import Element, SubElement
 
 from holdfast.kinds.base import Unable
+from holdfast.kinds.vm import firmware_files
 from holdfast.wire.views import View
 
 AGENT = "org.qemu.guest_agent.0"
 CONSOLE = "console"
-NVRAM = "/var/lib/libvirt/qemu/nvram"
 _SETTINGS = (
     *("name", "uuid", "genid", "memory", "currentMemory", "maxMemory", "vcpu", "vcpus", "cpu"),
     *("iothreads", "iothreadids", "defaultiothread", "sysinfo", "os", "features", "clock"),
@@ -113,9 +113,8 @@ def make(original: Element, run: str, folder: Path, views: Mapping[str, View]) -
             one.attrib.pop(key, None)
     for one in [*domain.iterfind("sysinfo/entry[@file]"), *domain.iterfind("os/nvram[source]")]:
         raise _unknown(one)
-    if _has_variables(domain):  # without a path, libvirt would choose one by the name
-        nvram = _child(_child(domain, "os"), "nvram")
-        nvram.text = nvram.text or f"{NVRAM}/{original.findtext('name')}_VARS.fd"
+    if file := firmware_files.variables(original):  # without a path, libvirt chooses by the name
+        _child(_child(domain, "os"), "nvram").text = str(file)
     clone.files = [one for tag in _FILES for one in domain.iterfind(f"os/{tag}") if one.text]
     for number, device in enumerate(domain.iterfind("devices/*")):
         _device(clone, device, number, folder, views)
@@ -129,12 +128,6 @@ def lead_to_socket(disk: Element, socket: str, export: str = "") -> None:
     source.attrib = {"protocol": "nbd", "name": export} if export else {"protocol": "nbd"}
     _drop(source, "host", "seclabel")
     SubElement(source, "host", transport="unix", socket=socket)
-
-
-def _has_variables(domain: Element) -> bool:
-    uefi = ("os[@firmware='efi']", "os/loader[@type='pflash'][@readonly='yes']")
-    stateless = domain.find("os/loader[@stateless='yes']") is not None
-    return not stateless and any(domain.find(path) is not None for path in uefi)
 
 
 def _device(

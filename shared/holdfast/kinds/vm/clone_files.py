@@ -14,13 +14,14 @@ from xml.etree.ElementTree import Element
 from holdfast.kinds.base import ActionFailed, Unable
 from holdfast.kinds.rehearsing import Stage
 from holdfast.kinds.vm import clone as clones
-from holdfast.kinds.vm import definition
+from holdfast.kinds.vm import definition, firmware_files, firmware_state
 from holdfast.kinds.vm.clone import Clone
+from holdfast.kinds.vm.firmware_files import TPM_STATES
+from holdfast.kinds.vm.firmware_volume import StateVolume
 from holdfast.kinds.vm.qemu import PID_FILES
 from holdfast.local import programs
 
 LOGS = Path("/var/log/libvirt/qemu")
-TPM_STATES = Path("/var/lib/libvirt/swtpm")
 WITHIN = 30.0
 MOST_LAYERS = 32
 MOST_WRITTEN = 1 << 30
@@ -40,9 +41,11 @@ _LEFT_BY_LIBVIRT = (
 )
 
 
-async def provide(clone: Clone, original: Element, stage: Stage) -> None:
+async def provide(clone: Clone, original: Element, stage: Stage, state_volume: str) -> None:
     """Complete the clone's definition. Raises Unable, ActionFailed and OSError."""
     await asyncio.to_thread(_copy_files, clone, original, stage)
+    if state_volume and firmware_state.has_state(original):
+        await _take_state(clone, stage, state_volume)
     images = _Images(clone, stage)
     for disk in clone.images:
         await images.lead(disk)
@@ -56,6 +59,19 @@ def remove(run: str) -> None:
         for path in named.parent.glob(named.name):
             with contextlib.suppress(FileNotFoundError):  # libvirt was faster
                 (shutil.rmtree if path.is_dir() else os.unlink)(path)
+
+
+async def _take_state(clone: Clone, stage: Stage, name: str) -> None:
+    """The owner's state replaces the copies of this node's, as it would at a real start."""
+    view = stage.views[name]
+    with contextlib.closing(StateVolume(view.socket, view.export)) as volume:
+        record = await asyncio.to_thread(volume.newest)
+    if record is None:
+        raise ActionFailed(f"volume {name} has no firmware state yet: start the guest once")
+    for part, file in firmware_files.paths(clone.definition).items():
+        if part in record.parts:
+            owner = await definition.qemu_user(clone.definition) if part == "nvram" else 0
+            await asyncio.to_thread(firmware_files.put, file, record.parts[part], owner)
 
 
 def _copy_files(clone: Clone, original: Element, stage: Stage) -> None:

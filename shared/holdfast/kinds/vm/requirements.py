@@ -6,6 +6,7 @@ A definition may come from another host, unsigned. So nothing that it names is e
 import asyncio
 import contextlib
 import os
+import shlex
 import tempfile
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
@@ -247,6 +248,7 @@ async def _listed(findings: Iterator[str]) -> list[str]:
 
 
 def _files_lacked(definition: Element, brought: Brought) -> Iterator[str]:
+    name = shlex.quote(definition.findtext("name", ""))
     copy = "copy it there, or to a share that every node mounts"
     named = [(definition.findtext(f"os/{tag}"), tag, copy) for tag in ("kernel", "initrd", "dtb")]
     named.append((definition.findtext("os/loader"), "firmware", _FIRMWARE))
@@ -255,7 +257,7 @@ def _files_lacked(definition: Element, brought: Brought) -> Iterator[str]:
     for disk in definition.iterfind("devices/disk[source]"):
         if disk.find("source[@startupPolicy='optional']") is None:
             if disk.get("device") in ("cdrom", "floppy"):
-                eject = f"virsh change-media {definition.findtext('name')} {_target(disk)} --eject"
+                eject = f"virsh change-media {name} {_target(disk)} --eject"
                 cure = f"copy it there, or run `{eject} --live --config` on the guest's node"
                 named.append((_path(disk), "inserted medium", cure))
             else:
@@ -317,7 +319,8 @@ def _unshared_disks(definition: Element, brought: Brought) -> Iterator[str]:
             continue
         if disk.get("type") == "network":  # which every node reaches, unless by a socket
             local, volume = source.find("host[@transport='unix']"), source.get("name")
-            if local is not None and brought.volumes is not None and volume not in brought.volumes:
+            known = not volume or brought.volumes is None or volume in brought.volumes
+            if local is not None and not known:
                 yield f"{label} names no volume of the group: correct its `name` with `virsh edit`"
         elif disk.get("type") == "file" and not path:
             continue  # an empty drive

@@ -1,4 +1,4 @@
-"""Examines this node for a guest: one that is proposed, may boot here, or may migrate live."""
+"""Examines this node for a guest: one that is proposed, may boot here, migrate, or runs here."""
 
 import asyncio
 import contextlib
@@ -7,13 +7,22 @@ import os
 
 from holdfast.config.model import VolumeResource
 from holdfast.kinds.address.section import AddressResource
-from holdfast.kinds.base import ActionFailed, Unable
+from holdfast.kinds.adoptable import OF_A_GUEST
+from holdfast.kinds.base import ActionFailed, Data, Unable
 from holdfast.kinds.filesystem.section import FilesystemResource
-from holdfast.kinds.vm import apparmor, definition, qemu, requirements
+from holdfast.kinds.vm import (
+    apparmor,
+    definition,
+    firmware_files,
+    firmware_state,
+    qemu,
+    requirements,
+)
 from holdfast.kinds.vm.requirements import Brought
 from holdfast.kinds.vm.section import VmResource
 from holdfast.kinds.vm.virsh import Domain, NotRunning, virsh
 from holdfast.recovery.core.plan import GroupPlan
+from holdfast.recovery.shell.readiness import local_data
 from holdfast.structs import replace
 from holdfast.wire.domains import GuestFit, GuestNeeds
 from holdfast.wire.surveys import Proposal
@@ -45,7 +54,8 @@ async def survey(domain: str, needs: GuestNeeds, proposal: Proposal) -> GuestFit
     if qemu.find(domain) is None:
         return fit
     why = await requirements.unsendable(Domain(domain))
-    return replace(fit, doubts=[], not_live=[*fit.not_live, *filter(None, [why])])
+    not_live = [*fit.not_live, *filter(None, [why])]
+    return replace(fit, doubts=[], not_live=not_live, state_saved=firmware_state.saved(domain))
 
 
 async def obstacle(plan: GroupPlan, name: str, config: VmResource) -> str:
@@ -107,6 +117,42 @@ class LiveMoves:
         )
         arrives = qemu.find(domain.name) is not None
         return [conflict, *fit.lacks, *([] if arrives else fit.doubts), *fit.not_live]
+
+
+class StayingState:
+    """Finds the firmware state of a group's running guests that would stay on this node."""
+
+    def __init__(self, plan: GroupPlan) -> None:
+        self._moving = plan.moving or ()
+        self._guests = {
+            name: config
+            for name in (plan.startable if plan.moving is not None else ())
+            if isinstance(config := plan.resources[name], VmResource)
+        }
+        self._local: dict[str, tuple[object, str]] = {}
+        """By resource: a QEMU, and what it has. That does not change while it runs."""
+
+    async def find(self) -> dict[str, str]:
+        """By resource, the finding with its cure."""
+        found = {}
+        for name, config in self._guests.items():
+            if config.state_volume:
+                if why := firmware_state.trouble(config.domain):
+                    found[name] = f"{OF_A_GUEST}changes of its firmware state: {why}"[:500]
+            elif what := await self._uncarried(name, Domain(config.domain)):
+                found[name] = f"{OF_A_GUEST}its {what}: give it a `state_volume`"
+        return found
+
+    async def _uncarried(self, name: str, domain: Domain) -> str:
+        known, what = self._local.get(name, (None, ""))
+        with contextlib.suppress(ActionFailed, OSError):  # also a time-out
+            if (running := qemu.find(domain.name)) is not None and running.process != known:
+                async with asyncio.timeout(local_data.WITHIN):
+                    paths = firmware_files.paths(await definition.read(domain)).items()
+                    data = [Data(str(path), firmware_files.NAMES[part]) for part, path in paths]
+                    names = await asyncio.to_thread(local_data.on_this_node, data, self._moving)
+                self._local[name] = running.process, (what := " and ".join(names))
+        return what
 
 
 async def _of_source(domain: Domain, brought: Brought) -> list[str]:

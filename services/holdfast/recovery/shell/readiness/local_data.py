@@ -30,7 +30,7 @@ async def left_behind(
                 data = await registry.data(config) if needs_its_data(config) else []
                 own = may_stay(config)
                 data = [one for one in data if not is_below(one.inside, own)]
-                if data and (local := await asyncio.to_thread(_local, data, [*moving, *own])):
+                if data and (local := await asyncio.to_thread(on_this_node, data, [*moving, *own])):
                     found[name] = listed(local)
     except (TimeoutError, ActionFailed, OSError):
         return None
@@ -43,7 +43,8 @@ def listed(names: Sequence[str]) -> str:
     return f"{named} and {more} more" if more > 0 else named
 
 
-def _local(data: list[Data], moving: Sequence[str]) -> list[str]:
+def on_this_node(data: list[Data], moving: Sequence[str]) -> list[str]:
+    """The names of what neither follows the group nor lies on a share. May wait for a disk."""
     table = mounts.read(mounts.host_table())
 
     def follows(path: str) -> bool:

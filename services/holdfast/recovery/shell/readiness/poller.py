@@ -13,7 +13,7 @@ from holdfast.probes import ProbeName
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import GroupState
 from holdfast.recovery.shell.readiness import ability, inspection, settings
-from holdfast.recovery.shell.readiness.guests import LiveMoves
+from holdfast.recovery.shell.readiness.guests import LiveMoves, StayingState
 from holdfast.recovery.shell.readiness.holders import Holders, Processes
 from holdfast.recovery.shell.readiness.local_data import left_behind
 from holdfast.recovery.shell.readiness.written_data import WrittenData
@@ -49,6 +49,7 @@ class Readiness:
         """None until it was inspected."""
         self._inspect_at = clock.monotonic() + POLL_INTERVAL
         self._of_containers: dict[str, str] = {}
+        self._staying, self._of_guests = StayingState(plan), dict[str, str]()
         self._holders = Holders(plan, state, processes)
         self.live_moves = LiveMoves(plan)
         self._written = WrittenData(plan, changed)
@@ -59,7 +60,7 @@ class Readiness:
     @property
     def local_data(self) -> dict[str, str]:
         """By resource, the data that would stay on this node."""
-        return self._written.found | self._of_containers
+        return self._written.found | self._of_containers | self._of_guests
 
     @property
     def differs(self) -> str | UnsetType | None:
@@ -83,7 +84,7 @@ class Readiness:
         why = self.reason
         ready = f"is not ready to run it: {why}" if why else "is ready to run it again"
         yield ProbeName.READINESS, self.health, f"{node} {ready}"
-        if written := next(iter(self._written.found.items()), None):
+        if written := next(iter((self._written.found | self._of_guests).items()), None):
             yield ProbeName.LOCAL_DATA, Health.DEGRADED, stays_behind(group, *written)
         elif self._written.known or self._stopped:
             yield ProbeName.LOCAL_DATA, Health.OK, f"it writes no data to the disks of {node}"
@@ -222,6 +223,10 @@ class Readiness:
 
     async def _find_local_data(self) -> None:
         plan = self._plan
+        of_guests = await self._staying.find() if self._state().phase == "active" else {}
+        if of_guests != self._of_guests:
+            self._of_guests = of_guests
+            self._changed()
         if plan.moving is not None:
             resources = {name: plan.resources[name] for name in plan.startable}
             found = await left_behind(resources, plan.moving)

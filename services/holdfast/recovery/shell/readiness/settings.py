@@ -8,10 +8,14 @@ from pathlib import Path
 import msgspec
 
 from holdfast.kinds import registry
+from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.setup import Setup, setup_of
 from holdfast.kinds.systemd import configuration, packages
 from holdfast.kinds.systemd.section import SystemdResource
+from holdfast.kinds.vm import comparison, definition
+from holdfast.kinds.vm.section import VmResource
+from holdfast.kinds.vm.virsh import Domain
 from holdfast.local.files import replace_durably
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.shell.readiness import reader
@@ -34,12 +38,14 @@ WITHIN = 14.0
 _log = logging.getLogger("holdfast.recovery")
 
 
-def comparable(plan: GroupPlan) -> dict[str, SystemdResource | ContainerResource]:
+def comparable(plan: GroupPlan) -> dict[str, SystemdResource | ContainerResource | VmResource]:
     """The resources whose setup is compared; none if the group has one node."""
     return {
         name: config
         for name in (plan.startable if plan.moving is not None else ())
-        if isinstance(config := plan.resources[name], SystemdResource | ContainerResource)
+        if isinstance(
+            config := plan.resources[name], SystemdResource | ContainerResource | VmResource
+        )
     }
 
 
@@ -80,7 +86,22 @@ def fitting(resources: dict[str, Settings]) -> dict[str, Settings]:
 
 
 async def _settings(plan: GroupPlan) -> dict[str, Settings]:
-    services = comparable(plan)
+    compared, resources = comparable(plan), {}
+    for name, config in compared.items():
+        if isinstance(config, VmResource):
+            with contextlib.suppress(ActionFailed):  # `ability` reports a domain that is missing
+                stored = await definition.read(
+                    Domain(config.domain), "--inactive", "--security-info"
+                )
+                digests = comparison.settings(stored)
+                resources[name] = Settings({what: Setting(one) for what, one in digests.items()})
+    services = {name: one for name, one in compared.items() if not isinstance(one, VmResource)}
+    return resources | (await _of_services(plan, services) if services else {})
+
+
+async def _of_services(
+    plan: GroupPlan, services: dict[str, SystemdResource | ContainerResource]
+) -> dict[str, Settings]:
     found = await asyncio.gather(*map(_setup, services.values()))
     setups = {name: one for name, one in zip(services, found, strict=True) if one is not None}
     paths = {name: setup.files for name, (setup, _) in setups.items()}
