@@ -2,6 +2,8 @@
 
 import asyncio
 import contextlib
+import json
+import re
 import threading
 
 from holdfast.client.connection import Which
@@ -23,6 +25,7 @@ members.beta = { path = "/srv/erp.raw", port = 7801, socket = "/run/holdfast-erp
 
 [groups.erp]
 nodes = ["alpha", "beta"]
+max_moves = 100
 
 [groups.erp.resources]
 disk = { kind = "volume", volume = "erp" }
@@ -41,6 +44,17 @@ def ends(site, group="erp"):
     """The owner and the other host, once the cluster is healthy."""
     owner = next(one["owner"] for one in site.desk.status()["groups"] if one["group"] == group)
     return sorted(site.hosts, key=lambda one: one.name != owner)
+
+
+def clear(site):
+    """Wait until the cluster is healthy. Many faults in a row rightly lead to quarantines."""
+
+    def healthy(now):
+        for command in set(re.findall(r"holdfast ((?:node|group) clear \w+)", json.dumps(now))):
+            site.holdfast(command, code=None)
+        return not now["wrong"]
+
+    site.desk.status(healthy)
 
 
 @contextlib.contextmanager

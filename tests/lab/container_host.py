@@ -147,6 +147,17 @@ class ContainerHost(SystemContainer):
         except (OSError, AttributeError):  # it is off, or was never on
             return False
 
+    def processes(self, argument: str) -> list[int]:
+        """This machine's numbers of the host's processes that have the argument."""
+        found = []
+        for file in self._cgroup.glob("**/cgroup.procs"):
+            with contextlib.suppress(OSError):
+                for pid in file.read_text().split():
+                    with contextlib.suppress(OSError):
+                        if argument in Path(f"/proc/{pid}/cmdline").read_text().split("\0"):
+                            found.append(int(pid))
+        return sorted(found)
+
     def _wire(self, own: str) -> None:
         self._on_ports("del")
         for net in (LAN, SAN, OUT):

@@ -1,0 +1,1 @@
+"""The pause of a live migration, beside that of libvirt alone."""
