@@ -36,8 +36,6 @@ IPv6AcceptRA=no
 
 
 class DebianHost(ContainerHost):
-    """While the host runs, `files` is its root folder as seen from outside."""
-
     loop_devices = 8
     routes = True
     sees_folder = False
@@ -48,10 +46,6 @@ class DebianHost(ContainerHost):
         self._keys = folder / "ssh"
         self._login: subprocess.Popen[bytes] | None = None
         self._disk_root: int | None = None
-
-    @property
-    def files(self) -> Path:
-        return Path(f"/proc/{self._init()}/root")
 
     def new_disk(self) -> None:
         """What an installer leaves: the base system with a name, an address and keys for ssh."""

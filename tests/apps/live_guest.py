@@ -73,6 +73,12 @@ systemctl restart libvirtd
 
 def prepare(site, *packages):
     """Both hosts get libvirt, the bridge br0 and the files that the guest boots."""
+    site.on_each(lambda host: host.install(*PACKAGES, *packages), site.hosts)
+    set_up(site.hosts)
+
+
+def set_up(hosts):
+    """The part of `prepare` that follows the packages."""
     image = linux_image.built()
     with tempfile.TemporaryDirectory() as root:
         Path(root, "bin").mkdir()
@@ -80,17 +86,14 @@ def prepare(site, *packages):
         source = Path(__file__).with_name("writer.c")
         subprocess.run(["gcc", "-static", "-o", f"{root}/bin/writer", source], check=True)
         added = linux_image.archive(Path(root), {"etc/start-up": _START_UP})
-
-    def set_up(host):
-        host.install(*PACKAGES, *packages)
-        shutil.copy(image / "kernel", host.files / BOOT[1:])
-        initramfs = (image / "initramfs").read_bytes() + added
-        (host.files / BOOT[1:] / "initramfs").write_bytes(initramfs)
+    for host in hosts:
+        boot = host.files / BOOT[1:]
+        boot.mkdir(parents=True, exist_ok=True)
+        shutil.copy(image / "kernel", boot)
+        (boot / "initramfs").write_bytes((image / "initramfs").read_bytes() + added)
         host.run(f"{_HOST}\nsync --file-system /")
-
-    site.on_each(set_up, site.hosts)
     address = ("address", "replace", f"10.9.{SAN}.254/24", "dev", f"net{SAN}")
-    lab.run("ip", "-n", site.alpha.namespace, *address)
+    lab.run("ip", "-n", hosts[0].namespace, *address)
 
 
 def define(host, devices, name="erp", number=0):
@@ -118,7 +121,7 @@ class Observer:
         self._threads = [threading.Thread(target=one) for one in (self._listen, self._connect)]
 
     def __enter__(self):
-        with lab.inside(self._site.alpha.namespace):
+        with lab.inside(self._site.hosts[0].namespace):
             self._serial = socket.socket(type=socket.SOCK_DGRAM)
             self._serial.bind((OBSERVER, _SERIAL_PORTS + self._number))
             self._serial.settimeout(0.5)

@@ -55,6 +55,11 @@ class ContainerHost(SystemContainer):
         self._mounts: int | None = None
         self._switch = threading.RLock()
 
+    @property
+    def files(self) -> Path:
+        """While the host runs, its root folder as seen from outside."""
+        return Path(f"/proc/{self._init()}/root")
+
     def new_disk(self) -> None:
         """A freshly installed system."""
         self.discard()

@@ -16,7 +16,7 @@ from tests.support import lab
 from tests.year import builds, plans
 from tests.year.drawing import Step
 from tests.year.site import Site, opened
-from tests.year.steps import TABLE
+from tests.year.steps import TABLE, guests
 
 PROGRAMS = {
     "systemd-nspawn": "systemd-container",
@@ -32,6 +32,7 @@ PROGRAMS = {
     "busybox": "busybox",
     "pgrep": "procps",
     "tinyproxy": "tinyproxy-bin",
+    **guests.PROGRAMS,
 }
 Times = dict[str, list[tuple[float, float]]]
 """By kind of step: the seconds that each took, and its longest pause between two writes."""

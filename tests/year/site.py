@@ -123,6 +123,10 @@ class Site:
             self.machines[name].booted()
             self.machines[name].run(self.desk.sshd)
 
+    @property
+    def hosts(self) -> list[ContainerHost]:
+        return [self.machines[name] for name in HOSTS]
+
     def owner(self, group: str) -> ContainerHost:
         """Where the group ran at the last check."""
         return self.machines[next(iter(self.view.runs[group]))]

@@ -17,7 +17,7 @@ from tests.year.steps.evidence import acknowledge_losses, verify_backup
 from tests.year.table import each, step, when
 
 
-@step(5, lambda model: each(group=model.running), released=True)
+@step(4, lambda model: each(group=model.running), released=True)
 def switchover(site: Site, group: str) -> None:
     site.disturbs(groups=[group])
     was = site.owner(group)
