@@ -1,4 +1,4 @@
-"""The monitor's lasting connection to libvirt: one virsh that answers, and one that tells events.
+"""A lasting connection to libvirt: one virsh that answers, and one that tells events.
 
 Starting virsh costs a hundred times as much as a question to one that runs.
 """
@@ -65,7 +65,7 @@ class Connection:
             self._users -= 1
             if not self._users:
                 del cls._open[loop]
-                await self._close()
+                await self.close()
 
     @contextlib.contextmanager
     def listening(self, domain: str, listener: Listener) -> Iterator[None]:
@@ -89,6 +89,11 @@ class Connection:
         finally:
             if turn:
                 self._turn.release()
+
+    async def close(self) -> None:
+        """End its programs."""
+        listening = [self._listening] if self._listening else []
+        await asyncio.gather(end(*listening), *(_kill(virsh) for virsh, _ in self._idle))
 
     async def _ask(self, arguments: tuple[str, ...], within: float) -> str:
         while len(self._idle) > 1 and clock.monotonic() - self._idle[0][1] > SPARE_FOR:
@@ -139,17 +144,13 @@ class Connection:
         finally:
             await _kill(virsh)
 
-    async def _close(self) -> None:
-        listening = [self._listening] if self._listening else []
-        await asyncio.gather(end(*listening), *(_kill(virsh) for virsh, _ in self._idle))
-
 
 async def _start(*command: str) -> Process:
     if shutil.which("virsh") is None:
         raise Unable(NOT_INSTALLED)
     try:
         return await asyncio.create_subprocess_exec(
-            *("setpriv", "--pdeathsig", "KILL"),  # also one that hangs ends with the monitor
+            *("setpriv", "--pdeathsig", "KILL"),  # also one that hangs ends with the service
             *("virsh", "--quiet", "--keepalive-interval", "0", "--connect", "qemu:///system"),
             *command,
             env={**clean_environment(), **_ENVIRONMENT},

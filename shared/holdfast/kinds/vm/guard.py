@@ -1,7 +1,8 @@
 """Keeps libvirt from starting a protected domain on a node that does not own it.
 
 A hook refuses `virsh start`, autostart, restores and incoming migrations unless recovery has put a
-permit into /run, which is empty after a boot.
+permit into /run, which is empty after a boot. The permit for an arrival holds the id of a move, and
+admits only a domain whose XML has that id: the source puts it there, and `virsh start` lacks it.
 """
 
 import asyncio
@@ -15,7 +16,7 @@ from pathlib import Path
 from holdfast.kinds.base import Unable
 from holdfast.kinds.vm.virsh import virsh
 from holdfast.local import proctable
-from holdfast.local.files import replace_durably
+from holdfast.local.files import replace_atomically, replace_durably
 
 HOOKS = Path("/etc/libvirt/hooks/qemu.d")
 MARKS = Path("/run/holdfast/domains")
@@ -27,6 +28,7 @@ _HOOK = """\
 [ "$1" = {domain} ] || exit 0
 case $2 in prepare | start | started | restore | migrate) ;; *) exit 0 ;; esac
 [ -e {permit} ] && exit 0
+[ "$2" != restore ] && grep -qsFf {arrival} && exit 0
 echo "Holdfast protects $1, and its group does not run here: see holdfast status" >&2
 exit 1
 """
@@ -40,7 +42,9 @@ class Guard:
         self._hook = HOOKS / f"holdfast-{domain}"
         self._permit = MARKS / f"{domain}.permit"
         self._loaded = MARKS / f"{domain}.hooked"
-        self._text = _HOOK.format(domain=shlex.quote(domain), permit=shlex.quote(str(self._permit)))
+        self._arrival = MARKS / f"{domain}.arrival"
+        words = {"domain": domain, "permit": self._permit, "arrival": self._arrival}
+        self._text = _HOOK.format_map({key: shlex.quote(str(one)) for key, one in words.items()})
 
     async def install(self) -> None:
         """Write the hook and have libvirt load it. Raises ActionFailed."""
@@ -51,18 +55,38 @@ class Guard:
                 # it answers.
                 await virsh("uri")
                 os.kill(_daemon(), signal.SIGHUP)
-                _touch(self._loaded)
+                write_mark(self._loaded)
         except OSError as error:
             cure = f"recovery must run as root and be able to write {HOOKS}"
             raise Unable(f"libvirt's hook cannot be installed: {error}; {cure}") from error
 
     def allow(self) -> None:
         """It may be started here. Raises OSError."""
-        _touch(self._permit)
+        write_mark(self._permit)
 
     def forbid(self) -> None:
         """It may not, and a start that is under way fails. Never waits."""
         self._permit.unlink(missing_ok=True)
+        with contextlib.suppress(FileNotFoundError):
+            os.truncate(self._arrival, 0)
+
+    def expect(self, move: str) -> None:
+        """Only that move may bring it. Raises OSError."""
+        write_mark(self._arrival, move)
+
+    def expected(self) -> str | None:
+        """The move of an arrival; "" if that is forbidden and may have left a QEMU; else None."""
+        return _read(self._arrival)
+
+    def adopt(self, move: str) -> bool:
+        """Make the arrival of that move the guest that may run here; whether it is that now."""
+        if self.expected() == move:
+            self._arrival.rename(self._permit)
+        return _read(self._permit) == move
+
+    def forget_arrival(self) -> None:
+        """Nothing of an arrival is left."""
+        self._arrival.unlink(missing_ok=True)
 
     def remove(self) -> None:
         """Leave the domain to libvirt again. Raises OSError."""
@@ -82,9 +106,17 @@ class Guard:
                 os.fsync(file.fileno())
 
 
-def _touch(mark: Path) -> None:
+def write_mark(mark: Path, text: str = "") -> None:
+    """Replace a file in MARKS. Raises OSError."""
     MARKS.mkdir(parents=True, exist_ok=True)
-    mark.touch()
+    replace_atomically(mark, text.encode())
+
+
+def _read(mark: Path) -> str | None:
+    try:
+        return mark.read_text()
+    except FileNotFoundError:
+        return None
 
 
 def _daemon() -> int:

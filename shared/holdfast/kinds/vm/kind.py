@@ -1,10 +1,11 @@
-"""Starting and stopping a libvirt domain. It is stopped when its QEMU process is gone."""
+"""Starts, stops and migrates a libvirt domain. It is stopped when its QEMU process is gone."""
 
 import asyncio
 import contextlib
 import logging
 import os
 import signal
+from collections.abc import Callable, Iterable
 from pathlib import Path
 
 from holdfast import clock
@@ -19,7 +20,9 @@ from holdfast.kinds.base import (
     epoch_instance,
 )
 from holdfast.kinds.site import Site
-from holdfast.kinds.vm import definition, requirements, screenshots, states
+from holdfast.kinds.vm import definition, requirements, route, screenshots, states
+from holdfast.kinds.vm.arrival import Arrival
+from holdfast.kinds.vm.departure import Departure
 from holdfast.kinds.vm.guard import Guard
 from holdfast.kinds.vm.memory import Memory
 from holdfast.kinds.vm.qemu import Qemu, find, qemu_footprint
@@ -37,13 +40,15 @@ FROZEN_AFTER = 10.0
 """Seconds after which a QEMU that is stopped by a signal is not expected to shut its guest down."""
 GRACE = {signal.SIGTERM: 1.5, signal.SIGKILL: 3.5}
 """Seconds for QEMU to end. On SIGTERM it still writes out its own caches."""
+DISCARD_WITHIN = 10.0
+"""Seconds for libvirt to notice the end of an arrival."""
 GUARD_PAUSES = (1.0, 2.0, 5.0, 15.0, 60.0, 300.0, 0.0)
 _log = logging.getLogger("holdfast.recovery")
 
 
 def make(config: VmResource, host: Host) -> "VmKind":
     """For recovery."""
-    return VmKind(config, host.screenshots if isinstance(host, Site) else None)
+    return VmKind(config, host if isinstance(host, Site) else None)
 
 
 async def missing(config: VmResource) -> str:
@@ -61,16 +66,27 @@ async def missing(config: VmResource) -> str:
 class VmKind:
     """libvirt starts it and asks it to shut down; ending it needs only the kernel."""
 
-    def __init__(self, config: VmResource, pictures: Path | None = None) -> None:
-        self._name, self._pictures = config.domain, pictures
+    def __init__(self, config: VmResource, site: Site | None = None) -> None:
+        self._name, self._site = config.domain, site
+        self._pictures = site.screenshots if site else None
+        self._arrival = Arrival.of(config.domain)
         self._domain, self._guard = Domain(config.domain), Guard(config.domain)
         self._memory = Memory(self._domain, Path(config.memory_dir)) if config.memory_dir else None
         self._held: Qemu | None = None
         self._guarding: asyncio.Task[None] | None = None
 
     async def start(self, action: RunAction) -> Running:
-        """Start it, or adopt what runs."""
-        state = await self._settled(min(BACK_WITHIN, 0.8 * action.timeout))
+        """Resume what the move has brought; else start it, or adopt what runs."""
+        patience = min(BACK_WITHIN, 0.8 * action.timeout)
+        if action.move and self._guard.adopt(action.move):
+            try:
+                resumed_at = await self._resume_arrival(patience)
+            finally:
+                await self._arrival.close()
+            if resumed_at is not None:
+                return Running(epoch_instance(action), lives=self._lives, resumed_at=resumed_at)
+        await self.discard(action)
+        state = await self._settled(patience)
         await self._guard.install()
         self._guard.allow()
         try:
@@ -86,9 +102,11 @@ class VmKind:
     async def stop(self, action: RunAction) -> Stopped:
         """Save the guest or shut it down; switch it off when its time is over, or for a reset."""
         self._guard.forbid()
+        await self.discard(action)
         qemu = self._qemu()
         if qemu is None:
-            await self._confirm_off(action.timeout)
+            if not action.move:  # else it has migrated, and stays paused until this stop is over
+                await self._confirm_off(action.timeout)
             return Stopped(found=False)
         if action.reset:
             picture = await screenshots.take(self._domain, self._pictures) if self._pictures else ""
@@ -103,6 +121,28 @@ class VmKind:
             return Stopped(found=True)
         await self._switch_off(qemu)
         return Stopped(found=True, killed=True)
+
+    async def receive(self, action: RunAction) -> None:
+        """Let the source of the move start a paused QEMU here."""
+        way = self._route(action)
+        if self._guard.expected() == action.move and self._qemu():
+            return
+        await self._guard.install()
+        await self._remove_arrival()
+        self._guard.expect(action.move)
+        await self._arrival.open(action, way)
+
+    async def discard(self, action: RunAction) -> None:
+        """Kill what any move has brought, unless a start has made that the guest."""
+        if self._guard.expected() is not None:
+            await self._remove_arrival()
+
+    async def migrate(self, action: RunAction, progress: Callable[[int, int, int], None]) -> float:
+        """Send it to the peer. The time is limited here, by the size of its memory."""
+        departure = Departure(self._name, self._qemu(), action)
+        paused_at = await departure.run(lambda: self._route(action), progress)
+        self._guard.forbid()
+        return paused_at
 
     async def footprint(self, known: ResourceState) -> Footprint:
         """Its QEMU, which libvirt may forget."""
@@ -123,6 +163,7 @@ class VmKind:
         try:
             self._guard.forbid()
         finally:
+            self._arrival.cut()
             if qemu := self._qemu():
                 qemu.send(signal.SIGKILL)
 
@@ -138,6 +179,37 @@ class VmKind:
         """Remove the hook."""
         with contextlib.suppress(OSError):  # it only keeps the guest from a start by hand
             self._guard.remove()
+
+    def _route(self, action: RunAction) -> route.Route:
+        site = self._site
+        if site is None or site.cluster is None or site.secrets is None:
+            raise Unable("only a node's recovery can migrate a guest")
+        return route.find(site.cluster(), action.group, site.node, action.peer, site.secrets)
+
+    async def _resume_arrival(self, within: float) -> float | None:
+        """When it was resumed; None if its QEMU is gone."""
+        deadline = clock.monotonic() + within
+        while self._qemu():
+            try:
+                if (state := await self._arrival.state()) == states.SUSPENDED:
+                    await self._arrival.resume()
+                elif not state.running:
+                    raise ActionFailed(f"domain {self._name} is {state} after its migration")
+                return clock.monotonic()
+            except ActionFailed:
+                if clock.monotonic() >= deadline:
+                    raise
+            await asyncio.sleep(ASK_AGAIN)
+        return None
+
+    async def _remove_arrival(self) -> None:
+        """With SIGKILL alone: the disks are another node's, so this QEMU must write nothing."""
+        self.sever()
+        await self._arrival.close()
+        if qemu := self._qemu():
+            await self._switch_off(qemu, [signal.SIGKILL])
+        await self._confirm_off(DISCARD_WITHIN)
+        self._guard.forget_arrival()
 
     async def _launch(self, action: RunAction) -> None:
         """Paused at first: libvirt goes on with a start that was given up, and the guest must not
@@ -159,10 +231,10 @@ class VmKind:
                 await self._domain.do(command)
             await qemu.ends(PRESS_AGAIN)
 
-    async def _switch_off(self, qemu: Qemu) -> None:
-        for number, grace in GRACE.items():
+    async def _switch_off(self, qemu: Qemu, signals: Iterable[signal.Signals] = GRACE) -> None:
+        for number in signals:
             qemu.send(number)
-            if await qemu.ends(grace):
+            if await qemu.ends(GRACE[number]):
                 return
         raise ActionFailed(f"QEMU of {self._name} survives SIGKILL: see whether its storage hangs")
 

@@ -47,6 +47,9 @@ class State(NamedTuple):
 DISK_ERROR = State("paused", "I/O error")
 SUSPENDED = State("paused", "user")
 SAVING = State("paused", "saving")
+MIGRATED = State("shut off", "migrated")
+LEFT_PAUSED = tuple(State("paused", why) for why in ("migrating", "api error", "unknown"))
+"""How libvirt may leave the source of a failed migration, as when it was restarted meanwhile."""
 
 
 def health(state: State, *, disk_full: bool = False) -> tuple[Health, str]:
