@@ -47,6 +47,7 @@ class Model:
     telemetry: bool = False
     shared_key: bool = True
     unprotected_once: bool = False
+    adopted_once: bool = False
     away: str = ""
     """The place that is off, within a step."""
     drained: str = ""

@@ -31,7 +31,7 @@ systemctl disable --now libvirtd; rm -f /var/lib/libvirt/images/erp*
 """
 
 
-@step(1, lambda model: when(model.shared_key), lambda model: model.configured())
+@step(1, lambda model: when(model.shared_key), lambda model: model.configured(adopted_once=True))
 def adopt_guest(site: Site) -> None:
     """A switchover, a drain and a reboot of its host keep the guest's boot and connection."""
     alpha, beta = site.hosts

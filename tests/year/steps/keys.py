@@ -65,7 +65,12 @@ def personal_key(site: Site) -> None:
 @step(
     1,
     # `protect` and `unprotect` are run on a host, with the shared key.
-    lambda model: when(model.shared_key and len(model.protected) == 2 and model.unprotected_once),
+    lambda model: when(
+        model.shared_key
+        and len(model.protected) == 2
+        and model.unprotected_once
+        and model.adopted_once
+    ),
     lambda model: replace(model, shared_key=False),
 )
 def remove_shared_key(site: Site) -> None:
