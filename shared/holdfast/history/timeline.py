@@ -155,7 +155,9 @@ def _move(
         epoch = one.epoch + 1 if one.step.name in ("receive", "migrate", "stop") else one.epoch
         return (one.part, one.group) == (MOVE, done.group) and first <= epoch <= done.epoch
 
-    reported = sorted(filter(belongs, every), key=lambda one: one.epoch)
+    reported = sorted(
+        filter(belongs, every), key=lambda one: (one.epoch, one.step.name != "receive")
+    )
     spent = dict(done.phases)
     verify = sum(one.step.took for one in reported if one.step.name == "verify")
     if reported and "start" in spent and "verify" not in spent:

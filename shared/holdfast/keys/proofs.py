@@ -85,8 +85,9 @@ def _says(
 ) -> bool:
     if isinstance(request, AcknowledgeRequest):
         return isinstance(data, IncidentAcknowledged) and data.reason == request.reason
-    if isinstance(request, GroupRequest | ScheduleRequest) and entity != group_entity(
-        request.group
-    ):
-        return False
+    if isinstance(request, GroupRequest | ScheduleRequest):
+        if entity != group_entity(request.group):
+            return False
+        if isinstance(data, OperatorRequest) and "offline" not in data.arguments:
+            request = replace(request, offline=msgspec.UNSET)  # as a leader before 0.7.0 reads it
     return data == replace(request_event(request), operator=data.operator, proof=data.proof)

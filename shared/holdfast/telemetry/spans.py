@@ -182,7 +182,7 @@ def _complete(
         case MoveFailed():
             course.failure = f"{data.step} on {data.node}: {data.reason}"
             if data.runs_on:  # nothing follows a migration that is called off
-                took = now - (course.began or now)
+                took = now - course.began if course.decision else 0.0
                 yield _root(str(data.kind), data, incident, course, took, course.failure)
         case VolumeActivated():
             yield _span(Step("promote", data.took), data, incident, group, MOVE)

@@ -103,11 +103,11 @@ def _described(request: Described) -> tuple[str, dict[str, str]]:
         case LeadRequest():
             return "lead", {"place": request.place}
         case GroupRequest():
-            return request.action, _given(target=request.target, reason=request.reason)
+            return request.action, _of_a_move(request)
         case ScheduleRequest():
             at = None if request.at is None else utc(request.at)
             name = "switchover" if at else "switchover cancel"
-            return name, _given(at=at, target=request.target, reason=request.reason)
+            return name, _given(at=at) | _of_a_move(request)
         case MaintenanceRequest():
             return f"maintenance {request.action}", _maintenance(request)
         case ClearRequest():
@@ -142,6 +142,11 @@ def _described(request: Described) -> tuple[str, dict[str, str]]:
 
 def _given(**arguments: str | None) -> dict[str, str]:
     return {name: value for name, value in arguments.items() if value}
+
+
+def _of_a_move(request: GroupRequest | ScheduleRequest) -> dict[str, str]:
+    offline = "yes" if request.offline else ""
+    return _given(target=request.target, reason=request.reason, offline=offline)
 
 
 def _maintenance(request: MaintenanceRequest) -> dict[str, str]:

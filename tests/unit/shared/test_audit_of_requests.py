@@ -38,13 +38,13 @@ def recorded(data: EventData, at: str = JUNE, id: str = "e", cause: str | None =
     return seal(draft, ChainHead(), source="/demo/beta/failover_decider", time=at)[0]
 
 
-def stop(seed: Path, name: str) -> OperatorRequest:
-    body = msgspec.json.encode(STOP)
+def stop(seed: Path, name: str, request: GroupRequest = STOP) -> OperatorRequest:
+    body = msgspec.json.encode(request)
     key, signature = signed_with(seed, lambda k: proofs.request_text("demo", "s", "c", k, body))
     proof = RequestProof(
         key=key, signer=name, subject="s", challenge="c", body=body.decode(), signature=signature
     )
-    return replace(request_event(STOP), operator=name, proof=proof)
+    return replace(request_event(request), operator=name, proof=proof)
 
 
 @pytest.mark.parametrize(
@@ -69,6 +69,19 @@ def test_whose_request_it_is(
     words.add(recorded(stop(tmp_path / f"{key}.nk", name) if key else unsigned, at))
     assert [why in one.detail for one in words.findings] == [True] * bool(why)
     assert words.verified == (bool(key) and not why)
+
+
+def test_a_reboot_is_recorded_as_asked_for_only_if_that_was_signed(tmp_path: Path) -> None:
+    write_seed(tmp_path, "ann")
+    move = replace(STOP, action="switchover")
+    live, offline = (
+        stop(tmp_path / "ann.nk", "ann", one) for one in (move, replace(move, offline=True))
+    )
+    assert offline.arguments == {"offline": "yes"}
+    by_an_earlier_leader = replace(offline, arguments={})
+    forged = replace(live, arguments=offline.arguments)
+    events = (offline, by_an_earlier_leader, forged)
+    assert [bool(proofs.problem(one, "demo", "group/shop")) for one in events] == [0, 0, 1]
 
 
 def test_a_signature_proves_one_event_as_it_is(words: Words, tmp_path: Path) -> None:

@@ -7,7 +7,7 @@ from rich.console import Console
 
 from holdfast import ids
 from holdfast.events import ChainHead, Draft, Envelope, EventData, hands, seal
-from holdfast.events.ownership import DecisionMade, MoveCompleted, MoveKind
+from holdfast.events.ownership import DecisionMade, MoveCompleted, MoveFailed, MoveKind
 from holdfast.history import timeline, why
 from holdfast.telemetry.spans import Span, Spans
 
@@ -26,7 +26,7 @@ class Story:
         """Seconds by which the clock of the node `two` is ahead."""
 
     def add(self, at: float, data: EventData, incident: str = INCIDENT) -> None:
-        decider = isinstance(data, DecisionMade | MoveCompleted)
+        decider = isinstance(data, DecisionMade | MoveCompleted | MoveFailed)
         source = "witness/failover_decider" if decider else f"{getattr(data, 'node', '')}/recovery"
         at += self._ahead if source.startswith("two") else 0
         made = UUID(int=UUID(INCIDENT).int + (round(at * 1000) << 80) + len(self.record))
@@ -60,6 +60,48 @@ def switchover(ahead: float = 0.0) -> Story:
     done = MoveCompleted(kind=kind, intent=INTENT, total=7.6, phases=phases, **on("three", 3))
     story.add(7.6, done)
     return story
+
+
+def migration_until_the_copy(ahead: float = 0.0) -> Story:
+    story, kind = Story(ahead), MoveKind.SWITCHOVER
+    decision = {"rule": "operator", "source": "one", "target": "two", "epoch": 2, "live": True}
+    unasked = {"evidence": [], "alternatives": []}
+    story.add(0.0, DecisionMade(group="web", kind=kind, intent=INTENT, **decision, **unasked))
+    story.add(0.1, hands.OrderAccepted(action="receive", intent=INTENT, **on("two", 1)))
+    story.add(0.6, hands.MigrationStep(step="ready", peer="one", took=0.5, **on("two", 1)))
+    story.add(0.7, hands.OrderAccepted(action="migrate", intent=INTENT, **on("one", 1)))
+    return story
+
+
+@pytest.mark.parametrize("ahead", [0.0, 25.0])
+def test_a_live_migration_is_one_trace_with_a_span_for_each_step(ahead: float) -> None:
+    story, kind = migration_until_the_copy(ahead), MoveKind.SWITCHOVER
+    story.add(20.7, hands.MigrationStep(step="sent", peer="two", took=20.0, **on("one", 1)))
+    story.add(20.8, hands.ResourceStopped(resource="vm", took=0.1, **on("one", 1)))
+    story.add(20.9, hands.OrderAccepted(action="resume", intent=INTENT, **on("two", 2)))
+    story.add(21.1, hands.ResourceStarted(resource="vm", instance="", took=0.2, **on("two", 2)))
+    story.add(21.3, hands.GroupVerified(checks=1, took=0.4, **on("two", 2)))
+    phases = {"decide": 0.1, "prepare": 0.6, "migrate": 20.2, "start": 0.5}
+    times = {"total": 21.4, "phases": phases, "pause": 0.7}
+    story.add(21.4, MoveCompleted(kind=kind, intent=INTENT, **times, **on("two", 2)))
+    (line,) = timeline.timelines(why.explain(story.record, INCIDENT))
+    steps = ["decide", "receive", "migrate", "stop", "start", "verify"]
+    assert [one.name for one in line.steps] == [*steps, "other"]
+    assert "a pause of 700 ms" in line.title
+    assert sorted(one.name for one in story.spans if one.parent) == sorted(steps)
+    (root,) = [one for one in story.spans if not one.parent]
+    assert {one.trace for one in story.spans} == {root.trace}
+    assert (root.attributes["holdfast.pause"], root.error) == (0.7, "")
+
+
+def test_a_migration_that_is_called_off_ends_its_trace() -> None:
+    story = migration_until_the_copy()
+    about = {"step": "stop", "reason": "too slow", "runs_on": True, **on("one", 1)}
+    story.add(9.0, MoveFailed(kind=MoveKind.SWITCHOVER, intent=INTENT, **about))
+    (root,) = [one for one in story.spans if not one.parent]
+    assert (root.took, root.attributes["holdfast.to"]) == (9.0, "two")
+    assert "too slow" in root.error
+    assert list(why.traces(why.explain(story.record, INCIDENT)).values()) == [f"{root.trace:032x}"]
 
 
 def shown(story: Story) -> list[str]:
