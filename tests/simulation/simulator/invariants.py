@@ -129,15 +129,20 @@ class Invariants:
 
     def _ordered(self, effect: SendOrder) -> None:
         order = effect.order
+        if order.action == "discard":
+            return  # it starts and stops nothing
         stored = self._steps.get(order.intent)
         if stored is None:
             raise Violation(
                 "I9", f"{order.action} of {order.group} was ordered before it was stored"
             )
         wanted = (stored.group, stored.epoch, stored.owner, stored.boot)
+        action = SIDE_EFFECTS.get(stored.phase)
+        if stored.migration == "preparing":
+            wanted, action = (*wanted[:2], stored.intent.target, order.boot), "receive"
         if wanted != (order.group, order.epoch, order.node, order.boot):
             raise Violation("I2", f"an order says {order}, but stored is {stored}")
-        if SIDE_EFFECTS.get(stored.phase) != order.action:
+        if action != order.action:
             raise Violation("I9", f"{order.action} is not what {stored.phase} calls for")
 
     def on_power_cut(self, asker: "DeciderService", run: RunFence) -> None:
@@ -204,7 +209,7 @@ class Invariants:
             raise Violation("I2", f"{new.group} changes its owner within epoch {new.epoch}")
         if old is not None:
             self._policy(self._policies.on_stored, old, new)
-        if new.intent is not None:
+        if new.intent is not None and not (new.intent.live and new.phase == Phase.FENCING):
             self._steps[new.intent.step] = new
         if new.phase == Phase.ACTIVE and (new.owner, new.group, new.epoch) not in self._taken:
             raise Violation("I9", f"{new.group} is active on {new.owner}, which never started it")
@@ -306,9 +311,8 @@ class Invariants:
             order = event.order
             if recovery.clock() > order.not_after or order.boot != place.boot:
                 raise Violation("I6", f"{place.name} obeys an order that is over: {order}")
-            if order.epoch < self._epochs.get((place.name, state.group), 0) + (
-                order.action == "start"
-            ):
+            least = self._epochs.get((place.name, state.group), 0) + (order.action == "start")
+            if order.epoch < least and order.action != "discard":
                 raise Violation("I2", f"{place.name} obeys an order of a past epoch: {order}")
         if isinstance(event, OrderReceived | SignalReceived) and self._world.chance.random() < 0.2:
             now = recovery.clock()
@@ -331,6 +335,8 @@ class Invariants:
             return
         if recovery.place.journal.get(action.group) != msgspec.json.encode(actor.state):
             raise Violation("I9", f"{action.verb} of {action.group} begins before it is stored")
+        if action.verb == "start":
+            self._world.guests.on_start(recovery.place, action.group, action.move)
         if action.verb == "stop":
             self._workloads.on_stop(recovery, actor, action)
 

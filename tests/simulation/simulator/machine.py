@@ -31,6 +31,8 @@ class Process:
     instance: str
     pid: int
     alive: bool = True
+    resumed_at: float | None = None
+    """On its machine's clock, if it is a guest that has migrated here."""
     on_end: list[Callable[[], None]] = field(default_factory=list)
 
 

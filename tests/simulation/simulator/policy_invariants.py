@@ -58,7 +58,8 @@ class PolicyInvariants:
         self._apart(record, there)
         self._room(record, there)
         for other in self._world.file.groups[record.group].requires:
-            if state.groups[other].record.phase != Phase.ACTIVE:
+            required = state.groups[other].record
+            if required.phase != Phase.ACTIVE and not (required.migration or record.migration):
                 text = f"{record.group} is started while {other}, which it requires, is not active"
                 raise PolicyBroken("requires", text)
 

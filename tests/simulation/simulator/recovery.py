@@ -424,6 +424,7 @@ class RecoveryService(Service):
             resumable=state.phase == "stopped" and state.resumable,
             unable=unable,
             withheld=withheld,
+            arrival=arrival.move if (arrival := state.held_arrival()) else msgspec.UNSET,
         )
 
     def look(self, group: str, asker: "DeciderService") -> None:

@@ -15,6 +15,7 @@ from tests.simulation.simulator.decider import DeciderService
 from tests.simulation.simulator.engine import Endless
 from tests.simulation.simulator.faults import Faults
 from tests.simulation.simulator.invariants import sealed
+from tests.simulation.simulator.live.faults import LiveFaults
 from tests.simulation.simulator.machine import Machine
 from tests.simulation.simulator.notifying.scene import notified, tell
 from tests.simulation.simulator.people.clones import Clones
@@ -58,11 +59,13 @@ def run(seed: int, tape: "Tape | None" = None) -> Result:
     """Play one seed. Deterministic: the seed is the whole history."""
     world = World(seed, tape)
     faults = Faults(world)
-    faults.plan()
-    VoterChange(world).plan()
-    if not world.next_voters:
-        Clones(world).plan()
-    LateKills(world, faults).plan()
+    if not world.guests.unhurt:
+        faults.plan()
+        VoterChange(world).plan()
+        if not world.next_voters:
+            Clones(world).plan()
+        LateKills(world, faults).plan()
+    LiveFaults(world, faults).plan()
     failing_layers.plan(world)
     world.slowness.plan()
     if world.programs is not None:
@@ -73,6 +76,7 @@ def run(seed: int, tape: "Tape | None" = None) -> Result:
     try:
         world.engine.run_until(TROUBLE)
         world.note("", f"all faults end; groups have {_rest_within(world):.0f} s to come to rest")
+        world.guests.unhurt = False
         faults.end()
         result.rest_after = _come_to_rest(world)
         world.invariants.check_record()
@@ -131,6 +135,8 @@ def _standing(world: World, group: str) -> tuple[str, str]:
     """How a group stands, `active`, `held` or `refused`; or "" and what is missing."""
     record, _ = world.store.current.get(group, (OwnershipRecord(group=group), 0))
     where = [m for m in world.machines.values() if m.of(group)]
+    if left_over := world.guests.left_over(group):
+        return "", left_over
     missing = ""
     if record.phase == Phase.ACTIVE:
         resources = world.file.groups[group].resources

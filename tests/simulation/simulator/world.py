@@ -28,6 +28,8 @@ from tests.simulation.simulator.decider import DeciderService
 from tests.simulation.simulator.engine import Engine
 from tests.simulation.simulator.fences import Fences
 from tests.simulation.simulator.invariants import Invariants
+from tests.simulation.simulator.live.drawn import with_guests
+from tests.simulation.simulator.live.guests import Guests
 from tests.simulation.simulator.machine import Machine, MonitorService
 from tests.simulation.simulator.network import Network
 from tests.simulation.simulator.people.programs import Programs, has_programs, with_programs
@@ -80,7 +82,7 @@ class World:
         self.slowest_tick = chance.choice([0.1, 0.5, 0.5, 0.5])
         drawn = _draw_fencing(_draw_cluster(chance), Random(seed + FENCING_SEED))
         self.file = with_programs(with_volumes(with_policies(drawn, seed), seed), seed)
-        self.file = with_limits(self.file, seed)
+        self.file = with_guests(with_limits(self.file, seed), seed)
         self.policies = has_policies(seed)
         self.file, self.next_voters = with_next_voters(self.file, seed)
         self.files = dict.fromkeys(self.file.places(), self.file)
@@ -105,6 +107,7 @@ class World:
         self.invariants = Invariants(self)
         self.volumes = Volumes(self)
         self.slowness = Slowness(self)
+        self.guests = Guests(self)
         self.programs = Programs(self) if has_programs(seed) else None
         self.on_learnt: Callable[[Place], None] = lambda _: None
         """Told of every place whose blank voter has its memory."""
@@ -223,6 +226,7 @@ class World:
         if self.tape is not None:
             self.tape.add(self.engine.now, place.name, sentence(draft.data, draft.entity), "event")
         self.invariants.on_emitted(place, draft)
+        self.guests.on_emitted(draft)
 
     def stored(self, record: OwnershipRecord | Overrides, revision: int) -> None:
         """A record, or the standing orders, are in the bucket."""
@@ -235,11 +239,13 @@ class World:
         for machine in self.machines.values():
             machine.recorded(record)
         self.on_record(record)
+        self.guests.on_stored(record)
         if self.programs is not None:
             self.programs.on_stored(record)
         if self.tape is not None:
             owner = f"{record.owner}, {record.boot}" if record.owner else "nobody"
             what = f"{record.group} is {record.phase} at epoch {record.epoch}"
+            what += f", {record.migration}" if record.migration else ""
             text = f"{what}: {owner} (revision {revision})"
             self.tape.add(self.engine.now, "store", text, "store")
 

@@ -72,6 +72,16 @@ class Reboots:
             world.engine.after(chance.uniform(0.05, 1.0), self._hang, place, place.number)
         self._wait(place, place.number, world.engine.now + GIVEN_UP_AFTER)
 
+    def shut_down_cleanly(self, place: Place) -> None:
+        """Nothing hangs, and recovery hears of the shutdown before any workload ends."""
+        world = self._world
+        if (recovery := world.recovery(place.name)) is not None:
+            world.note(place, "is told to reboot")
+            place.shuts_down = True
+            recovery.run(recovery.leave, ())
+            self._wait(place, place.number, world.engine.now + GIVEN_UP_AFTER)
+            world.rests_from = max(world.rests_from, world.engine.now + 2 * GIVEN_UP_AFTER)
+
     def _hang(self, place: Place, boot: int) -> None:
         """Something runs on, the hands are gone, and the machine is not: a fence must end it."""
         recovery, machine = self._world.recovery(place.name), self._world.machines[place.name]

@@ -9,6 +9,7 @@ from holdfast.recovery.core.messages import ActionDone, RunAction
 from holdfast.recovery.shell.groups.executor import Executor
 from holdfast.structs import replace
 from tests.simulation.simulator.actions import Action
+from tests.simulation.simulator.live.actions import GuestAction
 from tests.simulation.simulator.people.commands import CommandAction
 from tests.simulation.simulator.storage.loop import VirtualLoop
 from tests.simulation.simulator.storage.service import LocalBus
@@ -69,6 +70,8 @@ def action(
     """By the kind of the resource."""
     if isinstance(actor.plan.resources[order.resource], VolumeResource):
         return VolumeAction(recovery, actor, order)
+    if actor.plan.resources[order.resource].is_guest:
+        return GuestAction(recovery, actor, order)
     if recovery.world.programs is not None:
         return CommandAction(recovery, actor, order)
     return Action(recovery, actor, order)

@@ -45,6 +45,15 @@ class NbdListener:
         self.volume = volume
         self._path.world.volumes.invariants.on_served(self._path)
 
+    async def open_unix(self, volume: Volume) -> bool:
+        """A waiting export, at which no client of the simulator writes."""
+        self._waiting = volume
+        return True
+
+    async def open_tcp(self) -> None:
+        """The promotion behind the waiting export."""
+        await self.open(self._waiting)
+
     def resize(self, size: int) -> None:
         """Volumes of the simulator do not grow."""
 
