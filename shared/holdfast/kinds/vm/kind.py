@@ -23,6 +23,7 @@ from holdfast.kinds.site import Site
 from holdfast.kinds.vm import definition, requirements, route, screenshots, states
 from holdfast.kinds.vm.arrival import Arrival
 from holdfast.kinds.vm.departure import Departure
+from holdfast.kinds.vm.firmware_state import FirmwareState
 from holdfast.kinds.vm.guard import Guard
 from holdfast.kinds.vm.memory import Memory
 from holdfast.kinds.vm.qemu import Qemu, find, qemu_footprint
@@ -72,6 +73,9 @@ class VmKind:
         self._arrival = Arrival.of(config.domain)
         self._domain, self._guard = Domain(config.domain), Guard(config.domain)
         self._memory = Memory(self._domain, Path(config.memory_dir)) if config.memory_dir else None
+        self._firmware = FirmwareState(
+            config, site.node if site else "", site.volumes if site else {}
+        )
         self._held: Qemu | None = None
         self._guarding: asyncio.Task[None] | None = None
 
@@ -84,6 +88,7 @@ class VmKind:
             finally:
                 await self._arrival.close()
             if resumed_at is not None:
+                self._follow_firmware()
                 return Running(epoch_instance(action), lives=self._lives, resumed_at=resumed_at)
         await self.discard(action)
         state = await self._settled(patience)
@@ -97,30 +102,16 @@ class VmKind:
         except Unable as error:  # that would claim that nothing was begun
             raise ActionFailed(str(error)) from error
         self._expect_qemu()
+        self._follow_firmware()
         return Running(epoch_instance(action), lives=self._lives)
 
     async def stop(self, action: RunAction) -> Stopped:
         """Save the guest or shut it down; switch it off when its time is over, or for a reset."""
         self._guard.forbid()
         await self.discard(action)
-        qemu = self._qemu()
-        if qemu is None:
-            if not action.move:  # else it has migrated, and stays paused until this stop is over
-                await self._confirm_off(action.timeout)
-            return Stopped(found=False)
-        if action.reset:
-            picture = await screenshots.take(self._domain, self._pictures) if self._pictures else ""
-            await self._switch_off(qemu)
-            return Stopped(found=True, screenshot=picture)
-        with contextlib.suppress(TimeoutError):
-            async with asyncio.timeout(action.timeout):
-                if self._memory and action.handover:
-                    await self._memory.save(action)
-                await self._shut_down(qemu, ours=action.known.state == "running")
-        if qemu.ended:
-            return Stopped(found=True)
-        await self._switch_off(qemu)
-        return Stopped(found=True, killed=True)
+        stopped = await self._end(action)
+        await self._firmware.finish(action)
+        return stopped
 
     async def receive(self, action: RunAction) -> None:
         """Let the source of the move start a paused QEMU here."""
@@ -155,7 +146,8 @@ class VmKind:
     def hold(self, known: ResourceState) -> None:
         """Guard it on every node, also on one where it has never run."""
         with contextlib.suppress(OSError):
-            self._qemu()
+            if self._qemu() and known.state == "running" and known.may_run:
+                self._follow_firmware()
         self._guarding = asyncio.create_task(self._stand_guard(), name=f"guard of {self._name}")
 
     def sever(self) -> None:
@@ -176,7 +168,8 @@ class VmKind:
         return ""
 
     def release(self) -> None:
-        """Remove the hook."""
+        """Remove the hook, and copy no more firmware state."""
+        self._firmware.leave()
         with contextlib.suppress(OSError):  # it only keeps the guest from a start by hand
             self._guard.remove()
 
@@ -216,11 +209,32 @@ class VmKind:
         run before its process can be killed."""
         defined = await definition.read(self._domain)
         await definition.grant_sockets(defined)
+        await self._firmware.restore(defined)
         if not (self._memory and await self._memory.restore(action, defined)):
             # Memory from `virsh managedsave` may be older than the disk: --force-boot discards it.
             await self._domain.do("start", "--paused", "--force-boot", within=None)
         self._expect_qemu()
         await self._domain.do("resume", within=None)
+
+    async def _end(self, action: RunAction) -> Stopped:
+        qemu = self._qemu()
+        if qemu is None:
+            if not action.move:  # else it has migrated, and stays paused until this stop is over
+                await self._confirm_off(action.timeout)
+            return Stopped(found=False)
+        if action.reset:
+            picture = await screenshots.take(self._domain, self._pictures) if self._pictures else ""
+            await self._switch_off(qemu)
+            return Stopped(found=True, screenshot=picture)
+        with contextlib.suppress(TimeoutError):
+            async with asyncio.timeout(action.timeout):
+                if self._memory and action.handover:
+                    await self._memory.save(action)
+                await self._shut_down(qemu, ours=action.known.state == "running")
+        if qemu.ended:
+            return Stopped(found=True)
+        await self._switch_off(qemu)
+        return Stopped(found=True, killed=True)
 
     async def _shut_down(self, qemu: Qemu, *, ours: bool) -> None:
         while not qemu.ended and not await qemu.stays_stopped(FROZEN_AFTER):
@@ -280,6 +294,10 @@ class VmKind:
         if held is None or held.ended:
             held = self._held = find(self._name)
         return held
+
+    def _follow_firmware(self) -> None:
+        if qemu := self._qemu():
+            self._firmware.follow(qemu)
 
     def _expect_qemu(self) -> None:
         if self._qemu() is None:

@@ -143,7 +143,7 @@ def _not_on_host(definition: Element) -> Iterator[str]:
 async def _not_in_qemu(definition: Element) -> list[str]:
     if (hypervisor := await _hypervisor(definition)) is None:
         return []
-    question, found = ("domcapabilities", *hypervisor), []
+    question, found = _offers(hypervisor), []
     try:
         offered = definitions.parse(await _remembered(question))
     except ActionFailed as error:
@@ -178,6 +178,11 @@ async def _hypervisor(definition: Element) -> list[str] | None:
     return [f"--{key}={value}" for key, value in options.items() if value]
 
 
+def _offers(hypervisor: list[str]) -> tuple[str, ...]:
+    """The question for what that QEMU offers. This command has its own name for one option."""
+    return "domcapabilities", *(one.replace("--emulator=", "--emulatorbin=") for one in hypervisor)
+
+
 async def _remembered(question: tuple[str, ...]) -> str:
     """The answer of virsh about what is installed, which all guests of the node share."""
     until, answer = _answers.get(question, (0.0, ""))
@@ -196,7 +201,7 @@ async def _processor_in_use(running: Element) -> str:
     if cpu is None or hypervisor is None:
         return ""
     if cpu.get("mode", "custom") != "custom":
-        offered = definitions.parse(await _remembered(("domcapabilities", *hypervisor)))
+        offered = definitions.parse(await _remembered(_offers(hypervisor)))
         cpu = offered.find("cpu/mode[@name='host-model'][model]")
     plain = Element("cpu", mode="custom")
     plain.extend(one for one in ([] if cpu is None else cpu) if one.tag in ("model", "feature"))
