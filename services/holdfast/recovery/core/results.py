@@ -87,8 +87,8 @@ def failed(step: Step, action: Action, done: ActionDone) -> None:
         _not_migrated(step, event, message, runs_on=done.runs_on)
     elif job.kind == "start" and job.move and step.state.held_arrival() is not None:
         # A volume has lost the guest that arrived, so the guest boots.
-        again = (*arrivals.give_up(step, message), *jobs.start_actions(step.plan.startable))
-        step.set_job(steps=again, last=event, move="", peer="")
+        boot = (*arrivals.give_up(step, message), *jobs.start_actions(step.plan.startable))
+        step.set_job(steps=boot, last=event, move="", peer="")
         jobs.run_action(step)
     elif job.kind == "receive":
         arrivals.discard(step, message, event)
