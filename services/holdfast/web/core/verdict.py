@@ -101,7 +101,8 @@ def _outage(
     # With a record that says active, only the lack of a report speaks against the group.
     silent = {node.node for node in status.nodes if node.state in ("suspected", "unseen")}
     unsure = all(
-        one.phase == "active" and (one.owner in silent or not one.reported) for one in down
+        (one.phase == "active" or one.migration) and (one.owner in silent or not one.reported)
+        for one in down
     )
     why = why_unserved(first, status)
     return Verdict(

@@ -24,6 +24,7 @@ ACTION_TYPES = frozenset(
         "group_started",
         "group_verified",
         "group_stopped",
+        "migration_step",
         "recovery_started",
         "recovery_succeeded",
         "recovery_exhausted",
