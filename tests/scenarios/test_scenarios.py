@@ -7,8 +7,12 @@ import pytest
 from holdfast.rules import Rule
 from tests.scenarios.scenario import FOLDER, ScenarioError, names
 from tests.scenarios.timeline import run
+from tests.support.rest import resting
+
+__all__ = ["resting"]
 
 
+@pytest.mark.usefixtures("resting")
 @pytest.mark.parametrize("name", sorted({*names(), *map(str, Rule)}))
 def test_the_scenario_shows_its_rule_and_gives_the_expected_timeline(name: str) -> None:
     """A folder is named `<rule>`, or `<rule>-<variant>`."""

@@ -14,7 +14,7 @@ from holdfast.bus.store import OwnershipStore
 from holdfast.events import Health, Layer
 from holdfast.events.fields import service_entity
 from holdfast.events.health import HealthSignal
-from holdfast.failover_decider.core.decide import is_routine
+from holdfast.failover_decider.core.decide import is_deferred, is_routine
 from holdfast.failover_decider.core.messages import (
     Configured,
     FenceDone,
@@ -84,6 +84,8 @@ class Decider:
         """The newest of each group, also of those that the cluster file does not have."""
         self._record_again_at = 0.0
         self._routine = pace.Routine()
+        self._spacing = pace.Spacing()
+        self._tick_follows = False
         self._fences = FenceRuns(runtime.cluster, lambda: self._state, self.feed)
         self._store = OwnershipStore(runtime.bus)
         self._publisher = StatusPublisher(runtime, lambda: self._state)
@@ -222,20 +224,31 @@ class Decider:
 
     def feed(self, happened: Input) -> None:
         """One step of the core, and the start of whatever follows from it."""
-        led, happened = self._state.leading, self._routine.marked(happened)
-        self._state, effects = self._recorder.decide(self._state, happened, clock.monotonic())
+        led, now = self._state.leading, clock.monotonic()
+        happened = self._spacing.marked(self._routine.marked(happened), now)
+        self._state, effects = self._recorder.decide(self._state, happened, now)
         try:
             for effect in effects:
                 self._effects.start(effect)
         except SpoolError as error:
             self._cannot_record(error)
-        if effects or not is_routine(happened):
+        if is_deferred(happened):
+            if not self._tick_follows:
+                self._tick_follows = True
+                self._rt.spawn(self._tick_for_deferred(), "tick")
+        elif effects or not is_routine(happened):
             self._publisher.collect(clock.monotonic())
+            self._spacing.ran(self._state, clock.monotonic())
         if isinstance(happened, FenceDone) or (self._state.leading and not led):
             self._rt.spawn(self._tick_now(), "tick")
 
     async def _tick_now(self) -> None:
         """Standing for leader after a proof, and revoking as the new leader, take a tick each."""
+        self.feed(Tick())
+
+    async def _tick_for_deferred(self) -> None:
+        await asyncio.sleep(self._spacing.until - clock.monotonic())
+        self._tick_follows = False
         self.feed(Tick())
 
     def _signal_duplicate_voter(self, problem: str) -> None:

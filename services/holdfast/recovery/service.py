@@ -124,6 +124,7 @@ class Recovery:
         journal = Journal(rt.state)
         self._ancestry = AncestryTracker(self._dead_man, journal.logs)
         self._starting = 0
+        self._reviews = False
         self._pulses: dict[str, MonitorPulse] = {}
         """The last one of each observing service of this node."""
         self._booting = Booting()
@@ -331,13 +332,19 @@ class Recovery:
         self._reporter.changed.set()
 
     def _group_changed(self) -> None:
-        # Not before its step is over.
-        asyncio.get_running_loop().call_soon(self._groups.renew)
+        if not self._reviews:
+            self._reviews = True
+            asyncio.get_running_loop().call_soon(self._review_groups)
         if not self._owns():
             self._watchdog.idle()
         self._leaving.group_changed()
-        self._reporter.group_changed()
         self._roles.changed()
+
+    def _review_groups(self) -> None:
+        """After the step that changed a group, and once for all that changed together."""
+        self._reviews = False
+        self._groups.renew()
+        self._reporter.group_changed()
         self._rehearsals.changed()
 
     def _lease_polled(self, valid_until: float) -> None:

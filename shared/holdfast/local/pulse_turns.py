@@ -34,9 +34,12 @@ class PulseTurns:
         shared = self._possible and now - self._other_heard < 2 * self._every
         return 2 * self._every if shared else self._every
 
-    async def wait(self, changed: asyncio.Event) -> None:
-        """After a pulse, wait for the next turn, or until `changed` is set."""
-        sent = clock.monotonic()
+    async def wait(self, changed: asyncio.Event, busy: int = 1) -> None:
+        """After a pulse, wait for the next turn, or until `changed` is set.
+
+        The gap grows with the number of `busy` groups, since each pulse reports them all.
+        """
+        sent, gap = clock.monotonic(), min(MIN_GAP * max(1, busy), self._every / 2)
         await ticks.wait(changed, self.period(sent), self._offset)
-        if (early := sent + MIN_GAP - clock.monotonic()) > 0:
+        if (early := sent + gap - clock.monotonic()) > 0:
             await asyncio.sleep(early)

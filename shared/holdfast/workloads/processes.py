@@ -7,11 +7,13 @@ process group, and by the token and the name in their environment, whatever is l
 
 import asyncio
 import contextlib
+import functools
 import itertools
 import os
 import signal
+import threading
 from collections import defaultdict
-from collections.abc import Iterable
+from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from holdfast import clock
@@ -23,6 +25,7 @@ __all__ = ["Process", "Workload"]
 
 TOKEN_VARIABLE = "HOLDFAST_TOKEN"
 NAME_VARIABLE = "HOLDFAST_WORKLOAD"
+_MARK_PREFIXES = (f"{TOKEN_VARIABLE}=".encode(), f"{NAME_VARIABLE}=".encode())
 MAX_WAITED_AT_ONCE = 64
 EXIT_WITHIN = 3.0
 """Seconds for a process that has ended to get the processor for the rest of its exit."""
@@ -69,13 +72,42 @@ def alive(process: Process) -> bool:
 
 def members(workload: Workload) -> list[Process]:
     """Every live process of the workload, without its zombies."""
-    table = proctable.table()
+    return _members(workload, proctable.table(), _marks_of)
+
+
+class _Scans:
+    """Reads of the process table. Stops that come together share one, instead of one each."""
+
+    def __init__(self) -> None:
+        self._reading = threading.Lock()
+        self._last: tuple[float, Table, Callable[[int], set[bytes]]] | None = None
+
+    def members(self, workload: Workload, asked_at: float) -> list[Process]:
+        """From a read that began after `asked_at`. No lock covers environments: they may hang."""
+        with self._reading:
+            if self._last is None or self._last[0] <= asked_at:
+                self._last = clock.monotonic(), proctable.table(), functools.cache(_marks_of)
+            _, table, marks_of = self._last
+        return _members(workload, table, marks_of)
+
+
+_scans = _Scans()
+
+
+async def members_in_thread(workload: Workload) -> list[Process]:
+    """As `members`, without blocking the event loop."""
+    return await asyncio.to_thread(_scans.members, workload, clock.monotonic())
+
+
+def _members(
+    workload: Workload, table: Table, marks_of: Callable[[int], set[bytes]]
+) -> list[Process]:
     found = {process.pid: process for process in related(workload, table)}
     if marks := _marks(workload):
         bearers = [
             stat.process
             for pid, stat in table.items()
-            if pid not in found and not marks.isdisjoint(proctable.environment(pid))
+            if pid not in found and not marks.isdisjoint(marks_of(pid))
         ]
         found.update((process.pid, process) for process in _with_descendants(bearers, table))
     return list(found.values())
@@ -224,3 +256,7 @@ async def wait_ended(processes: Iterable[Process], timeout: float) -> None:
 def _marks(workload: Workload) -> set[bytes]:
     carried = {TOKEN_VARIABLE: workload.token, NAME_VARIABLE: workload.name}
     return {f"{variable}={value}".encode() for variable, value in carried.items() if value}
+
+
+def _marks_of(pid: int) -> set[bytes]:
+    return {one for one in proctable.environment(pid) if one.startswith(_MARK_PREFIXES)}

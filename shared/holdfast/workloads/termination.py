@@ -1,6 +1,5 @@
 """Ending a workload in order: the program is asked, then what it leaves; who stays is killed."""
 
-import asyncio
 import signal
 
 from holdfast import clock
@@ -25,7 +24,7 @@ async def terminate(workload: Workload, timeout: float) -> tuple[bool, bool]:
     they have `timeout` seconds.
     """
     deadline = clock.monotonic() + timeout
-    present = await asyncio.to_thread(processes.members, workload)
+    present = await processes.members_in_thread(workload)
     found = bool(present)
     while present and clock.monotonic() < deadline:
         asked = _next(workload.leader, present)
@@ -34,7 +33,7 @@ async def terminate(workload: Workload, timeout: float) -> tuple[bool, bool]:
         while asked and (left := deadline - clock.monotonic()) > 0:
             await processes.wait_ended(asked, left)
             asked = {process for process in asked if processes.alive(process)}
-        present = await asyncio.to_thread(processes.members, workload)
+        present = await processes.members_in_thread(workload)
     if not present:
         await processes.wait_unpopulated(workload)
         return found, False

@@ -12,6 +12,7 @@ from holdfast.failover_decider.core.messages import (
     Effect,
     Emit,
     FenceDone,
+    Frequent,
     Input,
     LeaderSeen,
     MoveStreamLeaders,
@@ -127,6 +128,10 @@ class DeciderService(Service):
         if self.world.seed in ROUTINE_SEEDS:
             happened = self._routine.marked(happened)
             self.world.seen["routine heartbeat"] += decide.is_routine(happened)
+            frequent = self.world.seed % 2 and isinstance(happened, Frequent)
+            if frequent and self.world.chance.random() < 0.5:
+                happened = msgspec.structs.replace(happened, deferred=True)
+                self.world.seen["deferred input"] += 1
         self.state, effects = decide.decide(before, happened, self.clock(), self.world.mint)
         self.world.invariants.on_decided(self, happened, effects)
         for effect in effects:

@@ -2,12 +2,13 @@
 
 import pytest
 
-from holdfast.failover_decider.core.decide import decide
-from holdfast.failover_decider.core.messages import PulseHeard, Tick, Write
+from holdfast.failover_decider.core.decide import decide, is_deferred
+from holdfast.failover_decider.core.messages import PulseHeard, Tick, Write, WriteDone
 from holdfast.failover_decider.core.moves.orders import ORDER_AGAIN
 from holdfast.failover_decider.inputs import codec
 from holdfast.failover_decider.shell import pace
 from holdfast.failover_decider.shell.effects import ORDER_TIMEOUT
+from holdfast.ownership import Phase
 from holdfast.recovery.shell.groups.actor import HOLD_REPLY
 from holdfast.structs import replace
 from holdfast.wire import GroupReport, RecoveryPulse
@@ -80,6 +81,23 @@ def test_after_a_routine_pulse_the_rules_wait_for_the_next_tick() -> None:
     state, effects = decide(state, replace(heard, routine=True), world.now, world.mint)
     assert effects == []
     assert any(isinstance(one, Write) for one in decide(state, Tick(), world.now, world.mint)[1])
+
+
+def test_inputs_are_deferred_only_just_after_the_rules_ran_for_several_moves() -> None:
+    world, spacing = settled(), pace.Spacing()
+    state = next(one for one in world.deciders.values() if one and one.leading)
+    view = state.groups["g0"]
+    moving = replace(view, record=replace(view.record, phase=Phase.STOPPING))
+    done = WriteDone(view.record, "written", view.revision)
+
+    def deferred(moves, after, happened=done):
+        spacing.ran(replace(state, groups=dict.fromkeys(map(str, range(moves)), moving)), 5.0)
+        return is_deferred(codec.decode_input(*codec.encode_input(spacing.marked(happened, after))))
+
+    assert deferred(64, 5.05)
+    assert not deferred(64, 5.0 + pace.TICK)
+    assert not deferred(64, 5.0, Tick())
+    assert not deferred(1, 5.0)
 
 
 def test_the_journal_keeps_the_mark_and_has_none_for_other_pulses() -> None:

@@ -56,6 +56,11 @@ async def test_what_is_there_can_run(tmp_path: Path) -> None:
     assert await unable(one=commanded(probe), two=ProcessResource(command=["sleep", "1"])) == ""
 
 
+async def test_an_installed_program_is_found_without_a_child_process(monkeypatch) -> None:
+    monkeypatch.setattr(ability, "run", None)
+    assert await unable(one=ProcessResource(command=["/bin/sleep", "1"])) == ""
+
+
 async def test_a_missing_check_keeps_no_group_down() -> None:
     config = ProcessResource(command=["true"], checks=[CommandCheck(command=["no-such-check"])])
     assert await unable(one=config) == ""

@@ -222,3 +222,22 @@ async def test_an_end_is_awaited_until_the_group_counts_as_empty(group, wait, mo
 def test_two_owners_share_no_group(tmp_path: Path) -> None:
     one, two = (cgroup.of(str(tmp_path / name), "web:server") for name in ("one", "two"))
     assert one.path != two.path
+
+
+async def test_stops_share_a_scan_but_none_that_began_before_them(monkeypatch) -> None:
+    scans, table = [], proctable.table
+    monkeypatch.setattr(proctable, "table", lambda: scans.append(1) or table())
+    marked = Workload(None, ids.uuid7())
+    assert await processes.members_in_thread(marked) == []
+    environment = {processes.TOKEN_VARIABLE: marked.token}
+    child = await asyncio.create_subprocess_exec("/bin/sleep", "7654", env=environment)
+    try:
+        await until(lambda: proctable.environment(child.pid) != [b""])
+        with processes._scans._reading:  # a scan is under way, and all ask meanwhile
+            asked = [asyncio.create_task(processes.members_in_thread(marked)) for _ in range(4)]
+            await asyncio.sleep(0)
+        assert await asyncio.gather(*asked) == [[processes.identify(child.pid)]] * 4
+        assert len(scans) == 2
+    finally:
+        child.kill()
+        await child.wait()

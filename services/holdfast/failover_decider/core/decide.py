@@ -18,6 +18,7 @@ from holdfast.failover_decider.core.messages import (
     Effect,
     FenceAsked,
     FenceDone,
+    Frequent,
     GroupAsked,
     Heartbeat,
     Input,
@@ -58,6 +59,7 @@ from holdfast.failover_decider.core.nodes import (
     watchdog,
 )
 from holdfast.failover_decider.core.requests import configuration, fence, groups, marks, scheduled
+from holdfast.failover_decider.core.rules.rest import at_rest
 from holdfast.failover_decider.core.state import State
 from holdfast.failover_decider.core.step import Step
 from holdfast.ids import Mint
@@ -70,13 +72,19 @@ def decide(state: State, happened: Input, now: float, mint: Mint) -> tuple[State
     _take_in(step, happened)
     if step.state.leading and (step.effects or not is_routine(happened)):
         scheduled.remove_begun(step)
-        _advance_groups(step)
+        if not is_deferred(happened):
+            _advance_groups(step)
     return step.state, step.effects
 
 
 def is_routine(happened: Input) -> bool:
     """Whether the rules can wait. Else their cost would grow with nodes times groups."""
     return isinstance(happened, Heartbeat) and happened.routine
+
+
+def is_deferred(happened: Input) -> bool:
+    """Whether the rules wait in any case. Else their cost would grow with the moves squared."""
+    return isinstance(happened, Frequent) and bool(happened.deferred)
 
 
 def _advance_groups(step: Step) -> None:
@@ -88,7 +96,8 @@ def _advance_groups(step: Step) -> None:
     for _ in range(len(step.state.groups) + 1):
         before = step.state
         for group in before.groups:
-            phases.advance(step, group)
+            if not at_rest(step.state, step.state.groups[group]):
+                phases.advance(step, group)
         if step.state is before:
             return
 

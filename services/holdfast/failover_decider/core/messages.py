@@ -37,7 +37,14 @@ class Tick(msgspec.Struct, frozen=True):
     """Time has passed."""
 
 
-class Heartbeat(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
+class Frequent(msgspec.Struct, frozen=True, kw_only=True):
+    """An input that comes more often the more groups move at once."""
+
+    deferred: bool | msgspec.UnsetType = msgspec.UNSET
+    """A tick follows shortly, and the groups wait for that."""
+
+
+class Heartbeat(Frequent, frozen=True, kw_only=True, omit_defaults=True):
     """An input that comes several times a second."""
 
     routine: bool = False
@@ -64,7 +71,7 @@ class VoteReceived(Heartbeat, frozen=True):
     vote: Vote
 
 
-class RecordSeen(msgspec.Struct, frozen=True):
+class RecordSeen(Frequent, frozen=True):
     """The ownership bucket shows a record; also how a compare-and-set of ours is confirmed."""
 
     record: OwnershipRecord
@@ -89,7 +96,7 @@ class BucketsChecked(msgspec.Struct, frozen=True):
     problem: str = ""
 
 
-class WriteDone(msgspec.Struct, frozen=True):
+class WriteDone(Frequent, frozen=True):
     """A compare-and-set ended. `unknown`: it may or may not have happened; the watch will tell."""
 
     record: OwnershipRecord
@@ -157,14 +164,14 @@ class DevicesDistrusted(msgspec.Struct, frozen=True):
     devices: tuple[str, ...]
 
 
-class OrderAnswered(msgspec.Struct, frozen=True):
+class OrderAnswered(Frequent, frozen=True):
     """Recovery answered an order."""
 
     order: Order
     reply: OrderReply
 
 
-class PreflightDone(msgspec.Struct, frozen=True):
+class PreflightDone(Frequent, frozen=True):
     """Recovery was asked whether it could run a group, or stop it; None: it did not answer."""
 
     group: str
@@ -185,7 +192,7 @@ class Recording(msgspec.Struct, frozen=True):
     possible: bool
 
 
-class GroupAsked(msgspec.Struct, frozen=True):
+class GroupAsked(Frequent, frozen=True):
     """An operator wants something of a group; ends in one Answer with the same number."""
 
     number: int

@@ -1,6 +1,8 @@
-"""How often the decider's core is given a tick: seldom while the cluster is at rest."""
+"""When the decider's core gets a tick, and which inputs leave the groups' rules to the next one."""
 
-from holdfast.failover_decider.core.messages import Heartbeat, Input, PulseHeard
+from holdfast.failover_decider.core.decide import is_routine
+from holdfast.failover_decider.core.messages import Frequent, Heartbeat, Input, PulseHeard
+from holdfast.failover_decider.core.placement.constraints import UNDER_WAY
 from holdfast.failover_decider.core.state import State
 from holdfast.local import ticks
 from holdfast.ownership import Phase
@@ -12,6 +14,8 @@ CALM_TICK = 0.25
 OVERDUE = 1.5
 """Pulse intervals after which a node has missed a pulse."""
 MAX_SPEAKERS = 256
+PER_MOVE = 0.001
+"""Seconds between two runs of the rules, for each move beyond the first."""
 _AT_REST = (Phase.ACTIVE, Phase.STOPPED)
 
 
@@ -57,3 +61,23 @@ class Routine:
             self._said.clear()
         self._said[speaker] = pulse
         return False
+
+
+class Spacing:
+    """Spaces the runs of the rules while many groups move, so that one run serves many inputs."""
+
+    def __init__(self) -> None:
+        self.until = 0.0
+        """When a tick must follow the inputs that are deferred now."""
+
+    def marked(self, happened: Input, now: float) -> Input:
+        """The input for the core: deferred, if the rules have just run."""
+        if now < self.until and isinstance(happened, Frequent) and not is_routine(happened):
+            return replace(happened, deferred=True)
+        return happened
+
+    def ran(self, state: State, now: float) -> None:
+        """The rules have run. A single move never waits."""
+        groups = state.groups.values() if state.leading else ()
+        moves = sum(one.record.phase in UNDER_WAY for one in groups)
+        self.until = now + min(TICK, PER_MOVE * (moves - 1))

@@ -1,6 +1,6 @@
 """Summarises each group, node and volume in the terms of the public events, and finds changes."""
 
-from collections.abc import Iterator
+from collections.abc import Container, Iterator
 from typing import Literal
 
 import msgspec
@@ -13,6 +13,7 @@ from holdfast.failover_decider.core import cures
 from holdfast.failover_decider.core.nodes.silence import leaves
 from holdfast.failover_decider.core.placement.placement import alive
 from holdfast.failover_decider.core.rules import causes, maintenance
+from holdfast.failover_decider.core.rules.rest import at_rest
 from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, State
 from holdfast.failover_decider.status.reply import life
 from holdfast.ownership import Intent, Phase
@@ -107,10 +108,10 @@ def same(one: Summary, other: Summary | None) -> bool:
     return other is not None and replace(one, after=None) == replace(other, after=None)
 
 
-def summaries(state: State, now: float) -> Iterator[Summary]:
-    """Everything of which something is known."""
+def summaries(state: State, now: float, without: Container[str] = ()) -> Iterator[Summary]:
+    """Everything of which something is known, but for the groups in `without`."""
     for group in state.groups.values():
-        if (one := _group(state, group, now)) is not None:
+        if group.group not in without and (one := _group(state, group, now)) is not None:
             one = _with_cure(state, group, one, now)
             yield replace(one, cause=causes.of_outage(state, group)) if one.unwanted else one
     young = now - state.started < state.timing.ttl
@@ -289,7 +290,8 @@ class ChangeTracker:
 
     def changes(self, state: State, now: float) -> Iterator[Summary]:
         """What is otherwise than when it was last looked at."""
-        for one in summaries(state, now):
+        unchanged = {name for name, view in state.groups.items() if self._still(state, view, now)}
+        for one in summaries(state, now, unchanged):
             if isinstance(one, GroupSummary):
                 one = self._steady(one, now)
             elif isinstance(one, VolumeSummary):
@@ -301,6 +303,17 @@ class ChangeTracker:
     def forget(self, entity: str) -> None:
         """It is a change the next time, whatever it is then."""
         self._last.pop(entity, None)
+
+    def _still(self, state: State, view: GroupView, now: float) -> bool:
+        """Whether the group serves as it was last seen to."""
+        last, since = self._last.get(group_entity(view.group)), self._serves_since.get(view.group)
+        return (
+            since is not None
+            and isinstance(last, GroupSummary)
+            and (last.epoch, last.reason, last.steady)
+            == (view.record.epoch, "", now - since >= STEADY)
+            and at_rest(state, view)
+        )
 
     def _blocked(self, one: VolumeSummary, now: float) -> VolumeSummary:
         if one.state != "frozen":

@@ -193,7 +193,8 @@ class Reporter:
             self._watchdog_signals.see(self._watchdog.report())
             self._readiness_signals.see({n: one.readiness for n, one in self.actors.items()})
             await self._rt.paths.beat(self._pulse(), within=self._rt.timing.pulse_every)
-            await self.turns.wait(self.changed)
+            busy = sum(one.state.work is not None for one in self.actors.values())
+            await self.turns.wait(self.changed, busy)
 
     async def run_watch(self) -> None:
         """Tell the monitor what runs until cancelled: every WATCH_EVERY, at once on a change."""

@@ -85,12 +85,8 @@ def free(state: State, group: str, node: str) -> float | None:
 
 def apart(state: State, group: str) -> list[str]:
     """The groups that must not share a node with this one, whichever of the two says so."""
-    groups = state.cluster.groups
-    return [
-        other
-        for other, policy in groups.items()
-        if other in groups[group].apart_from or group in policy.apart_from
-    ]
+    groups, own = state.cluster.groups, state.cluster.groups[group].apart_from
+    return [other for other, policy in groups.items() if other in own or group in policy.apart_from]
 
 
 def missing(state: State, group: str) -> list[str]:

@@ -7,6 +7,9 @@ takes too long gives no result.
 """
 
 import asyncio
+import contextlib
+import os
+import shutil
 from collections.abc import Iterator
 
 from holdfast.checks import probe
@@ -28,6 +31,7 @@ _PROBE_WITHIN = 60.0
 _INSTALLED = ("/bin/", "/sbin/", "/usr/", "/lib/")
 """What lies here is on no volume of a group."""
 LOOK_WITHIN = 5.0
+_INSTALLED_WITHIN = 0.5
 _FIND_PROGRAMS = """cd "$1" 2>/dev/null; shift
 for program; do
     case $program in
@@ -94,9 +98,22 @@ async def _not_found(programs: list[str], config: Resource) -> str:
         environment |= {k: v for k, v in config.environment.items() if k == "PATH"}
     if isinstance(config, ProcessResource):
         folder = config.directory or folder
+    with contextlib.suppress(TimeoutError):
+        async with asyncio.timeout(_INSTALLED_WITHIN):
+            if await asyncio.to_thread(_all_installed, programs, environment["PATH"]):
+                return ""
     look = ["/bin/sh", "-c", _FIND_PROGRAMS, "look", folder, *programs]
     ended = await run(look, LOOK_WITHIN, environment)
     return ended.last_line if ended.code == 9 else ""
+
+
+def _all_installed(programs: list[str], path: str) -> bool:
+    """Whether the system's own folders have them all. That is usual, and saves a fork per group."""
+    folders = os.pathsep.join(one for one in path.split(":") if f"{one}/".startswith(_INSTALLED))
+    return all(
+        ("/" not in one or one.startswith(_INSTALLED)) and shutil.which(one, path=folders)
+        for one in programs
+    )
 
 
 def _first(plan: GroupPlan, name: str) -> bool:
