@@ -38,6 +38,7 @@ nav:
       - docs/uninstall.md
   - Protect:
       - A running service: docs/protect.md
+      - A running virtual machine: docs/protect-guest.md
       - docs/applications.md
       - Stop protecting it: docs/unprotect.md
       - Timers and cron jobs: docs/jobs.md

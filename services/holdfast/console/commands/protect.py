@@ -12,29 +12,34 @@ from cyclopts import Parameter
 from holdfast.client.arguments import Reason, Timeout
 from holdfast.client.connection import DEFAULT_CLUSTER, Which
 from holdfast.client.terminal import Console
-from holdfast.config.model import Group
 from holdfast.console.commands.config_apply import confirmed
 from holdfast.console.config import verified
 from holdfast.console.protect import data_plan, preflight, rehearsal
 from holdfast.console.protect.data_move import LONGEST_MOVE, DataMove
 from holdfast.console.protect.data_plan import MoveOptions
 from holdfast.console.protect.draft import Found, as_name
+from holdfast.console.protect.guest import proposal as guests
+from holdfast.console.protect.guest.disks import Side
+from holdfast.console.protect.guest.finding import find_guest
+from holdfast.console.protect.guest.plan import Plan
+from holdfast.console.protect.guest.steps import GuestMove
+from holdfast.console.protect.guest.switching import Switch
 from holdfast.console.protect.plan_text import show
 from holdfast.console.protect.proposal import GroupOptions, propose, survey
 from holdfast.console.protect.takeover import Takeover
 from holdfast.errors import HoldfastError
 from holdfast.kinds.address.section import AddressResource
-from holdfast.kinds.adoptable import unmanaged
 from holdfast.kinds.base import ActionFailed, Unable
-from holdfast.kinds.folders.task import KEPT
+from holdfast.kinds.folders.task import KEPT, printable
+from holdfast.kinds.vm.section import VmResource
 from holdfast.local.paths import COPIES
 from holdfast.parsing.sizes import EXAMPLES, in_bytes
 
-Sort = Literal["unit", "container", "compose"]
+Sort = Literal["unit", "container", "compose", "guest"]
 
 
 async def find(name: str, sort: Sort | None, engine: str | None) -> Found:
-    """The one unit, container or Compose project of that name. Raises HoldfastError."""
+    """The one unit, container, Compose project or guest of that name. Raises HoldfastError."""
     try:
         from holdfast.console.protect.containers import find_container, find_project
         from holdfast.console.protect.units import find_unit
@@ -45,6 +50,7 @@ async def find(name: str, sort: Sort | None, engine: str | None) -> Found:
         "unit": lambda: find_unit(name, engine),
         "container": lambda: find_container(name, engine),
         "compose": lambda: find_project(name, engine),
+        "guest": lambda: find_guest(name),
     }
     sort = sort or ("unit" if name.endswith(".service") else None)
     found, unknown = list[Found](), set[str]()
@@ -56,15 +62,17 @@ async def find(name: str, sort: Sort | None, engine: str | None) -> Found:
             pass  # no engine is installed
         except ActionFailed as error:
             unknown.add(str(error))
+    found = [one for one in found if one.running] or found  # a guest may be shut off
     if len(found) > 1:
         problem = f"it could mean {' or '.join(one.title for one in found)}"
-        raise HoldfastError(problem, place=name, cure="add --kind unit, container or compose")
+        cure = "add --kind unit, container, compose or guest"
+        raise HoldfastError(problem, place=name, cure=cure)
     if not found:
         raise HoldfastError(
             "; ".join(["nothing of that name is found running on this host", *sorted(unknown)]),
             place=name,
             cure="run this as root on the node where it runs, with the name that `systemctl`, "
-            "`docker ps` or `docker compose ls` shows",
+            "`docker ps`, `docker compose ls` or `virsh list` shows",
         )
     return found[0]
 
@@ -73,6 +81,8 @@ async def find_whole(service: str, which: "Selection") -> Found:
     """The service with its further units, and all that it writes. Raises HoldfastError."""
     engine = str(Path.cwd() / which.engine) if which.engine else None
     found = await find(service, which.kind, engine)
+    if isinstance(found.service, VmResource):
+        return found
     if found.title.endswith(".timer"):
         cure = "name the service that it belongs to, and give the timer with --with"
         raise HoldfastError("it is not a service", place=found.title, cure=cure)
@@ -117,7 +127,7 @@ class Moving:
     """The options for the data of the service."""
 
     move_data: bool = False
-    """Move its local data onto a new replicated volume. It is stopped once, for the last pass."""
+    """Move its local data onto replicated volumes. A service is stopped once; a guest is not."""
     data: Annotated[tuple[Path, ...], Parameter(negative=())] = ()
     """With --move-data: a data folder that is not found by itself. May be given several times."""
     size: str | None = None
@@ -128,6 +138,8 @@ class Moving:
     """The file system of the volume."""
     max_downtime: Timeout = 600.0
     """Give the last pass up after this time, and start the service on its original data."""
+    newer: Side | None = None
+    """Only if the command asks, after a loss of power: the side that has a guest's last writes."""
 
     def checked(self) -> MoveOptions | None:
         """None without --move-data. Raises HoldfastError."""
@@ -170,17 +182,18 @@ async def protect(
     timeout: Timeout = 30.0,
     which: Which = DEFAULT_CLUSTER,
 ) -> int:
-    """Take over a service that runs on this host, and move its data onto a volume if you ask.
+    """Take over a service or guest that runs on this host, and move its data if you ask.
 
     It finds the service's ports and data, checks the other nodes, and asks you to confirm the new
-    group. Only --move-data restarts the service. If the command is interrupted, run it again.
+    group. Only --move-data restarts a service, and nothing restarts a guest. If the command is
+    interrupted, run it again. For a protected guest, it copies the definition to the other nodes.
     At the end each standby rehearses the group; a failure is only a warning.
     Exit code 0: it is protected; 1: refused; 2: an error.
 
     Parameters
     ----------
     service
-        A systemd service, a container, or a Compose project by its name, folder or file.
+        A systemd service, a container, a Compose project by name, folder or file, or a domain.
     address
         A free address that moves with it, such as 10.0.0.10/24.
     group
@@ -203,11 +216,30 @@ async def protect(
     console = Console(highlight=False, markup=False, soft_wrap=True)
     where = which.find()
     found = await find_whole(service, selection)
+    _check_options(found, address, selection, moving)
+
+    async def declined(problems: list[str]) -> int | None:
+        if problems or dry_run:
+            console.print("nothing is changed")
+            return 1 if problems else 0
+        return None if yes or await asyncio.to_thread(confirmed, console, "Protect it?") else 1
+
     bus = await where.connect()
     try:
         now = await verified.fetch(bus, where)
+        if isinstance(found.service, VmResource):
+            switch = Switch(found.name, moving.newer)
+            planned = await guests.propose(bus, now, found, options, switch)
+            guests.show(console, planned)
+            if (code := await declined(planned.problems)) is not None:
+                return code
+            draft, base = planned.plan.draft, planned.base
+            takeover = Takeover(bus, where, console, draft=draft, base=base, now=now, reason=reason)
+            await _take_guest(takeover, planned.plan, switch, timeout)
+            return 0
         cluster = now.cluster()
-        if (has := preflight.group_with(cluster, found.service)) and _whole(cluster.groups[has]):
+        has = preflight.group_with(cluster, found.service)
+        if has and preflight.whole(cluster.groups[has]):
             console.print(f"{found.title} is in the group {has} already: nothing is changed")
             if options.move and not data_plan.begun_data(cluster, has):
                 console.print(f"to move its data, run `holdfast unprotect {has}` first")
@@ -215,11 +247,8 @@ async def protect(
             return 0
         proposed = await propose(bus, now, found, options)
         show(console, proposed)
-        if proposed.problems or dry_run:
-            console.print("nothing is changed")
-            return 1 if proposed.problems else 0
-        if not yes and not await asyncio.to_thread(confirmed, console, "Protect it?"):
-            return 1
+        if (code := await declined(proposed.problems)) is not None:
+            return code
         draft, base = proposed.draft, proposed.base
         takeover = Takeover(bus, where, console, draft=draft, base=base, now=now, reason=reason)
         if draft.data and proposed.volume:
@@ -227,7 +256,8 @@ async def protect(
             await DataMove(takeover, task, timeout=timeout, limit=moving.max_downtime).run(copy)
         else:
             await takeover.run(timeout)
-        await _conclude(takeover)
+        paths = draft.data.folders.paths if draft.data else []
+        await _conclude(takeover, [path + KEPT for path in paths])
     finally:
         await bus.close()
     return 0
@@ -256,13 +286,39 @@ def _options(
     )
 
 
-def _whole(group: Group) -> bool:
-    """Whether it is more than a step of a takeover."""
-    begun = len(group.nodes) == 1 and not group.redundant
-    return not begun and not any(map(unmanaged, group.resources.values()))
+def _check_options(found: Found, address: str | None, selection: Selection, moving: Moving) -> None:
+    """Raises HoldfastError for an option that does not apply to what was found."""
+    given: dict[str, object]
+    if not isinstance(found.service, VmResource):
+        given, what = {"--newer": moving.newer}, "guests"
+    else:
+        what = "units and containers"
+        given = {
+            "--address": address,
+            "--with": selection.units,
+            "--leave": selection.leave,
+            "--local-data": selection.local_data,
+            "--data": moving.data,
+            "--size": moving.size,
+            "--filesystem": moving.filesystem != STAYING.filesystem,
+            "--max-downtime": moving.max_downtime != STAYING.max_downtime,
+        }
+    for option in filter(given.get, given):
+        raise HoldfastError(f"it is only for {what}", place=option, cure="leave it out")
 
 
-async def _conclude(takeover: Takeover) -> None:
+async def _take_guest(takeover: Takeover, plan: Plan, switch: Switch, timeout: float) -> None:
+    move = GuestMove(takeover, plan, switch, timeout)
+    if plan.stage == "protected":
+        await move.redefine()
+        return
+    await move.run()
+    paths = [plan.guest.layers[target][0] for target in plan.destinations]
+    kept = [path if path.startswith("/dev/") else path + KEPT for path in paths]
+    await _conclude(takeover, kept)
+
+
+async def _conclude(takeover: Takeover, originals: list[str]) -> None:
     """Say only what the nodes confirm."""
     bus, console, draft = takeover.bus, takeover.console, takeover.draft
     home, *others = draft.nodes
@@ -273,8 +329,8 @@ async def _conclude(takeover: Takeover) -> None:
     for node in others:
         if answers[node].running:
             console.print(f"! it was started on {node} meanwhile; Holdfast stops it there")
-    for path in draft.data.folders.paths if draft.data else []:
-        console.print(f"the original is kept on {home} until you remove it: {path}{KEPT}")
+    for path in originals:
+        console.print(printable(f"the original is kept on {home} until you remove it: {path}"))
     if others and await rehearsal.rehearse(takeover):
         console.print(f"to see it move: holdfast switchover {draft.group}")
     console.print(f"to take it out of the cluster again: holdfast unprotect {draft.group}")

@@ -4,6 +4,8 @@ import asyncio
 import glob
 import os
 import sys
+from dataclasses import replace
+from pathlib import Path
 from typing import Annotated
 
 from cyclopts import Parameter
@@ -18,6 +20,9 @@ from holdfast.console.commands.config_apply import confirmed
 from holdfast.console.config import verified
 from holdfast.console.protect.changing import AGAIN, GroupChange
 from holdfast.console.protect.data_move import LONGEST_MOVE
+from holdfast.console.protect.guest.disks import Side
+from holdfast.console.protect.guest.switching import Switch
+from holdfast.console.unprotect import guest
 from holdfast.console.unprotect import plan as plans
 from holdfast.console.unprotect.plan import Local, Plan
 from holdfast.errors import HoldfastError
@@ -30,6 +35,8 @@ async def unprotect(
     /,
     *,
     max_downtime: Timeout = 600.0,
+    image_folder: Path = guest.IMAGES,
+    newer: Side | None = None,
     dry_run: bool = False,
     yes: Annotated[bool, Parameter(name=["--yes", "-y"])] = False,
     reason: Reason = "",
@@ -39,8 +46,9 @@ async def unprotect(
     """Return a group's service to this host, with its present data, and remove the group.
 
     It shows a plan, and asks you to confirm. Data on a volume is copied back while the service
-    runs, which is then stopped once. No data is deleted. If the command is interrupted, run it
-    again. Exit code 0: it is returned; 1: refused, or a node could not release it; 2: an error.
+    runs, which is then stopped once; a guest is not stopped. No data is deleted. If the command is
+    interrupted, run it again.
+    Exit code 0: it is returned; 1: refused, or a node could not release it; 2: an error.
 
     Parameters
     ----------
@@ -48,6 +56,10 @@ async def unprotect(
         A group that `holdfast protect` has made.
     max_downtime
         Give the last pass up after this time, and start the service on the volume again.
+    image_folder
+        The folder for the images of a guest whose disks are on volumes.
+    newer
+        Only if the command asks, after a loss of power: the side that has a guest's last writes.
     dry_run
         Show the plan, and change nothing.
     yes
@@ -68,7 +80,11 @@ async def unprotect(
     bus = await where.connect()
     try:
         now = await verified.fetch(bus, where)
-        plan = await _plan(bus, now, group, timeout)
+        plan, switch = await _plan(bus, now, group, timeout), None
+        if plan.parts.guest and not (plan.removed or list(plans.problems(plan))):
+            switch = Switch(plan.parts.guest.domain, newer)
+            images = await guest.inspect(switch, plan.parts.volumes, Path.cwd() / image_folder)
+            plan = replace(plan, local=Local(images=images))
         problems = list(plans.problems(plan))
         _show(console, plan, problems)
         if problems or dry_run:
@@ -79,7 +95,7 @@ async def unprotect(
         change = GroupChange(
             bus, where, console, group=group, now=now, command="unprotect", reason=reason
         )
-        left = await Steps(change, plan, timeout=timeout, limit=max_downtime).run()
+        left = await Steps(change, plan, timeout=timeout, limit=max_downtime, switch=switch).run()
     finally:
         await bus.close()
     _conclude(console, plan, left)

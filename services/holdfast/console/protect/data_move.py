@@ -11,6 +11,7 @@
 
 import asyncio
 
+from holdfast.bus.bus import Bus
 from holdfast.client.leader import POLL, status_where
 from holdfast.clock import monotonic
 from holdfast.console.progress import Progress, roughly
@@ -87,22 +88,26 @@ class DataMove:
         self._console.print(f"it runs on the volume; the restart took {self._mover.took:.1f} s")
 
     async def _in_sync(self) -> None:
-        """Wait for every node's copy, for as long as it makes progress."""
-        deadline, reached, lacking = monotonic() + self._timeout, 0, self._draft.nodes
-        with Progress("copying to the other nodes") as progress:
-            while monotonic() < deadline:
-                status = await status_where(self._takeover.bus, lambda _: True, self._timeout)
-                if status is not None:
-                    lacking, done, total = _out_of_sync(status, self._volume, self._draft.nodes)
-                    if not lacking:
-                        return
-                    if done != reached:
-                        deadline, reached = monotonic() + self._timeout, done
-                        progress.update(done, total)
-                await asyncio.sleep(POLL)
-        problem = f"the copy on {', '.join(lacking)} is not in sync"
-        cure = f"see `holdfast volume status`, then {AGAIN}"
-        raise HoldfastError(problem, place=f"volume {self._volume}", cure=cure)
+        await in_sync(self._takeover.bus, self._volume, self._draft.nodes, self._timeout)
+
+
+async def in_sync(bus: Bus, volume: str, nodes: list[str], timeout: float) -> None:
+    """Wait for every node's copy, for as long as it makes progress. Raises HoldfastError."""
+    deadline, reached, lacking = monotonic() + timeout, 0, nodes
+    with Progress("copying to the other nodes") as progress:
+        while monotonic() < deadline:
+            status = await status_where(bus, lambda _: True, timeout)
+            if status is not None:
+                lacking, done, total = _out_of_sync(status, volume, nodes)
+                if not lacking:
+                    return
+                if done != reached:
+                    deadline, reached = monotonic() + timeout, done
+                    progress.update(done, total)
+            await asyncio.sleep(POLL)
+    problem = f"the copy on {', '.join(lacking)} is not in sync"
+    cure = f"see `holdfast volume status`, then {AGAIN}"
+    raise HoldfastError(problem, place=f"volume {volume}", cure=cure)
 
 
 def _out_of_sync(status: StatusReply, volume: str, nodes: list[str]) -> tuple[list[str], int, int]:

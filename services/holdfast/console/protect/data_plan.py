@@ -14,11 +14,13 @@ from holdfast.config.volumes import ReplicatedVolume, VolumeMember, size_in_byte
 from holdfast.console.protect.draft import Data, Draft, Owners
 from holdfast.console.protect.preflight import Answers
 from holdfast.errors import HoldfastError
+from holdfast.events.fields import MAX_MEMBERS
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.folders.section import FoldersResource
 from holdfast.kinds.folders.task import Measured
 from holdfast.local.paths import COPIES
 from holdfast.parsing.sizes import spelled
+from holdfast.wire.surveys import Details
 
 MOUNTS = "/var/lib/holdfast-mounts"
 FIRST_PORT = 7801
@@ -106,18 +108,33 @@ def new_volume(
             return left
         cure = "give another name with --group"
         raise HoldfastError("it exists already", place=f"volume {name}", cure=cure)
-    members = [one for volume in copied(cluster).values() for one in volume.members.values()]
-    taken = {getattr(one, key, None) for one in members for key in ("port", "nbd_port")}
-    member = VolumeMember(path=path, port=next(n for n in count(FIRST_PORT) if n not in taken))
+    member = VolumeMember(path=path, port=next(free_ports(cluster)))
     least = needed(measured)
     roomy = least + max(min(least, 64 * GIB), least // 4)
     size = options.size or f"{-(-roomy // GIB)}GiB"
     return ReplicatedVolume(size=size, members=dict.fromkeys(draft.nodes, member))
 
 
+def free_ports(cluster: ClusterFile) -> Iterator[int]:
+    """For new volumes."""
+    members = [one for volume in copied(cluster).values() for one in volume.members.values()]
+    taken = {getattr(one, key, None) for one in members for key in ("port", "nbd_port")}
+    return (port for port in count(FIRST_PORT) if port not in taken)
+
+
+def check_members(nodes: list[str]) -> None:
+    """Raises HoldfastError unless a volume can have these nodes."""
+    if not 2 <= len(nodes) <= MAX_MEMBERS:
+        cure = f"name 2 to {MAX_MEMBERS} nodes with --nodes"
+        raise HoldfastError("each node gets a copy", place="--move-data", cure=cure)
+
+
 def volume_section(name: str, volume: ReplicatedVolume) -> str:
     """As TOML."""
-    members = {node: {"path": one.path, "port": one.port} for node, one in volume.members.items()}
+    members = {
+        node: {"path": one.path, "port": one.port} | ({"socket": one.socket} if one.socket else {})
+        for node, one in volume.members.items()
+    }
     keys = {"driver": "replicated", "size": volume.size, "members": members}
     return tomlkit.dumps({"volumes": {name: keys}})
 
@@ -136,20 +153,26 @@ def problems(
             continue
         if new and details.has_copy:
             yield f"{node}: {path} exists: remove it, or give another name with --group"
-        if not details.has_folder and not path.startswith(f"{COPIES}/"):
-            yield f"{node}: the folder of {path} does not exist: make it"
-        if new and details.free < size + SPARE:
-            yield (
-                f"{node}: {path} needs {spelled(size)} and {spelled(SPARE)} to spare, and "
-                f"{spelled(details.free)} are free beyond the disk's reserve: make room, or give "
-                "--volume-folder or --size"
-            )
+        if new:
+            yield from no_room(node, details, [path], size, "--volume-folder or --size")
         for source in draft.found.written:
             if source in home.mounts and source not in details.mounts:
                 yield (
                     f"{node}: its containers do not mount {source}: give each volume a name, and "
                     "the engines the same data folder"
                 )
+
+
+def no_room(node: str, details: Details, files: list[str], size: int, flags: str) -> Iterator[str]:
+    """Why a node cannot keep new copies of `size` bytes in all, in one folder."""
+    if not details.has_folder and not files[0].startswith(f"{COPIES}/"):
+        yield f"{node}: the folder of {files[0]} does not exist: make it"
+    if details.free < size + SPARE:
+        yield (
+            f"{node}: {' with '.join(files)} needs {spelled(size)} and {spelled(SPARE)} to spare, "
+            f"and {spelled(details.free)} are free beyond the disk's reserve: make room, or give "
+            f"{flags}"
+        )
 
 
 def warnings(draft: Draft, measured: Measured, answers: Answers) -> Iterator[str]:

@@ -22,6 +22,7 @@ from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.folders.section import FoldersResource
 from holdfast.kinds.section import TcpCheck
 from holdfast.kinds.systemd.section import SystemdResource
+from holdfast.kinds.vm.section import VmResource
 from holdfast.local.written import Nature
 from holdfast.parsing.text import decoded_loosely
 from holdfast.structs import replace
@@ -62,7 +63,7 @@ class Found:
 
     title: str
     name: str
-    service: SystemdResource | ContainerResource
+    service: SystemdResource | ContainerResource | VmResource
     running: list[str]
     listeners: list[Listener]
     written: list[str]
@@ -134,6 +135,13 @@ class Draft:
     data: Data | None = None
     local_data: bool | list[str] = False
     """As the key of that name."""
+    volumes: dict[str, str] = field(default_factory=dict)
+    """Of a guest, by resource."""
+
+    @property
+    def steps(self) -> int:
+        """How many the takeover has."""
+        return 5 if self.data else 4 if self.volumes else 3
 
     def section(self, *, alone: bool = False, managed: bool = True, **more: str) -> str:
         """As TOML. `alone`: as a step of the takeover, with only the node where it runs.
@@ -142,6 +150,7 @@ class Draft:
         """
         resources = {"address": _keys(self.address)} if self.address else {}
         resources |= self.data.resources(moving=alone) if self.data else {}
+        resources |= {key: {"kind": "volume", "volume": one} for key, one in self.volumes.items()}
         for member in self.found.members:
             keys = _keys(member.service)
             if self.check is not None and member is self.found:

@@ -6,8 +6,10 @@ from ipaddress import ip_address, ip_interface
 from pathlib import PurePosixPath
 
 from holdfast.config import ClusterFile
-from holdfast.console.protect.draft import ANY, Draft, Found, Listener
+from holdfast.config.model import Group
+from holdfast.console.protect.draft import ANY, Draft, Found, Listener, appended
 from holdfast.kinds.address.section import AddressResource
+from holdfast.kinds.adoptable import unmanaged
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.section import ResourceSection
 from holdfast.local.mounts import is_shared_storage, within
@@ -24,6 +26,22 @@ def group_with(cluster: ClusterFile, wanted: ResourceSection) -> str | None:
         if _identity(wanted) in map(_identity, group.resources.values()):
             return name
     return None
+
+
+def whole(group: Group) -> bool:
+    """Whether it is more than a step of a takeover."""
+    begun = len(group.nodes) == 1 and not group.redundant
+    return not begun and not any(map(unmanaged, group.resources.values()))
+
+
+def of_begun(draft: Draft, base: bytes, cluster: ClusterFile) -> Iterator[str]:
+    """Why the group in `cluster` is no step of this takeover. `base`: the file without it."""
+    steps = (draft.section(alone=True, managed=managed) for managed in (False, True))
+    if all(appended(base, step).cluster != cluster for step in steps):
+        yield (
+            f"the group {draft.group} has it already, with other keys: give the same options as "
+            "before, or use `holdfast config edit`"
+        )
 
 
 def _identity(section: ResourceSection) -> object:
@@ -118,7 +136,7 @@ def of_data(
         storage = {node: answers[node].storage.get(path, "") for node in draft.nodes}
         local = storage[draft.nodes[0]]
         lacking = [node for node, one in storage.items() if one != local]
-        if group := _mounting(cluster, path):
+        if group := mounting(cluster, path):
             yield (
                 f"{path} moves with the group {group}, so the service belongs there: add it to "
                 "that group with `holdfast config edit`"
@@ -135,7 +153,8 @@ def of_data(
             yield f"{path} is not on {local} on {', '.join(lacking)}: mount it there"
 
 
-def _mounting(cluster: ClusterFile, path: str) -> str | None:
+def mounting(cluster: ClusterFile, path: str) -> str | None:
+    """The group that mounts the file system of a path."""
     for name, group in cluster.groups.items():
         sections = [one.on_node(node) for one in group.resources.values() for node in group.nodes]
         points = [c.name for one in sections for c in one.claims() if c.type == "mountpoint"]

@@ -32,7 +32,6 @@ from holdfast.console.protect.draft import (
 )
 from holdfast.console.protect.processes import below
 from holdfast.errors import HoldfastError
-from holdfast.events.fields import MAX_MEMBERS
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.folders.task import Measured, Task
 from holdfast.local.mounts import is_shared_storage, within
@@ -77,7 +76,7 @@ async def propose(
     begun = preflight.group_with(cluster, found.service)
     group = begun or options.group or as_name(found.name)
     nodes = options.nodes or list(cluster.nodes)
-    _check_names(cluster, None if begun else group, nodes)
+    check_names(cluster, None if begun else group, nodes)
     answers = await survey(bus, found, options.address, nodes)
     home = preflight.home(found, answers)
     if home is None:
@@ -133,12 +132,8 @@ async def _problems(
         *preflight.of_data(draft, as_new(base).cluster, answers, local_data=options.local_data),
         *(f"{one.problem}: {one.cure}" for one in [*refused(new), *claimed]),
     ]
-    steps = (draft.section(alone=True, managed=managed) for managed in (False, True))
-    if resumed and all(appended(base, step).cluster != cluster for step in steps):
-        problems.append(
-            f"the group {draft.group} has it already, with other keys: give the same options as "
-            "before, or use `holdfast config edit`"
-        )
+    if resumed:
+        problems += preflight.of_begun(draft, base, cluster)
     return problems
 
 
@@ -163,9 +158,7 @@ async def _with_data(
 ) -> Proposed:
     """The proposal with the volume `name` for the service's local data. Raises HoldfastError."""
     draft, found, base = proposed.draft, proposed.draft.found, proposed.base
-    if not 2 <= len(draft.nodes) <= MAX_MEMBERS:
-        cure = f"name 2 to {MAX_MEMBERS} nodes with --nodes"
-        raise HoldfastError("each node gets a copy", place="--move-data", cure=cure)
+    data_plan.check_members(draft.nodes)
     local = [path for path in found.written if path not in _shared(proposed)]
     verb = "measure" if found.contained else "measure-linked"
     pids = (str(pid) for one in found.members for pid in one.pids)
@@ -220,7 +213,7 @@ async def _accounted(
     if following:
         aliases = await asyncio.to_thread(accounting.aliases, found, following, options.leave)
         aliases = dict(islice(aliases.items(), MOST))
-        answers = await _ask(bus, _data_proposal(proposed, following, aliases), draft.nodes)
+        answers = await ask(bus, _data_proposal(proposed, following, aliases), draft.nodes)
         problems += preflight.of_aliases(draft, answers, aliases)
         problems += preflight.of_accounts(draft, answers)
         if draft.data and proposed.measured and proposed.volume:
@@ -277,7 +270,7 @@ async def survey(
     bus: Bus, found: Found, address: AddressResource | None, nodes: list[str]
 ) -> preflight.Answers:
     """What each node says of the service. Raises Unreachable."""
-    return await _ask(bus, _proposal(found, address), nodes)
+    return await ask(bus, _proposal(found, address), nodes)
 
 
 def _proposal(found: Found, address: AddressResource | None) -> Proposal:
@@ -289,7 +282,8 @@ def _proposal(found: Found, address: AddressResource | None) -> Proposal:
     )
 
 
-async def _ask(bus: Bus, proposal: Proposal, nodes: list[str]) -> preflight.Answers:
+async def ask(bus: Bus, proposal: Proposal, nodes: list[str]) -> preflight.Answers:
+    """What each node says of a proposal. Raises Unreachable."""
     subject, request = subjects.admin("decider"), SurveyRequest(proposal=proposal, nodes=nodes)
     try:
         return (await bus.request(subject, request, SurveyReply, timeout=SURVEY_WITHIN)).nodes
@@ -298,7 +292,8 @@ async def _ask(bus: Bus, proposal: Proposal, nodes: list[str]) -> preflight.Answ
         raise Unreachable(error.problem, place=error.place, cure=cure) from error
 
 
-def _check_names(cluster: ClusterFile, new_group: str | None, nodes: list[str]) -> None:
+def check_names(cluster: ClusterFile, new_group: str | None, nodes: list[str]) -> None:
+    """Raises HoldfastError if the group exists, or a node does not."""
     if new_group in cluster.groups:
         cure = "give another name with --group"
         raise HoldfastError("it exists already", place=f"group {new_group}", cure=cure)

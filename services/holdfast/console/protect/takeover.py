@@ -43,6 +43,8 @@ class Takeover(GroupChange):
         )
         self.draft, self._base = draft, base
         self._begun = now.cluster().groups.get(draft.group)
+        self._undone = now.text if draft.volumes else base
+        """A guest's volumes are not used again, so they leave with its group."""
 
     async def run(self, timeout: float) -> None:
         """`timeout` is for each step. Raises HoldfastError."""
@@ -61,7 +63,7 @@ class Takeover(GroupChange):
         if self._begun is None or any(map(unmanaged, self._begun.resources.values())):
             try:
                 watched = self.draft.section(alone=True, managed=False)
-                await self._step(1, f"start the group around it on {self.draft.nodes[0]}", watched)
+                await self.step(1, f"start the group around it on {self.draft.nodes[0]}", watched)
                 await self.start(timeout)
             except (HoldfastError, asyncio.CancelledError):
                 await self._undo()
@@ -70,13 +72,13 @@ class Takeover(GroupChange):
     async def manage(self, number: int, timeout: float) -> None:
         """Let its node manage the service, as step `number`."""
         home = self.draft.nodes[0]
-        await self._step(number, f"manage it on {home}", self.draft.section(alone=True))
+        await self.step(number, f"manage it on {home}", self.draft.section(alone=True))
         if not await self.until(lambda one: _active(one) and not one.unmanaged, timeout):
             raise self.failed(f"{home} has not confirmed that it manages the service")
 
     async def spread(self, number: int) -> None:
         """Add the other nodes, as step `number`."""
-        await self._step(
+        await self.step(
             number, f"let it run on {', '.join(self.draft.nodes)}", self.draft.section()
         )
 
@@ -86,11 +88,12 @@ class Takeover(GroupChange):
 
     def announce(self, number: int, what: str) -> str:
         """Print the heading of a step, and return the step's name."""
-        name = f"step {number} of {5 if self.draft.data else 3}"
+        name = f"step {number} of {self.draft.steps}"
         self.console.print(f"{name}: {what}", style="bold")
         return name
 
-    async def _step(self, number: int, what: str, section: str) -> None:
+    async def step(self, number: int, what: str, section: str) -> None:
+        """Announce a step, and apply the configuration with this section for the group."""
         name = self.announce(number, what)
         await self.apply(appended(self._base, section), name)
 
@@ -111,7 +114,7 @@ class Takeover(GroupChange):
             if group not in (await self.in_use()).cluster().groups:
                 return
             await self.order("stop", stopped, UNDO_WITHIN)
-            await self.apply(as_new(self._base), "undone")
+            await self.apply(as_new(self._undone), "undone")
         except HoldfastError as error:
             self.console.print(f"{group} may still be in the cluster file: {error.problem}")
 

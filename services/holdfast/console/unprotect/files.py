@@ -4,6 +4,7 @@ The rest of the operator's file keeps its comments and order.
 """
 
 import copy
+from collections.abc import Sequence
 from dataclasses import dataclass
 from typing import Any
 
@@ -17,8 +18,8 @@ from holdfast.errors import HoldfastError
 from holdfast.parsing.text import decoded_loosely
 
 ENTRY = "unprotected"
-_SERVICES = ("systemd", "container")
-_RELEASED = ("kind", "unit", "name", "compose", "project", "engine", "store", "paths")
+_SERVICES = ("systemd", "container", "vm")
+_RELEASED = ("kind", "unit", "domain", "name", "compose", "project", "engine", "store", "paths")
 """The keys by which a node finds what it is to release."""
 _WHILE_MOVING = {"start_timeout": 3600, "recovery": {"attempts": 6}}
 """Keys of the folders: each last pass is a restart, and may be a long one."""
@@ -32,7 +33,7 @@ class Files:
     group: str
     node: str
     others: list[str]
-    volume: str = ""
+    volumes: Sequence[str] = ()
 
     def alone(self, *, managed: bool = True, unmoved: bool = False) -> New:
         """The group has only this node. Raises HoldfastError.
@@ -41,8 +42,9 @@ class Files:
         """
         group = self._tree()["groups"][self.group] | {"nodes": [self.node], "redundant": False}
         for keys in group["resources"].values():
-            if keys["kind"] in _SERVICES and not managed:
-                keys["managed"] = False
+            if keys["kind"] in _SERVICES:
+                keys.pop("managed", None)
+                keys |= {} if managed else {"managed": False}
             if keys["kind"] == "folders" and not unmoved:
                 keys.pop("moving_from", None)
                 keys.pop("move_id", None)
@@ -53,8 +55,8 @@ class Files:
 
     def removed(self, waiting: list[str] | None) -> New:
         """Without the group and its volume; with an entry unless None. Raises HoldfastError."""
-        tables = ("groups", self.group), (ENTRY, self.group), ("volumes", self.volume)
-        base = _without(self.text, *tables)
+        volumes = (("volumes", name) for name in self.volumes)
+        base = _without(self.text, ("groups", self.group), (ENTRY, self.group), *volumes)
         return as_new(base) if waiting is None else appended(base, self._entry(waiting))
 
     def _entry(self, nodes: list[str]) -> str:

@@ -21,6 +21,10 @@ from holdfast.kinds.folders import task as notes
 from holdfast.kinds.folders.task import Returnable, Started
 from holdfast.kinds.systemd import release
 from holdfast.kinds.systemd.manager import manager
+from holdfast.kinds.systemd.section import SystemdResource
+from holdfast.kinds.vm.guard import Guard
+from holdfast.kinds.vm.section import VmResource
+from holdfast.kinds.vm.virsh import Domain
 
 
 async def inspect(parts: Parts) -> Local:
@@ -38,7 +42,9 @@ async def inspect(parts: Parts) -> Local:
                 containers = await Members(service).services(find(service.engine))
                 found = await asyncio.to_thread(policies.earlier, containers)
                 earlier |= {called: str(policy) for called, policy in found.items()}
-            elif not await release.starts_at_boot(service.name):
+            elif isinstance(service, SystemdResource) and not await release.starts_at_boot(
+                service.name
+            ):
                 not_at_boot.append(service.name)
     return Local(measured=measured, prospect=prospect, policies=earlier, not_at_boot=not_at_boot)
 
@@ -49,6 +55,8 @@ async def restore(parts: Parts) -> None:
         with _about(name):
             if isinstance(service, ContainerResource):
                 await _restore_policies(service)
+            elif isinstance(service, VmResource):
+                Guard(service.domain).remove()
             else:
                 await release.to_keeper(service.name)
     for name, service in parts.services.items():
@@ -70,6 +78,9 @@ async def _restore_policies(service: ContainerResource) -> None:
 
 
 async def _start(service: Service) -> None:
+    if isinstance(service, VmResource):
+        await Domain(service.domain).do("start", "--force-boot", within=None)
+        return
     if isinstance(service, ContainerResource):
         engine = find(service.engine)
         containers = await Members(service).services(engine)

@@ -1,5 +1,6 @@
 """The plan of `holdfast unprotect`: what a group consists of, refusals, and sentences. Pure."""
 
+import shlex
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field
 
@@ -11,19 +12,21 @@ from holdfast.config.volumes import ReplicatedVolume, size_in_bytes
 from holdfast.console.progress import roughly
 from holdfast.console.protect.data_plan import BYTES_A_SECOND, FILES_A_SECOND, MOUNTS, SWITCH_TAKES
 from holdfast.console.unprotect.files import Files
+from holdfast.console.unprotect.guest import Images
 from holdfast.errors import HoldfastError
 from holdfast.kinds.address.section import AddressResource
-from holdfast.kinds.adoptable import unmanaged
+from holdfast.kinds.adoptable import AdoptableSection, unmanaged
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.folders.section import FoldersResource
 from holdfast.kinds.folders.task import KEPT, Returnable
 from holdfast.kinds.systemd.section import SystemdResource
+from holdfast.kinds.vm.section import VmResource
 from holdfast.local.mounts import within
 from holdfast.parsing.sizes import spelled
 from holdfast.wire import StatusReply
 
-Service = SystemdResource | ContainerResource
+Service = SystemdResource | ContainerResource | VmResource
 BY_HAND = "docs/uninstall.md has the steps by hand"
 RESTART_TAKES = 2.0
 """Estimated seconds for one service to stop and start."""
@@ -36,9 +39,14 @@ class Parts:
     services: dict[str, Service]
     addresses: list[str]
     folders: FoldersResource | None
-    volume: str
+    volumes: dict[str, ReplicatedVolume]
     foreign: list[str]
     """Why the group is not one that `holdfast protect` writes."""
+
+    @property
+    def guest(self) -> VmResource | None:
+        """If that is its service."""
+        return next((one for one in self.services.values() if isinstance(one, VmResource)), None)
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -53,6 +61,8 @@ class Local:
     """By container, the restart policy that it gets."""
     not_at_boot: list[str] = field(default_factory=list)
     """Units that nothing would start at boot."""
+    images: Images | None = None
+    """Of a guest."""
 
 
 @dataclass(frozen=True, kw_only=True)
@@ -76,18 +86,13 @@ class Plan:
 
     @property
     def let_go(self) -> bool:
-        """Whether Holdfast does not manage the service, whose data is then on the local disk."""
+        """Whether Holdfast does not manage the service. Its folders are then on the local disk."""
         return any(map(unmanaged, self.parts.services.values()))
 
     @property
     def owner(self) -> str | None:
         """Where the group runs."""
         return next((one.owner for one in self.status.groups if one.group == self.group), None)
-
-    @property
-    def volume(self) -> ReplicatedVolume | None:
-        """The one that holds the data."""
-        return replicated(self.cluster).get(self.parts.volume)
 
     @property
     def others(self) -> list[str]:
@@ -110,8 +115,10 @@ class Plan:
     @property
     def files(self) -> Files:
         """The cluster files of the steps."""
-        group, volume = self.group, self.parts.volume
-        return Files(text=self.text, group=group, node=self.node, others=self.others, volume=volume)
+        group, volumes = self.group, list(self.parts.volumes)
+        return Files(
+            text=self.text, group=group, node=self.node, others=self.others, volumes=volumes
+        )
 
     def downtime(self, last_pass: float) -> float:
         """Estimated seconds of the restart, with a last pass of so many seconds."""
@@ -129,6 +136,10 @@ def parts_of(cluster: ClusterFile, group: str) -> Parts:
     store = folders.store if folders and within(folders.store, MOUNTS) else None
     files = [one for one in found.values() if isinstance(one, FilesystemResource)]
     volume = next((one.volume or "" for one in files if one.mountpoint == store), "")
+    guest = any(isinstance(one, VmResource) for one in found.values())
+    served = [one.volume for one in found.values() if isinstance(one, VolumeResource)]
+    moved = served if guest else [volume]
+    volumes = {name: one for name, one in replicated(cluster).items() if name in moved}
     services, addresses, foreign = dict[str, Service](), [], []
     for name, one in found.items():
         if isinstance(one, Service):
@@ -137,14 +148,16 @@ def parts_of(cluster: ClusterFile, group: str) -> Parts:
             addresses.append(one.address)
         elif not isinstance(one, VolumeResource | FilesystemResource | FoldersResource):
             foreign.append(f"`{name}` is a {one.__struct_config__.tag}, which only Holdfast runs")
-        elif volume not in replicated(cluster) or not (
-            one is folders or getattr(one, "volume", None) == volume
-        ):
+        elif (guest and not isinstance(one, VolumeResource)) or (
+            volume if one is folders else getattr(one, "volume", None)
+        ) not in volumes:
             foreign.append(f"`{name}` brings data that `protect --move-data` has not moved")
     if not services:
-        foreign.append("it has no systemd unit and no container")
+        foreign.append("it has no systemd unit, container or guest")
+    elif guest and len(services) > 1:
+        foreign.append("it has more than its guest")
     return Parts(
-        services=services, addresses=addresses, folders=folders, volume=volume, foreign=foreign
+        services=services, addresses=addresses, folders=folders, volumes=volumes, foreign=foreign
     )
 
 
@@ -170,6 +183,8 @@ def problems(plan: Plan) -> Iterator[str]:
         yield f"{node} does not answer, or runs an earlier version: run `holdfast upgrade` first"
     if not plan.let_go and (found := plan.local.measured or plan.local.prospect):
         yield from found.problems
+    if plan.local.images:
+        yield from plan.local.images.problems
     if not parts.foreign and plan.node in group.nodes:
         try:
             plan.files.alone(managed=False)
@@ -184,6 +199,8 @@ def sentences(plan: Plan) -> Iterator[str]:
     if not plan.removed:
         yield from _of_service(plan)
         yield from _of_data(plan)
+        for target, image in plan.local.images.wanted.items() if plan.local.images else ():
+            yield f"{target} is copied from its volume to {image.path} while the guest runs"
         own = plan.cluster.nodes[plan.node].address
         for address in plan.parts.addresses:
             yield (
@@ -203,7 +220,8 @@ def _of_service(plan: Plan) -> Iterator[str]:
     elif plan.owner is None:
         yield f"it does not run: it is started on {plan.node} first"
     elif plan.owner != plan.node:
-        yield f"it runs on {plan.owner}: a switchover to {plan.node} comes first, with one stop"
+        stop = "" if plan.cluster.groups[plan.group].migrates_live() else ", with one stop"
+        yield f"it runs on {plan.owner}: a switchover to {plan.node} comes first{stop}"
     elif plan.parts.folders is None:
         yield "it keeps running: no downtime"
 
@@ -244,14 +262,20 @@ def _of_others(plan: Plan) -> Iterator[str]:
             f"on {others}, its containers can be started by hand again; they keep the restart "
             "policy `no`, so that no boot starts them on old data"
         )
+    if guest := plan.parts.guest:
+        yield (
+            f"on {others}, {guest.domain} stays defined, without the hook and without autostart; "
+            "do not start it there, or remove it with `virsh undefine --nvram`"
+        )
     for node in plan.down:
         yield f"{node} is down: it is released when it returns"
 
 
 def kept(plan: Plan) -> Iterator[str]:
-    """The files of the volume."""
-    for node, member in plan.volume.members.items() if plan.volume else ():
-        yield f"the volume's copy stays on {node}; to delete it afterwards: rm {member.path}"
+    """The files of the volumes."""
+    for volume in plan.parts.volumes.values():
+        for node, member in volume.members.items():
+            yield f"the volume's copy stays on {node}; to delete it afterwards: rm {member.path}"
 
 
 def warnings(plan: Plan) -> Iterator[str]:
@@ -264,12 +288,17 @@ def warnings(plan: Plan) -> Iterator[str]:
                 f"no earlier restart policy of {name} is known, so it does not start at boot: "
                 f"`docker update --restart=unless-stopped {name}`"
             )
-    prospect, size = plan.local.prospect, size_in_bytes(plan.volume.size) if plan.volume else 0
+    if plan.local.images and (guest := plan.parts.guest):
+        cure = f"virsh autostart {shlex.quote(guest.domain)}"
+        yield f"{guest.domain} does not start at boot on {plan.node}: `{cure}` afterwards"
+    prospect = plan.local.prospect
+    size = sum(size_in_bytes(one.size) for one in plan.parts.volumes.values())
     if prospect and prospect.free < size and not plan.let_go:
         yield (
             f"the data may not fit: {plan.node} has {spelled(prospect.free)} of room, and the "
             f"volume holds up to {spelled(size)}. That is checked once it runs here"
         )
     moves = not plan.removed and plan.owner not in (None, plan.node)
-    if moves and any(one.local_data for one in plan.parts.services.values()):
+    services = plan.parts.services.values()
+    if moves and any(isinstance(one, AdoptableSection) and one.local_data for one in services):
         yield f"its `local_data` on {plan.owner} does not come along: to keep that, run this there"

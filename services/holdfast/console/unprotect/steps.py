@@ -5,6 +5,8 @@
 3. The service has `managed = false`, so that the stop of the group leaves it running.
 4. The group is removed. Only now do the other nodes unblock the service: the entry in
    `[unprotected]` tells them to, and is removed when all have.
+
+A guest is not restarted: QEMU copies its disks in step 1, and switches to the copies in step 3.
 """
 
 import asyncio
@@ -18,6 +20,7 @@ from holdfast.console.progress import roughly
 from holdfast.console.protect import folders
 from holdfast.console.protect.changing import AGAIN, GroupChange, stopped
 from holdfast.console.protect.data_move import LONGEST_MOVE
+from holdfast.console.protect.guest.switching import Switch, about
 from holdfast.console.protect.mover import Mover
 from holdfast.console.unprotect import host
 from holdfast.console.unprotect.plan import Plan, Service
@@ -47,9 +50,21 @@ async def unreleased(
 
 
 class Steps:
-    """`timeout` is for each step. `limit`: the seconds for which the service may be stopped."""
+    """`timeout` is for each step. `limit`: the seconds for which the service may be stopped.
 
-    def __init__(self, change: GroupChange, plan: Plan, *, timeout: float, limit: float) -> None:
+    `switch` is for a guest.
+    """
+
+    def __init__(
+        self,
+        change: GroupChange,
+        plan: Plan,
+        *,
+        timeout: float,
+        limit: float,
+        switch: Switch | None = None,
+    ) -> None:
+        self._disks, self._images = switch, plan.local.images.wanted if plan.local.images else {}
         self._change, self._plan, self._timeout, self._limit = change, plan, timeout, limit
         self._files, self._console = plan.files, change.console
         self._slowest = max(plan.parts.services.values(), key=lambda one: one.start_timeout)
@@ -63,6 +78,8 @@ class Steps:
         plan = self._plan
         try:
             if not plan.removed:
+                if self._disks is not None:
+                    await self._copy_disks(self._disks)
                 if not plan.let_go:
                     await self._bring_home()
                 await self._let_go()
@@ -74,6 +91,27 @@ class Steps:
     def _announce(self, what: str) -> str:
         self._console.print(what, style="bold")
         return what
+
+    async def _copy_disks(self, switch: Switch) -> None:
+        plan, images = self._plan, self._plan.local.images
+        with about(switch.domain.name):
+            await switch.settle()
+            if self._images and plan.let_go and images and images.off:
+                # Only recovery can start it after its volumes.
+                await self._change.apply(self._files.alone(), f"start it on {plan.node}")
+            if self._images:
+                await self._run_here()
+                self._announce("copy its disks while the guest runs")
+                self._state = "it still runs on its volumes, and cannot migrate during the copy"
+            await switch.copy(self._images)
+
+    async def _switch_disks(self, switch: Switch) -> None:
+        with about(switch.domain.name):
+            await switch.switch(self._images)
+            # A disk that only the running guest has was not in the plan, if it ran elsewhere.
+            for disk in (await switch.disks()).values():
+                if disk.export in self._plan.parts.volumes:
+                    raise self._change.failed(f"{disk.target} is still on its volume")
 
     async def _bring_home(self) -> None:
         plan, section = self._plan, self._plan.parts.folders
@@ -152,6 +190,8 @@ class Steps:
 
         if not await change.until(confirmed, self._timeout):
             raise change.failed(f"{plan.node} has not confirmed that it leaves the service alone")
+        if self._disks is not None:
+            await self._switch_disks(self._disks)
         await host.restore(plan.parts)
         if (why := await change.order("stop", stopped, self._timeout)) is not None:
             raise change.failed(f"its address and volume are not stopped: {why}")

@@ -1,0 +1,1 @@
+"""`holdfast protect` for a guest of libvirt."""

@@ -1,0 +1,278 @@
+"""`holdfast protect` and `unprotect` of running guests: `make apps ONLY=guest_protection`.
+
+The tests of one guest build on each other.
+"""
+
+import base64
+import json
+import struct
+import uuid
+from concurrent.futures import ThreadPoolExecutor
+
+import pytest
+
+from tests.apps import live_guest
+from tests.apps.live_guest import FILE_DISK, Observer
+from tests.apps.site import opened
+
+pytestmark = [pytest.mark.apps, pytest.mark.timeout(3600)]
+IMAGES, NVRAM = "/var/lib/libvirt/images", "/var/lib/libvirt/qemu/nvram/erp.fd"
+ODD = 3 * 1024 * 1024 + 512
+VARIABLE = "BootOfThisGuest\0".encode("utf-16-le") + b"set before its protection"
+PROTECT = "holdfast protect erp --move-data --yes"
+_DEVICES = f"""
+{FILE_DISK.format(format="qcow2", path=f"{IMAGES}/top.qcow2", target="vda")}
+<disk type="volume"><driver name="qemu" type="raw"/>
+<source pool="images" volume="odd.raw"/><target dev="vdb" bus="virtio"/></disk>
+<disk type="block"><driver name="qemu" type="raw" cache="none" io="native"/>
+<source dev="{{device}}"/><target dev="vdc" bus="virtio"/></disk>
+<tpm model="tpm-tis"><backend type="emulator" version="2.0"/></tpm>"""
+_DISKS = f"""
+cd {IMAGES}
+(head -c 1M /dev/zero; head -c 7M /dev/urandom) >base.raw; head -c {ODD} /dev/urandom >odd.raw
+qemu-img create -q -f qcow2 -F raw -b $PWD/base.raw top.qcow2 32M
+head -c 4M /dev/urandom >/srv/device.raw
+virsh -q pool-define-as images dir --target $PWD; virsh -q pool-start images
+virsh -q pool-autostart images
+losetup --find --show /srv/device.raw
+"""
+_UEFI = (
+    '<loader readonly="yes" type="pflash">/usr/share/OVMF/OVMF_CODE.fd</loader>'
+    f'<nvram template="/usr/share/OVMF/OVMF_VARS.fd">{NVRAM}</nvram>'
+)
+# The command's own virsh, which stands still before or after one of its calls.
+_STALLING_VIRSH = """#!/bin/sh
+case " $* " in *" $STALL "*) ;; *) exec /usr/bin/virsh "$@" ;; esac
+{first}
+echo $PPID >/run/stalled; exec sleep 100
+"""
+
+
+@pytest.fixture(scope="module")
+def site(tmp_path_factory):
+    with opened(tmp_path_factory.mktemp("site")) as made:
+        prepare(made)
+        made.deploy()
+        yield made
+
+
+@pytest.fixture(scope="module")
+def erp(site):
+    start_erp(site)
+    with Observer(site) as seen:
+        seen.writes("alpha")
+        yield seen
+
+
+def prepare(site):
+    live_guest.prepare(site, "ovmf", "swtpm", "swtpm-tools", "glusterfs-client")
+
+
+def start_erp(site):
+    """It has a backing chain, a pool's volume of an odd size, a block device, UEFI and a TPM."""
+    alpha = site.alpha
+    live_guest.define(alpha, _DEVICES.format(device=alpha.run(_DISKS).split()[-1]))
+    store = bytearray((alpha.files / "usr/share/OVMF/OVMF_VARS.fd").read_bytes())
+    name = VARIABLE.index(b"\0\0\0") + 3
+    header = struct.pack("<HBxI28xII", 0x55AA, 0x3F, 7, name, len(VARIABLE) - name)
+    variable = header + uuid.uuid4().bytes + VARIABLE
+    store[100 : 100 + len(variable)] = variable
+    (alpha.files / NVRAM[1:]).write_bytes(store)
+    alpha.run(
+        f"chown libvirt-qemu {NVRAM}; sed -i 's,<kernel>,{_UEFI}&,' erp.xml; virsh define erp.xml\n"
+        "virsh autostart erp; virsh start erp"
+    )
+
+
+def refusal(host, arguments, code=1):
+    ended, said = host.does(f"holdfast {arguments} --yes")
+    assert ended == code, said
+    return " ".join(said.split())
+
+
+def interrupt(site, command, word, *, after=False, how=None):
+    """End the command at its call of virsh with this word: by SIGKILL, unless `how` does it."""
+    alpha, first = site.alpha, '/usr/bin/virsh "$@"' if after else ""
+    virsh = alpha.files / "root/stalling/virsh"
+    virsh.parent.mkdir(exist_ok=True)
+    virsh.write_text(_STALLING_VIRSH.replace("$STALL", word).format(first=first))
+    virsh.chmod(0o755)
+    stalled = alpha.files / "run/stalled"
+    with ThreadPoolExecutor() as threads:
+        running = threads.submit(alpha.does, f"PATH=/root/stalling:$PATH {command}")
+        site.until("it stands still", lambda: running.done() or stalled.exists())
+        assert not running.done(), running.result()[1]
+        if how is None:
+            alpha.run("kill -KILL $(cat /run/stalled); rm /run/stalled")
+        else:
+            how()
+        assert running.result()[0]
+
+
+def read(host, path):
+    return base64.b64decode(host.run(f"base64 {path}"))
+
+
+def group(site, name):
+    return next(one for one in site.desk.status()["groups"] if one["group"] == name)
+
+
+def sources(host, domain, *options):
+    listed = host.run(f"virsh -q domblklist {domain} {' '.join(options)}")
+    return dict(line.split() for line in listed.splitlines() if line.strip())
+
+
+def test_what_is_lacking_is_said_before_anything_changes(site, erp):
+    alpha, before = site.alpha, site.desk.status()["configuration"]
+    assert "top.qcow2 would not move with it: give --move-data" in refusal(alpha, "protect erp")
+    assert "only for units" in refusal(alpha, "protect erp --address 10.0.0.9/24", 2)
+    alpha.run("systemd-run --unit erp sleep 600")
+    assert "--kind" in refusal(alpha, "protect erp --move-data", 2)
+    alpha.run("systemctl stop erp")
+
+    alpha.run(
+        f"qemu-img create -q -f qcow2 {IMAGES}/old.qcow2 1M; touch /srv/setup.iso\n"
+        "ip link add br7 type bridge"
+    )
+    devices = FILE_DISK.format(format="qcow2", path=f"{IMAGES}/old.qcow2", target="vda") + (
+        '<disk type="file" device="cdrom"><source file="/srv/setup.iso"/>'
+        '<target dev="sda" bus="sata"/></disk>'
+        '<interface type="bridge"><source bridge="br7"/></interface>'
+    )
+    live_guest.define(alpha, devices, "old", 3)
+    alpha.run("virsh snapshot-create-as old first")
+    said = refusal(alpha, "protect old --move-data")
+    for cause in "virsh start old", "snapshot-delete", "beta: this node has no bridge br7":
+        assert cause in said
+    assert "beta: this node lacks the inserted medium /srv/setup.iso" in said
+    alpha.run("virsh undefine --snapshots-metadata old; virsh create --paused old.xml")
+    assert "it is transient" in refusal(alpha, "protect old --move-data")
+    alpha.run("virsh destroy old; ip link delete br7")
+    assert site.desk.status()["configuration"] == before
+    assert "enable" in alpha.run("virsh dominfo erp | grep Autostart")
+
+
+def test_it_is_adopted_while_it_writes_although_the_command_is_killed(site, erp):
+    alpha, beta = site.hosts
+    for word, after in (
+        ("blockcopy", True),
+        ("--pivot", False),
+        ("--pivot", True),
+        ("define", False),
+    ):
+        interrupt(site, PROTECT, word, after=after)
+        erp.writes("alpha")
+    said = alpha.run(PROTECT)
+    assert "is protected and was not restarted" in said
+    erp.writes("alpha")
+    assert (len(erp.boots), erp.connections) == (1, 1)
+    volumes = {target: f"erp-{target}" for target in ("vda", "vdb", "vdc")}
+    assert sources(alpha, "erp") == sources(alpha, "erp", "--inactive") == volumes
+    assert sources(beta, "erp") == volumes
+    assert "disable" in alpha.run("virsh dominfo erp | grep Autostart")
+    assert "Holdfast protects erp" in beta.does("virsh start erp")[1]
+    copies = {one: read(beta, f"/var/lib/holdfast-volumes/{one}.raw") for one in volumes.values()}
+    assert copies["erp-vda"][1 << 20 : 8 << 20] == read(alpha, f"{IMAGES}/base.raw")[1 << 20 :]
+    assert copies["erp-vdb"][:ODD] == read(alpha, f"{IMAGES}/odd.raw.before-holdfast")
+    assert copies["erp-vdc"] == read(alpha, "/srv/device.raw")
+    alpha.run(f"qemu-img check {IMAGES}/top.qcow2.before-holdfast; ! ls {IMAGES}/top.qcow2")
+    assert group(site, "erp")["owner"] == "alpha"
+
+
+def test_its_variables_and_its_tpm_follow_after_a_power_cut(site, erp):
+    alpha, beta = site.hosts
+    tpm = "/var/lib/libvirt/swtpm/*/tpm2/tpm2-00.permall"
+    key = read(alpha, tpm).partition(b"\x02\x82\x01\x01\x00")[2][:256]
+    assert len(key) == 256, "the modulus in the certificate of its endorsement key"
+    assert beta.does(f"ls {NVRAM}")[0]
+    alpha.cut_power()
+    erp.writes("beta")
+    assert len(erp.boots) == 2
+    assert VARIABLE in read(beta, NVRAM)
+    assert key in read(beta, tpm)
+    assert str(ODD) in beta.run("virsh domblkinfo erp vdb | grep Capacity")
+    alpha.boot()
+    assert group(site, "erp")["owner"] == "beta"
+
+
+def test_it_switches_over_live_and_a_later_edit_reaches_the_other_node(site, erp):
+    alpha, beta = site.hosts
+    assert "run this on beta" in refusal(alpha, "protect erp", 2)
+    site.holdfast("switchover erp --to alpha")
+    erp.writes("alpha")
+    assert (len(erp.boots), erp.connections) == (2, 2)
+    alpha.run("virsh setmaxmem erp 300M --config")
+    assert any(one["differs"] for one in json.loads(site.holdfast("try erp --json")))
+    alpha.run("holdfast protect erp --yes")
+    assert "307200" in beta.run("virsh dominfo erp | grep Max")
+    assert not group(site, "erp")["differing"]
+
+
+def test_unprotect_leaves_it_running_on_images_with_its_present_data(site, erp):
+    alpha, beta = site.hosts
+    site.holdfast("switchover erp --to beta")
+    command = "holdfast unprotect erp --yes"
+    for word, after in ("blockcopy", True), ("--pivot", True):
+        interrupt(site, command, word, after=after)
+        erp.writes("alpha")
+    alpha.run(command)
+    erp.writes("alpha")
+    assert (len(erp.boots), erp.connections) == (2, 2)
+    images = {target: f"{IMAGES}/erp-{target}.qcow2" for target in ("vda", "vdb", "vdc")}
+    assert sources(alpha, "erp") == sources(alpha, "erp", "--inactive") == images
+    for host in alpha, beta:
+        assert not host.run("ls /etc/libvirt/hooks/qemu.d")
+    alpha.run("virsh destroy erp; virsh start erp")
+    site.until("it has booted", lambda: len(erp.boots) == 3)
+    erp.writes("alpha")
+    assert VARIABLE in read(alpha, NVRAM)
+    alpha.run("virsh destroy erp")
+    assert not site.desk.status()["groups"]
+
+
+def test_after_a_power_cut_in_a_switch_nothing_starts_until_the_operator_has_chosen(site):
+    alpha, command = site.alpha, "holdfast protect till --move-data --yes"
+    alpha.run(f"qemu-img create -q {IMAGES}/till.raw 8M")
+    disk = FILE_DISK.format(format="raw", path=f"{IMAGES}/till.raw", target="vda")
+    live_guest.define(alpha, disk, "till", 1)
+    alpha.run("virsh autostart till; virsh start till; sync --file-system /")
+    with Observer(site, 1) as seen:
+        seen.writes("alpha")
+        interrupt(site, command, "--pivot", how=alpha.cut_power)
+        alpha.boot()
+        site.desk.status(lambda now: all(one["state"] == "alive" for one in now["nodes"]))
+        assert "--newer image" in refusal(alpha, "protect till --move-data")
+        for host in site.hosts:
+            assert not host.run("virsh -q list").strip()
+        alpha.run(f"{command} --newer image")
+        seen.writes("alpha")
+        site.holdfast("switchover till --to beta")
+        seen.writes("beta")
+        assert len(seen.boots) == 2
+    site.holdfast("stop till")
+
+
+def test_a_disk_on_a_share_needs_no_copy(site):
+    alpha, beta = site.hosts
+    server = site.witness.address()
+    site.witness.install("--no-install-recommends", "glusterfs-server")
+    site.witness.run(
+        f"systemctl start glusterd; gluster volume create guests {server}:/srv/brick force\n"
+        "gluster volume start guests"
+    )
+    mount = f"mkdir -p /srv/guests; mount -t glusterfs {server}:/guests /srv/guests"
+    alpha.run(f"{mount}; qemu-img create -q -f qcow2 /srv/guests/shop.qcow2 8M")
+    disk = FILE_DISK.format(format="qcow2", path="/srv/guests/shop.qcow2", target="vda")
+    live_guest.define(alpha, disk, "shop", 2)
+    alpha.run("virsh start shop")
+    with Observer(site, 2) as seen:
+        seen.writes("alpha")
+        assert "mount the share there" in refusal(alpha, "protect shop")
+        beta.run(mount)
+        alpha.run("holdfast protect shop --yes")
+        site.holdfast("switchover shop --to beta")
+        seen.writes("beta")
+        alpha.run("holdfast unprotect shop --yes")
+        seen.writes("alpha")
+        assert (len(seen.boots), seen.connections) == (1, 1)
+    assert sources(alpha, "shop") == {"vda": "/srv/guests/shop.qcow2"}
