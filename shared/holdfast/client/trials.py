@@ -16,7 +16,8 @@ def migrations(group: str, tried: list[Tried], only: str | None) -> Iterator[tup
             cure = "" if one.unable else f". `holdfast switchover {group} --offline` reboots it"
             yield False, f"the guest could not migrate live to {one.node}: {why}{cure}"
         else:
-            yield True, f"a move to {one.node} would be a live migration"
+            doubt = ", unless what the table names prevents it" if one.obstacles else ""
+            yield True, f"a move to {one.node} would be a live migration{doubt}"
 
 
 def differing(tried: list[Tried]) -> Iterator[str]:

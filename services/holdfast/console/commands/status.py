@@ -180,12 +180,11 @@ def _paths(reply: StatusReply) -> Table:
 def _groups(reply: StatusReply) -> Table:
     table = Table("group", "owner", "phase", "reported", "since", "epoch", "reason")
     for group in reply.groups:
-        migrates = group.migration is not None
+        states = [_coloured(one, good=one == "active") for one in (group.phase, group.reported)]
         table.add_row(
             group.group,
             group.owner or "none",
-            "migrating" if migrates else _coloured(group.phase, good=group.phase == "active"),
-            _coloured(group.reported, good=migrates or group.reported == "active"),
+            *(["migrating", escape(group.migration.step)] if group.migration else states),
             arguments.local_time(group.since),
             str(group.epoch),
             escape(group.reason),
