@@ -143,9 +143,9 @@ class ProbeName(StrEnum):
     READINESS = ("readiness", "application", "recovery", _STANDBY,
         "The node could run a group that is stopped there.")
     LOCAL_DATA = ("local-data", "application", "recovery", _RISK,
-        "The units of a group with a volume write no data to the node's own disks.")
+        "A group's units and guests keep no data on the node's own disks.")
     SETUP = ("setup", "application", "recovery", _DIFFERENCE,
-        "A standby's packages, units, images and configuration files are like the owner's.")
+        "A standby's packages, units, images, domains and configuration files are like the owner's.")
     REHEARSAL = ("rehearsal", "application", "recovery", _REHEARSAL,
         "A standby's last rehearsal has not failed, and the next one is not overdue.")
 

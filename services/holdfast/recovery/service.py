@@ -18,6 +18,7 @@ from holdfast.events.hands import LeaseAcquired, LeaseLost
 from holdfast.events.health import HealthSignal
 from holdfast.ids import uuid7
 from holdfast.kinds.base import Host
+from holdfast.kinds.vm.route import without_tls
 from holdfast.kinds.volume.served import sockets
 from holdfast.lease import electorate
 from holdfast.local.stopping import end
@@ -177,7 +178,7 @@ class Recovery:
         self._reporter.leaving = lambda: self._leaving.reason
         self._reporter.booting = lambda: self._booting.reason
         self._roles = Roles(rt, self._actors, self._lease, self._emitter)
-        self._surveyor = Surveyor(Host(rt.place, rt.boot))
+        self._surveyor = Surveyor(Host(rt.place, rt.boot), rt.secrets)
         self._domains = Domains(rt.place, self._emitter.emit)
         self._releases = Releases(lambda: rt.cluster, rt.place, self._groups.dropped)
         self._rehearsals = Rehearsals(rt, self._actors, self._emitter, self._booting, self._leaving)
@@ -273,7 +274,7 @@ class Recovery:
             return None
         if isinstance(order, PreflightRequest):
             asked = self._actors.get(order.group) if order.boot == self._rt.boot else None
-            return await asked.preflight(order) if asked is not None else None
+            return await self._preflight(asked, order) if asked is not None else None
         await self._rehearsals.make_way(order)
         if order.group not in self._actors:
             await self._rt.catch_up()  # who leads has a new cluster file a moment before
@@ -308,6 +309,12 @@ class Recovery:
             reply = await actor.outcome(received, reply)
         # Another machine may live under this name, and its answer must not be overtaken.
         return reply if order.boot == self._rt.boot else None
+
+    async def _preflight(self, actor: Actor, asked: PreflightRequest) -> PreflightReply:
+        reply = await actor.preflight(asked)
+        live = any(one.migrates_live() for one in actor.plan.resources.values())
+        why = live and without_tls(self._rt.place, self._rt.secrets)
+        return replace(reply, not_live=why) if why else reply
 
     def _owns(self) -> bool:
         """Whether anything may run here: a group counts until each part was seen to be stopped."""

@@ -27,6 +27,7 @@ IN_CONTAINER = "recovery runs in a container, apart from libvirt: deploy this no
 REMEMBER_FOR, MOST_REMEMBERED, MOST_SENTENCES = 600.0, 256, 12
 SYS, MEMINFO = Path("/sys"), Path("/proc/meminfo")
 _FIRMWARE = "install it (Debian: ovmf; RHEL: edk2-ovmf)"
+_OF_CLUSTERS = ("gfs2", "ocfs2")
 _BOUND_TO_HOST = {
     "hostdev": "a passed-through device",
     "interface[@type='hostdev']": "a passed-through network card",
@@ -339,7 +340,7 @@ def _unshared_disks(definition: Element, brought: Brought) -> Iterator[str]:
 
 def _on_share(path: str, table: list[mounts.Mount]) -> bool:
     mount = mounts.holding(table, os.path.realpath(path))
-    return mount is not None and mounts.is_shared_storage(mount.type)
+    return mount is not None and (mounts.is_shared_storage(mount.type) or mount.type in _OF_CLUSTERS)
 
 
 def _path(disk: Element) -> str:

@@ -26,11 +26,18 @@ def find(cluster: ClusterFile, group: str, node: str, peer: str, secrets: Path) 
         raise Unable(f"{group} has no `live_migration = true` in the cluster file of {node}")
     if node == peer or not {node, peer} <= set(config.nodes):
         raise Unable(f"{node} and {peer} are not two of the `nodes` of {group}")
-    if not (secrets / "ca.pem").exists():
-        cure = "set it up with `holdfast init --tls`, or move the group with `--offline`"
-        raise Unable(f"a live migration needs the cluster's TLS, which {node} lacks: {cure}")
+    if why := without_tls(node, secrets):
+        raise Unable(why)
     own, other = (_address(cluster, group, one) for one in (node, peer))
     return Route(secrets, own, other, cluster.cluster.port_of_migrations())
+
+
+def without_tls(node: str, secrets: Path) -> str:
+    """Why the node can take part in no migration; "" if it has the cluster's certificates."""
+    if (secrets / "ca.pem").exists():
+        return ""
+    cure = "set it up with `holdfast init --tls`, or move the group with `--offline`"
+    return f"a live migration needs the cluster's TLS, which {node} lacks: {cure}"
 
 
 def _address(cluster: ClusterFile, group: str, node: str) -> str:

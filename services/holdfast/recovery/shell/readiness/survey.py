@@ -5,6 +5,7 @@ import importlib
 import logging
 from collections.abc import Callable
 from functools import partial
+from pathlib import Path
 from typing import Any, TypeVar
 
 from holdfast import checks
@@ -18,13 +19,14 @@ from holdfast.kinds.folders.section import FoldersResource
 from holdfast.kinds.registry import explain_absent
 from holdfast.kinds.section import TcpCheck
 from holdfast.kinds.setup import Setup, setup_of
-from holdfast.kinds.vm import qemu
+from holdfast.kinds.vm import qemu, route
 from holdfast.kinds.vm.section import VmResource
 from holdfast.local import image
 from holdfast.local.mounts import storage_of
 from holdfast.recovery.shell.readiness import details, guests
 from holdfast.recovery.shell.readiness.inspection import package_of
 from holdfast.recovery.shell.readiness.local_data import left_behind
+from holdfast.structs import replace
 from holdfast.wire.surveys import Proposal, Surveyed
 
 WITHIN = 40.0
@@ -36,8 +38,8 @@ _log = logging.getLogger("holdfast.recovery")
 class Surveyor:
     """Answers for one node."""
 
-    def __init__(self, host: Host) -> None:
-        self._host = host
+    def __init__(self, host: Host, secrets: Path) -> None:
+        self._host, self._secrets = host, secrets
         self._reading: asyncio.Task[Any] | None = None
 
     async def survey(self, proposal: Proposal) -> Surveyed:
@@ -89,12 +91,15 @@ class Surveyor:
         if unfit := await guests.unfit():
             return Surveyed(unable=unfit)
         needs, found = proposal.guest, qemu.find(service.domain)
+        fit = await guests.survey(service.domain, needs, proposal) if needs else None
+        if fit and (why := route.without_tls(self._host.node, self._secrets)):
+            fit = replace(fit, not_live=[why, *fit.not_live])
         return Surveyed(
             running=[str(found.process.pid)] if found else [],
             storage=await self._read(partial(storage_of, proposal.paths)),
             package=await package_of(service),
             details=await self._read(partial(details.read, proposal, Setup([], {}, []))),
-            guest=await guests.survey(service.domain, needs, proposal) if needs else None,
+            guest=fit,
         )
 
     async def _read(self, reading: Callable[[], _T]) -> _T:
