@@ -5,6 +5,7 @@ The guest is only OVMF. Its shell sets a variable, and each of its boots counts 
 
 import json
 import shlex
+from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
@@ -61,13 +62,13 @@ link.sendall(b"\\r")
 print(re.sub(rb"\\x1b[^a-zA-Z]*.", b"", until(b"Shell>")).decode())
 """
 # A second swtpm, on a copy of the state, is asked for the endorsement key and the number of boots.
-_TPM = f"""
-import hashlib, shutil, socket, subprocess, tempfile
+_TPM = """
+import glob, hashlib, shutil, socket, subprocess, tempfile
 with tempfile.TemporaryDirectory(dir="/tmp") as folder:
-    shutil.copy("/var/lib/libvirt/swtpm/{UUID}/tpm2/tpm2-00.permall", folder)
+    shutil.copy(*glob.glob("/var/lib/libvirt/swtpm/*/tpm2/tpm2-00.permall"), folder)
     own, other = socket.socketpair()
     tpm = subprocess.Popen(
-        f"exec swtpm chardev --tpm2 --fd {{other.fileno()}} --tpmstate dir={{folder}} "
+        f"exec swtpm chardev --tpm2 --fd {other.fileno()} --tpmstate dir={folder} "
         "--flags not-need-init,startup-clear", shell=True, pass_fds=[other.fileno()])
     def ask(command):
         own.sendall(bytes.fromhex(command))
@@ -138,9 +139,15 @@ def test_protect_defines_the_guest_without_recording_its_password(site):
 
 
 def test_a_rehearsal_boots_with_the_state_of_the_volume(site):
-    copies = "/var/lib/libvirt/swtpm/*/tpm2/tpm2-00.permall"
-    site.holdfast("rehearse vault --on beta")
-    assert site.beta.does(f"ls {copies}")[0]
+    command = "pgrep -fx 'sleep 600'"
+    with ThreadPoolExecutor() as threads:
+        threads.submit(site.holdfast, "rehearse vault --on beta --run 'sleep 600'", code=None)
+        site.until("the clone has passed", lambda: not site.beta.does(command)[0])
+        try:
+            assert tpm(site.beta)[0] == tpm(site.alpha)[0]
+        finally:
+            site.beta.run(f"kill $({command})")
+    site.until("nothing is left", lambda: not site.beta.run("ls /var/lib/libvirt/swtpm"))
 
 
 def test_the_state_survives_its_host(site):

@@ -134,10 +134,10 @@ class Changes:
     def watch(self, files: Mapping[Part, Path], changed: asyncio.Event) -> Iterator[bool]:
         """Sets `changed` during the block, which is told whether all files can be watched."""
         loop = asyncio.get_running_loop()
-        if self._queue < 0:
+        if self._queue < 0:  # never closed: that waits for the kernel, while a guest is paused
             self._queue = self._libc.inotify_init1(os.O_CLOEXEC | os.O_NONBLOCK)
-            if self._queue >= 0:
-                loop.add_reader(self._queue, self._wake)
+        if self._queue >= 0:
+            loop.add_reader(self._queue, self._wake)
         own = [(self._add(part, file), changed) for part, file in files.items()]
         self._events += own
         try:
@@ -150,8 +150,6 @@ class Changes:
                 self._libc.inotify_rm_watch(self._queue, watch)
             if not self._events and self._queue >= 0:
                 loop.remove_reader(self._queue)
-                os.close(self._queue)
-                self._queue = -1
 
     def _add(self, part: Part, file: Path) -> int:
         """swtpm writes a new file and renames it."""

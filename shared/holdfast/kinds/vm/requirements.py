@@ -6,6 +6,7 @@ A definition may come from another host, unsigned. So nothing that it names is e
 import asyncio
 import contextlib
 import os
+import re
 import shlex
 import tempfile
 from collections.abc import Collection, Iterator, Sequence
@@ -24,9 +25,10 @@ from holdfast.local.file_trees import is_below
 from holdfast.wire.domains import LONGEST_DEFINITION, LONGEST_PROCESSOR, GuestFit, GuestNeeds
 
 IN_CONTAINER = "recovery runs in a container, apart from libvirt: deploy this node with systemd"
-REMEMBER_FOR, MOST_REMEMBERED, MOST_SENTENCES = 600.0, 256, 12
+REMEMBER_FOR, MOST_REMEMBERED, MOST_SENTENCES = 600.0, 16, 12
 SYS, MEMINFO = Path("/sys"), Path("/proc/meminfo")
 _FIRMWARE = "install it (Debian: ovmf; RHEL: edk2-ovmf)"
+_QEMU = re.compile(r"/usr/(?:bin|libexec)/(?:qemu-system-\w+|qemu-kvm|kvm)")
 _OF_CLUSTERS = ("gfs2", "ocfs2")
 _BOUND_TO_HOST = {
     "hostdev": "a passed-through device",
@@ -36,7 +38,7 @@ _BOUND_TO_HOST = {
     "filesystem": "a folder of its host",
     "disk/transient": "a transient disk",
 }
-_answers: dict[tuple[str, ...], tuple[float, str]] = {}
+_offers: dict[tuple[str, ...], tuple[float, Element]] = {}
 
 
 @dataclass(frozen=True, slots=True)
@@ -142,11 +144,11 @@ def _not_on_host(definition: Element) -> Iterator[str]:
 
 
 async def _not_in_qemu(definition: Element) -> list[str]:
-    if (hypervisor := await _hypervisor(definition)) is None:
+    if (hypervisor := _hypervisor(definition)) is None:
         return []
-    question, found = _offers(hypervisor), []
+    found = []
     try:
-        offered = definitions.parse(await _remembered(question))
+        offered = await _offered(hypervisor)
     except ActionFailed as error:
         if "the machine '" not in str(error):
             return []
@@ -163,46 +165,42 @@ async def _not_in_qemu(definition: Element) -> list[str]:
         if backends is not None and backends.find("[value='emulator']") is None:
             found.append("this node cannot emulate a TPM: install swtpm and swtpm-tools")
     if found:
-        _answers.pop(question, None)  # the cure counts at once
+        _offers.pop(hypervisor, None)  # the cure counts at once
     return found
 
 
-async def _hypervisor(definition: Element) -> list[str] | None:
-    """The options by which virsh chooses the domain's QEMU. None if libvirt does not list that
-    program: asking about it would execute it."""
+def _hypervisor(definition: Element) -> tuple[str, ...] | None:
+    """The options by which virsh chooses the domain's QEMU. None unless that is a distribution's:
+    libvirt executes the program that it is asked about."""
     kind, emulator = definition.find("os/type"), definition.findtext("devices/emulator", "")
-    listed = definitions.parse(await _remembered(("capabilities",))).iterfind("guest//emulator")
-    if kind is None or emulator not in {one.text for one in listed}:
+    if kind is None or not _QEMU.fullmatch(emulator):
         return None
     options = {"virttype": definition.get("type"), "emulator": emulator}
     options |= {key: kind.get(key) for key in ("arch", "machine")}
-    return [f"--{key}={value}" for key, value in options.items() if value]
+    return tuple(f"--{key}={value}" for key, value in options.items() if value)
 
 
-def _offers(hypervisor: list[str]) -> tuple[str, ...]:
-    """The question for what that QEMU offers. This command has its own name for one option."""
-    return "domcapabilities", *(one.replace("--emulator=", "--emulatorbin=") for one in hypervisor)
-
-
-async def _remembered(question: tuple[str, ...]) -> str:
-    """The answer of virsh about what is installed, which all guests of the node share."""
-    until, answer = _answers.get(question, (0.0, ""))
+async def _offered(hypervisor: tuple[str, ...]) -> Element:
+    """What that QEMU offers. The answer is remembered, since many guests share it."""
+    until, answer = _offers.get(hypervisor, (0.0, Element("")))
     if clock.monotonic() >= until:
-        answer = await virsh(*question, within=None)  # slow while libvirt probes its emulators
-        if len(_answers) >= MOST_REMEMBERED:
-            _answers.clear()
-        _answers[question] = clock.monotonic() + REMEMBER_FOR, answer
+        options = (one.replace("--emulator=", "--emulatorbin=") for one in hypervisor)
+        # Slow while libvirt probes a new QEMU.
+        answer = definitions.parse(await virsh("domcapabilities", *options, within=None))
+        if len(_offers) >= MOST_REMEMBERED:
+            _offers.clear()
+        _offers[hypervisor] = clock.monotonic() + REMEMBER_FOR, answer
     return answer
 
 
 async def _processor_in_use(running: Element) -> str:
     """libvirt shows `host-model` as the features that the guest has got, but not the modes that
     pass the host's processor through. Their migration it does not check at all."""
-    cpu, hypervisor = running.find("cpu"), await _hypervisor(running)
+    cpu, hypervisor = running.find("cpu"), _hypervisor(running)
     if cpu is None or hypervisor is None:
         return ""
     if cpu.get("mode", "custom") != "custom":
-        offered = definitions.parse(await _remembered(_offers(hypervisor)))
+        offered = await _offered(hypervisor)
         cpu = offered.find("cpu/mode[@name='host-model'][model]")
     plain = Element("cpu", mode="custom")
     plain.extend(one for one in ([] if cpu is None else cpu) if one.tag in ("model", "feature"))
@@ -214,7 +212,7 @@ async def _processor_in_use(running: Element) -> str:
 
 
 async def _processor_lacks(definition: Element, cpu: str) -> list[str]:
-    if (hypervisor := await _hypervisor(definition)) is None:
+    if (hypervisor := _hypervisor(definition)) is None:
         return []
     with tempfile.NamedTemporaryFile(prefix="holdfast-", buffering=0) as file:
         file.write(cpu.encode())
@@ -340,7 +338,9 @@ def _unshared_disks(definition: Element, brought: Brought) -> Iterator[str]:
 
 def _on_share(path: str, table: list[mounts.Mount]) -> bool:
     mount = mounts.holding(table, os.path.realpath(path))
-    return mount is not None and (mounts.is_shared_storage(mount.type) or mount.type in _OF_CLUSTERS)
+    return mount is not None and (
+        mounts.is_shared_storage(mount.type) or mount.type in _OF_CLUSTERS
+    )
 
 
 def _path(disk: Element) -> str:

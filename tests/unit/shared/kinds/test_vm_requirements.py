@@ -25,14 +25,8 @@ SHARE = "40 1 0:50 / /share rw - nfs4 nas:/guests rw"
 
 @pytest.fixture(autouse=True)
 def node(tmp_path, monkeypatch):
-    """Its libvirt lists no emulator, so it is asked nothing more."""
-
-    async def virsh(command, **_):
-        assert command == "capabilities"
-        return "<capabilities/>"
-
-    monkeypatch.setattr(requirements, "virsh", virsh)
-    monkeypatch.setattr(requirements, "_answers", {})
+    """libvirt must not be asked: it would execute the emulator that a definition names."""
+    monkeypatch.setattr(requirements, "virsh", None)
     monkeypatch.setattr(requirements, "SYS", tmp_path)
     monkeypatch.setattr(mounts, "read", lambda: mounts.parse(SHARE))
 
