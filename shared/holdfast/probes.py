@@ -145,7 +145,7 @@ class ProbeName(StrEnum):
     LOCAL_DATA = ("local-data", "application", "recovery", _RISK,
         "A group's units and guests keep no data on the node's own disks.")
     SETUP = ("setup", "application", "recovery", _DIFFERENCE,
-        "A standby's packages, units, images, domains and configuration files are like the owner's.")
+        "A standby's packages, units, images, domains and configuration are like the owner's.")
     REHEARSAL = ("rehearsal", "application", "recovery", _REHEARSAL,
         "A standby's last rehearsal has not failed, and the next one is not overdue.")
 
