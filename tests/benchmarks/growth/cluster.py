@@ -20,8 +20,10 @@ from tests.benchmarks.growth.report import Point
 from tests.support.follower import Follower, event
 
 WITHIN = 240.0
-WINDOW = 10.0
-"""Seconds over which processor time is counted."""
+WINDOW, IDLE_WINDOW = 10.0, 60.0
+"""Seconds over which processor time is counted. Some work at rest is due only once a minute."""
+QUIET = 6.0
+"""Seconds without an event after which the last moves are over, and their events recorded."""
 KILLS_PER_SECOND = 5
 PARALLEL = 8
 
@@ -75,13 +77,16 @@ class _Measured:
 
     async def all(self):
         await self.gather_on("n01")
-        idle = await self.busiest(asyncio.sleep(WINDOW))
+        idle = await self.busiest(asyncio.sleep(IDLE_WINDOW))
         memory = max(sum(map(_megabytes, pids)) for pids in self.pids())
         restarts = []
         signalled = await self.busiest(self.kill_programs(restarts))
+        await self.gather_on("n01")
         drain = await self.drain("n01", 1)
         await self.gather_on("n02")
         parallel = await self.drain("n02", PARALLEL)
+        await self.gather_on("n01")
+        at_once = await self.drain("n01", len(self.groups))
         await self.gather_on("n01")
         return Point(
             hosts=len(self.local.places),
@@ -89,6 +94,7 @@ class _Measured:
             failover=await self.lose("n01"),
             drain=drain,
             parallel_drain=parallel,
+            drain_at_once=at_once,
             restart=statistics.median(restarts),
             idle=idle,
             signalled=signalled,
@@ -112,8 +118,17 @@ class _Measured:
             assert status, "the cluster does not come to rest"
             others = {one.owner for one in status.groups} - {host}
             if not others:
+                await self.quiet()
                 return
-            await self.drain(min(others), PARALLEL)
+            await self.drain(min(others), len(self.groups))
+
+    async def quiet(self):
+        for _ in range(int(WITHIN / QUIET)):
+            before = len(self.follower.seen)
+            await asyncio.sleep(QUIET)
+            if len(self.follower.seen) == before:
+                return
+        raise AssertionError(f"events do not end: {self.follower.seen[-1]}")
 
     async def drain(self, host, parallel):
         began = monotonic()

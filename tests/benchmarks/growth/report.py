@@ -11,6 +11,7 @@ class Point(msgspec.Struct, frozen=True, kw_only=True):
     failover: float
     drain: float
     parallel_drain: float
+    drain_at_once: float
     restart: float
     idle: float
     signalled: float
@@ -24,11 +25,16 @@ class Measurement(msgspec.Struct, frozen=True, kw_only=True):
 
 
 PANELS = {
-    "seconds": {"failover": "failover", "drain": "drain", "parallel_drain": "drain, 8 at once"},
+    "seconds": {
+        "failover": "failover",
+        "drain": "drain",
+        "parallel_drain": "drain, 8 at once",
+        "drain_at_once": "drain, all at once",
+    },
     "% of a core": {"idle": "idle", "signalled": "10 signals a second"},
     "MiB": {"memory": "memory"},
 }
-COLOURS = ("#0b66c3", "#c2410c", "#15803d")
+COLOURS = ("#0b66c3", "#c2410c", "#15803d", "#7e22ce")
 WIDTH, HEIGHT, LEFT, TOP, BELOW = 300, 210, 45, 28, 40
 METHOD = """\
 ## How it is measured
@@ -38,7 +44,9 @@ METHOD = """\
 - A group is one program that starts at once, and one host has all groups. Each figure is of one
   run.
 - *failover* lasts from the power cut of that host until the last group runs again. *drain* is
-  `holdfast node drain`, without and with `--parallel 8`.
+  `holdfast node drain`, from its start to its exit: without `--parallel`, with 8, and with the
+  number of groups.
+- Each measurement begins when there has been no event for 6 s. *idle* is the mean of a minute.
 - Processor and memory are those of the host that needs most: its services and nats-server,
   without the groups' programs. Memory is what is resident and not backed by a file.
 - A cluster at rest raises no signal. For *10 signals a second*, five programs a second are killed,
@@ -50,8 +58,8 @@ def page(measurement):
     machine = "; ".join(f"{name} {value}" for name, value in measurement.machine.items())
     rows = "".join(
         f"| {one.hosts} | {one.groups} | {one.failover:.1f} | {one.drain:.1f} | "
-        f"{one.parallel_drain:.1f} | {one.restart:.2f} | {one.idle:.1f} | {one.signalled:.1f} | "
-        f"{one.memory:.0f} |\n"
+        f"{one.parallel_drain:.1f} | {one.drain_at_once:.1f} | {one.restart:.2f} | "
+        f"{one.idle:.1f} | {one.signalled:.1f} | {one.memory:.0f} |\n"
         for one in measurement.points
     )
     return f"""\
@@ -64,11 +72,27 @@ Machine: {machine}.
 
 ![Times, processor and memory over the number of groups and of hosts](growth.svg)
 
-| hosts | groups | failover, s | drain, s | 8 at once, s | restart, s | idle, % | \
-10 signals a second, % | memory, MiB |
-{"|---" * 9}|
+| hosts | groups | failover, s | drain, s | 8 at once, s | all at once, s | restart, s | \
+idle, % | 10 signals a second, % | memory, MiB |
+{"|---" * 10}|
 {rows}
-{METHOD}"""
+{_ratios(measurement.points)}{METHOD}"""
+
+
+def _ratios(points):
+    """The fullest host against the emptiest, at the fewest hosts."""
+    hosts = min(one.hosts for one in points)
+    series = sorted((one for one in points if one.hosts == hosts), key=lambda one: one.groups)
+    few, many = series[0], series[-1]
+    if few is many:
+        return ""
+    return f"""\
+With {many.groups} groups on {hosts} hosts:
+- A drain of all at once takes {many.drain_at_once / many.failover:.1f} times as long as their \
+failover, and one of 8 at once {many.parallel_drain / many.failover:.1f} times.
+- At rest they cost {many.idle / few.idle:.1f} times as much as {few.groups} groups.
+
+"""
 
 
 def plot(points):
