@@ -1,7 +1,7 @@
 """Empties a host: keeps groups off it, and switches its groups over."""
 
 import asyncio
-from collections.abc import Awaitable, Callable, Mapping
+from collections.abc import Awaitable, Callable, Collection, Mapping
 
 import msgspec
 from rich.text import Text
@@ -15,6 +15,7 @@ from holdfast.client.leader import LEADER_WITHIN, status_where, store_override
 from holdfast.client.terminal import Console
 from holdfast.errors import HoldfastError
 from holdfast.events.policies import Scope
+from holdfast.local.stopping import end
 from holdfast.ownership import MigrationEnd
 from holdfast.wire import GroupRequest, GroupStatus, MaintenanceRequest, StatusReply
 
@@ -39,8 +40,8 @@ class Drained(msgspec.Struct, frozen=True, kw_only=True):
 
     def line(self, group: str) -> str:
         """The sentence about a group that has moved."""
-        end = self.migrated.get(group)
-        how = f": {migrations.outcome(group, end)}" if end else ""
+        ended = self.migrated.get(group)
+        how = f": {migrations.outcome(group, ended)}" if ended else ""
         return f"{group} runs on {self.moved[group]}{how}"
 
 
@@ -108,23 +109,39 @@ async def _emptied(
     tried: dict[str, frozenset[str]] = {}
     why: dict[str, str] = {}
     """What was said of each that was asked to leave."""
+    moving: dict[str, asyncio.Task[None]] = {}
 
     def at_rest(status: StatusReply) -> bool:
-        return not any(waiting(one) for one in groups_on(status, node))
+        return not any(waiting(one) for one in groups_on(status, node) if one.group not in moving)
 
     def advance(status: StatusReply) -> object:
         return migrations.advance(g for g in status.groups if g.owner == node or g.group in why)
 
-    for _ in range(MOST_STEPS):
-        status = await status_where(bus, at_rest, timeout, advance)
-        groups = next_groups(status, node, tried)[:parallel] if status is not None else []
-        if status is None or not groups:
-            break
-        present = frozenset(one.group for one in groups_on(status, node))
-        why = dict.fromkeys(present, "") | why
-        for group, said in zip(groups, await asyncio.gather(*map(move, groups)), strict=True):
-            if said is not None:  # else there was an election: look at it again, and ask again
-                tried[group.group], why[group.group] = present, said
+    async def follow(group: GroupStatus, present: frozenset[str]) -> None:
+        said = await move(group)
+        if said is not None:  # else there was an election: look at it again, and ask again
+            tried[group.group], why[group.group] = present, said
+
+    async def until_fewer_than(most: int) -> None:
+        while moving and len(moving) >= most:
+            await asyncio.wait(moving.values(), return_when=asyncio.FIRST_COMPLETED)
+            for name in [name for name, task in moving.items() if task.done()]:
+                moving.pop(name).result()
+
+    try:
+        for _ in range(MOST_STEPS):
+            status = await status_where(bus, at_rest, timeout, advance)
+            groups = next_groups(status, node, tried, moving) if status is not None else []
+            if status is None or not (groups or moving):
+                break
+            present = frozenset(one.group for one in groups_on(status, node))
+            why = dict.fromkeys(present, "") | why
+            for group in groups[: parallel - len(moving)]:
+                moving[group.group] = asyncio.create_task(follow(group, present))
+            await until_fewer_than(parallel if groups else 1)
+        await until_fewer_than(1)
+    finally:
+        await end(*moving.values())
 
     def arrived(status: StatusReply) -> bool:
         return not any(waiting(one) for one in status.groups if one.group in why)
@@ -140,18 +157,21 @@ def groups_on(status: StatusReply, node: str) -> list[GroupStatus]:
 
 
 def next_groups(
-    status: StatusReply, node: str, tried: Mapping[str, frozenset[str]]
+    status: StatusReply,
+    node: str,
+    tried: Mapping[str, frozenset[str]],
+    moving: Collection[str] = (),
 ) -> list[GroupStatus]:
     """The groups that could be moved, in the order in which they are asked. Pure.
 
     `tried`: who was there when a group was asked to leave. If one of them has left since, it may
-    have been in the way, and the group is asked again.
+    have been in the way, and the group is asked again when none is `moving` any more.
     """
     present = groups_on(status, node)
     names = frozenset(one.group for one in present)
-    fresh = [one for one in present if one.group not in tried]
+    fresh = [one for one in present if one.group not in tried and one.group not in moving]
     again = [one for one in present if one.group in tried and tried[one.group] - names]
-    return [*fresh, *again]
+    return fresh if moving else [*fresh, *again]
 
 
 def outcome_of(status: StatusReply, node: str, incident: str, why: Mapping[str, str]) -> Drained:

@@ -11,6 +11,7 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import BadReply, Bus, BusError, BusTimeout
 from holdfast.client.connection import Unreachable
 from holdfast.client.findings import why_not_in_force
+from holdfast.client.shared_status import shared_status
 from holdfast.clock import monotonic
 from holdfast.errors import HoldfastError
 from holdfast.wire import (
@@ -95,20 +96,19 @@ async def status_where(
     """
     began = monotonic()
     deadline, reached = began + timeout, None
-    while monotonic() < deadline:
-        try:
-            reply = await bus.request(
-                subjects.admin("decider"), StatusRequest(), StatusReply, timeout=ASK_TIMEOUT
-            )
-        except BusError:
-            pass  # an election is under way
-        else:
-            if wanted(reply):
-                return reply
-            if (now := advance(reply)) != reached:
-                deadline, reached = monotonic() + timeout, now
-        # The pause grows with the wait, so it adds little to a short one.
-        await asyncio.sleep(min(POLL, FIRST_POLL + (monotonic() - began) / 4))
+    with shared_status(bus) as status:
+        while monotonic() < deadline:
+            try:
+                reply = await status.read(ASK_TIMEOUT)
+            except BusError:
+                pass  # an election is under way
+            else:
+                if wanted(reply):
+                    return reply
+                if (now := advance(reply)) != reached:
+                    deadline, reached = monotonic() + timeout, now
+            # The pause grows with the wait, so it adds little to a short one.
+            await asyncio.sleep(min(POLL, FIRST_POLL + (monotonic() - began) / 4))
     return None
 
 
@@ -120,9 +120,8 @@ async def read_status(bus: Bus, wait: float = ELECTED_WITHIN) -> StatusReply:
     deadline = monotonic() + wait
     while True:
         try:
-            return await bus.request(
-                subjects.admin("decider"), StatusRequest(), StatusReply, timeout=ASK_TIMEOUT
-            )
+            with shared_status(bus) as status:
+                return await status.read(ASK_TIMEOUT)
         except BusError as error:
             # Every decider listens, so without a listener no election is under way.
             final = isinstance(error, BadReply) or isinstance(error.__cause__, NoRespondersError)

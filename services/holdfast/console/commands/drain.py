@@ -15,7 +15,7 @@ from holdfast.errors import HoldfastError
 from holdfast.events.policies import Scope
 from holdfast.wire import MaintenanceRequest
 
-MOST_PARALLEL = 16
+MOST_PARALLEL = 64
 
 
 async def drain(
@@ -50,8 +50,9 @@ async def drain(
         How long to wait for each group: seconds, or a duration such as 2m. A live migration is
         waited for as long as it advances.
     parallel
-        How many groups to move at a time, up to 16. The host is empty sooner, but groups that
-        stop and start together may each be down for longer.
+        How many groups to move at a time, up to 64. The host is empty sooner, but groups that
+        stop and start together may each be down for longer. Live migrations share the network,
+        so each takes longer, and a busy guest may not finish.
     offline
         Shut guests down and boot them on the other node, also those that migrate live.
     json

@@ -86,6 +86,7 @@ class Effects:
         self._distrust = distrust
         self._buckets, self._preparing = buckets, False
         self._state, self._feed = state, feed
+        self._away_from: frozenset[str] | None = None
         self.answers: dict[int, Begun | Refused] = {}
         """Replies to operators by the number of their request, until they are taken."""
 
@@ -120,7 +121,9 @@ class Effects:
             case PrepareStreams():
                 self._spawn(self._prepare_streams(), "streams")
             case MoveStreamLeaders(away_from):
-                self._spawn(self._move_stream_leaders(away_from), "stream leaders")
+                moving, self._away_from = self._away_from is not None, away_from
+                if not moving:
+                    self._spawn(self._keep_stream_leaders_away(), "stream leaders")
             case _:
                 assert_never(effect)
 
@@ -241,6 +244,14 @@ class Effects:
             return True
         await asyncio.sleep(pause)
         return False
+
+    async def _keep_stream_leaders_away(self) -> None:
+        """Each completed move asks for this. Of those that come together, the last one counts."""
+        done = None
+        while (away_from := self._away_from) is not None and away_from is not done:
+            await self._move_stream_leaders(done := away_from)
+            await asyncio.sleep(STREAMS_AGAIN)
+        self._away_from = None
 
     async def _move_stream_leaders(self, away_from: frozenset[str]) -> None:
         """Nor to a silent place: JetStream calls a lost replica current for seconds, and a stream

@@ -7,7 +7,6 @@ takes too long gives no result.
 """
 
 import asyncio
-import contextlib
 import os
 import shutil
 from collections.abc import Iterator
@@ -31,7 +30,6 @@ _PROBE_WITHIN = 60.0
 _INSTALLED = ("/bin/", "/sbin/", "/usr/", "/lib/")
 """What lies here is on no volume of a group."""
 LOOK_WITHIN = 5.0
-_INSTALLED_WITHIN = 0.5
 _FIND_PROGRAMS = """cd "$1" 2>/dev/null; shift
 for program; do
     case $program in
@@ -98,10 +96,12 @@ async def _not_found(programs: list[str], config: Resource) -> str:
         environment |= {k: v for k, v in config.environment.items() if k == "PATH"}
     if isinstance(config, ProcessResource):
         folder = config.directory or folder
-    with contextlib.suppress(TimeoutError):
-        async with asyncio.timeout(_INSTALLED_WITHIN):
+    try:
+        async with asyncio.timeout(LOOK_WITHIN):
             if await asyncio.to_thread(_all_installed, programs, environment["PATH"]):
                 return ""
+    except TimeoutError:
+        return ""
     look = ["/bin/sh", "-c", _FIND_PROGRAMS, "look", folder, *programs]
     ended = await run(look, LOOK_WITHIN, environment)
     return ended.last_line if ended.code == 9 else ""
