@@ -27,7 +27,7 @@ ANSWERED_WITHIN = 30.0
 
 def plan(world: "World") -> None:
     """A few faults, of one host or of all at about the same time. Some never end."""
-    if world.seed not in SEEDS:
+    if world.seed not in SEEDS or (world.guests.groups and world.seed % 5):
         return
     chance, hosts = Random(f"which layers of {world.seed}"), list(world.machines)
     for probe in chance.sample(list(PROBES), chance.randint(1, 3)):

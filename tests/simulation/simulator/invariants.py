@@ -213,7 +213,8 @@ class Invariants:
             self._steps[new.intent.step] = new
         if new.phase == Phase.ACTIVE and (new.owner, new.group, new.epoch) not in self._taken:
             raise Violation("I9", f"{new.group} is active on {new.owner}, which never started it")
-        if new.phase == Phase.STARTING:
+        goes_on = new.migration == "arrived" and old is not None and old.epoch == new.epoch
+        if new.phase == Phase.STARTING and not goes_on:
             self._starts[new.group, new.epoch] = (new.owner, new.boot)
             for machine in self._world.machines.values():
                 for process in machine.of(new.group):

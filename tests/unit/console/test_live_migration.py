@@ -120,7 +120,7 @@ async def test_a_migration_that_is_called_off_fails_the_command_and_is_no_outage
     assert capsys.readouterr().out.splitlines()[-1] == "g0 is active on beta"
 
 
-@pytest.mark.parametrize(("lost", "after"), [("alpha", LONG - 2)])
+@pytest.mark.parametrize(("lost", "after"), [("alpha", LONG - 2), ("beta", LONG + 0.85)])
 async def test_a_boot_fails_the_command_and_the_copy_is_no_part_of_its_outage(
     world, options, capsys, lost, after
 ):

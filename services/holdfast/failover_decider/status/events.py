@@ -162,6 +162,8 @@ def _began(summary: GroupSummary, last: EventData | None, now: str) -> str:
     """The group's last sign of life: that of its silent node, or else the first signal."""
     if isinstance(last, GroupState) and last.state in ("unknown", "stopping", "starting"):
         return last.since
+    if summary.down_for is not None:
+        return (_time_of(summary.after.cause, summary.down_for) if summary.after else "") or now
     signal = _time_of(summary.after.incident, summary.silent_for) if summary.after else ""
     if isinstance(last, GroupState) and signal < last.since and not summary.silent_for:
         return now  # not a signal, but an old event such as the one that greeted its node

@@ -55,6 +55,8 @@ class GroupSummary(msgspec.Struct, frozen=True):
     """It has served for a while."""
     silent_for: float = 0.0
     """Seconds between its node's last sign of life and the signal that began `after`."""
+    down_for: float | None = None
+    """Of a live migration that has failed: seconds without service before this phase."""
     serves_by: str = ""
     """The event with which it became active, if known; its id tells the time."""
     cause: str = ""
@@ -172,8 +174,16 @@ def _group(state: State, view: GroupView, now: float) -> GroupSummary | None:
         unwanted=not record.ordered_down
         and (record.phase == Phase.HELD or _forced(intent) or fenced),
         silent_for=intent.spent.get("suspect", 0.0) if intent else 0.0,
+        down_for=_down_for(intent),
         after=after,
     )
+
+
+def _down_for(intent: Intent | None) -> float | None:
+    if intent is None or "migrate" not in intent.spent:
+        return None
+    serving = ("decide", "prepare", "migrate")
+    return sum(seconds for phase, seconds in intent.spent.items() if phase not in serving)
 
 
 def _forced(intent: Intent | None) -> bool:

@@ -15,6 +15,7 @@ from holdfast.failover_decider.core.moves.transitions import (
     changed,
     confirm,
     memory_lost,
+    no_longer_live,
     start_or_hold,
 )
 from holdfast.failover_decider.core.moves.writing import next_intent, paused_for, write
@@ -63,12 +64,13 @@ def on_sent(step: Step, view: GroupView, reply: OrderReply) -> None:
     """The source confirms its stop: the target may resume the guest, or else the guest boots."""
     state, target = step.state, _target(step.state, view)
     if reply.migrated is msgspec.UNSET:
-        start_or_hold(step, view, "migrate", "the guest ended before it had arrived")
+        view = no_longer_live(step, view, "the guest ended before it had arrived")
+        start_or_hold(step, view, "stop")
         return
     if unfit := _cannot_resume(state, view, target, step.now):
         # A late pulse must not cost the guest's memory. The source repeats its reply meanwhile.
         if target.proof is not None or reply.migrated >= state.timing.ttl:
-            start_or_hold(step, view, "migrate", unfit)
+            start_or_hold(step, no_longer_live(step, view, unfit, paused=reply.migrated), "stop")
         return
     # Maintenance and constraints were judged at the beginning: the guest is there now.
     intent = next_intent(step, view, "migrate", live="arrived", paused=round(reply.migrated, 4))

@@ -79,7 +79,7 @@ def see_order_through(step: Step, view: GroupView) -> None:
     elif stopped_with_it(owner, view.record) and not will_reply:
         start_or_hold(step, view, view.record.phase)
     elif lost and migration:
-        interrupt(step, view, Phase.FENCING, "migrate" if migration == "sending" else "start")
+        interrupt(step, view, Phase.FENCING, view.record.phase)
     elif lost:
         intent = next_intent(step, view, view.record.phase, interrupted=True)
         write(step, view, changed(view, phase=Phase.FENCING, intent=intent))

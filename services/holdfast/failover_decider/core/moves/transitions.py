@@ -16,7 +16,7 @@ from holdfast.failover_decider.core.moves.writing import (
 from holdfast.failover_decider.core.placement import constraints
 from holdfast.failover_decider.core.placement.placement import alive, choose
 from holdfast.failover_decider.core.rules import failures, reboots, reports
-from holdfast.failover_decider.core.rules.verdicts import Refusal, why_down
+from holdfast.failover_decider.core.rules.verdicts import Refusal, owner_of, why_down
 from holdfast.failover_decider.core.state import Cause, GroupView, NodeView
 from holdfast.failover_decider.core.step import Step
 from holdfast.ownership import MigrationEnd, OwnershipRecord, Phase
@@ -24,13 +24,9 @@ from holdfast.rules import Rule
 from holdfast.structs import replace
 
 
-def start_or_hold(step: Step, view: GroupView, finished: str, why: str = "") -> None:
-    """The old owner is surely out: order the start on the best node left, or hold the group.
-
-    `why`: what has cost a live migration the guest's memory, if not the loss of the owner.
-    """
-    migrated = view.record.intent is not None and bool(view.record.intent.live)
-    view = _no_longer_live(step, view, why or f"{view.record.owner} was lost or shut down")
+def start_or_hold(step: Step, view: GroupView, finished: str) -> None:
+    """The old owner is surely out: order the start on the best node left, or hold the group."""
+    view = no_longer_live(step, view, f"{view.record.owner} was lost or shut down")
     intent = view.record.intent
     assert intent is not None
     if view.record.ordered_down:
@@ -45,9 +41,6 @@ def start_or_hold(step: Step, view: GroupView, finished: str, why: str = "") -> 
     # If it died before it had stopped, a copy that follows may lack something.
     orderly = origin is not None and alive(step.state, origin, step.now)
     choice = choose(step.state, view.group, step.now, intent.tried, wanted, intent.origin, orderly)
-    if migrated and (choice.target != wanted or wanted == view.record.owner):
-        back = intent.origin
-        choice = choose(step.state, view.group, step.now, intent.tried, back, back, orderly)
     missing = constraints.missing(step.state, view.group)
     elsewhere = reports.runs_somewhere(step.state, view, step.now)
     if missing or elsewhere or choice.target is None:
@@ -101,17 +94,39 @@ def _one_more_failure(view: GroupView) -> MigrationEnd:
     return MigrationEnd(incident=intent.incident, failures=1 + (last.failures if last else 0))
 
 
-def _no_longer_live(step: Step, view: GroupView, why: str, *, logged: bool = False) -> GroupView:
+def no_longer_live(
+    step: Step, view: GroupView, why: str, *, paused: float | None = None, logged: bool = False
+) -> GroupView:
     """The view from which a live migration goes on as an ordinary move after a fault.
 
-    Its `record` is only the draft of the next one; `write` keeps the stored one.
+    Its `record` is only the draft of the next one; `write` keeps the stored one. `paused`: seconds
+    since the guest has arrived at a target that cannot resume it.
     """
-    intent = view.record.intent
-    if intent is None or not intent.live:
+    if view.record.intent is None or not view.record.intent.live:
         return view
     end = _booted(view, why) if logged else memory_lost(step, view, why)
-    intent = replace(intent, live=msgspec.UNSET, paused=msgspec.UNSET, unplanned=True)
-    return replace(step.group(view.group), record=changed(view, intent=intent, last_migration=end))
+    view = _copy_booked(step, step.group(view.group), paused)
+    intent = view.record.intent
+    assert intent is not None
+    target = intent.origin if intent.live == "arrived" or paused is not None else intent.target
+    intent = replace(
+        intent, live=msgspec.UNSET, paused=msgspec.UNSET, unplanned=True, target=target
+    )
+    return replace(view, record=changed(view, intent=intent, last_migration=end))
+
+
+def _copy_booked(step: Step, view: GroupView, paused: float | None = None) -> GroupView:
+    """A draft in which the time for which the guest still served is booked as `migrate`.
+
+    That time ends with the guest's pause, or else with the source's last sign of life.
+    """
+    intent, suspicion = view.record.intent, owner_of(step.state, view).suspicion
+    if intent is None or view.record.migration != "sending":
+        return view
+    ended = suspicion.since if suspicion and paused is None else step.now - (paused or 0.0)
+    ended = max(ended, view.phase_since)
+    record = changed(view, intent=replace(intent, spent=spent(view, "migrate", ended)))
+    return replace(view, record=record, phase_since=ended, store_took=0.0)
 
 
 def step_failed(step: Step, view: GroupView, reason: str, *, lease_ended: bool = False) -> None:
@@ -120,7 +135,7 @@ def step_failed(step: Step, view: GroupView, reason: str, *, lease_ended: bool =
     assert record.intent is not None
     assert record.owner is not None
     action, failure = _emit_failed(step, view, reason)
-    view = _no_longer_live(step, step.group(view.group), reason, logged=True)
+    view = no_longer_live(step, step.group(view.group), reason, logged=True)
     description = f"{record.owner}: {reason}"[:1000]
     if record.phase == Phase.STARTING:
         boots = list(filter(None, [record.boot]))
@@ -184,7 +199,7 @@ def owner_rebooted(step: Step, view: GroupView, owner: NodeView, finished: str) 
         start_or_hold(step, view, finished)
     elif reason := reboots.unconfirmed(step.state, view, step.now):
         refuse(step, view, Refusal(Rule.REBOOT_UNCONFIRMED, reason, cause_of(view)))
-        view = _no_longer_live(step, step.group(view.group), f"{owner.node} has rebooted")
+        view = no_longer_live(step, step.group(view.group), f"{owner.node} has rebooted")
         intent = next_intent(step, view, finished)
         record = changed(view, phase=Phase.STOPPING, boot=owner.boot, intent=intent, reason="")
         write(step, view, record)
@@ -199,6 +214,7 @@ def confirm(step: Step, view: GroupView) -> None:
 
 def interrupt(step: Step, view: GroupView, phase: Phase, finished: str) -> None:
     """Take a live migration into `fencing`, or out of it. Its order stays the same one."""
+    view = _copy_booked(step, view)
     record = _same_step(view, step.now)
     assert record.intent is not None
     intent = replace(record.intent, spent=spent(view, finished, step.now))
