@@ -236,6 +236,7 @@ year-part: $(STAMP)
 # protected, switched over, without power, unprotected. ONLY names one (root, a Debian mirror;
 # mmdebstrap systemd-container openssh-client e2fsprogs). tests/apps/README.md has the method.
 # ONLY=rehears plants mistakes on the standby, and rehearses the sound one REHEARSALS times.
+# ONLY=live_migration moves a guest MIGRATIONS times, and cuts the power in each step (gcc libc6-dev cpio).
 apps: $(STAMP)
 	$(BIN)/pytest -m apps -s tests/apps -k '$(ONLY)'
 
@@ -270,7 +271,7 @@ model:
 	tests/model/run
 
 # Measures beside peers in one run (root; installs Debian packages): docs/benchmarks. WHAT is failover,
-# volumes, drivers, views, rehearsal, idle or growth; N the faults or rounds. tests/benchmarks/README.md has the times.
+# volumes, drivers, views, rehearsal, migration, idle or growth; N the faults or rounds. tests/benchmarks/README.md has the times.
 WHAT ?= failover
 bench: N = $(if $(filter failover,$(WHAT)),20,5)
 bench: $(STAMP)

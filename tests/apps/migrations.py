@@ -1,4 +1,4 @@
-"""The guest of live_guest.py as a group on a replicated volume, and its moves."""
+"""The guest of live_guest.py as a group on two replicated volumes, and its moves."""
 
 import asyncio
 import contextlib
@@ -12,31 +12,38 @@ from tests.apps import live_guest
 from tests.apps.host import WITHIN
 from tests.support import lab
 
+_VOLUMES = (
+    {"name": "erp", "port": 7801, "target": "vda"},
+    {"name": "logs", "port": 7802, "target": "vdb"},
+)
 _DISK = """<disk type="network">
 <driver name="qemu" type="raw" error_policy="stop" rerror_policy="stop"/>
-<source protocol="nbd" name="erp"><host transport="unix" socket="/run/holdfast-erp.sock"/></source>
-<target dev="vda" bus="virtio"/></disk>"""
-_GROUP = """
-[volumes.erp]
+<source protocol="nbd" name="{name}"><host transport="unix" socket="/run/holdfast-{name}.sock"/>
+</source><target dev="{target}" bus="virtio"/></disk>"""
+_VOLUME = """
+[volumes.{name}]
 driver = "replicated"
 size = "32MiB"
-members.alpha = { path = "/srv/erp.raw", port = 7801, socket = "/run/holdfast-erp.sock" }
-members.beta = { path = "/srv/erp.raw", port = 7801, socket = "/run/holdfast-erp.sock" }
-
+members.alpha = {{ path = "/srv/{name}.raw", port = {port}, socket = "/run/holdfast-{name}.sock" }}
+members.beta = {{ path = "/srv/{name}.raw", port = {port}, socket = "/run/holdfast-{name}.sock" }}
+"""
+_GROUP = """
 [groups.erp]
 nodes = ["alpha", "beta"]
 max_moves = 100
 
 [groups.erp.resources]
 disk = { kind = "volume", volume = "erp" }
+logs = { kind = "volume", volume = "logs" }
 guest = { kind = "vm", domain = "erp", live_migration = true }
 """
 
 
 def add_group(site):
     """`erp` is defined on both hosts of a deployed site, and starts on alpha."""
-    site.on_each(lambda host: live_guest.define(host, _DISK), site.hosts)
-    site.desk.describe(_GROUP)
+    disks = "".join(map(_DISK.format_map, _VOLUMES))
+    site.on_each(lambda host: live_guest.define(host, disks), site.hosts)
+    site.desk.describe("".join(map(_VOLUME.format_map, _VOLUMES)) + _GROUP)
     site.holdfast(f"config apply {site.desk.home}/cluster.toml --yes")
 
 

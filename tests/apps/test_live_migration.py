@@ -66,7 +66,7 @@ def held_at(site, step, source, target):
         return lambda now: (move := now.groups[0].migration) is not None and move.step == wanted
 
     def promoted(now):
-        return any(one.node == target.name and one.pulse.role == "primary" for one in now.volumes)
+        return all(one.pulse.role == "primary" for one in now.volumes if one.node == target.name)
 
     waits = {"release": (source, STORAGE), "resume": (target, LIBVIRT)}.get(step, (target, STORAGE))
     guest = os.pidfd_open(qemu(source)[0])

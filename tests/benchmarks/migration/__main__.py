@@ -19,9 +19,9 @@ Two equal guests with 256 MiB write and flush a block, and rest for 50 ms betwee
 pause lasts from the last flushed write on one host to the first on the other, as a serial port
 shows it outside. So it includes that rest. Each guest moves {runs} times, and they take turns.
 
-| moved by | its disk | median, s | range, s |
+| moved by | its disks | median, s | range, s |
 |---|---|---|---|
-| `holdfast switchover` | a replicated volume | {ours} |
+| `holdfast switchover` | two replicated volumes | {ours} |
 | `virsh migrate --live --p2p` | one `qemu-nbd` for both hosts | {plain} |
 
 The median of Holdfast is {ratio:.1f} times that of libvirt alone.
