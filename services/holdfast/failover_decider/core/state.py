@@ -268,6 +268,8 @@ class GroupView(msgspec.Struct, frozen=True):
     preflights: dict[str, Preflight] = msgspec.field(name="glances", default_factory=dict)
     """By node."""
     discard: Discard | msgspec.UnsetType = msgspec.UNSET
+    target_awaited_since: float | msgspec.UnsetType = msgspec.UNSET
+    """When this leader first found that the target could not resume the guest that has arrived."""
 
     def preflight(self, node: NodeView, now: float) -> Preflight | None:
         """The preflight of the node's present boot, if it is recent."""

@@ -69,7 +69,9 @@ def on_sent(step: Step, view: GroupView, reply: OrderReply) -> None:
         return
     if unfit := _cannot_resume(state, view, target, step.now):
         # A late pulse must not cost the guest's memory. The source repeats its reply meanwhile.
-        if target.proof is not None or reply.migrated >= state.timing.ttl:
+        since = view.target_awaited_since or step.now
+        step.set_group(replace(view, target_awaited_since=since))
+        if target.proof is not None or step.now - since >= state.timing.ttl:
             start_or_hold(step, no_longer_live(step, view, unfit, paused=reply.migrated), "stop")
         return
     # Maintenance and constraints were judged at the beginning: the guest is there now.

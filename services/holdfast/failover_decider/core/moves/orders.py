@@ -129,8 +129,10 @@ def note(step: Step, answer: OrderAnswered) -> None:
 def heard(step: Step, view: GroupView, reply: OrderReply) -> None:
     """Recovery replies how long the order may take, or why it does not take it."""
     not_taken = "" if reply.accepted else reply.error
-    if (view.takes, view.not_taken) != (reply.takes, not_taken):
-        step.set_group(replace(view, takes=reply.takes, not_taken=not_taken))
+    # A refused repetition says nothing of a migration that has run for longer than all time-outs.
+    takes = max(view.takes, reply.takes) if view.record.migration else reply.takes
+    if (view.takes, view.not_taken) != (takes, not_taken):
+        step.set_group(replace(view, takes=takes, not_taken=not_taken))
 
 
 def overdue(state: State, view: GroupView, now: float) -> bool:
