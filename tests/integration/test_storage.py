@@ -62,7 +62,7 @@ class Storage:
     ) -> Acknowledged:
         """One order, as recovery sends it."""
         order = VolumeOrder(
-            action="activate" if action == "activate" else "release",
+            action=action,
             volume="data",
             node=node,
             boot=boot,
@@ -126,6 +126,13 @@ async def test_epochs_and_idempotence(storage: Storage) -> None:
     ).id
     assert (await storage.order("release", 5)) == Acknowledged(ok=True)
     assert len(storage.host.all(VolumeActivated)) == 1
+
+
+async def test_a_folder_receives_no_guest_and_stays_active(storage):
+    assert (await storage.order("activate", 3)).ok
+    assert "driver `replicated`" in (await storage.order("receive", 3)).error
+    assert (await storage.order("discard", 3)).ok
+    assert (await storage.order("release", 3)).event, "it was still active"
 
 
 async def test_it_remembers_when_killed_and_the_volume_was_emptied(storage: Storage) -> None:

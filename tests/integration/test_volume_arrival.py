@@ -73,7 +73,7 @@ async def test_the_move_promotes_behind_the_connection_after_a_restart_of_the_se
         await beta.stop()
         beta.start()
         assert not await order(beta, "receive", 1, move=move), "a repetition"
-        assert not await order(alpha, "release", 1)
+        assert not await order(alpha, "release", 1, move=move)
         assert stored(alpha, beta) == {OLD}
 
         assert not await order(beta, "activate", 2, move=move)

@@ -28,7 +28,8 @@ def test_no_crash_breaks_a_promise() -> None:
                  "early flush", "flush behind another", "sole answer",
                  "host restored", "data restored", "RangeRecovered",
                  "view", "view with a hold", "view refused", "view broken",
-                 "view read after a change"):  # fmt: skip
+                 "view read after a change",
+                 "arrival promoted", "arrival cut", "held write"):  # fmt: skip
         assert figures[what] > SEEDS / 50, what
     assert figures["added"] > SEEDS / 100
     for what in ("repair", "repair interrupted", "repair ended", "undo"):

@@ -48,7 +48,7 @@ class Client:
     def gone(self, machine: "Machine") -> None:
         """Its process has died: there will be no answer, also not of a role that it had left."""
         for request in [r for r in self.open if r.machine is machine]:
-            self._end(request, False, False)
+            self.end(request, False, False)
 
     def _pause(self) -> None:
         random = self.world.loop.random
@@ -83,7 +83,7 @@ class Client:
         request = self._impatient.choice(list(self.open))
         if request.places:
             self.world.count("left under way")
-            self._end(request, False, False)
+            self.end(request, False, False)
 
     def _write(self, machine: "Machine", first: int, last: int) -> None:
         world, primary = self.world, machine.process
@@ -113,7 +113,7 @@ class Client:
                 )
                 if not world.current(machine):
                     world.count("acknowledged by a former primary")
-            self._end(request, not error, fua)
+            self.end(request, not error, fua)
 
         before = primary.stream.written
         if zero:
@@ -123,7 +123,8 @@ class Client:
             if not fua and primary.stream.flushing > primary.stream.written > before:
                 world.count("early flush")
 
-    def _end(self, request: Request, acknowledged: bool, durable: bool) -> None:
+    def end(self, request: Request, acknowledged: bool, durable: bool) -> None:
+        """It is answered, or never will be."""
         del self.open[request]
         self.world.history.ended(request.places, acknowledged, durable)
 
@@ -136,7 +137,7 @@ class Client:
         def done(error: int, data: bytes | bytearray | memoryview) -> None:
             if request not in self.open:
                 return
-            self._end(request, False, False)
+            self.end(request, False, False)
             if not error:
                 world.count("read")
                 world.check(
@@ -157,7 +158,7 @@ class Client:
         def done(error: int) -> None:
             if request not in self.open:
                 return
-            self._end(request, False, False)
+            self.end(request, False, False)
             if not error:
                 world.count("flush")
                 world.history.flushed(floors)

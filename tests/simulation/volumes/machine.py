@@ -16,6 +16,7 @@ from tests.simulation.volumes.disks import SECTOR, Loop, Power, SimFile, SimStor
 from tests.simulation.volumes.wires import End
 
 if TYPE_CHECKING:
+    from tests.simulation.volumes.arrivals import Guest
     from tests.simulation.volumes.world import World
 
 GEOMETRY = Geometry(extent=32 << 10, chunk=8 << 10, block=1 << 10)
@@ -47,6 +48,8 @@ class Machine:
         """What an operator wants overwritten after a verify, and does not need to be."""
         self.before: tuple[int, bytes] | None = None
         """The resync that is under way, and what its data was when it began."""
+        self.guest: Guest | None = None
+        """The client of its waiting export."""
         self.restored = False
         """From a snapshot, at some time."""
         self._create(size)
@@ -86,7 +89,7 @@ class Machine:
         self.world.process_gone(self, power)
         self.power.life += 1
         self.power.fuse = self.power.fault = None
-        self.process = self.disk = self.growth = self.repairing = None
+        self.process = self.disk = self.growth = self.repairing = self.guest = None
         ends, self.ends = self.ends, []
         for end in ends:
             end.close()
@@ -128,7 +131,7 @@ class Machine:
     def follow(self) -> None:
         """As a replica."""
         assert self.disk is not None
-        self.growth = None
+        self.growth = self.guest = None
         self.process = Replica(self.disk, self._event, self.enlarge, self._slices())
 
     def _slices(self) -> TimeSlices:
@@ -142,7 +145,8 @@ class Machine:
     def lead(self, order: Promotion, settings: Settings) -> None:
         """As the primary. Raises PromotionRefused."""
         assert self.disk is not None
-        self.growth = None
+        guest, self.growth, self.guest = self.guest, None, None
+        spoiled = guest is not None and guest.export.spoiled
         if self.process is not None:
             self.process.close()
         ports = Ports(
@@ -154,6 +158,8 @@ class Machine:
         primary = promote(self.disk, ports, settings, order)
         self.process = primary
         self._tick(primary)
+        if guest is not None:
+            guest.promote(primary, order, spoiled)
 
     def process_epoch(self) -> int:
         """At which the process acts."""

@@ -160,6 +160,8 @@ def _add(world: "World", leader: Primary, machine: Machine, other: Machine) -> N
         world.count("added")
         if not other.member:
             other.join(world.service.record.size)
+        if machine.process is leader and other.name not in leader.members.peers:
+            machine.guard(add)  # a repeated removal came between; a service corrects that, too
 
     def add() -> None:
         with contextlib.suppress(ChangeRefused, OSError):

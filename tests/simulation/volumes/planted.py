@@ -28,6 +28,7 @@ from holdfast.storage_replication.engine.replies import UnacknowledgedWrites
 from holdfast.storage_replication.engine.resync import Resync
 from holdfast.storage_replication.engine.stream import AT_ONCE, Stream, Watch
 from holdfast.storage_replication.engine.view import View, ViewedFile
+from holdfast.storage_replication.engine.waiting import WaitingExport
 from holdfast.volumes import VolumeRecord
 from tests.simulation.volumes import machine, views
 from tests.simulation.volumes.disks import SimStore
@@ -453,6 +454,26 @@ def view_of_a_copy_that_caught_up_after_the_cut() -> Any:
     return patch.object(views, "position", lambda role: (role, 0))
 
 
+def held_write_reaches_the_copy() -> Any:
+    """The waiting export writes to its copy at once, and only holds the answer."""
+    real = WaitingExport.write
+
+    def write(self, offset, data, fua, done):
+        self._disk.file.pwrite(offset, data)
+        real(self, offset, data, fua, done)
+
+    return patch.object(WaitingExport, "write", write)
+
+
+def waiting_export_outlasts_a_resync() -> Any:
+    """The copy is in sync again, so what the guest read while it was left out is forgotten."""
+    return patch.object(
+        WaitingExport,
+        "spoiled",
+        property(lambda self: self._disk.superblock.epoch != self._opened.epoch),
+    )
+
+
 BUGS: tuple[Bug, ...] = (
     acknowledged_before_the_replica_has_it,
     flush_of_the_primary_alone,
@@ -503,6 +524,8 @@ BUGS: tuple[Bug, ...] = (
     primary_goes_on_during_a_cut,
     view_without_the_record,
     view_of_a_copy_that_caught_up_after_the_cut,
+    held_write_reaches_the_copy,
+    waiting_export_outlasts_a_resync,
 )
 
 FOUND_AT: dict[str, tuple[int, ...]] = {
@@ -517,5 +540,7 @@ FOUND_AT: dict[str, tuple[int, ...]] = {
     "interrupted_repair_taken_for_finished": (199,),
     "view_without_the_record": (102,),
     "view_of_a_copy_that_caught_up_after_the_cut": (1234,),
+    "held_write_reaches_the_copy": (45,),
+    "waiting_export_outlasts_a_resync": (37,),
 }
 """Seeds that found a bug before; they only make the search short."""

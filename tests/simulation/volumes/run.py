@@ -5,7 +5,7 @@ from dataclasses import dataclass
 from random import Random
 
 from holdfast.storage_replication.engine.replica import Replica
-from tests.simulation.volumes import repairs, snapshots, views
+from tests.simulation.volumes import arrivals, repairs, snapshots, views
 from tests.simulation.volumes.disks import SECTOR
 from tests.simulation.volumes.history import Violation
 from tests.simulation.volumes.machine import Machine
@@ -18,6 +18,8 @@ REPAIRS = 10
 """Every so many seeds tell the story of a repair."""
 VIEWS = 4
 """Every so many have views."""
+ARRIVALS = 16
+"""Four in so many have live migrations."""
 
 
 @dataclass
@@ -45,7 +47,10 @@ def run(seed: int) -> Result:
 
 
 def _play(world: World, seed: int) -> None:
-    _trouble(world, Random(f"{seed} trouble"))
+    migrations = seed % ARRIVALS in (3, 5, 11, 13) and not world.asynchronous
+    # Some are spared, so that a guest lives to see its copy leave the set and return.
+    if not (migrations and seed % ARRIVALS == 5):
+        _trouble(world, Random(f"{seed} trouble"))
     _faults(world, Random(f"{seed} faults"))
     operate(world, Random(f"{seed} operations"), TROUBLE)
     _switches(world, Random(f"{seed} switches"))
@@ -53,6 +58,8 @@ def _play(world: World, seed: int) -> None:
     snapshots.plan(world, Random(f"{seed} snapshots"), TROUBLE)
     if seed % VIEWS == 2:
         views.plan(world, Random(f"{seed} views"), TROUBLE)
+    if migrations:
+        arrivals.plan(world, Random(f"{seed} arrivals"), TROUBLE)
     world.loop.run(TROUBLE)
     world.client.busy = False
     settle(world)

@@ -84,6 +84,9 @@ class FolderStore:
     def __init__(self, folder: Path, open_file: Callable[[Path], BlockFile]) -> None:
         self._folder = folder
         self._open_file = open_file
+        # What this process has made durable is not synced again: clients wait for a promotion.
+        self._lengths: dict[str, int] = {}
+        self._removed: set[str] = set()
 
     def read(self, name: str) -> bytes | None:
         """The whole file; None: there is none."""
@@ -94,11 +97,15 @@ class FolderStore:
 
     def replace(self, name: str, data: bytes) -> None:
         """Durable on return, whole or not at all."""
+        self._removed.discard(name)
         replace_durably(self._folder / name, data)
 
     def open(self, name: str, size: int) -> BlockFile:
         """A file of at least `size` bytes, its name and length durable; new bytes are zero."""
         path = self._folder / name
+        if self._lengths.get(name, -1) >= size:
+            return self._open_file(path)
+        self._removed.discard(name)
         # For this user alone, as the data is: an undo log holds as much of it.
         fd = os.open(path, os.O_RDWR | os.O_CREAT | os.O_CLOEXEC, 0o600)
         try:
@@ -108,11 +115,17 @@ class FolderStore:
         finally:
             os.close(fd)
         sync_folder(self._folder)
+        self._lengths[name] = size
         return self._open_file(path)
 
     def remove(self, name: str) -> None:
         """Gone for good on return, also if it was not there."""
-        path = self._folder / name
+        if name not in self._removed:
+            self._lengths.pop(name, None)
+            self._remove(self._folder / name)
+            self._removed.add(name)
+
+    def _remove(self, path: Path) -> None:
         try:
             fd = os.open(path, os.O_WRONLY | os.O_CLOEXEC)
         except FileNotFoundError:

@@ -190,7 +190,8 @@ class Agent:
             await self._lease.confirm()
             return Acknowledged(ok=True)
         arrival = await self._arrivals.of(order.move) if order.move else None
-        self._epoch_store.store(self.volume, StoredEpoch(mark=wanted))
+        if arrival is None:  # a paused guest does not wait for it: the record has the epoch next
+            self._epoch_store.store(self.volume, StoredEpoch(mark=wanted))
         cause = Cause(order.incident, order.cause)
         await self._take(wanted, cause, arrival)
         await self.growth.settled(within=GROW_FIRST)
@@ -220,6 +221,8 @@ class Agent:
         if order.epoch < known.mark.epoch and known.active:
             problem = f"epoch {order.epoch} is past: it is active at epoch {known.mark.epoch}"
             return self._refuse(order, problem)
+        if order.move:
+            self._generations.hand_over()
         complete = await self.role.leave()
         self._unserved = ""
         if not (known.active and known.mark.boot == self._boot):

@@ -14,6 +14,8 @@ from holdfast.storage_replication.shell.replicated.supervisor import Supervisor
 
 STORE_EVERY = 10.0
 """Seconds between two writes of the record while the copy is in use."""
+HANDOVER = 2.0
+"""Seconds in which the source of a live migration leaves the record to the target."""
 WITHIN = 5.0
 PAUSE = 1.0
 """Seconds after an attempt that failed."""
@@ -29,11 +31,15 @@ class Generations:
         self._copy, self._record_store, self._supervisor = copy, record_store, supervisor
         self._lock = lock
         self._news = asyncio.Event()
-        self._store_at = 0.0
+        self._store_at = self._quiet_until = 0.0
 
     def wake(self) -> None:
         """The record or the data path has news."""
         self._news.set()
+
+    def hand_over(self) -> None:
+        """A paused guest waits for the promotion of another copy, which a write would delay."""
+        self._quiet_until = clock.monotonic() + HANDOVER
 
     async def run(self) -> None:
         """Until cancelled."""
@@ -67,6 +73,8 @@ class Generations:
         if record is None or state is None or known is None or not known.instance:
             return
         if generations.remember(record, state, known.instance) == record:
+            return
+        if clock.monotonic() < self._quiet_until or (state.waiting and not state.connected):
             return
         in_use = state.leads or state.connected
         if in_use and state.stale == known.stale and clock.monotonic() < self._store_at:
