@@ -1,12 +1,10 @@
 """`holdfast protect` and `unprotect` of running guests: `make apps ONLY=guest_protection`.
 
-The tests of one guest build on each other.
+The tests of one guest build on each other. test_guest_state.py adopts one with UEFI variables.
 """
 
 import base64
 import json
-import struct
-import uuid
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -16,9 +14,8 @@ from tests.apps.live_guest import FILE_DISK, Observer
 from tests.apps.site import opened
 
 pytestmark = [pytest.mark.apps, pytest.mark.timeout(3600)]
-IMAGES, NVRAM = "/var/lib/libvirt/images", "/var/lib/libvirt/qemu/nvram/erp.fd"
+IMAGES = "/var/lib/libvirt/images"
 ODD = 3 * 1024 * 1024 + 512
-VARIABLE = "BootOfThisGuest\0".encode("utf-16-le") + b"set before its protection"
 PROTECT = "holdfast protect erp --move-data --yes"
 _DEVICES = f"""
 {FILE_DISK.format(format="qcow2", path=f"{IMAGES}/top.qcow2", target="vda")}
@@ -36,10 +33,6 @@ virsh -q pool-define-as images dir --target $PWD; virsh -q pool-start images
 virsh -q pool-autostart images
 losetup --find --show /srv/device.raw
 """
-_UEFI = (
-    '<loader readonly="yes" type="pflash">/usr/share/OVMF/OVMF_CODE.fd</loader>'
-    f'<nvram template="/usr/share/OVMF/OVMF_VARS.fd">{NVRAM}</nvram>'
-)
 # The command's own virsh, which stands still before or after one of its calls.
 _STALLING_VIRSH = """#!/bin/sh
 case " $* " in *" $STALL "*) ;; *) exec /usr/bin/virsh "$@" ;; esac
@@ -65,23 +58,14 @@ def erp(site):
 
 
 def prepare(site):
-    live_guest.prepare(site, "ovmf", "swtpm", "swtpm-tools", "glusterfs-client")
+    live_guest.prepare(site, "swtpm", "swtpm-tools", "glusterfs-client")
 
 
 def start_erp(site):
-    """It has a backing chain, a pool's volume of an odd size, a block device, UEFI and a TPM."""
+    """It has a backing chain, a pool's volume of an odd size, a block device and a TPM."""
     alpha = site.alpha
     live_guest.define(alpha, _DEVICES.format(device=alpha.run(_DISKS).split()[-1]))
-    store = bytearray((alpha.files / "usr/share/OVMF/OVMF_VARS.fd").read_bytes())
-    name = VARIABLE.index(b"\0\0\0") + 3
-    header = struct.pack("<HBxI28xII", 0x55AA, 0x3F, 7, name, len(VARIABLE) - name)
-    variable = header + uuid.uuid4().bytes + VARIABLE
-    store[100 : 100 + len(variable)] = variable
-    (alpha.files / NVRAM[1:]).write_bytes(store)
-    alpha.run(
-        f"chown libvirt-qemu {NVRAM}; sed -i 's,<kernel>,{_UEFI}&,' erp.xml; virsh define erp.xml\n"
-        "virsh autostart erp; virsh start erp"
-    )
+    alpha.run("virsh autostart erp; virsh start erp")
 
 
 def refusal(host, arguments, code=1):
@@ -179,16 +163,15 @@ def test_it_is_adopted_while_it_writes_although_the_command_is_killed(site, erp)
     assert group(site, "erp")["owner"] == "alpha"
 
 
-def test_its_variables_and_its_tpm_follow_after_a_power_cut(site, erp):
+def test_its_writes_and_its_tpm_follow_after_a_power_cut(site, erp):
     alpha, beta = site.hosts
     tpm = "/var/lib/libvirt/swtpm/*/tpm2/tpm2-00.permall"
     key = read(alpha, tpm).partition(b"\x02\x82\x01\x01\x00")[2][:256]
     assert len(key) == 256, "the modulus in the certificate of its endorsement key"
-    assert beta.does(f"ls {NVRAM}")[0]
+    assert beta.does(f"ls {tpm}")[0]
     alpha.cut_power()
     erp.writes("beta")
     assert len(erp.boots) == 2
-    assert VARIABLE in read(beta, NVRAM)
     assert key in read(beta, tpm)
     assert str(ODD) in beta.run("virsh domblkinfo erp vdb | grep Capacity")
     alpha.boot()
@@ -225,7 +208,6 @@ def test_unprotect_leaves_it_running_on_images_with_its_present_data(site, erp):
     alpha.run("virsh destroy erp; virsh start erp")
     site.until("it has booted", lambda: len(erp.boots) == 3)
     erp.writes("alpha")
-    assert VARIABLE in read(alpha, NVRAM)
     alpha.run("virsh destroy erp")
     assert not site.desk.status()["groups"]
 
