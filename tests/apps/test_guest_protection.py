@@ -1,9 +1,8 @@
 """`holdfast protect` and `unprotect` of running guests: `make apps ONLY=guest_protection`.
 
-The tests of one guest build on each other. test_guest_state.py adopts one with UEFI variables.
+The tests of one guest build on each other. test_guest_state.py adopts one with UEFI and a TPM.
 """
 
-import base64
 import json
 from concurrent.futures import ThreadPoolExecutor
 
@@ -22,8 +21,7 @@ _DEVICES = f"""
 <disk type="volume"><driver name="qemu" type="raw"/>
 <source pool="images" volume="odd.raw"/><target dev="vdb" bus="virtio"/></disk>
 <disk type="block"><driver name="qemu" type="raw" cache="none" io="native"/>
-<source dev="{{device}}"/><target dev="vdc" bus="virtio"/></disk>
-<tpm model="tpm-tis"><backend type="emulator" version="2.0"/></tpm>"""
+<source dev="{{device}}"/><target dev="vdc" bus="virtio"/></disk>"""
 _DISKS = f"""
 cd {IMAGES}
 (head -c 1M /dev/zero; head -c 7M /dev/urandom) >base.raw; head -c {ODD} /dev/urandom >odd.raw
@@ -58,11 +56,11 @@ def erp(site):
 
 
 def prepare(site):
-    live_guest.prepare(site, "swtpm", "swtpm-tools", "glusterfs-client")
+    live_guest.prepare(site, "glusterfs-client")
 
 
 def start_erp(site):
-    """It has a backing chain, a pool's volume of an odd size, a block device and a TPM."""
+    """It has a backing chain, a pool's volume of an odd size, and a block device."""
     alpha = site.alpha
     live_guest.define(alpha, _DEVICES.format(device=alpha.run(_DISKS).split()[-1]))
     alpha.run("virsh autostart erp; virsh start erp")
@@ -94,7 +92,7 @@ def interrupt(site, command, word, *, after=False, how=None):
 
 
 def read(host, path):
-    return base64.b64decode(host.run(f"base64 {path}"))
+    return (host.files / path[1:]).read_bytes()
 
 
 def group(site, name):
@@ -163,16 +161,11 @@ def test_it_is_adopted_while_it_writes_although_the_command_is_killed(site, erp)
     assert group(site, "erp")["owner"] == "alpha"
 
 
-def test_its_writes_and_its_tpm_follow_after_a_power_cut(site, erp):
+def test_no_write_is_lost_with_its_host(site, erp):
     alpha, beta = site.hosts
-    tpm = "/var/lib/libvirt/swtpm/*/tpm2/tpm2-00.permall"
-    key = read(alpha, tpm).partition(b"\x02\x82\x01\x01\x00")[2][:256]
-    assert len(key) == 256, "the modulus in the certificate of its endorsement key"
-    assert beta.does(f"ls {tpm}")[0]
     alpha.cut_power()
     erp.writes("beta")
     assert len(erp.boots) == 2
-    assert key in read(beta, tpm)
     assert str(ODD) in beta.run("virsh domblkinfo erp vdb | grep Capacity")
     alpha.boot()
     assert group(site, "erp")["owner"] == "beta"
