@@ -14,6 +14,7 @@ from holdfast.ids import uuid7
 from holdfast.local import boot, machine
 from holdfast.local.pulse_turns import PulseTurns
 from holdfast.monitor.core import signals
+from holdfast.monitor.core.migrations import Migrations
 from holdfast.monitor.core.observation import Observation
 from holdfast.monitor.core.overview import overview
 from holdfast.monitor.shell.probes import Probe, host_probes, resource_probes
@@ -67,6 +68,7 @@ class Monitor:
         self._started = StartedSections(rt.state, rt.boot)
         self._strains = Strains(rt.place)
         self._guests = Guests()
+        self._migrations = Migrations()
         self._other_boards = OtherBoards()
         self._supervisor = Supervisor(self._report, self._probes_of, self._ended, rt.bus.on_fault)
 
@@ -89,6 +91,8 @@ class Monitor:
             await rt.paths.subscribe_pulses(self._on_pulse)
             await rt.bus.serve(self._commands, Watch | ObservationsRequest, self._asked)
             while not rt.stopping.is_set():
+                for seen in self._migrations.due(clock.monotonic()):
+                    self._observe(seen)
                 self._spool()
                 await self._pulse()
                 await self._turns.wait(self._changed)
@@ -125,6 +129,10 @@ class Monitor:
     # --- observations --------------------------------------------------------------------------
 
     def _report(self, seen: Observation) -> None:
+        if self._migrations.admits(seen, clock.monotonic()):
+            self._observe(seen)
+
+    def _observe(self, seen: Observation) -> None:
         self._state, drafts = signals.observe(self._state, seen, clock.monotonic(), uuid7)
         for draft in drafts:
             _log.info("%s: %s", draft.entity, seen.reason)
@@ -135,6 +143,7 @@ class Monitor:
 
     def _ended(self, old: WatchedResource, new: WatchedResource | None) -> None:
         entity = resource_entity(old.group, old.resource)
+        self._migrations.forget(entity)
         if new is None:
             self._state = signals.forget(self._state, entity)
         else:
@@ -194,6 +203,7 @@ class Monitor:
             return Acknowledged(ok=False, error=problem)
         if not self._supervisor.observes(watch.resources):
             await self._rt.catch_up()  # they run as recovery's cluster file has them
+        self._migrations.watch(watch.migrating or {}, clock.monotonic())
         self._strains.watch(watch)
         self._supervisor.watch(watch.resources)
         self._started.only(watch.resources)

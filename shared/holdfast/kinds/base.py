@@ -186,15 +186,20 @@ class Receiving(Protocol):
         ...
 
 
+Progress = Callable[[int, int, int, int], None]
+"""Takes a migration's total, remaining and sent bytes, and the guest's throttle in percent."""
+
+
 @runtime_checkable
 class Migrating(Receiving, Protocol):
     """A guest that can move while it runs."""
 
-    async def migrate(self, action: RunAction, progress: Callable[[int, int, int], None]) -> float:
+    async def migrate(self, action: RunAction, progress: Progress) -> float:
         """Send it to `action.peer`, where it stays paused; the monotonic time of its pause.
 
         Returns only when the whole guest has arrived and nothing of it runs here. Raises RunsOn if
-        it runs here as before, else ActionFailed. `progress` takes bytes: total, remaining, sent.
+        it runs here as before, else ActionFailed.
+        Once it has called `progress`, another call for the same move ends that attempt.
         """
         ...
 

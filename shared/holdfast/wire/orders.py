@@ -157,6 +157,8 @@ class Watch(Message, frozen=True, kw_only=True, tag="watch"):
     boot: BootId
     resources: Annotated[list[WatchedResource], Meta(max_length=256)]
     processes: Annotated[list[WatchedProcesses], Meta(max_length=256)] = []
+    migrating: Annotated[dict[GroupName, int], Meta(max_length=256)] | UnsetType = UNSET
+    """The groups whose guests are being sent away, each with its throttle in percent."""
 
 
 class VolumeOrder(Message, frozen=True, kw_only=True, tag="volume_order"):

@@ -27,7 +27,7 @@ async def main(node, file, secrets):
                 case "sever":
                     result = await asyncio.to_thread(kind.sever)
                 case "migrate":
-                    result = await kind.migrate(action, lambda *sizes: tell("progress", sizes))
+                    result = await kind.migrate(action, lambda *sizes: tell("progress", sizes[:3]))
                 case _:
                     result = getattr(await getattr(kind, verb)(action), "resumed_at", None)
         except ActionFailed as error:

@@ -7,6 +7,7 @@ from typing import Literal
 import msgspec
 import pytest
 
+from holdfast.config.model import CommandResource, ProcessResource
 from holdfast.events.hands import MigrationStep
 from holdfast.kinds.vm.section import VmResource
 from holdfast.kinds.volume.section import VolumeResource
@@ -253,12 +254,66 @@ def test_the_source_migrates_first_and_remembers_that_over_a_restart(source):
 
 def test_a_guest_that_runs_on_is_active_again_and_can_try_once_more(source):
     source.send()
-    source.signal("vm", "paused")
     source.fail(runs_on=True)
     assert (source.send().runs_on, source.phase, source.done) == (True, "active", [])
     source.send("n", not_after=2e9 + 1)
     assert not source.send("m").accepted
     assert (source.pending.verb, source.pending.move) == ("migrate", "n")
+
+
+def with_resource(after):
+    return replace(PLAN, resources={**PLAN.resources, "after": after})
+
+
+@pytest.mark.parametrize(
+    "end",
+    [Host.finish, Host.fail, lambda host: host.feed(LOST), lambda host: host.order("stop", 5, "b")],
+)
+def test_nothing_runs_on_once_the_guest_may_have_left(end):
+    host = Host(with_resource(CommandResource(start=["a"], stop=["b"], probe=["c"])))
+    host.order("start", 5, "a")
+    host.settle()
+    host.send()
+    end(host)
+    assert (host.pending.verb, host.pending.resource) == ("stop", "after")
+    host.fail(runs_on=True)
+    assert (host.state.order.runs_on, host.phase) == (False, "unknown")
+
+
+def test_a_restart_undoes_the_start_of_a_process_after_the_resumed_guest():
+    host = Host(with_resource(ProcessResource(command=["a"])))
+    host.receive()
+    host.settle()
+    host.take_over()
+    for _ in STARTS:
+        host.finish()
+    host.done.clear()
+    host.resume(adopt=True)
+    host.settle()
+    assert host.done[:3] == ["start after", "stop after", "start after"]
+
+
+def test_a_failure_during_the_copy_calls_it_off_once_and_is_then_recovered(source):
+    source.send()
+    first = source.pending
+    source.signal("vm", "failure")
+    second = source.pending
+    assert (second.verb, second.move, second.number) == ("migrate", "m", first.number + 1)
+    source.signal("vm", "failure")
+    assert source.pending is second
+    source.fail(runs_on=True)
+    assert source.send().runs_on
+    assert "vm has failed during the migration: no answer" in source.send().error
+    source.signal("vm", "failure")
+    assert (source.phase, source.pending.verb) == ("recovering", "stop")
+
+
+def test_a_failure_after_the_departure_does_not_spoil_the_move(source):
+    source.send()
+    source.finish()
+    source.signal("vm", "gone")
+    source.settle()
+    assert (source.done, source.send().migrated) == (["migrate vm", *STOPS], 0)
 
 
 def test_a_guest_is_not_shut_down_because_its_group_is_recovering(source):

@@ -13,6 +13,7 @@ import msgspec
 import pytest
 
 from holdfast import clock, ids
+from holdfast.events import Health, Layer
 from holdfast.kinds import registry
 from holdfast.kinds.base import Running, Stopped
 from holdfast.kinds.vm.section import VmResource
@@ -23,7 +24,7 @@ from holdfast.recovery.shell import journal, lifecycle
 from holdfast.recovery.shell.emitter import Emitter
 from holdfast.recovery.shell.groups.builder import Builder
 from holdfast.recovery.shell.readiness.poller import Readiness
-from holdfast.wire import Migration, Order, Transfer
+from holdfast.wire import Migration, Order, SignalSummary, Transfer
 from holdfast.workloads import processes
 from holdfast.workloads.deadman import DeadMan
 from holdfast.workloads.footprint import Footprint
@@ -54,8 +55,10 @@ class Kind:
     async def discard(self, action): ...
 
     async def migrate(self, action, progress):
-        progress(9, 4, 6)
-        return await self.node.migration
+        self.node.attempts += 1
+        if self.node.attempts == 1:
+            progress(9, 4, 6, 20)
+        return await asyncio.shield(self.node.migration)
 
     async def footprint(self, known):
         runs = self.is_guest and self.alive(known)
@@ -78,6 +81,7 @@ class Node:
         self.folder, self.qemu, self.task, self.dead_man = folder, None, None, None
         self.started, self.may_start = [], asyncio.Event()
         self.may_start.set()
+        self.attempts = 0
         self.migration = asyncio.get_running_loop().create_future()
 
     async def restart(self):
@@ -191,9 +195,10 @@ async def test_the_source_shows_progress_and_stores_on_disk_only_after_the_pause
     stop = asyncio.create_task(source.done("stop", 5))
     await until(lambda: source.actor.report().transfer, what="progress")
     assert source.actor.report().transfer == Transfer(total=9, remaining=4, sent=6)
-    assert source.actor.watched() == []
+    assert (len(source.actor.watched()), source.actor.throttle()) == (3, 20)
     source.migration.set_result(clock.monotonic() - 3)
     assert (await stop).migrated >= 3
+    assert source.actor.watched() == []
     assert source.on_disk()["phase"] == "stopping"
     assert journal.Journal(source.folder).load(GROUP).phase == "stopped"
     await until(lambda: source.on_disk()["phase"] == "stopped", what="it is on disk")
@@ -204,6 +209,36 @@ async def test_even_a_defect_leaves_a_living_guest_running_and_watched(source):
     assert (await source.done("stop", 5)).runs_on
     assert (source.actor.report().state, source.qemu.poll()) == ("active", None)
     assert "vm" in [one.resource for one in source.actor.watched()]
+
+
+@pytest.mark.parametrize("has_left", [False, True])
+async def test_only_the_kind_says_where_the_guest_is_after_a_call_off(source, has_left):
+    actor = source.actor
+    failure = SignalSummary(
+        entity=f"resource/{GROUP}/vm",
+        node=NODE,
+        layer=Layer.APPLICATION,
+        probe="vm",
+        state=Health.FAILED,
+        reason="it hangs",
+        event=ids.uuid7(),
+        incident=ids.uuid7(),
+        since=clock.monotonic(),
+        instance="one",
+    )
+    stop = asyncio.create_task(source.done("stop", 5))
+    await until(lambda: actor.report().transfer, what="progress")
+    actor._emitter = SimpleNamespace(emit=lambda draft: None, problem="the outbox is full")
+    actor.offer(await actor.confirmed(failure))
+    await until(lambda: source.attempts == 2, what="the kind is asked")
+    assert await actor.confirmed(failure) is None
+    if has_left:
+        source.migration.set_result(clock.monotonic())
+    else:
+        source.migration.set_exception(OSError("it was given up"))
+    reply = await stop
+    assert (reply.runs_on, reply.migrated is not msgspec.UNSET) == (not has_left, has_left)
+    assert (source.qemu.poll() is not None) == has_left
 
 
 async def test_a_machine_that_goes_down_waits_for_the_migration(source, monkeypatch):

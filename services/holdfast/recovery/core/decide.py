@@ -85,7 +85,8 @@ def failed_resource(plan: GroupPlan, state: GroupState, signal: SignalSummary) -
         ours = signal.entity == resource_entity(plan.group, name)
         running = bool(known.instance) and known.instance == signal.instance
         if ours and running and known.handled != signal.event:
-            heeded = state.phase == "active" or _awaited_guest(plan, state) == name
+            serves = state.phase == "active" or state.sending()
+            heeded = serves or _awaited_guest(plan, state) == name
             return name if heeded and name not in state.unrestored else None
     return None
 
@@ -106,8 +107,27 @@ def _awaited_guest(plan: GroupPlan, state: GroupState) -> str | None:
 def _on_signal(step: Step, received: SignalReceived) -> None:
     """A failed application is restarted here, if its cause allows that."""
     name = failed_resource(step.plan, step.state, received.signal)
-    if name is not None and step.state.shutdown is None:
+    if name is None or step.state.shutdown is not None:
+        return
+    if step.state.sending():
+        _call_off(step, name, received)
+    else:
         causes.respond(step, name, received)
+
+
+def _call_off(step: Step, name: str, received: SignalReceived) -> None:
+    """End the migration for a failure that calls for a restart; the signal's repetition gets that.
+
+    A move has one attempt, so a second `migrate` ends the first and finds out where the guest is.
+    """
+    job, signal = step.state.work, received.signal
+    assert job is not None
+    due = step.now >= causes.restart_at(step.plan, step.state, name, received)
+    cured_by_move = signal.slow and name in step.state.failing()
+    if due and not cured_by_move and not job.reason:
+        reason = f"{name} has failed during the migration: {signal.reason}"[:900]
+        step.set_job(reason=reason, attempt=job.attempt + 1)
+        jobs.run_action(step)
 
 
 def _spawned(step: Step, event: Spawned) -> None:

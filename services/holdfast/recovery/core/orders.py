@@ -254,7 +254,7 @@ def _accept(step: Step, order: Order, action: Literal["start", "stop"], leaving:
         last=accepted,
         incident=order.incident,
         began=step.now,
-        ran=ran,
+        ran=ran and (migrates or not state.sending()),  # the guest may have left this moment
         reason=leaving if kind == "lease" else "",
         move=live.move if live else "",
         peer=live.peer if live else "",

@@ -61,7 +61,8 @@ def failed(step: Step, action: Action, done: ActionDone) -> None:
     """An action failed. What it acted on is from now on `unknown`, never taken for stopped (I4)."""
     job = step.state.work
     assert job is not None
-    reason = done.reason or "no reason was given"
+    called_off = job.reason if action.verb == "migrate" and done.runs_on else ""
+    reason = called_off or done.reason or "no reason was given"
     if action.verb == "start" and done.unbegun and not job.move:
         step.set_resource(action.resource, state="stopped", instance="", pid=0, token="")
     elif action.verb in ("start", "stop"):
@@ -125,7 +126,7 @@ def _not_migrated(step: Step, event: str, message: str, *, runs_on: bool) -> Non
         step.set_order(done=True, error=message, event=event, runs_on=True)
         jobs.settle(step, "active", event=event, reason=message)
     else:
-        step.set_job(last=event, move="", peer="")
+        step.set_job(last=event, move="", peer="", ran=False)
         jobs.next_action(step)
 
 
@@ -222,7 +223,8 @@ def _migrated(step: Step, job: Job, done: ActionDone) -> None:
         step="sent",
         took=done.took,
     )
-    step.set_job(last=step.emit(sent, incident=job.incident, cause=job.root))
+    # The guest has left: `runs_on` would now make the decider discard its only copy.
+    step.set_job(last=step.emit(sent, incident=job.incident, cause=job.root), ran=False)
 
 
 def _started(step: Step, job: Job, action: Action, done: ActionDone) -> None:

@@ -89,11 +89,12 @@ def _adopt(step: Step, resumed: Resumed, unseen: tuple[str, ...]) -> None:
             # A stop that is under way has passed over what was unmanaged until now.
             left = (*jobs.stop_actions(unseen), *left)
         begun = head.verb == "start" and head.resource in step.plan.resources
-        # A stop would end a guest that has arrived, so the starts of a migration are only repeated.
-        if begun and state.resource(head.resource).state == "starting" and not job.move:
+        # A stop would end a guest that has arrived, so its start and its volumes' are repeated.
+        arrived = bool(job.move) and head.resource in step.plan.receiving
+        if begun and state.resource(head.resource).state == "starting" and not arrived:
             # How far that start came nobody knows: undo it, then do it again.
             left = (Action("stop", head.resource), *left)
-        step.set_job(steps=left)
+        step.set_job(steps=left, attempt=job.attempt + (head.verb == "migrate"))
         if left:
             jobs.run_action(step)
         else:

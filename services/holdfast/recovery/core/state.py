@@ -88,7 +88,7 @@ class Job(msgspec.Struct, frozen=True, kw_only=True):
     attempt: int = 0
     reason: str = ""
     ran: bool = False
-    """All of it was well when it was ordered to stop."""
+    """All of it was well when it was ordered to stop, and no guest has left since."""
     killed: tuple[str, ...] = ()
     """Resources that its stops had to kill."""
     rule: str = ""

@@ -168,8 +168,10 @@ class Reporter:
         self.turns = PulseTurns(rt.timing, second=False)
         self._watch_changed = asyncio.Event()
         self._watched: list[WatchedResource] = []
+        self._migrating: list[str] = []
         self._monitored: set[str] = set()
-        """The groups of the last Watch that was answered or given up, and of one on its way."""
+        """The groups of the last Watch that was answered or given up, and of one on its way.
+        Those that migrate are left out: the monitor expects their end."""
         self._watch_ended = asyncio.Event()
 
     def group_changed(self) -> None:
@@ -178,7 +180,7 @@ class Reporter:
         self.changed.set()
 
     async def unwatched(self, group: str) -> None:
-        """Wait until the monitor has dropped a stopping group, or has not answered in time."""
+        """Wait until the monitor expects the end of a group, or has not answered in time."""
         with contextlib.suppress(TimeoutError):
             async with asyncio.timeout(2 * WATCH_DEADLINE):
                 while group in self._monitored:
@@ -201,7 +203,7 @@ class Reporter:
         while True:
             self._watch_changed.clear()
             watch = self._watch()
-            groups = {one.group for one in watch.resources}
+            groups = {one.group for one in watch.resources} - set(self._migrating)
             self._monitored |= groups
             subject = subjects.command(self._rt.place, "monitor")
             try:
@@ -240,6 +242,8 @@ class Reporter:
     def _watch(self) -> Watch:
         """With the processes of as many resources as fit into one message."""
         watch = Watch(node=self._rt.place, boot=self._rt.boot, resources=self._watched)
+        throttles = {n: one.throttle() for n, one in self.actors.items() if n in self._migrating}
+        watch = replace(watch, migrating=throttles or UNSET)
         processes = [one for actor in self.actors.values() for one in actor.processes()]
         while processes:
             whole = replace(watch, processes=processes)
@@ -271,6 +275,7 @@ class Reporter:
 
     def _compare_watched(self) -> None:
         watched = [resource for actor in self.actors.values() for resource in actor.watched()]
-        if watched != self._watched:
-            self._watched = watched
+        migrating = [name for name, actor in self.actors.items() if actor.state.sending()]
+        if (watched, migrating) != (self._watched, self._migrating):
+            self._watched, self._migrating = watched, migrating
             self._watch_changed.set()

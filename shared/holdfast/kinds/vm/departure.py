@@ -13,7 +13,7 @@ from urllib.parse import quote
 from xml.sax.saxutils import escape
 
 from holdfast import clock
-from holdfast.kinds.base import ActionFailed, RunAction, RunsOn
+from holdfast.kinds.base import ActionFailed, Progress, RunAction, RunsOn
 from holdfast.kinds.vm import guard, relay, states, transfer, tunnel
 from holdfast.kinds.vm.connection import Connection
 from holdfast.kinds.vm.qemu import Qemu
@@ -23,7 +23,6 @@ from holdfast.kinds.vm.tunnel import Tunnel
 from holdfast.local import child_log
 from holdfast.local.stopping import end
 
-Progress = Callable[[int, int, int], None]
 LOGS = Path("/var/log/libvirt/qemu")
 NAMESPACE = "urn:holdfast:migration"
 ASK_EVERY, ASK_WITHIN = 0.5, 3.0
@@ -146,7 +145,7 @@ class Departure:
             with contextlib.suppress(ActionFailed):
                 if (job := await self._job()) and job.total:
                     self._limits.saw(job, clock.monotonic())
-                    progress(job.total, job.remaining, job.sent)
+                    progress(job.total, job.remaining, job.sent, job.throttle)
         return why
 
     def _event(self, event: str, details: str) -> None:

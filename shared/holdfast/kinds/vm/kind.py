@@ -5,13 +5,14 @@ import contextlib
 import logging
 import os
 import signal
-from collections.abc import Callable, Iterable
+from collections.abc import Iterable
 from pathlib import Path
 
 from holdfast import clock
 from holdfast.kinds.base import (
     ActionFailed,
     Host,
+    Progress,
     ResourceState,
     RunAction,
     Running,
@@ -128,7 +129,7 @@ class VmKind:
         if self._guard.expected() is not None:
             await self._remove_arrival()
 
-    async def migrate(self, action: RunAction, progress: Callable[[int, int, int], None]) -> float:
+    async def migrate(self, action: RunAction, progress: Progress) -> float:
         """Send it to the peer. The time is limited here, by the size of its memory."""
         departure = Departure(self._name, self._qemu(), action)
         paused_at = await departure.run(lambda: self._route(action), progress)

@@ -117,7 +117,7 @@ class Actor:
     ) -> None:
         """`changed` is called after each step; `suspended_until`: see `decide`.
 
-        `unwatched` is awaited before a sound group is stopped by order: its end is no failure.
+        `unwatched` is awaited before a sound group stops or migrates by order: that is no failure.
         """
         self._unwatched = unwatched
         self.plan, self.state = plan, state
@@ -173,11 +173,16 @@ class Actor:
         name = failed_resource(self.plan, self.state, signal)
         if name is None or name not in self.plan.resources:
             return None
+        sending = self.state.sending()
+        if sending and self._executor.transfer is None:
+            return None  # only a migration that has begun to send can be called off
         received = SignalReceived(signal, signals=self.signals)
         if clock.monotonic() < causes.restart_at(self.plan, self.state, name, received):
             return received  # a recheck would only add to the resource's load
         if not await self._recheck.confirms(name, self.state.epoch, signal):
             return None
+        if sending and self._executor.transfer is None:
+            return None  # the recheck may have met the guest's pause
         ended = self._executor.ended(name, signal.instance)
         return SignalReceived(self._recheck.updated(name, signal), ended, self.signals)
 
@@ -280,8 +285,12 @@ class Actor:
             self._watched = self.state, self._running()
         return self._watched[1]
 
+    def throttle(self) -> int:
+        """The percentage of its processor time that a migration takes from the guest."""
+        return self._executor.throttle
+
     def _running(self) -> list[WatchedResource]:
-        if self.state.phase == "stopping":
+        if self.state.phase == "stopping" and not self.state.sending():
             return []
         return [
             WatchedResource(
@@ -385,9 +394,12 @@ class Actor:
         await self._give_up_action()
         unstored = self._problem or self._journal.problem(action.group)
         problem = unstored or self._emitter.problem
-        if action.verb in ("start", "receive", "migrate") and problem:
+        # After an earlier attempt the guest may have left, and only its kind can tell.
+        job = self.state.work
+        departs = action.verb == "migrate" and job is not None and not job.attempt
+        if problem and (departs or action.verb in ("start", "receive")):
             failed = ActionDone(number=action.number, ok=False, took=0.0, reason=problem)
-            self.send(replace(failed, runs_on=action.verb == "migrate"))
+            self.send(replace(failed, runs_on=departs))
             return
         self._action = asyncio.create_task(self._act(action), name=f"{action.verb} {action.group}")
 

@@ -54,6 +54,8 @@ class Executor:
         """What a start waits for that is beyond its time-out, in words."""
         self.transfer: Transfer | None = None
         """The progress of the migration in flight."""
+        self.throttle = 0
+        """The percentage of processor time that this migration takes from the guest."""
 
     def ended(self, resource: str, instance: str) -> str:
         """How the process of that start ended; "" if it runs, or was not started by this object."""
@@ -88,7 +90,7 @@ class Executor:
         except OSError as error:
             done = replace(failed, reason=f"{type(error).__name__}: {error}"[:900])
         finally:
-            self.slow, self.transfer = "", None
+            self.slow, self.transfer, self.throttle = "", None, 0
         return replace(done, took=clock.monotonic() - began)
 
     async def _run(self, action: RunAction) -> ActionDone:
@@ -115,7 +117,8 @@ class Executor:
     async def _migrate(self, kind: Kind, action: RunAction) -> float:
         """The kind limits the time. After any error, a guest whose process is there runs on."""
 
-        def progress(total: int, remaining: int, sent: int) -> None:
+        def progress(total: int, remaining: int, sent: int, throttle: int) -> None:
+            self.throttle = throttle
             self.transfer = Transfer(total=total, remaining=remaining, sent=sent)
 
         try:

@@ -19,6 +19,7 @@ from holdfast.kinds.base import (
     ActionFailed,
     Kind,
     Migrating,
+    Progress,
     Receiving,
     ResourceState,
     RunAction,
@@ -50,7 +51,6 @@ RELEASED_WITHIN = 3.0
 """Seconds for the kernel to release a device. A stop that fails for that is repeated."""
 POLL = 0.1
 NOT_LIVE = "its kind cannot take part in a live migration"
-Progress = Callable[[int, int, int], None]
 _log = logging.getLogger("holdfast.recovery")
 
 
