@@ -6,9 +6,10 @@ so only libvirt's own word that QEMU has ended for a migration counts as success
 
 import asyncio
 import contextlib
-from collections.abc import Callable
+from collections.abc import Callable, Coroutine
 from math import inf
 from pathlib import Path
+from typing import Any, TypeVar
 from urllib.parse import quote
 from xml.sax.saxutils import escape
 
@@ -22,12 +23,14 @@ from holdfast.kinds.vm.states import State
 from holdfast.kinds.vm.tunnel import Tunnel
 from holdfast.local import child_log
 from holdfast.local.stopping import end
+from holdfast.timing import backoff
 
 LOGS = Path("/var/log/libvirt/qemu")
 NAMESPACE = "urn:holdfast:migration"
 ASK_EVERY, ASK_WITHIN = 0.5, 3.0
-SETTLE_EVERY, SETTLE_WITHIN = 0.1, 40.0
-"""A restart of libvirt fits into the latter."""
+FIRST_PAUSE = 0.05
+ANSWER_WITHIN, SETTLE_WITHIN = 20.0, 600.0
+"""Seconds after a failure: until it is reported at the latest, and for resuming the guest."""
 _FLAGS = ("--live", "--p2p", "--suspend", "--auto-converge", "--abort-on-error")
 _CURES = {
     "Unsafe migration": 'its disk files must be on a share, with cache="none"',
@@ -35,7 +38,8 @@ _CURES = {
     "state change lock": "wait for the end of the job that `virsh domjobinfo` shows",
     "already exists with uuid": "define the domain with the same UUID on every node",
 }
-_closing: set[asyncio.Task[None]] = set()
+_background: set[asyncio.Task[Any]] = set()
+T = TypeVar("T")
 
 
 class Departure:
@@ -61,8 +65,7 @@ class Departure:
         except BaseException:
             await used.aclose()
             raise
-        _closing.add(task := asyncio.create_task(used.aclose()))  # the guest is paused meanwhile
-        task.add_done_callback(_closing.discard)
+        _in_background(used.aclose())  # the guest is paused until the caller goes on
         return self._ran_at
 
     async def _attempt(
@@ -98,7 +101,7 @@ class Departure:
         return why or (sending.result() if sending.done() else "see the guest's log")
 
     async def _prepare(self) -> None:
-        state = await self._state()
+        state = await _state(self._libvirt, self._domain)
         if not state.running:
             cure = "`virsh resume` it, or move the group with `--offline`"
             raise ActionFailed(f"only a running guest is migrated, and it is {state}: {cure}")
@@ -143,7 +146,7 @@ class Departure:
             if self._limits.paused_at < inf:
                 continue  # a question would only delay libvirt's last steps
             with contextlib.suppress(ActionFailed):
-                if (job := await self._job()) and job.total:
+                if (job := await _job(self._libvirt, self._domain)) and job.total:
                     self._limits.saw(job, clock.monotonic())
                     progress(job.total, job.remaining, job.sent, job.throttle)
         return why
@@ -156,33 +159,16 @@ class Departure:
 
     async def _settle(self, why: str) -> None:
         """With the tunnel closed: return if the guest has migrated, else see that it runs."""
-        deadline, qemu = clock.monotonic() + SETTLE_WITHIN, self._qemu
-        while clock.monotonic() < deadline:
-            with contextlib.suppress(ActionFailed):  # libvirt may be back in time
-                if qemu is None or qemu.ended:
-                    if (state := await self._state()) == states.MIGRATED:
-                        return
-                    if state.off:
-                        break
-                elif await self._job():
-                    await self._libvirt.ask("domjobabort", self._domain, within=ASK_WITHIN)
-                elif (state := await self._state()) in states.LEFT_PAUSED:
-                    await self._libvirt.ask("resume", self._domain)
-                elif not qemu.ended:
-                    break
-            await asyncio.sleep(SETTLE_EVERY)
-        else:
-            why = f"libvirt does not say how the migration has ended, see `virsh domstate`: {why}"
-        if qemu is None or qemu.ended:
+        # It may go on after the answer: a target that holds an image's lock is only then discarded.
+        settling = _in_background(_migrated(self._domain, self._qemu))
+        await asyncio.wait([settling], timeout=ANSWER_WITHIN)
+        if not settling.done():
+            why = f"libvirt has not ended the migration, see `virsh domstate --reason`: {why}"
+        elif settling.result():
+            return
+        if self._qemu is None or self._qemu.ended:
             raise ActionFailed(f"the QEMU of {self._domain} ended during the migration: {why}")
         raise RunsOn(why)
-
-    async def _job(self) -> transfer.Job | None:
-        question = ("domjobinfo", "--rawstats", self._domain)
-        return transfer.job_in(await self._libvirt.ask(*question, within=ASK_WITHIN))
-
-    async def _state(self) -> State:
-        return State.parse(await self._libvirt.ask("domstate", "--reason", self._domain))
 
     def _note(self) -> None:
         """For the next run of recovery, should this one end. Raises OSError."""
@@ -196,3 +182,39 @@ class Departure:
                 self._ran_at = float(ran_at)
                 return True
         return False
+
+
+async def _migrated(domain: str, qemu: Qemu | None) -> bool:
+    """End libvirt's job; whether the guest has migrated. If it has not, it is resumed."""
+    libvirt, pause, deadline = Connection(), FIRST_PAUSE, clock.monotonic() + SETTLE_WITHIN
+    try:
+        while clock.monotonic() < deadline:
+            with contextlib.suppress(ActionFailed):  # libvirt may be back in time
+                if qemu is None or qemu.ended:
+                    if (state := await _state(libvirt, domain)).off:
+                        return state == states.MIGRATED
+                elif await _job(libvirt, domain):
+                    await libvirt.ask("domjobabort", domain, within=ASK_WITHIN)
+                elif await _state(libvirt, domain) in states.LEFT_PAUSED:
+                    await libvirt.ask("resume", domain)
+                elif not qemu.ended:
+                    return False
+            await asyncio.sleep(pause)
+            pause = backoff(pause, ASK_EVERY)
+        return False
+    finally:
+        await libvirt.close()
+
+
+async def _job(libvirt: Connection, domain: str) -> transfer.Job | None:
+    return transfer.job_in(await libvirt.ask("domjobinfo", "--rawstats", domain, within=ASK_WITHIN))
+
+
+async def _state(libvirt: Connection, domain: str) -> State:
+    return State.parse(await libvirt.ask("domstate", "--reason", domain))
+
+
+def _in_background(work: Coroutine[Any, Any, T]) -> asyncio.Task[T]:
+    _background.add(task := asyncio.create_task(work, name="end of a migration"))
+    task.add_done_callback(_background.discard)
+    return task

@@ -21,6 +21,7 @@ from pathlib import Path
 from typing import Any, NoReturn
 
 import msgspec
+import uvloop
 
 from holdfast.bus.certificates import RenewedContext
 from holdfast.errors import HoldfastError
@@ -53,6 +54,10 @@ class Plan(msgspec.Struct, frozen=True, kw_only=True):
     """Where the source's relay connects; None on the target."""
 
 
+class _Broken(Exception):
+    """Ends the tunnel. Its text is the reason, for people."""
+
+
 class _Refused(Exception):
     """The other end of one connection is not the peer of this move."""
 
@@ -75,15 +80,23 @@ class _Relay:
         self._tasks: set[asyncio.Task[None]] = set()
         self._servers: list[asyncio.Server] = []
         self._handshakes = 0
+        self._why: asyncio.Future[str] = asyncio.get_running_loop().create_future()
 
-    async def run(self) -> None:
-        """Never returns: `_end` ends the process."""
+    async def run(self) -> NoReturn:
+        """Until the tunnel breaks. The end of the process closes every connection."""
         asyncio.get_running_loop().add_reader(self._link, self._from_recovery)
         if self._plan.target is None:
             self._link.send(READY.encode())
         else:
             self._spawn(self._dial(*self._plan.target))
-        await asyncio.Event().wait()
+        why = await self._why
+        # The peer is told first, because recovery kills this process at the message.
+        if PULSE in self._channels and not self._channels[PULSE][1].is_closing():
+            self._channels[PULSE][1].write(f"{why}\n".encode())
+            await asyncio.sleep(0)  # uvloop writes at the end of its round
+        with contextlib.suppress(OSError):
+            self._link.send(why.encode()[:MAX_MESSAGE])
+        os._exit(0)
 
     def _from_recovery(self) -> None:
         try:
@@ -91,7 +104,7 @@ class _Relay:
         except OSError:
             message = b""
         if not message:
-            self._end(f"recovery has closed the tunnel to {self._plan.peer}")
+            os._exit(0)
         for descriptor in descriptors:
             if self._handshakes < MAX_HANDSHAKES:
                 self._handshakes += 1
@@ -112,11 +125,12 @@ class _Relay:
                     if await reader.readline() != _ADMITTED:
                         raise ConnectionResetError
             except (ConnectionResetError, BrokenPipeError):
-                self._end(f"{peer} does not admit this migration: see the log of its recovery")
+                cure = "see the log of its recovery"
+                raise _Broken(f"{peer} does not admit this migration: {cure}") from None
             except (OSError, _Refused) as error:
                 why = str(error) or f"no answer within {SILENCE:g} s"
                 cure = "see its recovery, and that firewalls let `cluster.migration_port` through"
-                self._end(f"no tunnel to {peer} at {host}:{port} ({why}): {cure}")
+                raise _Broken(f"no tunnel to {peer} at {host}:{port} ({why}): {cure}") from None
             self._open(channel, (reader, writer))
         for channel in (LIBVIRT, MEMORY):
             await self._listen(channel)
@@ -162,7 +176,7 @@ class _Relay:
 
     async def _deliver(self, channel: str, reader: StreamReader, writer: StreamWriter) -> None:
         """The source speaks first, and QEMU's socket exists only by then."""
-        with contextlib.suppress(ConnectionError):
+        with contextlib.suppress(OSError):
             if first := await reader.read(CHUNK):
                 local = await self._connect(self._plan.sockets[channel])
                 local[1].write(first)
@@ -175,7 +189,7 @@ class _Relay:
             descriptor = os.open(path, os.O_PATH | os.O_NOFOLLOW)
             return await asyncio.open_unix_connection(f"/proc/self/fd/{descriptor}", limit=CHUNK)
         except OSError as error:
-            self._end(f"nothing listens at {path} ({error.strerror}): see libvirt's log")
+            raise _Broken(f"{path}: {error.strerror}; see libvirt's log") from None
 
     def _greeting(self, channel: str) -> bytes:
         return f"{self._plan.move} {channel}\n".encode()
@@ -201,7 +215,7 @@ class _Relay:
         while all(self._pins.counts(peer, one) for one in self._certificates):
             writer.write(b"\n")
             await asyncio.sleep(BEAT)
-        self._end(f"the certificate of {peer} is not in {pins.FILE} any more")
+        raise _Broken(f"the certificate of {peer} is not in {pins.FILE} any more")
 
     async def _hear(self, reader: StreamReader) -> None:
         peer, line = self._plan.peer, b"\n"
@@ -210,40 +224,32 @@ class _Relay:
                 async with asyncio.timeout(SILENCE):
                     line = await reader.readline()
         except TimeoutError:
-            self._end(f"{peer} was silent for {SILENCE:g} s: see that node and the network")
+            raise _Broken(f"{peer} was silent for {SILENCE:g} s: see the network") from None
         except (OSError, ValueError):
             line = b""
         said = printable(line.decode(errors="replace"))
-        self._end(f"on {peer}, {said}" if said else f"{peer} has closed the tunnel")
+        raise _Broken(f"on {peer}, {said}" if said else f"{peer} has closed the tunnel")
 
     def _spawn(self, work: Coroutine[Any, Any, None]) -> None:
         def ended(task: asyncio.Task[None]) -> None:
             self._tasks.discard(task)
-            if (error := task.exception()) is not None:
-                self._end(f"the tunnel has failed: {error!r}")
+            if (error := task.exception()) is not None and not self._why.done():
+                known = isinstance(error, _Broken)
+                self._why.set_result(str(error) if known else f"the tunnel has failed: {error!r}")
 
         self._tasks.add(task := asyncio.create_task(work))
         task.add_done_callback(ended)
-
-    def _end(self, why: str) -> NoReturn:
-        """Tell both sides, and let the kernel close every connection."""
-        with contextlib.suppress(OSError):
-            self._link.send(why.encode()[:MAX_MESSAGE])
-        if PULSE in self._channels and not self._channels[PULSE][1].is_closing():
-            self._channels[PULSE][1].write(f"{why}\n".encode())
-        os._exit(0)
 
 
 async def _pump(reader: StreamReader, writer: StreamWriter) -> None:
     """libvirt and QEMU judge what an end of their connections means."""
     with contextlib.suppress(OSError), contextlib.closing(writer):
-        while data := await reader.read(CHUNK):
+        while (data := await reader.read(CHUNK)) and not writer.is_closing():
             writer.write(data)
             await writer.drain()
 
 
-def main() -> None:
-    """Run the relay that recovery asks for."""
+async def _main() -> None:
     link = socket.socket(fileno=sys.stdin.fileno())
     if plan := link.recv(MAX_MESSAGE):
         try:
@@ -251,8 +257,8 @@ def main() -> None:
         except (OSError, HoldfastError) as error:
             link.send(f"this node's certificates cannot be used: {error}".encode())
         else:
-            asyncio.run(relay.run())
+            await relay.run()
 
 
 if __name__ == "__main__":
-    main()
+    uvloop.run(_main())
