@@ -158,6 +158,7 @@ def test_it_is_adopted_while_it_writes_although_the_command_is_killed(site, erp)
     assert copies["erp-vdb"][:ODD] == read(alpha, f"{IMAGES}/odd.raw.before-holdfast")
     assert copies["erp-vdc"] == read(alpha, "/srv/device.raw")
     alpha.run(f"qemu-img check {IMAGES}/top.qcow2.before-holdfast; ! ls {IMAGES}/top.qcow2")
+    alpha.run("losetup --detach $(losetup -nO NAME -j /srv/device.raw)")
     assert group(site, "erp")["owner"] == "alpha"
 
 
@@ -219,11 +220,15 @@ def test_after_a_power_cut_in_a_switch_nothing_starts_until_the_operator_has_cho
         assert "--newer image" in refusal(alpha, "protect till --move-data")
         for host in site.hosts:
             assert not host.run("virsh -q list").strip()
-        alpha.run(f"{command} --newer image")
+        alpha.run("virsh start till")
+        assert "started on the image since" in refusal(alpha, "protect till --move-data")
+        assert "shut it down first" in refusal(alpha, "protect till --move-data --newer volume")
+        alpha.run(f"virsh destroy till; {command} --newer image")
         seen.writes("alpha")
+        boots = len(seen.boots)
         site.holdfast("switchover till --to beta")
         seen.writes("beta")
-        assert len(seen.boots) == 2
+        assert len(seen.boots) == boots
     site.holdfast("stop till")
 
 

@@ -2,7 +2,6 @@
 
 import subprocess
 from dataclasses import replace
-from pathlib import Path
 from xml.etree import ElementTree
 
 import pytest
@@ -15,7 +14,7 @@ from holdfast.console.protect.draft import Draft, appended
 from holdfast.console.protect.guest import plan as plans
 from holdfast.console.protect.guest.disks import Destination, disks_of, redirected
 from holdfast.console.unprotect.files import Files
-from holdfast.console.unprotect.guest import destinations
+from holdfast.console.unprotect.guest import unmatched, volumes_of
 from holdfast.console.unprotect.plan import parts_of
 from holdfast.kinds.adoptable import unmanaged
 from holdfast.kinds.vm import apparmor
@@ -192,17 +191,37 @@ def test_a_node_that_is_not_fit_is_named(answer, cure):
     assert cure in problem
 
 
+@pytest.mark.parametrize(
+    ("old", "new", "refusals"),
+    [
+        ("", "", 0),
+        (' name="erp-vda"', "", 0),
+        ("<serial>one</serial>", "<readonly/>", 2),
+        ('transport="unix" socket="/run/holdfast-erp-vda.sock"', 'name="alpha" port="10809"', 2),
+    ],
+)
+def test_unprotect_refuses_a_volume_whose_disk_it_would_not_copy(old, new, refusals):
+    plan = planned()
+    volumes = {"erp-vda": plan.volumes["vda"], "erp-vdb": plan.volumes["vdb"]}
+    described = ElementTree.fromstring(redirected(XML, plan.destinations).replace(old, new))
+    assert len(list(unmatched(described, volumes, whole=True))) == refusals
+    assert ("vda" in volumes_of(described, volumes)) == (not refusals)
+
+
+def test_the_definition_of_a_protected_guest_is_not_sent_with_a_local_image():
+    plan = plans.Plan(guest=guest(), draft=DRAFT, stage="protected")
+    (problem,) = plans.of_guest(plan, CLUSTER)
+    assert problem.startswith("vda: /images/a & b.qcow2 is only on this node")
+    (warning,) = plans.warnings(plan, dict.fromkeys(DRAFT.nodes, FIT))
+    assert warning.startswith("vdb: /dev/vg/data is not replicated")
+
+
 def test_unprotect_removes_all_volumes_and_has_the_hook_released():
     plan = planned()
     protected = appended(with_volumes(plan), plan.draft.section())
     parts = parts_of(protected.cluster, "erp")
     assert not parts.foreign
-    disks = guest(redirected(XML, plan.destinations)).disks
-    images = destinations(disks, parts.volumes, Path("/images"))
-    assert [one.path for one in images.values()] == [
-        "/images/erp-vda.qcow2",
-        "/images/erp-vdb.qcow2",
-    ]
+    assert list(parts.disks) == ["erp-vda", "erp-vdb"]
     files = Files(
         text=protected.text, group="erp", node="beta", others=["alpha"], volumes=[*parts.volumes]
     )

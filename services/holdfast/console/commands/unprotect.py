@@ -18,6 +18,7 @@ from holdfast.client.leader import status_where
 from holdfast.client.terminal import Console
 from holdfast.console.commands.config_apply import confirmed
 from holdfast.console.config import verified
+from holdfast.console.protect import preflight
 from holdfast.console.protect.changing import AGAIN, GroupChange
 from holdfast.console.protect.data_move import LONGEST_MOVE
 from holdfast.console.protect.guest.disks import Side
@@ -83,7 +84,8 @@ async def unprotect(
         plan, switch = await _plan(bus, now, group, timeout), None
         if plan.parts.guest and not (plan.removed or list(plans.problems(plan))):
             switch = Switch(plan.parts.guest.domain, newer)
-            images = await guest.inspect(switch, plan.parts.volumes, Path.cwd() / image_folder)
+            folder, whole = Path.cwd() / image_folder, preflight.whole(plan.cluster.groups[group])
+            images = await guest.inspect(switch, plan.parts.disks, folder, whole=whole)
             plan = replace(plan, local=Local(images=images))
         problems = list(plans.problems(plan))
         _show(console, plan, problems)

@@ -5,10 +5,12 @@ import os
 from collections.abc import Iterator, Mapping
 from dataclasses import dataclass
 from pathlib import Path
+from xml.etree.ElementTree import Element
 
 from holdfast.config.volumes import ReplicatedVolume, size_in_bytes
-from holdfast.console.protect.guest.disks import Destination, Disk
+from holdfast.console.protect.guest.disks import Destination, disks_of
 from holdfast.console.protect.guest.switching import Switch, about
+from holdfast.kinds.vm import definition
 from holdfast.local import disk_reserve
 from holdfast.parsing.sizes import spelled
 
@@ -25,28 +27,48 @@ class Images:
     problems: list[str]
 
 
-async def inspect(switch: Switch, volumes: Mapping[str, ReplicatedVolume], folder: Path) -> Images:
-    """Changes nothing. Raises HoldfastError."""
+async def inspect(
+    switch: Switch, volumes: Mapping[str, ReplicatedVolume], folder: Path, *, whole: bool
+) -> Images:
+    """`volumes`: those for its disks. `whole`: no disk has left them yet. Raises HoldfastError."""
     with about(switch.domain.name):
-        disks, marks = await switch.disks(), switch.marks()
-        wanted = destinations(disks, volumes, folder)
+        described, marks = await definition.read(switch.domain), switch.marks()
+        served = volumes_of(described, volumes)
+        wanted = {key: Destination(path=f"{folder / one}.qcow2") for key, one in served.items()}
         begun = {target for target, mark in marks.items() if mark.destination == wanted.get(target)}
         new = [one.path for target, one in wanted.items() if target not in begun]
-        size = sum(size_in_bytes(volumes[disks[one].export].size) for one in wanted.keys() - begun)
-        problems = await asyncio.to_thread(lambda: list(_no_room(folder, new, size)))
-        off = (await switch.domain.state()).off
-        return Images(wanted=wanted, off=off, problems=[*await switch.questions(), *problems])
+        size = sum(size_in_bytes(volumes[served[one]].size) for one in wanted.keys() - begun)
+        problems = [
+            *await switch.questions(),
+            *unmatched(described, volumes, whole=whole),
+            *await asyncio.to_thread(lambda: list(_no_room(folder, new, size))),
+        ]
+        return Images(wanted=wanted, off=(await switch.domain.state()).off, problems=problems)
 
 
-def destinations(
-    disks: Mapping[str, Disk], volumes: Mapping[str, ReplicatedVolume], folder: Path
-) -> dict[str, Destination]:
-    """An image for each disk that is on one of the volumes. Pure."""
+def volumes_of(described: Element, volumes: Mapping[str, ReplicatedVolume]) -> dict[str, str]:
+    """By disk at a socket, which of the volumes it is. Pure."""
     return {
-        target: Destination(path=str(folder / f"{disk.export}.qcow2"))
-        for target, disk in disks.items()
-        if disk.export in volumes
+        target: name
+        for target, disk in disks_of(described).items()
+        for name, volume in volumes.items()
+        if disk.type == "socket" and not disk.backing and not disk.encrypted
+        if disk.export == name or disk.path in (one.socket for one in volume.members.values())
     }
+
+
+def unmatched(
+    described: Element, volumes: Mapping[str, ReplicatedVolume], *, whole: bool
+) -> Iterator[str]:
+    """Why the guest might lose a disk with the volumes, as in a group written by hand. Pure."""
+    served, cure = volumes_of(described, volumes), "docs/uninstall.md has the steps by hand"
+    for disk in described.iterfind("devices/disk") if volumes else ():
+        target = next(one.get("dev") for one in disk.iterfind("target"))
+        layers = [*disk.iterfind("source"), *disk.iterfind("backingStore//source")]
+        if target not in served and any(one.get("protocol") == "nbd" for one in layers):
+            yield f"{target} may be on a volume of the group, but cannot be copied: {cure}"
+    for name in sorted(volumes.keys() - served.values()) if whole else ():
+        yield f"no disk that can be copied is found for the volume {name}: {cure}"
 
 
 def _no_room(folder: Path, files: list[str], size: int) -> Iterator[str]:

@@ -48,6 +48,12 @@ class Parts:
         """If that is its service."""
         return next((one for one in self.services.values() if isinstance(one, VmResource)), None)
 
+    @property
+    def disks(self) -> dict[str, ReplicatedVolume]:
+        """The volumes of a guest, but for that of its firmware's state."""
+        state = self.guest and self.guest.state_volume
+        return {name: one for name, one in self.volumes.items() if name != state}
+
 
 @dataclass(frozen=True, kw_only=True)
 class Local:

@@ -29,7 +29,7 @@ from holdfast.kinds.folders import task as notes
 from holdfast.kinds.folders.section import FoldersResource
 from holdfast.kinds.folders.task import Started, Task
 from holdfast.structs import replace
-from holdfast.wire import GroupStatus
+from holdfast.wire import GroupStatus, StatusReply
 from holdfast.wire.surveys import Proposal, SurveyReply, SurveyRequest
 
 SURVEY_WITHIN = 50.0
@@ -108,10 +108,14 @@ class Steps:
     async def _switch_disks(self, switch: Switch) -> None:
         with about(switch.domain.name):
             await switch.switch(self._images)
-            # A disk that only the running guest has was not in the plan, if it ran elsewhere.
-            for disk in (await switch.disks()).values():
-                if disk.export in self._plan.parts.volumes:
-                    raise self._change.failed(f"{disk.target} is still on its volume")
+
+        # Whatever the plan has missed, no volume is taken from a client.
+        def unused(status: StatusReply) -> bool:
+            pulses = (one.pulse for one in status.volumes if one.heard)
+            return not any(one.clients for one in pulses if one.volume in self._plan.parts.disks)
+
+        if not await status_where(self._change.bus, unused, self._timeout):
+            raise self._change.failed("a volume is still in use: see `holdfast volume status`")
 
     async def _bring_home(self) -> None:
         plan, section = self._plan, self._plan.parts.folders

@@ -37,16 +37,16 @@ async def find_guest(name: str) -> Found | None:
     )
 
 
-async def inspect(switch: Switch) -> Guest:
-    """Changes nothing. Raises what `about` translates."""
+async def inspect(switch: Switch, *, as_stored: bool) -> Guest:
+    """`as_stored`: with the disks of its next start, unmeasured. Raises what `about` translates."""
     domain = switch.domain
     state, info = await domain.state(), _fields(await domain.do("dominfo"))
     running, stored = await definition.read(domain), await definition.read(domain, "--inactive")
-    disks = disks_of(running)
+    disks = disks_of(stored if as_stored else running)
     paths = {target: await host_path(one) for target, one in disks.items() if one.on_host}
     sizes = {
         target: int(_fields(await domain.do("domblkinfo", "--device", target))["Capacity"])
-        for target in paths
+        for target in ([] if as_stored else paths)
     }
     layers = {target: [path, *disks[target].backing] for target, path in paths.items()}
     files = [path for one in layers.values() for path in one]

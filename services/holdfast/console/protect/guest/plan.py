@@ -213,12 +213,12 @@ def _of_disk(plan: Plan, cluster: ClusterFile, disk: Disk) -> str:
 
 def _added_disks(plan: Plan, cluster: ClusterFile) -> Iterator[str]:
     group = plan.draft.group
-    for target, disk in disks_of(plan.guest.definition).items():
-        local = target in plan.guest.local and disk.type == "file"
-        if local and preflight.mounting(cluster, disk.path) != group:
+    for target in plan.guest.local:
+        path = plan.guest.layers[target][0]
+        if not path.startswith("/dev/") and preflight.mounting(cluster, path) != group:
             yield (
-                f"{target}: {disk.path} is only on this node: detach it, or run `holdfast "
-                f"unprotect {group}` and then this command with --move-data"
+                f"{target}: {path} is only on this node: detach it, or run `holdfast unprotect "
+                f"{group}` and then this command with --move-data"
             )
 
 
@@ -270,6 +270,12 @@ def warnings(plan: Plan, answers: preflight.Answers) -> Iterator[str]:
             yield f'{target} has cache="unsafe": writes that it has flushed are lost with its host'
         if disk.type == "network":
             yield f"{target} is on the network: whether every node reaches it is not checked"
+    if plan.stage == "protected":
+        if guest.state.off and others:
+            yield f"it is off: the definition of {home} replaces any edit on {', '.join(others)}"
+        for target, (path, *_) in guest.layers.items():
+            if path.startswith("/dev/"):
+                yield f"{target}: {path} is not replicated, so it must be one device on all nodes"
     if guest.selinux and plan.destinations:
         yield "SELinux may keep QEMU from the volumes on any node: see docs/protect-guest.md"
     if plan.stage == "new" and not plan.section.migrates_live():

@@ -56,8 +56,9 @@ async def propose(
         where = owner or " or ".join(cluster.groups[has].nodes if has else cluster.nodes)
         problem = f"its group {has} does not run here" if has else "this host is no running node"
         raise HoldfastError(problem, place=found.title, cure=f"run this on {where}")
+    whole = has is not None and preflight.whole(cluster.groups[has])
     with about(found.name):
-        guest = await finding.inspect(switch)
+        guest = await finding.inspect(switch, as_stored=whole)
         plan = _plan(now, found, guest, options, home)
         answers = await survey(bus, plan)
     if plan.stage == "new" and plans.not_live(plan, answers):

@@ -24,8 +24,9 @@ from holdfast.console.protect.guest.disks import Destination, Disk, Side, disks_
 from holdfast.errors import HoldfastError
 from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.folders.task import KEPT
-from holdfast.kinds.vm import definition
+from holdfast.kinds.vm import definition, qemu
 from holdfast.kinds.vm.virsh import Domain, virsh
+from holdfast.local.boot import boot_id
 from holdfast.local.files import replace_durably, sync_folder
 from holdfast.structs import replace
 
@@ -34,7 +35,9 @@ DEFINITIONS = Path("/etc/libvirt/qemu")
 POLL = 0.5
 ANSWER_WITHIN = 120.0
 STALLED_AFTER = 900.0
-"""Seconds in which a copy must gain on the guest. QEMU reports nothing while it clears a disk."""
+"""Seconds in which a copy must gain on the guest."""
+CLEARED_WITHIN = 4 * 3600.0
+"""Seconds before a copy begins: QEMU first clears its destination, which takes minutes a TiB."""
 
 
 class Mark(msgspec.Struct, frozen=True, kw_only=True):
@@ -45,6 +48,8 @@ class Mark(msgspec.Struct, frozen=True, kw_only=True):
     """The file that is renamed after the switch; empty for a device or a volume."""
     switching_since: str = ""
     """Wall time, for people. Empty: the switch has not begun."""
+    run: str = ""
+    """The QEMU that was told to switch. While it runs, it shows the outcome."""
 
 
 @contextlib.contextmanager
@@ -86,15 +91,16 @@ class Switch:
 
     async def questions(self) -> list[str]:
         """A sentence for each disk of which only the operator can say where its data is."""
-        if self._newer or not (await self.domain.state()).off:
-            return []
-        disks = await self.disks()
-        return [
-            _question(disks[target], mark)
-            for target, mark in self.marks().items()
-            if mark.switching_since and target in disks
-            if disks[target].path != mark.destination.path
-        ]
+        disks, run, found = await self.disks(), self._run(), []
+        for target, mark in self.marks().items():
+            known = target not in disks or disks[target].path == mark.destination.path
+            if known or not mark.switching_since or mark.run == run:
+                continue
+            if self._newer is None:
+                found.append(_question(target, mark, runs=bool(run)))
+            elif self._newer == mark.destination.side and run:
+                found.append(f"the guest runs on the other side of {target}: shut it down first")
+        return found
 
     async def settle(self) -> None:
         """Finish or forget each switch that was interrupted."""
@@ -104,8 +110,7 @@ class Switch:
             if not mark.switching_since:
                 continue
             disk = await self._after_switch(target)
-            off = (await self.domain.state()).off
-            chosen = off and self._newer == mark.destination.side
+            chosen = not self._run() and self._newer == mark.destination.side
             if disk is not None and (disk.path == mark.destination.path or chosen):
                 await self._finish(target, mark)
             else:
@@ -118,13 +123,14 @@ class Switch:
         for target, disk in disks.items():
             if disk.job != wanted[target].path:
                 await self._begin(disk, wanted[target])
-        least, deadline = math.inf, monotonic() + STALLED_AFTER
+        least, deadline = math.inf, monotonic() + CLEARED_WITHIN
         with Progress(f"copying {', '.join(disks)}") as progress:
             while not all(one.job_state == "yes" for one in await self._copying(wanted)):
                 jobs = [await self._progress(target) for target in disks]
                 done, total = map(sum, zip(*jobs, strict=True))
                 progress.update(done, total)
-                if all(end for _, end in jobs) and total - done < least:
+                # Of a job that has not begun, libvirt says that it has done 0 of 1 bytes.
+                if all(cur or end > 1 for cur, end in jobs) and total - done < least:
                     least, deadline = total - done, monotonic() + STALLED_AFTER
                 if monotonic() > deadline:
                     raise ActionFailed(
@@ -137,7 +143,7 @@ class Switch:
         """Have the guest use the copies. Nothing may start it meanwhile."""
         for disk in await self._copying(wanted):
             mark, now = self.marks()[disk.target], datetime.now().astimezone()
-            mark = replace(mark, switching_since=now.isoformat(" ", "seconds"))
+            mark = replace(mark, switching_since=now.isoformat(" ", "seconds"), run=self._run())
             self._store(disk.target, mark)
             await self._job(disk.target, "--pivot")
             after = (await self.disks())[disk.target]
@@ -159,6 +165,11 @@ class Switch:
                 if target in disks and disks[target].job == mark.destination.path:
                     await self._job(target, "--abort")
                 self._forget(target)
+
+    def _run(self) -> str:
+        """Names the guest's QEMU; empty if there is none."""
+        found = qemu.find(self.domain.name)
+        return f"{boot_id()} {found.process}" if found else ""
 
     async def _job(self, target: str, option: str) -> str:
         return await self.domain.do("blockjob", "--path", target, option, within=ANSWER_WITHIN)
@@ -243,14 +254,15 @@ class Switch:
         sync_folder(self._folder)
 
 
-def _question(disk: Disk, mark: Mark) -> str:
+def _question(target: str, mark: Mark, *, runs: bool) -> str:
     new = mark.destination.side
     old = "image" if new == "volume" else "volume"
+    since = f" It has been started on the {old} since." if runs else ""
     return (
-        f"the guest ended after {disk.target} began to switch from the {old} to the {new}, at "
-        f"{mark.switching_since}, and libvirt has not stored the outcome. The {old} is sound, and "
-        f"lacks at most what was written after that time: give --newer {old}. Give --newer {new} "
-        "only if you know that the switch was completed"
+        f"the guest ended after {target} began to switch from the {old} to the {new}, at "
+        f"{mark.switching_since}, and libvirt has not stored the outcome.{since} The {old} is "
+        f"sound, and lacks at most what was written between that time and that end: give --newer "
+        f"{old}. Give --newer {new} only if you know that the switch was completed"
     )
 
 
