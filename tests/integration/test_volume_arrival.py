@@ -58,8 +58,8 @@ def stored(*copies):
     return {host.disk.read_bytes()[: len(OLD)] for host in copies}
 
 
-def renew(host, since, seconds=600.0):
-    ends = clock.monotonic() + seconds
+def renew(host, since):
+    ends = clock.monotonic() + 600
     host.agent.lease(NodeLease(node=host.node, boot=BOOT, since=since, valid_until=ends))
 
 
@@ -74,11 +74,14 @@ async def test_the_move_promotes_behind_the_connection_after_a_restart_of_the_se
         beta.start()
         assert not await order(beta, "receive", 1, move=move), "a repetition"
         assert not await order(alpha, "release", 1, move=move)
+        assert not await order(alpha, "release", 1, move=move), "a repetition at once"
         assert stored(alpha, beta) == {OLD}
 
         assert not await order(beta, "activate", 2, move=move)
+        assert beta.agent.supervisor.state.role == "primary"
+        assert not await order(beta, "activate", 2, move=move), "a repetition at once"
         assert await asyncio.to_thread(client.reply) == 0
-        assert not await order(beta, "activate", 2, move=move), "a repetition"
+        assert not beta.agent.arrivals.lost
         assert not await order(beta, "discard", 1), "late"
         assert client.flush() == 0
         assert client.read(0, len(HELD)) == HELD
@@ -99,11 +102,13 @@ async def test_all_else_cuts_the_connection_and_drops_its_writes(pair):
         client = await arrive(beta, 1, move)
         assert not await order(beta, action, 1)
         assert not beta.place.socket.exists()
+        assert not beta.agent.arrivals.lost
         await is_cut(client)
 
     client = await arrive(beta, 1, move)
     renew(beta, since=2.0)
     await is_cut(client)
+    await soon(lambda: beta.agent.arrivals.lost == move)
 
     client = await arrive(beta, 1, move)
     await alpha.lead(2)
@@ -119,6 +124,18 @@ async def test_all_else_cuts_the_connection_and_drops_its_writes(pair):
     await is_cut(client)
     await beta.counts("alpha", "beta")
     assert stored(alpha, beta) == {OLD}
+
+
+@pytest.mark.chaos
+async def test_an_export_that_dies_with_its_data_path_is_reported(pair):
+    _, beta = pair
+    move = uuid7()
+    client = await arrive(beta, 1, move)
+    os.kill(beta.agent.supervisor.state.pid, signal.SIGKILL)
+    await is_cut(client)
+    await soon(lambda: beta.agent.arrivals.lost == move)
+    assert not await order(beta, "discard", 1)
+    assert not beta.agent.arrivals.lost
 
 
 @pytest.mark.chaos

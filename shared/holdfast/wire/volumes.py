@@ -9,7 +9,16 @@ from typing import Annotated, Literal
 import msgspec
 from msgspec import Meta
 
-from holdfast.events.fields import MAX_MEMBERS, BootId, Epoch, EventId, NodeName, Reason, VolumeName
+from holdfast.events.fields import (
+    MAX_MEMBERS,
+    BootId,
+    Epoch,
+    EventId,
+    IntentId,
+    NodeName,
+    Reason,
+    VolumeName,
+)
 from holdfast.wire.message import Change, Message
 
 Text = Annotated[str, Meta(max_length=200)]
@@ -124,6 +133,8 @@ class VolumePulse(msgspec.Struct, frozen=True, kw_only=True):
     earlier_tls: bool = False
     """Its data path is of an earlier version: it keeps its certificates, and accepts any other of
     the same authority. It is replaced once it is a replica."""
+    export_lost: IntentId | msgspec.UnsetType = msgspec.UNSET
+    """A live migration whose waiting export was seen here, and is gone without a promotion."""
     keeps_mark: bool = False
     """Its service knows the mark of a restore. An earlier version would drop it."""
     restore: RestorePulse | None = None

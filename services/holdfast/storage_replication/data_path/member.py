@@ -73,7 +73,7 @@ class Member:
         self, settings: Settings, file: RawFile, node: Node, tls: Admission | None
     ) -> None:
         self._settings, self._file, self._node, self._tls = settings, file, node, tls
-        self._orders = Orders(node)
+        self._orders = Orders(node, self._send_state)
         self._views = Views(node, settings)
         self.port = 0
         self._state_sent_at = 0.0

@@ -5,6 +5,7 @@ import contextlib
 import errno
 import logging
 import os
+from collections.abc import Callable
 from typing import NamedTuple
 
 from holdfast.errors import HoldfastError
@@ -59,8 +60,8 @@ class Carried(NamedTuple):
 class Orders:
     """Up to MAX_ORDERS at a time, each in a task of its own."""
 
-    def __init__(self, node: Node) -> None:
-        self._node = node
+    def __init__(self, node: Node, send_state: Callable[[], None] = lambda: None) -> None:
+        self._node, self._send_state = node, send_state
         self._tasks: set[asyncio.Task[None]] = set()
         self._repairing: set[str] = set()
         self._last_repair: RunningRepair | None = None
@@ -96,6 +97,8 @@ class Orders:
             _log.error("%s failed: %s", type(order).__name__, error)
             service.send(_failed(order.id, _disk_error(self._node, error)))
         else:
+            if isinstance(order, Promote | Receive | Discard):
+                self._send_state()  # the service's next order may depend on it at once
             service.send(Done(id=order.id, warning=ended.warning, complete=ended.complete))
         self._node.changed = True
 

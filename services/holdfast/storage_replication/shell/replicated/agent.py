@@ -83,7 +83,7 @@ class Agent:
             lambda: self._lease.valid_until,
             self._set_changes.void,
         )
-        self._arrivals = Arrivals(copy, record_store, self.supervisor, self.role, self._lease)
+        self.arrivals = Arrivals(copy, record_store, self.supervisor, self.role, self._lease)
         self._orders = 0
         """Orders of recovery that are being carried out, or wait for the lock."""
         self._restoring = False
@@ -130,7 +130,7 @@ class Agent:
             self._resume_again(),
             self._generations.run(),
             self._catch_up.run(),
-            self._arrivals.run(),
+            self.arrivals.run(),
         )
         tasks = [
             asyncio.create_task(one) for one in (self.supervisor.run(), *parts, self.growth.run())
@@ -168,7 +168,7 @@ class Agent:
                     case "release":
                         return await self._release(order)
                     case "receive":
-                        await self._arrivals.receive(order.move or "", order.epoch)
+                        await self.arrivals.receive(order.move or "", order.epoch)
                     case "discard":
                         await self._discard()
                 return Acknowledged(ok=True)
@@ -189,7 +189,7 @@ class Agent:
         if known.active and known.mark == wanted and self._serves(order.epoch):
             await self._lease.confirm()
             return Acknowledged(ok=True)
-        arrival = await self._arrivals.of(order.move) if order.move else None
+        arrival = await self.arrivals.of(order.move) if order.move else None
         if arrival is None:  # a paused guest does not wait for it: the record has the epoch next
             self._epoch_store.store(self.volume, StoredEpoch(mark=wanted))
         cause = Cause(order.incident, order.cause)
@@ -226,7 +226,7 @@ class Agent:
         complete = await self.role.leave()
         self._unserved = ""
         if not (known.active and known.mark.boot == self._boot):
-            await self._arrivals.discard()
+            await self.arrivals.discard()
         if not known.active:
             return Acknowledged(ok=True)
         cause = Cause(order.incident, order.cause)
@@ -246,7 +246,7 @@ class Agent:
             await self.role.healthy()  # a service that has just started is not connected yet
         if self.supervisor.client is None:
             await self.role.leave()
-        await self._arrivals.discard()
+        await self.arrivals.discard()
 
     # From the data path.
 
@@ -263,7 +263,8 @@ class Agent:
                 self.growth.wake()
                 self._generations.wake()
                 self._catch_up.wake()
-                self._arrivals.wake()
+                if self.arrivals.reported(message):
+                    self.changed()
 
     def _on_state(self, state: State) -> None:
         record = self.record

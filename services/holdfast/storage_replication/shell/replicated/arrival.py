@@ -7,7 +7,7 @@ import asyncio
 import logging
 
 from holdfast.errors import HoldfastError
-from holdfast.storage_replication.control import Arrival, Discard, Receive
+from holdfast.storage_replication.control import Arrival, Discard, Receive, State
 from holdfast.storage_replication.core import arrivals
 from holdfast.storage_replication.core.transitions import ChangeRefused
 from holdfast.storage_replication.shell.record_store import RecordStore
@@ -36,6 +36,9 @@ class Arrivals:
         self._copy, self._record_store, self._supervisor = copy, record_store, supervisor
         self._role, self._lease = role, lease
         self._news = asyncio.Event()
+        self._waiting = ""
+        self.lost = ""
+        """The move whose export was seen waiting, and is gone unasked; empty: none."""
 
     async def of(self, move: str) -> Arrival:
         """That move under the node's present lease. Raises ChangeRefused without a lease."""
@@ -62,10 +65,18 @@ class Arrivals:
         client, state = self._supervisor.client, self._supervisor.state
         if client is not None and (state is None or state.version >= arrivals.FIRST_VERSION):
             await client.order(lambda number: Discard(id=number, only=only), within=ORDER_WITHIN)
+        if only is None:
+            self._waiting = self.lost = ""
 
-    def wake(self) -> None:
-        """The data path has reported."""
+    def reported(self, state: State) -> bool:
+        """Take the data path's report; whether it shows that the export is lost."""
         self._news.set()
+        waited, self._waiting = self._waiting, state.waiting.move if state.waiting else ""
+        if state.waiting or state.role == "primary":
+            self.lost = ""
+            return False
+        self.lost = waited or self.lost
+        return bool(waited)
 
     async def run(self) -> None:
         """Close an export that no promotion may keep any more, until cancelled."""

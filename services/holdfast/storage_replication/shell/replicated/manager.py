@@ -6,6 +6,8 @@ from collections.abc import Callable, Collection, Coroutine, Iterable
 from functools import partial
 from typing import TYPE_CHECKING, Any, NamedTuple
 
+from msgspec import UNSET
+
 from holdfast import clock
 from holdfast.bus import subjects
 from holdfast.config.volume_check import replicated
@@ -252,6 +254,7 @@ class ReplicatedVolumes:
             filled=filesystem.filled,
             not_grown=(agent.growth.problem or filesystem.problem)[:500],
             earlier_tls=agent.supervisor.earlier_tls,
+            export_lost=agent.arrivals.lost or UNSET,
             never_member=outside and not os.path.exists(copy.folder / INSTANCE),
         )
 
