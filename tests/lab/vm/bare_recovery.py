@@ -12,11 +12,15 @@ from holdfast.config.load import load
 from holdfast.kinds.base import ActionFailed, ResourceState, RunAction
 from holdfast.kinds.site import Site
 from holdfast.kinds.vm.kind import make
+from holdfast.kinds.volume.served import sockets
 
 
 async def main(node, file, secrets):
     cluster = load(Path(file))
-    site = Site(node, "boot", None, None, None, None, {}, cluster=lambda: cluster, secrets=secrets)
+    volumes = sockets(cluster, node, Path("/run"))
+    site = Site(
+        node, "boot", None, None, None, None, volumes, cluster=lambda: cluster, secrets=secrets
+    )
     kind = make(cluster.groups["erp"].resources["guest"], site)
     while line := await asyncio.to_thread(sys.stdin.readline):
         verb, fields = json.loads(line)
