@@ -216,7 +216,7 @@ def test_uefi_and_a_tpm_come_along(pair):
     pair.source.do("start")
     until(
         lambda: (
-            pair.source.shell("grep -c 'B.o.o.t.O.r.d.e.r' /var/lib/libvirt/qemu/nvram/erp.fd")
+            pair.source.shell("grep -ac B.o.o.t.O.r.d.e.r /var/lib/libvirt/qemu/nvram/erp.fd")
             != "0"
         )
     )
