@@ -26,6 +26,8 @@ ON_A_SHARE = """<disk type="file"><driver name="qemu" type="raw" cache="none"/>
 <source file="/run/share/disk.raw"/><target dev="vda" bus="virtio"/></disk>"""
 UEFI = """<loader readonly="yes" type="pflash">/usr/share/OVMF/OVMF_CODE.fd</loader>
 <nvram template="/usr/share/OVMF/OVMF_VARS.fd">/var/lib/libvirt/qemu/nvram/erp.fd</nvram></os>"""
+NOISE = """<commandline xmlns="http://libvirt.org/schemas/domain/qemu/1.0"><arg value="-device"/>
+<arg value="loader,file=/run/share/noise,addr=0x400000,force-raw=on"/></commandline></domain>"""
 TPM = '<tpm model="tpm-crb"><backend type="emulator" version="2.0"/></tpm></devices>'
 
 
@@ -126,12 +128,10 @@ class Pair:
         """Begin a move; slowly, it is under way at the return."""
         self.move = str(uuid7())
         self.source.shell(f"virsh migrate-setspeed erp {1 if slowly else 10_000}")
-        if slowly:
-            self.source.shell("virsh migrate-setmaxdowntime erp 1")
         self.target.do("receive", move=self.move, peer=self.source.name)
         self.source.begin("migrate", move=self.move, peer=self.target.name, **fields)
         if slowly:
-            what, (total, remaining, sent) = self.source.told()
+            what, (total, remaining, sent, *_) = self.source.told()
             assert (what, total > remaining > 0, sent > 0) == ("progress", True, True)
 
     def arrive(self):
@@ -158,6 +158,7 @@ def hosts(tmp_path_factory):
     need(*guest.TOOLS, "qemu-nbd", "bindfs")
     folder = tmp_path_factory.mktemp("migration")
     (folder / "share").mkdir()
+    (folder / "share/noise").write_bytes(b"\1" * (56 << 20))
     guest.make_disk(folder / "share/disk.raw")
     text = (guest.EXAMPLES / "vm.toml").read_text().replace('"10.0.0.', '"127.0.0.')
     text = text.replace("[cluster]", f"[cluster]\nmigration_port = {free_ports(1)[0]}")
@@ -189,6 +190,11 @@ def on_a_share(text):
     return re.sub(r"(?s)<disk.*</disk>", ON_A_SHARE, text)
 
 
+def filled(text):
+    """With memory that takes a minute to send slowly."""
+    return text.replace(">16<", ">64<").replace("</domain>", NOISE)
+
+
 @pytest.mark.parametrize("change", [str, on_a_share], ids=["volume", "share"])
 def test_a_guest_goes_there_and_back(pair, change):
     pair.define(change)
@@ -212,18 +218,14 @@ def test_uefi_and_a_tpm_come_along(pair):
     pair.define(
         lambda text: text.replace("</os>", UEFI).replace("</devices>", TPM).replace(*larger)
     )
-    variables = "cksum </var/lib/libvirt/qemu/nvram/erp.fd"
+    # The firmware writes this variable once, early in a boot.
+    written = "tr -d '\\000' </var/lib/libvirt/qemu/nvram/erp.fd | grep -qa MTC && echo yes"
     pair.source.do("start")
-    until(
-        lambda: (
-            pair.source.shell("grep -ac B.o.o.t.O.r.d.e.r /var/lib/libvirt/qemu/nvram/erp.fd")
-            != "0"
-        )
-    )
+    until(lambda: pair.source.shell(written) == "yes")
+    assert pair.target.shell(written) != "yes"
     pair.arrive()
-    written = pair.source.shell(variables)
     assert pair.resume()
-    until(lambda: pair.source.shell(variables) == written)
+    until(lambda: pair.source.shell(written) == "yes")
     assert pair.source.shell("pgrep --count swtpm") == "1"
     assert pair.source.state().startswith("running")
 
@@ -277,6 +279,7 @@ FAULTS = {
 @pytest.mark.parametrize("fault", FAULTS)
 def test_the_guest_runs_on_after_a_fault_of_the_target(pair, fault):
     cause, why = FAULTS[fault]
+    pair.define(filled)
     pair.boot()
     pair.send(slowly=True)
     cause(pair)
@@ -284,13 +287,15 @@ def test_the_guest_runs_on_after_a_fault_of_the_target(pair, fault):
 
 
 def test_the_source_crashes_in_the_middle(pair):
+    pair.define(filled)
     pair.boot()
     pair.send(slowly=True)
     pair.source.restart_recovery()
     pair.source.begin("migrate", move=pair.move, peer=pair.target.name)
     pair.runs_on("recovery was restarted")
     pair.send(slowly=True)
-    pair.source.shell("kill -KILL $(cat /run/libvirtd.pid); libvirtd --daemon")
+    pair.source.shell("kill -KILL $(cat /run/libvirtd.pid)")
+    until(lambda: pair.source.shell("libvirtd --daemon && echo up") == "up")
     pair.runs_on("")
     pair.send(slowly=True)
     pair.source.shell(f"kill -KILL {QEMU}")
@@ -299,9 +304,21 @@ def test_the_source_crashes_in_the_middle(pair):
 
 
 def test_a_migration_that_does_not_end_is_given_up(pair):
+    pair.define(filled)
     pair.boot()
-    pair.send(slowly=True, timeout=15.0)
+    pair.send(slowly=True, timeout=20.0)
     pair.runs_on("raise `stop_timeout`")
     pair.arrive()
     assert pair.resume()
     pair.unharmed()
+
+
+def test_a_guest_that_crashes_is_sent_no_further(pair):
+    pair.define(
+        lambda text: filled(text).replace("<devices>", "<on_crash>preserve</on_crash><devices>")
+    )
+    pair.boot()
+    pair.send(slowly=True)
+    pair.console.links[0].sendall(b"p")
+    assert pair.source.outcome()[0] == "RunsOn"
+    until(lambda: pair.target.state().startswith("shut off"))

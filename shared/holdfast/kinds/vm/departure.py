@@ -146,6 +146,8 @@ class Departure:
             if self._limits.paused_at < inf:
                 continue  # a question would only delay libvirt's last steps
             with contextlib.suppress(ActionFailed):
+                if (state := await _state(self._libvirt, self._domain)).broken:
+                    return f"the guest has failed meanwhile: it is {state}"
                 if (job := await _job(self._libvirt, self._domain)) and job.total:
                     self._limits.saw(job, clock.monotonic())
                     progress(job.total, job.remaining, job.sent, job.throttle)
