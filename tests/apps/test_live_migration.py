@@ -1,13 +1,16 @@
 """Live migration of a real guest: `make apps ONLY=live_migration MIGRATIONS=50`."""
 
 import contextlib
+import json
 import os
 import select
 import signal
+import zipfile
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
 
+from holdfast.clock import wall_time
 from tests.apps import live_guest, migrations
 from tests.apps.host import WITHIN
 from tests.apps.site import opened
@@ -22,6 +25,14 @@ BOOTS = {
     "leader": (),
 }
 """The steps in which the loss of that place loses the guest's memory."""
+# This machine has no memory controller that reports errors, so the monitor is shown one's files.
+MEMORY_ERROR = """
+mkdir -p /run/hardware/edac/mc/mc0 /run/systemd/system/holdfast@monitor.service.d
+cd /run/hardware/edac/mc/mc0; echo 60 >seconds_since_reset; echo 1 >ue_count; echo 0 >ce_count
+printf '%s\\n' [Service] BindReadOnlyPaths=/run/hardware:/sys/devices/system \
+    >/run/systemd/system/holdfast@monitor.service.d/hardware.conf
+systemctl daemon-reload; systemctl restart holdfast@monitor
+"""
 
 
 @pytest.fixture(scope="module")
@@ -95,7 +106,7 @@ def held_at(site, step, source, target):
 
 def test_the_guest_keeps_its_boot_its_connection_and_every_write(site, seen):
     source, target = migrations.ends(site)
-    visited = [source.name]
+    visited, began = [source.name], wall_time()
     for _ in range(ROUNDS):
         site.holdfast(f"switchover erp --to {target.name}")
         seen.writes(target.name)
@@ -103,6 +114,10 @@ def test_the_guest_keeps_its_boot_its_connection_and_every_write(site, seen):
         source, target = migrations.ends(site)
     assert (len(seen.boots), seen.connections, seen.hosts()) == (1, 1, visited)
     assert not qemu(target)
+    events = map(json.loads, site.holdfast(f"events --json --since {began}").splitlines())
+    signals = [one for one in events if "health_signal" in one["type"] and "erp" in one["subject"]]
+    assert not [one for one in signals if one["data"]["state"] != "ok"]
+    site.holdfast("audit verify")
 
 
 def test_a_drain_and_a_reboot_move_it_live(site, seen):
@@ -116,6 +131,25 @@ def test_a_drain_and_a_reboot_move_it_live(site, seen):
     second.boot()
     assert (len(seen.boots), seen.connections) == (1, 1)
     assert not site.switched_off
+
+
+def test_an_upgrade_that_empties_each_host_moves_it_live(site, seen):
+    wheel = next((site.folder / "wheels").glob("holdfast-*"))
+    with zipfile.ZipFile(wheel, "a") as archive:
+        archive.comment = b"another build"
+    site.holdfast("upgrade wheels --move")
+    seen.writes()
+    assert (len(seen.boots), seen.connections) == (1, 1)
+    assert len(seen.hosts()) > 1
+
+
+def test_it_leaves_failing_hardware_live(site, seen):
+    source, target = migrations.ends(site)
+    source.run(MEMORY_ERROR)
+    seen.writes(target.name)
+    assert (len(seen.boots), seen.connections) == (1, 1)
+    assert "hardware_failing" in site.holdfast("why erp")
+    source.run("echo 0 >/run/hardware/edac/mc/mc0/ue_count; systemctl restart holdfast@monitor")
 
 
 def test_a_move_that_cannot_finish_leaves_the_guest_running(site, seen):
