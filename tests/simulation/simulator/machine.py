@@ -7,6 +7,7 @@ from typing import TYPE_CHECKING
 from holdfast.events import Health, Layer
 from holdfast.events.fields import resource_entity
 from holdfast.monitor.core import signals
+from holdfast.monitor.core.migrations import Migrations
 from holdfast.monitor.core.observation import Observation, Subject
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.wire import MonitorPulse, SignalSummary, Watch, WatchedResource
@@ -131,6 +132,7 @@ class MonitorService(Service):
         self._state = signals.State(observer=place.name)
         self._watched: dict[tuple[str, str], WatchedResource] = {}
         self._signals: list[SignalSummary] = []
+        self._migrations = Migrations()
 
     def start(self) -> None:
         """Begin to beat."""
@@ -140,6 +142,7 @@ class MonitorService(Service):
         """Recovery tells what runs here."""
         if watch.boot != self.place.boot:
             return
+        self._migrations.watch(watch.migrating or {}, self.clock())
         # Volumes have no process: their storage service watches them.
         probed = self.world.programs is not None
         wanted = {(w.group, w.resource): w for w in watch.resources if w.pid or probed}
@@ -147,6 +150,7 @@ class MonitorService(Service):
             if wanted.get(key) != old:
                 del self._watched[key]
                 entity = resource_entity(*key)
+                self._migrations.forget(entity)
                 new = wanted.get(key)
                 self._state = (
                     signals.reset(self._state, entity, new.instance)
@@ -179,7 +183,8 @@ class MonitorService(Service):
             instance=resource.instance,
         )
         reason = "its process lives" if state is Health.OK else "its process ended"
-        self._observe(subject.seen(state, reason))
+        if self._migrations.admits(seen := subject.seen(state, reason), self.clock()):
+            self._observe(seen)
 
     def _observe(self, seen: Observation) -> None:
         self._state, drafts = signals.observe(self._state, seen, self.clock(), self.world.mint)
@@ -188,6 +193,8 @@ class MonitorService(Service):
         self._signals = signals.pulse_signals(self._state)
 
     def _beat(self) -> None:
+        for seen in self._migrations.due(self.clock()):
+            self._observe(seen)
         for subject, state in self.world.machines[self.place.name].layers.items():
             self._observe(subject.seen(state, f"{subject.probe} is {state}"))
         for watched in self._watched.values():

@@ -107,6 +107,7 @@ class RecoveryService(Service):
         self._alarm_at = 0.0
         self._pulse_soon = False
         self._watched: list[WatchedResource] = []
+        self._migrating: dict[str, int] = {}
         self.leaving = ""
         self.volumes: VirtualLoop | None = None
         """On which volumes are started and stopped."""
@@ -406,8 +407,9 @@ class RecoveryService(Service):
         for name in self.world.voters:
             self.world.network.send(place.name, name, "decider", "hear", pulse)
         watched = [w for actor in self.actors.values() for w in _watched(actor.state)]
-        if watched != self._watched:
-            self._watched = watched
+        migrating = {name: 0 for name, actor in self.actors.items() if actor.state.sending()}
+        if (watched, migrating) != (self._watched, self._migrating):
+            self._watched, self._migrating = watched, migrating
             self._tell_monitor()
 
     def _report(self, state: GroupState) -> GroupReport:
@@ -443,11 +445,18 @@ class RecoveryService(Service):
         self.after(WATCH_EVERY, self._watch)
 
     def _tell_monitor(self) -> None:
-        watch = Watch(node=self.place.name, boot=self.place.boot, resources=self._watched)
+        watch = Watch(
+            node=self.place.name,
+            boot=self.place.boot,
+            resources=self._watched,
+            migrating=self._migrating,
+        )
         self.world.network.send(self.place.name, self.place.name, "monitor", "watch", watch)
 
 
 def _watched(state: GroupState) -> list[WatchedResource]:
+    if state.phase == "stopping" and state.order and state.order.move and not state.sending():
+        return []
     return [
         WatchedResource(group=state.group, resource=n, instance=known.instance, pid=known.pid)
         for n, known in state.resources.items()

@@ -2,12 +2,16 @@
 
 import pytest
 
-from holdfast.failover_decider.core.messages import OrderAnswered
+from holdfast.config.model import VolumeResource
+from holdfast.config.volumes import ReplicatedVolume, VolumeMember
+from holdfast.failover_decider.core.messages import OrderAnswered, PulseHeard
 from holdfast.failover_decider.core.rules.live import recent_failure
 from holdfast.failover_decider.core.state import GroupView
 from holdfast.kinds.vm.section import VmResource
 from holdfast.ownership import MigrationEnd, OwnershipRecord, Phase
-from holdfast.wire import OrderReply
+from holdfast.structs import replace
+from holdfast.wire import MonitorPulse, OrderReply
+from holdfast.wire.volumes import VolumePulse
 from tests.scenarios.world import ScenarioWorld
 from tests.support.decider_world import cluster
 
@@ -70,3 +74,37 @@ def test_the_wait_after_a_failure_doubles_up_to_a_day(failures, minutes):
     view = GroupView("web", record, phase_since=100.0)
     assert recent_failure(view, 99.0 + 60 * minutes) == "too slow"
     assert recent_failure(view, 100.0 + 60 * minutes) == ""
+
+
+@pytest.mark.parametrize("trouble", ["", "behind", "export lost", "another export lost"])
+def test_an_arrival_is_discarded_if_its_volume_cannot_serve_it(world, trouble):
+    members = {node: VolumeMember(path="/srv/data", port=7000) for node in world.hosts}
+    resources = {"data": VolumeResource(volume="data"), "vm": GUEST}
+    file = cluster(policies={"g0": {"resources": resources}})
+    file = replace(file, volumes={"data": ReplicatedVolume(size="1GiB", members=members)})
+    leader = world.leader()
+    world.deciders[leader] = replace(world.deciders[leader], cluster=file)
+    standing = "behind" if trouble == "behind" else "in_sync"
+    copy = VolumePulse(volume="data", standing=standing, role="replica", epoch=1, size=2**30)
+    if "lost" in trouble:
+        move = world.mint() if "another" in trouble else world.record().intent.id
+        copy = replace(copy, export_lost=move)
+    boot, service = world.hosts["beta"].boot, "storage_replication"
+    pulse = MonitorPulse(
+        node="beta", boot=boot, service=service, now=world.now, signals=[], volumes=[copy]
+    )
+    world.feed(leader, PulseHeard(pulse))
+    discarded = "discard" in {order.action for _, order in world.sent}
+    assert discarded == (trouble in ("behind", "export lost"))
+
+
+def test_a_leader_whose_record_lags_discards_nothing():
+    world = ScenarioWorld(cluster(policies={"g0": {"resources": {"vm": GUEST}}}))
+    world.run(5.0)
+    world.lagging |= {"beta", "gamma"}
+    world.switch_over("g0", "beta")
+    world.run(1.0)
+    world.deciders["alpha"] = None
+    world.run(10.0)
+    assert world.deciders[world.leader()].groups["g0"].record.phase == Phase.ACTIVE
+    assert "discard" not in {order.action for _, order in world.sent}

@@ -90,9 +90,10 @@ class GuestAction(Action):
         chance, target = self._world.chance, self._world.places[self._order.peer]
         self._far_end = self._world.recovery(target.name)
         arrival = self._guests.arrival(target, self._group)
-        if arrival is None or arrival.move != self._order.move or arrival.memory:
+        if arrival is None or arrival.move != self._order.move or arrival.attempted:
             self._recovery.after(0.01, self._gives_up, f"{target.name} does not expect the guest")
             return
+        arrival.attempted = True
         takes = 45.0 if chance.random() < LONG else chance.uniform(0.3, 3.0)
         self._world.seen["long migration"] += takes > 3.0
         self._world.engine.after(EVERY, self._guests.on_step, self._group, "copying")

@@ -42,7 +42,10 @@ class LiveFaults:
             world.engine.at(FIRST, self._watch_status)
 
     def _switch_over(self) -> None:
-        group = self._chance.choice(self._world.guests.groups)
+        world, group = self._world, self._chance.choice(self._world.guests.groups)
+        if self._chance.random() < 0.2:
+            world.note("store", "its watches lag", fault=True)
+            world.store.lags_until = world.engine.now + self._chance.uniform(5.0, 12.0)
         request = GroupRequest(action="switchover", group=group, operator="sim")
         self._faults.ask_leaders(GroupAsked(0, request))
 
@@ -61,11 +64,14 @@ class LiveFaults:
     def _at_step(self, group: str, step: str) -> None:
         world, chance = self._world, self._chance
         record, _ = world.store.current[group]
-        share = 3 * SHARE if step == "answer lost" else SHARE
+        # A leader whose successor has seen nothing of the move, and a stale guest at the target.
+        lagging = step in ("paused", "sent") and world.engine.now < world.store.lags_until
+        share = 4 * SHARE if lagging or step == "answer lost" else SHARE
         if world.engine.now > self._last or not record.migration or chance.random() > share:
             return
         ends = {"source": record.intent.origin, "target": record.intent.target}
-        victim = "leader" if world.guests.unhurt else chance.choice([*ends, *ends, "leader"])
+        victims = [*ends, *ends, "leader", *["source"] * 4 * (step == "answer lost")]
+        victim = "leader" if world.guests.unhurt else chance.choice(victims)
         world.seen[f"fault at the {victim}: {step}"] += 1
         if victim == "leader":
             world.engine.after(chance.uniform(0.0, 0.01), self._hit_leader)
@@ -80,9 +86,6 @@ class LiveFaults:
         leader = next((one for one in deciders if one.state.leading), None)
         if leader is None or now < self._calm_until:
             return
-        if chance.random() < 0.6:
-            world.note("store", "its watches lag", fault=True)
-            world.store.lags_until = now + chance.uniform(2.0, 12.0)
         match chance.choice(["killed", "killed", "hands over", "store stalls"]):
             case "killed":
                 self._calm_until = now + 2 * world.timing.ttl

@@ -27,6 +27,7 @@ class Arrival:
     """A host listens for a guest, or holds its paused copy."""
 
     move: str
+    attempted: bool = False
     memory: int | None = None
 
 

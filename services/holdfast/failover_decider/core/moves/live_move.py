@@ -158,9 +158,14 @@ def _unwanted(state: State, view: GroupView, target: NodeView) -> str:
     """Why the guest must not go on to the target. What may pass in a moment does not count."""
     if leaves(target):
         return f"{target.node} shuts down"
+    assert view.record.intent is not None
     for name, _ in copies.volumes(state, view.group):
-        if (copy := target.copy(name)) is not None and copy.standing == "behind":
+        if (copy := target.copy(name)) is None:
+            continue
+        if copy.standing == "behind":
             return f"the copy of volume {name} on {target.node} is no longer in sync"
+        if copy.export_lost == view.record.intent.id:
+            return f"the arriving guest has lost its connection to volume {name} on {target.node}"
     return ""
 
 
