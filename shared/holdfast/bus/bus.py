@@ -37,7 +37,8 @@ Gate = Callable[
 ]
 """Stands before a handler: subject, headers, body, the decoded request, and that handler."""
 
-MAX_CONCURRENT = 64
+MAX_CONCURRENT = 256
+"""Recovery holds its replies: each of 64 groups needs room for an order and its repetition."""
 FLUSH_TIMEOUT = 10
 MAX_QUEUED_MESSAGES = 4096
 MAX_QUEUED_BYTES = 16 * 1024 * 1024

@@ -59,6 +59,8 @@ from holdfast.wire.domains import GuestNeeds, NeedsRequest
 
 VOTE_TIMEOUT = 1.0
 ORDER_TIMEOUT = 1.0
+MANY_ORDERS = 16
+"""While more await their replies, none of them is repeated: that would only slow recovery down."""
 PREFLIGHT_TIMEOUT, NEEDS_TIMEOUT = 2.0, 1.0
 """Together less than an operator's command waits for its answer."""
 THOROUGH_TIMEOUT = 18.0
@@ -87,6 +89,7 @@ class Effects:
         self._buckets, self._preparing = buckets, False
         self._state, self._feed = state, feed
         self._away_from: frozenset[str] | None = None
+        self._unanswered: list[tuple[str, str, str]] = []
         self.answers: dict[int, Begun | Refused] = {}
         """Replies to operators by the number of their request, until they are taken."""
 
@@ -171,12 +174,18 @@ class Effects:
 
     async def _order(self, effect: SendOrder) -> None:
         subject = subjects.command(effect.order.node, "recovery")
+        key = subject, effect.order.intent, effect.order.action
+        if len(self._unanswered) > MANY_ORDERS and key in self._unanswered:
+            return
+        self._unanswered.append(key)
         try:
             reply = await self._rt.bus.request(
                 subject, effect.order, OrderReply, timeout=ORDER_TIMEOUT
             )
         except BusError:
             return  # sent again until answered or overdue
+        finally:
+            self._unanswered.remove(key)
         if reply.intent == effect.order.intent:
             self._feed(OrderAnswered(effect.order, reply))
 
