@@ -124,7 +124,8 @@ async def survey(bus: Bus, plan: Plan, nodes: list[str] | None = None) -> dict[s
     asked = Proposal(
         service=plan.section,
         guest=replace(needs, definition=ElementTree.tostring(future, encoding="unicode")),
-        moving=[guest.layers[target][0] for target in plan.destinations][:MOST],
+        # These are copied, come with the group, or are refused by the plan.
+        moving=[guest.layers[target][0] for target in guest.local][:MOST],
         paths=[*copies, *guest.shared][:MOST],
         copy=copies[0] if copies else "",
     )
