@@ -44,6 +44,7 @@ def cluster_file(folder, hosts, groups):
                 "address": f"127.231.0.{number}",
                 "bus": {"client_port": 24222, "route_port": 26222, "monitor_port": 28222},
                 "fence": [fence],
+                "max_failures": 100,  # no quarantine after a first start that overloads the machine
             }
             for number, name in enumerate(names, 1)
         },
