@@ -50,6 +50,8 @@ class PolicyInvariants:
         if record.phase != Phase.STARTING or intent is None or intent.step in self._seen:
             return
         self._seen.add(intent.step)
+        if record.migration:
+            return  # a guest that has arrived is resumed, whatever has changed meanwhile
         there = [
             other
             for other, view in state.groups.items()
@@ -59,7 +61,7 @@ class PolicyInvariants:
         self._room(record, there)
         for other in self._world.file.groups[record.group].requires:
             required = state.groups[other].record
-            if required.phase != Phase.ACTIVE and not (required.migration or record.migration):
+            if required.phase != Phase.ACTIVE and not required.migration:
                 text = f"{record.group} is started while {other}, which it requires, is not active"
                 raise PolicyBroken("requires", text)
 

@@ -12,7 +12,7 @@ from holdfast.events.standings import GroupStanding
 from holdfast.failover_decider.core import cures
 from holdfast.failover_decider.core.nodes.silence import leaves
 from holdfast.failover_decider.core.placement.placement import alive
-from holdfast.failover_decider.core.rules import causes, maintenance
+from holdfast.failover_decider.core.rules import causes, live, maintenance, precautions
 from holdfast.failover_decider.core.rules.rest import at_rest
 from holdfast.failover_decider.core.state import Cause, GroupView, NodeView, State
 from holdfast.failover_decider.status.reply import life
@@ -203,7 +203,7 @@ def _owned(state: State, view: GroupView, now: float) -> GroupSummary | None:
         silent = f"{owner.node} is silent"
         unknown = _of_owner(view, "unknown", silent, unwanted=False, after=owner.suspicion.cause)
         return replace(unknown, silent_for=owner.suspicion.raised - owner.suspicion.since)
-    if _outdated(view, report, now):
+    if _outdated(view, report, now) or _record_may_lag(state, view, report, now):
         return None
     after = Cause(report.incident, report.event) if report.incident and report.event else None
     match "active" if record.migration and report.state == "stopping" else report.state:
@@ -233,6 +233,16 @@ def _owned(state: State, view: GroupView, now: float) -> GroupSummary | None:
             return _of_owner(view, "failed", report.reason, unwanted=True, after=after)
         case _:
             return _of_owner(view, report.state, report.reason, unwanted=True, after=after)
+
+
+def _record_may_lag(state: State, view: GroupView, report: GroupReport, now: float) -> bool:
+    """Whether the report may show a live migration that a new leader's record does not have yet."""
+    new = (
+        not view.record.migration
+        and not view.confirmed
+        and now - state.leading_since < precautions.NEW_LEADER_WAITS
+    )
+    return new and report.state in ("stopping", "stopped") and live.is_live(state, view.group)
 
 
 def _outdated(view: GroupView, report: GroupReport, now: float) -> bool:

@@ -43,7 +43,7 @@ class LiveFaults:
 
     def _switch_over(self) -> None:
         world, group = self._world, self._chance.choice(self._world.guests.groups)
-        if self._chance.random() < 0.2:
+        if self._chance.random() < 0.2 and world.engine.now > world.store.lags_until + 1.0:
             world.note("store", "its watches lag", fault=True)
             world.store.lags_until = world.engine.now + self._chance.uniform(5.0, 12.0)
         request = GroupRequest(action="switchover", group=group, operator="sim")
