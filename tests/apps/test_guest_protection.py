@@ -1,9 +1,10 @@
 """`holdfast protect` and `unprotect` of running guests: `make apps ONLY=guest_protection`.
 
-The tests of one guest build on each other. test_guest_state.py adopts one with UEFI and a TPM.
+The tests of one guest build on each other.
 """
 
 import json
+import struct
 from concurrent.futures import ThreadPoolExecutor
 
 import pytest
@@ -31,6 +32,24 @@ virsh -q pool-define-as images dir --target $PWD; virsh -q pool-start images
 virsh -q pool-autostart images
 losetup --find --show /srv/device.raw
 """
+NVRAM, TPM = "/var/lib/libvirt/qemu/nvram/vault.fd", "/var/lib/libvirt/swtpm"
+# Only firmware: OVMF cannot boot the kernel of the guest that writes.
+_VAULT = f"""\
+<domain type="qemu">
+  <name>vault</name><memory unit="MiB">128</memory><vcpu>1</vcpu>
+  <os>
+    <type arch="x86_64" machine="q35">hvm</type>
+    <loader readonly="yes" type="pflash">/usr/share/OVMF/OVMF_CODE.fd</loader>
+    <nvram template="/usr/share/OVMF/OVMF_VARS.fd">{NVRAM}</nvram>
+  </os>
+  <features><acpi/><apic/></features>
+  <devices>
+    {FILE_DISK.format(format="qcow2", path=f"{IMAGES}/vault.qcow2", target="vda")}
+    <tpm model="tpm-tis"><backend type="emulator" version="2.0"/></tpm>
+    <controller type="usb" model="none"/><memballoon model="none"/>
+  </devices>
+</domain>
+"""
 # The command's own virsh, which stands still before or after one of its calls.
 _STALLING_VIRSH = """#!/bin/sh
 case " $* " in *" $STALL "*) ;; *) exec /usr/bin/virsh "$@" ;; esac
@@ -56,7 +75,7 @@ def erp(site):
 
 
 def prepare(site):
-    live_guest.prepare(site, "glusterfs-client")
+    live_guest.prepare(site, "ovmf", "swtpm", "swtpm-tools", "glusterfs-client")
 
 
 def start_erp(site):
@@ -230,6 +249,37 @@ def test_after_a_power_cut_in_a_switch_nothing_starts_until_the_operator_has_cho
         seen.writes("beta")
         assert len(seen.boots) == boots
     site.holdfast("stop till")
+
+
+def test_a_uefi_variable_and_the_tpm_follow_after_a_power_cut(site):
+    alpha, beta = site.hosts
+    name, value = "Mark\0".encode("utf-16-le"), b"only this guest has it"
+    header = struct.pack("<HBxI28xII16s", 0x55AA, 0x3F, 7, len(name), len(value), b"a vendor")
+    store, variable = read(alpha, "/usr/share/OVMF/OVMF_VARS.fd"), header + name + value
+    (alpha.files / NVRAM[1:]).write_bytes(store[:100] + variable + store[100 + len(variable) :])
+    (alpha.files / "root/vault.xml").write_text(_VAULT)
+    alpha.run(
+        f"qemu-img create -q -f qcow2 {IMAGES}/vault.qcow2 8M; chown libvirt-qemu {NVRAM}\n"
+        "virsh define vault.xml; virsh start vault"
+    )
+
+    def endorsement_key(host):
+        (state,) = (host.files / TPM[1:]).glob("*/tpm2/tpm2-00.permall")
+        return state.read_bytes().split(b"\x02\x82\x01\x01\x00")[1][:256]  # in its certificate
+
+    key = endorsement_key(alpha)
+    assert 'state_volume = "vault-state"' in alpha.run("holdfast protect vault --move-data --yes")
+    assert beta.does(f"ls {NVRAM}")[0]
+    alpha.cut_power()
+    site.until("it runs on beta", lambda: "running" in beta.run("virsh domstate vault"))
+    assert variable in read(beta, NVRAM)
+    assert endorsement_key(beta) == key
+    alpha.boot()
+    site.desk.status()
+    alpha.run("holdfast unprotect vault --yes; virsh destroy vault; virsh start vault")
+    assert variable in read(alpha, NVRAM)
+    assert endorsement_key(alpha) == key
+    alpha.run("virsh destroy vault")
 
 
 def test_a_disk_on_a_share_needs_no_copy(site):
