@@ -14,11 +14,13 @@ import pytest_asyncio
 from holdfast.bus import jetstream, reserved, subjects
 from holdfast.bus.credentials import tls_context
 from holdfast.bus.errors import BusError, StoreRefused
+from holdfast.client import domains
 from holdfast.client.connection import Unreachable, Which
 from holdfast.client.leader import ask
 from holdfast.console.commands import operator
 from holdfast.console.provision import bus_config, certificates, credentials
 from holdfast.console.sandbox.preflight import find_nats_server
+from holdfast.errors import HoldfastError
 from holdfast.events.policies import Scope
 from holdfast.structs import replace
 from holdfast.wire import Begun, MaintenanceRequest
@@ -137,6 +139,16 @@ async def test_no_key_deletes_or_writes_a_record_by_a_reply(cluster):
         assert [(await info(one))["created"] for one in STREAMS] == created
     finally:
         await decider.close()
+
+
+async def test_a_place_defines_no_domain_on_a_host(cluster):
+    decider = await cluster.local.connect("failover_decider@witness", timeout=WITHIN)
+    await decider.close()
+    # The operator's connection stands in for a place's nats-server, which can send anything.
+    for signer in None, decider.signer:
+        bus = cluster.operator.signing_with(signer)
+        with pytest.raises(HoldfastError, match=r"only signed requests|no operator's"):
+            await domains.define(bus, "beta", "<domain><name>erp</name></domain>", "ann")
 
 
 async def test_a_person_is_recorded_under_the_name_of_the_key(cluster):

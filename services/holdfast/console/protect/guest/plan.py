@@ -303,6 +303,8 @@ def sentences(plan: Plan) -> Iterator[str]:
         yield f"UEFI variables and TPM state follow it on the volume {plan.draft.volumes[STATE]}"
     if others:
         yield f"its definition is copied to {others}"
+    if others and plan.stage == "new" and plan.section.migrates_live():
+        yield "it will migrate live, which lets root on one of its nodes become root on the others"
     if guest.autostart:
         yield "its autostart is switched off: Holdfast starts it"
     if guest.state.off and plan.stage == "begun":
