@@ -135,7 +135,9 @@ def _standing(world: World, group: str) -> tuple[str, str]:
     """How a group stands, `active`, `held` or `refused`; or "" and what is missing."""
     record, _ = world.store.current.get(group, (OwnershipRecord(group=group), 0))
     where = [m for m in world.machines.values() if m.of(group)]
-    if left_over := world.guests.left_over(group):
+    # While its source may be alive and is not heard, an arrival may be the guest's only copy.
+    undecided = record.phase == Phase.FENCING and record.intent and record.intent.live
+    if not undecided and (left_over := world.guests.left_over(group)):
         return "", left_over
     missing = ""
     if record.phase == Phase.ACTIVE:
