@@ -39,7 +39,7 @@ systemd-run qemu-nbd --format raw --shared 4 --persistent --bind {address} /srv/
 """
 _LISTEN = """
 echo 'auth_tcp = "none"' >>/etc/libvirt/libvirtd.conf
-systemctl stop libvirtd; systemctl start libvirtd-tcp.socket libvirtd
+systemctl stop libvirtd 'libvirtd*.socket'; systemctl start libvirtd-tcp.socket libvirtd
 """
 
 
