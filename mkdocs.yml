@@ -142,6 +142,7 @@ nav:
           - docs/benchmarks/data-path.md
           - Exports: docs/benchmarks/views.md
           - Failover during a rehearsal: docs/benchmarks/rehearsal.md
+          - Pause of a live migration: docs/benchmarks/migration.md
           - Idle cost: docs/benchmarks/idle.md
           - Growth: docs/benchmarks/growth.md
       - Contributing:
