@@ -1,6 +1,7 @@
 """A recovery service as a process of its own, with real voters, and all that it publishes."""
 
 import asyncio
+import contextlib
 import os
 import signal
 import subprocess
@@ -14,6 +15,7 @@ import nkeys  # type: ignore[import-untyped]
 from holdfast import clock, ids, lease
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus
+from holdfast.bus.errors import BusUnavailable
 from holdfast.bus.streams import ensure_streams
 from holdfast.events import Envelope, EventData, Health, Layer, decode_data
 from holdfast.structs import replace
@@ -272,10 +274,13 @@ class Host:
         if action == "start":
             await self.leased()
         async with asyncio.timeout(PATIENCE):
-            while not (reply := await self.order(action, epoch, intent)).done:
-                assert reply.accepted, reply.error
+            while True:
+                # A recovery that has just started may pulse before it takes orders.
+                with contextlib.suppress(BusUnavailable):
+                    if (reply := await self.order(action, epoch, intent)).done:
+                        return reply
+                    assert reply.accepted, reply.error
                 await self._next_pulse()
-        return reply
 
     async def _next_pulse(self) -> None:
         seen = len(self.pulses)

@@ -167,7 +167,7 @@ class Supervisor:
             try:
                 self.problem = await self._once()
             except (OSError, TimeoutError) as error:
-                why = f"its data path cannot be started: {error or 'no answer'}"
+                why = f"its data path cannot be started: {str(error) or 'no answer'}"
                 self.problem = self._copy.of_a_removed_volume() + why
             except HoldfastError as error:
                 self.problem = error.problem
