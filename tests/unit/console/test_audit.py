@@ -105,7 +105,7 @@ def test_json_nests_every_event_by_its_cause() -> None:
 
 def test_an_incident_is_found_by_group_id_prefix_and_by_default() -> None:
     held = RECORD[_index("group_held")]
-    assert find_incident(RECORD, None) == held.correlationid
+    assert find_incident(RECORD, None) == RECORD[_index("migration_step")].correlationid
     assert find_incident(RECORD, "ledger") == held.correlationid
     for envelope in RECORD:
         assert find_incident(RECORD, envelope.id) == envelope.correlationid

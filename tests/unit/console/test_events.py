@@ -9,7 +9,7 @@ from holdfast.events import encode_envelope
 
 
 def test_only_what_is_about_the_group(capsys: pytest.CaptureFixture[str]) -> None:
-    printer, other = _Printer(json=True, group="ledger"), _Printer(json=True, group="mail")
+    printer, other = _Printer(json=True, group="ledger"), _Printer(json=True, group="wiki")
     for envelope in record():
         printer.show(encode_envelope(envelope))
         other.show(encode_envelope(envelope))
