@@ -220,7 +220,7 @@ class Effects:
         if view is None or config is None or view.record.phase != Phase.ACTIVE:
             return UNSET
         owner = state.nodes.get(view.record.owner or "")
-        live = any(one.migrates_live() for one in config.resources.values())
+        live = config.migrates_live()
         if live and owner is not None and owner.node != node and owner.boot is not None:
             subject = subjects.command(owner.node, "recovery")
             with contextlib.suppress(BusError):

@@ -21,7 +21,7 @@ _WAITING = (Rule.FAILBACK, Rule.MISPLACED)
 
 def is_live(state: State, group: str) -> bool:
     """Whether the cluster file lets the group's guest migrate live."""
-    return any(one.migrates_live() for one in state.cluster.groups[group].resources.values())
+    return state.cluster.groups[group].migrates_live()
 
 
 def migrates(state: State, view: GroupView, decision: Decision) -> bool:
