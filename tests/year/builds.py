@@ -21,6 +21,7 @@ RELEASED = {
     "0.4.0": "2a053b62",
     "0.5.0": "1fec7e31",
     "0.6.0": "017fa9b7",
+    "0.7.0": "73ac7cda",
 }
 """The commit of each version that a year can begin with."""
 CACHE = ROOT / ".year/software"
