@@ -269,7 +269,9 @@ def test_a_uefi_variable_and_the_tpm_follow_after_a_power_cut(site):
 
     key = endorsement_key(alpha)
     assert 'state_volume = "vault-state"' in alpha.run("holdfast protect vault --move-data --yes")
+    site.holdfast("rehearse vault --on beta")
     assert beta.does(f"ls {NVRAM}")[0]
+    assert not list((beta.files / TPM[1:]).glob("*"))
     alpha.cut_power()
     site.until("it runs on beta", lambda: "running" in beta.run("virsh domstate vault"))
     assert variable in read(beta, NVRAM)

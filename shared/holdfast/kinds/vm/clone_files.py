@@ -16,9 +16,9 @@ from holdfast.kinds.rehearsing import Stage
 from holdfast.kinds.vm import clone as clones
 from holdfast.kinds.vm import definition, firmware_files, firmware_state
 from holdfast.kinds.vm.clone import Clone
-from holdfast.kinds.vm.firmware_files import TPM_STATES
-from holdfast.kinds.vm.firmware_volume import StateVolume
+from holdfast.kinds.vm.firmware_files import Part
 from holdfast.kinds.vm.qemu import PID_FILES
+from holdfast.kinds.vm.section import VmResource
 from holdfast.local import programs
 
 LOGS = Path("/var/log/libvirt/qemu")
@@ -41,11 +41,12 @@ _LEFT_BY_LIBVIRT = (
 )
 
 
-async def provide(clone: Clone, original: Element, stage: Stage, state_volume: str) -> None:
+async def provide(clone: Clone, original: Element, stage: Stage, config: VmResource) -> None:
     """Complete the clone's definition. Raises Unable, ActionFailed and OSError."""
     await asyncio.to_thread(_copy_files, clone, original, stage)
-    if state_volume and firmware_state.has_state(original):
-        await _take_state(clone, stage, state_volume)
+    if config.state_volume and firmware_state.has_state(original):
+        state = firmware_state.FirmwareState(config, stage.node, stage.sockets)
+        await _put_state(clone, await state.preview(original, stage.views[config.state_volume]))
     images = _Images(clone, stage)
     for disk in clone.images:
         await images.lead(disk)
@@ -61,17 +62,12 @@ def remove(run: str) -> None:
                 (shutil.rmtree if path.is_dir() else os.unlink)(path)
 
 
-async def _take_state(clone: Clone, stage: Stage, name: str) -> None:
-    """The owner's state replaces the copies of this node's, as it would at a real start."""
-    view = stage.views[name]
-    with contextlib.closing(StateVolume(view.socket, view.export)) as volume:
-        record = await asyncio.to_thread(volume.newest)
-    if record is None:
-        raise ActionFailed(f"volume {name} has no firmware state yet: start the guest once")
-    for part, file in firmware_files.paths(clone.definition).items():
-        if part in record.parts:
-            owner = await definition.qemu_user(clone.definition) if part == "nvram" else 0
-            await asyncio.to_thread(firmware_files.put, file, record.parts[part], owner)
+async def _put_state(clone: Clone, state: dict[Part, bytes]) -> None:
+    """After `_copy_files`, which has given the clone a path of its own for the variables."""
+    paths = firmware_files.paths(clone.definition)
+    for part, content in state.items():
+        owner = await definition.qemu_user(clone.definition) if part == "nvram" else 0
+        await asyncio.to_thread(firmware_files.put, paths[part], content, owner)
 
 
 def _copy_files(clone: Clone, original: Element, stage: Stage) -> None:
@@ -85,9 +81,9 @@ def _copy_files(clone: Clone, original: Element, stage: Stage) -> None:
         except FileNotFoundError:
             if one.tag != "nvram":  # libvirt makes that from its template
                 raise ActionFailed(f"its <{one.tag}> {path} does not exist") from None
-    state = TPM_STATES / original.findtext("uuid", "none")
+    state = firmware_files.TPM_STATES / original.findtext("uuid", "none")
     if original.find("devices/tpm") is not None and state.exists():
-        _copy(state, TPM_STATES / clone.definition.findtext("uuid", ""))
+        _copy(state, state.with_name(clone.definition.findtext("uuid", "")))
 
 
 def _only_read(loader: Element) -> bool:

@@ -27,6 +27,7 @@ from holdfast.kinds.vm.qemu import Qemu
 from holdfast.kinds.vm.section import VmResource
 from holdfast.kinds.vm.virsh import Domain
 from holdfast.timing import backoff
+from holdfast.wire.views import View
 
 NOTES = Path("/var/lib/libvirt/holdfast")
 """Beside the files that they are about, so that both are lost together."""
@@ -72,6 +73,16 @@ class FirmwareState:
         self.leave()
         if self._store is not None and has_state(definition):
             await self._store.restore(definition, await definitions.qemu_user(definition))
+
+    async def preview(self, definition: Element, view: View) -> dict[Part, bytes]:
+        """The state with which a boot here would begin, by a view of the volume. Writes nothing.
+
+        Raises ActionFailed if that boot would be refused, and OSError.
+        """
+        assert self._store is not None
+        with contextlib.closing(StateVolume(view.socket, view.export)) as volume:
+            _, local, newer = await asyncio.to_thread(self._store.choose, volume, definition)
+        return local | newer
 
     def follow(self, qemu: Qemu) -> None:
         """The guest runs here: copy its state now, and after each change. Never waits."""
@@ -176,9 +187,13 @@ class _Store:
 
         return await self._in_thread(work)
 
-    def _restore(
-        self, volume: StateVolume, definition: Element, user: int | str
-    ) -> dict[Part, bytes]:
+    def choose(
+        self, volume: StateVolume, definition: Element
+    ) -> tuple[Record | None, dict[Part, bytes], dict[Part, bytes]]:
+        """For a boot: the newest record, this node's state, and the parts that replace that.
+
+        Only reads. Raises ActionFailed and OSError.
+        """
         paths = files.paths(definition)
         newest, local = self._newest(volume, definition), files.read(paths)
         if newest is None:
@@ -188,18 +203,26 @@ class _Store:
                     f"{files.NAMES[min(absent)]}: start it on the node where it last ran. If it "
                     "has never run, start it once without `state_volume`"
                 )
+            return None, local, {}
+        kept = local if self._is_ours(newest) else {}
+        wanted = paths.keys() & newest.parts.keys() - kept.keys()
+        taken = {part: newest.parts[part] for part in wanted}
+        return newest, local, {part: one for part, one in taken.items() if one != local.get(part)}
+
+    def _restore(
+        self, volume: StateVolume, definition: Element, user: int | str
+    ) -> dict[Part, bytes]:
+        paths, (newest, local, newer) = files.paths(definition), self.choose(volume, definition)
+        if newest is None:
             _log.warning("%s: %s is blank, so this node's state counts", self.domain, self.volume)
         else:
-            kept = local if self._is_ours(newest) else {}
-            for part in paths.keys() & newest.parts.keys() - kept.keys():
-                if local.get(part) != newest.parts[part]:
-                    if part in local:
-                        files.put(self._note.with_name(f"replaced-{part}"), local[part])
-                    local[part] = newest.parts[part]
-                    files.put(paths[part], local[part], user if part == "nvram" else 0)
-                    _log.info("%s: has the %s of %s", self.domain, files.NAMES[part], newest.node)
-        self._append(volume, definition, newest, local)
-        return local
+            for part, content in newer.items():
+                if part in local:
+                    files.put(self._note.with_name(f"replaced-{part}"), local[part])
+                files.put(paths[part], content, user if part == "nvram" else 0)
+                _log.info("%s: has the %s of %s", self.domain, files.NAMES[part], newest.node)
+        self._append(volume, definition, newest, local | newer)
+        return local | newer
 
     def _newest(self, volume: StateVolume, definition: Element) -> Record | None:
         own = "give the guest a new, blank volume as its `state_volume`"

@@ -156,7 +156,7 @@ class Guest:
         self._disks = original.find("devices/disk[@device='disk']") is not None
         self._links = await clone_network.plan(clone.cards, self._targets())
         await stage.reserve(1024 * int(original.findtext("memory", "0")) + QEMU_ITSELF)
-        await clone_files.provide(clone, original, stage, self._config.state_volume or "")
+        await clone_files.provide(clone, original, stage, self._config)
         for what in ("the real UUID, console and screen", *clone.not_tried):
             stage.not_tried(f"{what} of the guest {label}")
         text = ElementTree.tostring(clone.definition)

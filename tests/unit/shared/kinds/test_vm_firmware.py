@@ -3,12 +3,14 @@
 import asyncio
 import random
 import shutil
+from pathlib import Path
+from secrets import token_hex
 from types import SimpleNamespace
 
 import pytest
 
 from holdfast.kinds.base import ActionFailed, ResourceState, RunAction
-from holdfast.kinds.vm import definition, firmware_files, firmware_state
+from holdfast.kinds.vm import clone, clone_files, definition, firmware_files, firmware_state
 from holdfast.kinds.vm.firmware_state import FirmwareState
 from holdfast.kinds.vm.firmware_volume import BLOCK, SLOT
 from holdfast.kinds.vm.section import STATE_VOLUME_SIZE, VmResource
@@ -57,6 +59,35 @@ class Nodes:
     async def boot(self):
         await self.state.restore(await self.read())
         return tuple(file.read_bytes() for file in self.paths.values())
+
+    async def rehearse(self, domain="erp"):
+        """The state of a clone. No file of a node changes, and the real volume is not asked."""
+        before = {one: one.read_bytes() for one in self.folder.rglob("*") if one.is_file()}
+        run = token_hex(4)
+        (folder := self.folder / run).mkdir()
+        copy, calls = MemoryVolume(STATE_VOLUME_SIZE), len(self.volume.calls)
+        copy.data[:] = self.volume.data
+        server = Server(Export(name="view", size=STATE_VOLUME_SIZE), copy)
+        await server.listen_unix(socket := self.folder / "v")
+        stage = SimpleNamespace(
+            node="standby",
+            folder=folder,
+            sockets={"state": str(self.folder / "s")},
+            views={"state": SimpleNamespace(socket=str(socket), export="view")},
+            outside=Path,
+            on_volume=lambda _: False,
+        )
+        original, config = await self.read(), VmResource(domain=domain, state_volume="state")
+        made = clone.make(original, run, folder, {})
+        try:
+            await clone_files.provide(made, original, stage, config)
+        finally:
+            await server.close(1.0)
+        paths = firmware_files.paths(made.definition).values()
+        assert not {*paths} & {*self.paths.values()}
+        assert {one: one.read_bytes() for one in before} == before
+        assert len(self.volume.calls) == calls
+        return tuple(file.read_bytes() for file in paths)
 
     async def follow(self):
         self.state.follow(SimpleNamespace(ended=False))
@@ -165,6 +196,22 @@ async def test_no_boot_with_blank_state_or_that_of_another_guest(nodes):
     nodes.xml = XML.replace("<uuid>1", "<uuid>2")
     with pytest.raises(ActionFailed, match="another guest"):
         await nodes.at("beta", "crm").boot()
+
+
+async def test_a_rehearsal_gets_what_a_boot_would_in_files_of_its_own(nodes):
+    assert await nodes.rehearse() == (b"v1", b"t1")
+    with pytest.raises(ActionFailed, match="node where it last ran"):
+        await nodes.at("beta").rehearse()
+    await nodes.at("alpha").boot()
+    nodes.change(tpm=b"t2")
+    assert await nodes.rehearse() == (b"v1", b"t2")
+    assert await nodes.at("beta").rehearse() == (b"v1", b"t1")
+    assert not any(one.exists() for one in nodes.paths.values())
+    nodes.change(b"old", b"old")
+    assert await nodes.rehearse() == (b"v1", b"t1")
+    nodes.xml = XML.replace("<uuid>1", "<uuid>2")
+    with pytest.raises(ActionFailed, match="another guest"):
+        await nodes.at("beta").rehearse("crm")
 
 
 async def test_other_data_is_never_overwritten_and_no_link_is_followed(nodes):
