@@ -150,6 +150,7 @@ def test_a_disk_is_redirected_and_all_else_stays():
     [
         (guest(state=State("shut off", "unknown")), "virsh start erp"),
         (guest(state=State("paused", "user")), "virsh resume erp"),
+        (guest(name="my erp", state=State("paused", "user")), "virsh resume 'my erp'"),
         (guest(persistent=False), "virsh define"),
         (guest(saved=["checkpoint"]), "virsh checkpoint-delete"),
         (guest(XML.replace("<serial>one</serial>", "<shareable/>")), "vda: it is shared"),
@@ -214,6 +215,14 @@ def test_the_definition_of_a_protected_guest_is_not_sent_with_a_local_image():
     assert problem.startswith("vda: /images/a & b.qcow2 is only on this node")
     (warning,) = plans.warnings(plan, dict.fromkeys(DRAFT.nodes, FIT))
     assert warning.startswith("vdb: /dev/vg/data is not replicated")
+
+
+def test_an_edit_that_would_be_replaced_is_named():
+    plan = plans.Plan(guest=guest(), draft=DRAFT, stage="protected")
+    differs = "alpha differs from beta in <memory> of the domain erp"
+    (warning,) = plans.replaced(plan, {"alpha": differs, "gamma": "gamma differs in /etc/app"})
+    assert warning.startswith(differs)
+    assert "`holdfast switchover erp --to alpha`" in warning
 
 
 def test_unprotect_removes_all_volumes_and_has_the_hook_released():

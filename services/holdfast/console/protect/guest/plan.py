@@ -1,5 +1,6 @@
 """The plan for a guest: its group and volumes, what speaks against them, and sentences. Pure."""
 
+import shlex
 from collections.abc import Iterator, Mapping, Sequence
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal
@@ -22,6 +23,7 @@ from holdfast.kinds.vm.section import STATE_VOLUME_SIZE, VmResource
 from holdfast.kinds.vm.states import State
 from holdfast.local.mounts import is_shared_storage
 from holdfast.parsing.sizes import spelled
+from holdfast.wire.comparisons import OF_DOMAIN
 
 STATE = "state"
 """The resource of the volume for UEFI variables and TPM state. A disk's is named by its target."""
@@ -156,7 +158,7 @@ def begun(cluster: ClusterFile, guest: Guest, draft: Draft) -> Plan:
 
 def of_guest(plan: Plan, cluster: ClusterFile) -> Iterator[str]:
     """Why the guest cannot be protected as it is."""
-    guest, name = plan.guest, plan.guest.name
+    guest, name = plan.guest, shlex.quote(plan.guest.name)
     yield from guest.questions
     if not guest.persistent:
         cure = f"virsh dumpxml --inactive --security-info {name} >d.xml; virsh define d.xml"
@@ -184,9 +186,8 @@ def of_guest(plan: Plan, cluster: ClusterFile) -> Iterator[str]:
 def _of_disk(plan: Plan, cluster: ClusterFile, disk: Disk) -> str:
     guest, target = plan.guest, disk.target
     if disk.job is not None and disk.job != guest.copying.get(target):
-        return (
-            f"a block job runs on it: wait, or run `virsh blockjob {guest.name} {target} --abort`"
-        )
+        abort = f"virsh blockjob {shlex.quote(guest.name)} {target} --abort"
+        return f"a block job runs on it: wait, or run `{abort}`"
     if disk.type == "socket" and disk.export not in plan.draft.volumes.values():
         return f"{disk.path} serves it, which would not follow: write the group by hand"
     if not disk.on_host:
@@ -284,6 +285,16 @@ def warnings(plan: Plan, answers: preflight.Answers) -> Iterator[str]:
             "so every move shuts the guest down and boots it; once that is corrected, add "
             "`live_migration = true` with `holdfast config edit`"
         )
+
+
+def replaced(plan: Plan, differing: Mapping[str, str]) -> Iterator[str]:
+    """The definitions that would be lost: after a move, an edited one is on a standby."""
+    for node, differs in differing.items() if plan.stage == "protected" else ():
+        if OF_DOMAIN + plan.guest.name in differs:
+            yield (
+                f"{differs}, and its definition is replaced: if {node} has the edit that you want, "
+                f"run `holdfast switchover {plan.draft.group} --to {node}`, and then this there"
+            )
 
 
 def sentences(plan: Plan) -> Iterator[str]:

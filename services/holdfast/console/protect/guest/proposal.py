@@ -74,6 +74,8 @@ async def propose(
         problems += [f"{one.problem}: {one.cure}" for one in refused(new)]
     # With a refusal, the reasons against a live migration would mostly repeat it.
     warnings = [] if problems else list(plans.warnings(plan, answers))
+    differing = next((one.differing for one in status.groups if one.group == has), {})
+    warnings += plans.replaced(plan, differing)
     return Proposed(plan=plan, base=base, problems=problems, warnings=warnings)
 
 
