@@ -14,6 +14,7 @@ from holdfast.console.commands.drain import drain
 from holdfast.console.commands.group import switchover
 from holdfast.console.deploy.preflight import health_problems
 from holdfast.console.deploy.running import Running
+from holdfast.console.protect import changing
 from holdfast.errors import HoldfastError
 from holdfast.failover_decider.core.messages import GroupAsked, OverrideAsked
 from holdfast.failover_decider.inputs.codec import Snapshot
@@ -94,6 +95,14 @@ async def test_a_switchover_waits_while_the_copy_advances_and_tells_the_pause(
     assert end.startswith("g0 is active on beta: it migrated live, with a pause of ")
     assert listed(world) == [("planned", None)]
     assert world.listener.told == []
+
+
+async def test_unprotect_waits_for_a_migration_that_advances(world, options, monkeypatch):
+    monkeypatch.setattr(changing, "monotonic", lambda: world.now)
+    keys = {"group": "g0", "now": SimpleNamespace(digest=""), "command": "unprotect", "reason": ""}
+    change = changing.GroupChange(options["which"], None, None, **keys)
+    why = await change.order("switchover", lambda one: one.owner == "beta", LONG / 4, "beta")
+    assert why is None
 
 
 async def test_a_switchover_does_not_wait_for_a_copy_that_stands_still(world, options, capsys):

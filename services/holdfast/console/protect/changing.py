@@ -80,13 +80,16 @@ class GroupChange:
     ) -> str | None:
         """None when the group is as wanted; else why not, as far as is known.
 
-        A new group starts by itself, but not one whose name was stopped before.
+        A new group starts by itself, but not one whose name was stopped before. A live migration
+        is waited for as long as it advances.
         """
-        deadline, refusal, begun = monotonic() + timeout, "", False
+        deadline, refusal, begun, migration = monotonic() + timeout, "", False, None
         while not await self.until(done, ASK_AGAIN):
             if monotonic() >= deadline:
                 last = await self.until(lambda _: True, ASK_AGAIN)
-                return refusal or (last.reason if last else "no decider answers")
+                if last is None or last.migration in (None, migration):
+                    return refusal or (last.reason if last else "no decider answers")
+                deadline, migration = monotonic() + timeout, last.migration
             if not begun:
                 reply = await ask(self.bus, self._request(action, target))
                 refusal = reply.reason if isinstance(reply, Refused) else ""
