@@ -312,8 +312,7 @@ class Recovery:
 
     async def _preflight(self, actor: Actor, asked: PreflightRequest) -> PreflightReply:
         reply = await actor.preflight(asked)
-        live = any(one.migrates_live() for one in actor.plan.resources.values())
-        why = live and without_tls(self._rt.place, self._rt.secrets)
+        why = actor.plan.live_guest and without_tls(self._rt.place, self._rt.secrets)
         return replace(reply, not_live=why) if why else reply
 
     def _owns(self) -> bool:

@@ -230,6 +230,8 @@ class Trial:
     """The group runs on no node."""
     alone: bool
     """Nothing that starts before it could bring a device or files."""
+    brought: tuple[str, ...] = ("/",)
+    """The folders in which what starts before it could bring them."""
 
 
 @dataclass(frozen=True, slots=True)

@@ -14,9 +14,13 @@ from holdfast.kinds.container.models import SERVICE
 from holdfast.kinds.container.section import ContainerResource
 from holdfast.kinds.systemd import configuration, packages
 from holdfast.kinds.systemd.section import SystemdResource
+from holdfast.kinds.vm import comparison, definition
+from holdfast.kinds.vm.section import VmResource
+from holdfast.kinds.vm.virsh import Domain
 from holdfast.local import file_trees, image
 
 MOST_FILES, MOST_BYTES = 300, 1 << 20
+Service = SystemdResource | ContainerResource | VmResource
 
 
 class Setup(NamedTuple):
@@ -31,8 +35,11 @@ class Setup(NamedTuple):
     """The packages of its units and of their programs."""
 
 
-async def setup_of(service: SystemdResource | ContainerResource) -> Setup:
-    """Asks systemd and the package manager, or the container engine. Raises ActionFailed."""
+async def setup_of(service: Service) -> Setup:
+    """Asks systemd and the package manager, libvirt, or the engine. Raises ActionFailed."""
+    if isinstance(service, VmResource):
+        stored = await definition.read(Domain(service.domain), "--inactive", "--security-info")
+        return Setup([], comparison.settings(stored), [])
     if isinstance(service, SystemdResource):
         return await _of_unit(service.name)
     settings, engine = {}, find(service.engine)

@@ -19,7 +19,6 @@ from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.folders.inspecting import unmovable
 from holdfast.kinds.setup import files_of, setup_of
 from holdfast.kinds.systemd.section import SystemdResource
-from holdfast.kinds.vm.section import VmResource
 from holdfast.local import written
 
 RECENT = 7 * 86_400.0
@@ -45,8 +44,7 @@ async def completed(found: Found, leave: Sequence[str]) -> Found:
     if found.contained:
         paths = [*found.written, *found.read]
         return replace(found, named=paths, written=[p for p in found.written if p not in leave])
-    sections = [one.service for one in found.members]
-    setups = [await setup_of(one) for one in sections if not isinstance(one, VmResource)]
+    setups = [await setup_of(one.service) for one in found.members]
     files = [file for setup in setups for file in files_of(setup)]
     return await asyncio.to_thread(_of_units, found, files, leave)
 

@@ -3,7 +3,6 @@
 import asyncio
 import contextlib
 import logging
-import os
 import signal
 from collections.abc import Iterable
 from pathlib import Path
@@ -17,6 +16,7 @@ from holdfast.kinds.base import (
     RunAction,
     Running,
     Stopped,
+    Trial,
     Unable,
     epoch_instance,
 )
@@ -55,14 +55,25 @@ def make(config: VmResource, host: Host) -> "VmKind":
 
 async def missing(config: VmResource) -> str:
     """Why this node could not run it."""
-    if os.geteuid() != 0:
-        return "only root may control libvirt's domains: run recovery as root"
+    if why := requirements.unprivileged():
+        return why
     try:
         return await requirements.lacking(await definition.read(Domain(config.domain)))
     except (Unable, NotRunning) as error:
         return str(error)
     except ActionFailed:
         return ""  # libvirt cannot be asked now
+
+
+async def obstacle(config: VmResource, trial: Trial) -> str:
+    """What is likely to keep the guest from booting here, apart from what `missing` reports."""
+    with contextlib.suppress(ActionFailed):
+        own = await definition.read(Domain(config.domain), "--inactive")
+        if not await requirements.lacking(own):
+            fit = await requirements.examine(own, requirements.Brought(trial.brought))
+            arrives = find(config.domain) is not None  # and has taken its memory
+            return "; ".join([*fit.lacks, *([] if arrives else fit.doubts)])
+    return ""
 
 
 class VmKind:

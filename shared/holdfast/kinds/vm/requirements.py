@@ -114,6 +114,11 @@ async def identity(definition: Element) -> tuple[bool, str]:
     return False, ""
 
 
+def unprivileged() -> str:
+    """Why this process may not control domains; "" if it may."""
+    return "only root may control libvirt's domains: run recovery as root" if os.geteuid() else ""
+
+
 def in_container() -> bool:
     """Whether this process cannot see libvirt's files and processes."""
     return bool(image.host_root()) or image.HOST_PROGRAMS.is_dir()

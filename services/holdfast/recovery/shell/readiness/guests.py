@@ -1,15 +1,12 @@
-"""Examines this node for a guest: one that is proposed, may boot here, migrate, or runs here."""
+"""Examines this node for a guest: one that is proposed, may migrate, or runs here."""
 
 import asyncio
 import contextlib
 import logging
-import os
 
 from holdfast.config.model import VolumeResource
-from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.adoptable import OF_A_GUEST
 from holdfast.kinds.base import ActionFailed, Data, Unable
-from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.kinds.vm import (
     apparmor,
     definition,
@@ -36,8 +33,8 @@ async def unfit() -> str:
     """Why this node can run no guest at all. Raises ActionFailed if libvirt does not answer."""
     if requirements.in_container():
         return requirements.IN_CONTAINER
-    if os.geteuid() != 0:
-        return "only root may control libvirt's domains: run recovery as root"
+    if why := requirements.unprivileged():
+        return why
     await virsh("uri")
     return ""
 
@@ -58,27 +55,13 @@ async def survey(domain: str, needs: GuestNeeds, proposal: Proposal) -> GuestFit
     return replace(fit, doubts=[], not_live=not_live, state_saved=firmware_state.saved(domain))
 
 
-async def obstacle(plan: GroupPlan, name: str, config: VmResource) -> str:
-    """What is likely to keep the guest from booting here, apart from what `ability` reports."""
-    with contextlib.suppress(ActionFailed):
-        own = await definition.read(Domain(config.domain), "--inactive")
-        if not await requirements.lacking(own):
-            fit = await requirements.examine(own, _brought(plan, name))
-            arrives = qemu.find(config.domain) is not None  # and has taken its memory
-            return "; ".join([*fit.lacks, *([] if arrives else fit.doubts)])
-    return ""
-
-
 class LiveMoves:
     """This node's part in the preflight of a group whose guest migrates live."""
 
     def __init__(self, plan: GroupPlan) -> None:
-        self._plan = plan
-        guests = ((name, plan.resources[name]) for name in plan.startable)
-        self._guest = next(
-            ((n, one) for n, one in guests if isinstance(one, VmResource) and one.migrates_live()),
-            None,
-        )
+        *before, guest = [plan.resources[name] for name in plan.receiving] or [None]
+        self._domain = Domain(guest.domain) if isinstance(guest, VmResource) else None
+        self._volumes = {one.volume for one in before if isinstance(one, VolumeResource)}
         self._processor = ""
         """The last one that an owner named: libvirt itself may not check that."""
 
@@ -86,19 +69,18 @@ class LiveMoves:
         """Of the guest that runs here; None if they are not known."""
         with contextlib.suppress(ActionFailed, TimeoutError):
             async with asyncio.timeout(NEEDS_WITHIN):
-                if self._guest is not None:
-                    return await requirements.needs(Domain(self._guest[1].domain))
+                if self._domain is not None:
+                    return await requirements.needs(self._domain)
         return None
 
     async def not_live(self, needs: GuestNeeds | None, *, owner: bool, within: float) -> str:
         """Why the guest could not migrate from or to here. In doubt a migration is tried, since
         the guest runs on if that fails."""
-        if self._guest is None:
+        if (domain := self._domain) is None:
             return ""
         if requirements.in_container():
             return requirements.IN_CONTAINER
-        name, domain = self._guest[0], Domain(self._guest[1].domain)
-        brought = Brought(volumes=_brought(self._plan, name).volumes)
+        brought = Brought(volumes=self._volumes)
         try:
             async with asyncio.timeout(within):
                 asked = _of_source(domain, brought) if owner else self._of_target(domain, needs)
@@ -158,12 +140,3 @@ class StayingState:
 async def _of_source(domain: Domain, brought: Brought) -> list[str]:
     running, why = await asyncio.gather(definition.read(domain), requirements.unsendable(domain))
     return [why, *await requirements.unmovable(running, brought)]
-
-
-def _brought(plan: GroupPlan, name: str) -> Brought:
-    before = [plan.resources[one] for one in plan.startable[: plan.startable.index(name)]]
-    volumes = {one.volume for one in before if isinstance(one, VolumeResource)}
-    known = AddressResource | FilesystemResource | VolumeResource | VmResource
-    if plan.moving is None or not all(isinstance(one, known) for one in before):
-        return Brought(["/"], volumes)
-    return Brought([*plan.moving, *(["/dev"] if volumes & plan.disks.keys() else [])], volumes)

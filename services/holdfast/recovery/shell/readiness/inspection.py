@@ -9,15 +9,14 @@ import shutil
 
 from holdfast import checks
 from holdfast.checks import names
-from holdfast.config.model import Resource, TcpCheck
+from holdfast.config.model import Resource, TcpCheck, VolumeResource
 from holdfast.kinds import registry
 from holdfast.kinds.address.section import AddressResource
 from holdfast.kinds.adoptable import unmanaged
 from holdfast.kinds.base import Trial
-from holdfast.kinds.vm.section import VmResource
+from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.local import programs
 from holdfast.recovery.core.plan import GroupPlan
-from holdfast.recovery.shell.readiness import guests
 from holdfast.recovery.shell.readiness.ability import uncheckable
 
 WITHIN = 4.0
@@ -50,22 +49,29 @@ def too_slow(seconds: float) -> str:
 
 
 async def _obstacle(plan: GroupPlan, name: str, idle: bool) -> str:
-    config, before = plan.resources[name], plan.startable[: plan.startable.index(name)]
-    alone = all(isinstance(plan.resources[other], AddressResource) for other in before)
+    config = plan.resources[name]
+    before = [plan.resources[one] for one in plan.startable[: plan.startable.index(name)]]
+    alone = all(isinstance(one, AddressResource) for one in before)
+    trial = Trial(plan.node, idle, alone, _brought(plan, before))
     try:
         async with asyncio.timeout(WITHIN):
             if found := await uncheckable(plan, name):
                 return found
             if unmanaged(config) or (plan.shares_machine and not idle):
                 return ""  # what is found would be the resource itself
-            found = await registry.obstacle(config, Trial(plan.node, idle, alone))
-            if isinstance(config, VmResource):
-                found = await guests.obstacle(plan, name, config)
-            return found or await _taken_port(plan, config)
+            return await registry.obstacle(config, trial) or await _taken_port(plan, config)
     except TimeoutError:
         return too_slow(WITHIN)
     except Exception as error:  # a question must not end the service that holds the lease
         return f"could not be checked: {error!r}"
+
+
+def _brought(plan: GroupPlan, before: list[Resource]) -> tuple[str, ...]:
+    known = AddressResource | FilesystemResource | VolumeResource
+    if plan.moving is None or not all(isinstance(one, known) or one.is_guest for one in before):
+        return ("/",)
+    devices = any(isinstance(one, VolumeResource) and one.volume in plan.disks for one in before)
+    return (*plan.moving, "/dev") if devices else plan.moving
 
 
 async def _taken_port(plan: GroupPlan, config: Resource) -> str:

@@ -8,14 +8,9 @@ from pathlib import Path
 import msgspec
 
 from holdfast.kinds import registry
-from holdfast.kinds.base import ActionFailed
-from holdfast.kinds.container.section import ContainerResource
-from holdfast.kinds.setup import Setup, setup_of
+from holdfast.kinds.setup import Service, Setup, setup_of
 from holdfast.kinds.systemd import configuration, packages
 from holdfast.kinds.systemd.section import SystemdResource
-from holdfast.kinds.vm import comparison, definition
-from holdfast.kinds.vm.section import VmResource
-from holdfast.kinds.vm.virsh import Domain
 from holdfast.local.files import replace_durably
 from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.shell.readiness import reader
@@ -38,14 +33,12 @@ WITHIN = 14.0
 _log = logging.getLogger("holdfast.recovery")
 
 
-def comparable(plan: GroupPlan) -> dict[str, SystemdResource | ContainerResource | VmResource]:
+def comparable(plan: GroupPlan) -> dict[str, Service]:
     """The resources whose setup is compared; none if the group has one node."""
     return {
         name: config
         for name in (plan.startable if plan.moving is not None else ())
-        if isinstance(
-            config := plan.resources[name], SystemdResource | ContainerResource | VmResource
-        )
+        if isinstance(config := plan.resources[name], Service)
     }
 
 
@@ -86,29 +79,15 @@ def fitting(resources: dict[str, Settings]) -> dict[str, Settings]:
 
 
 async def _settings(plan: GroupPlan) -> dict[str, Settings]:
-    compared, resources = comparable(plan), {}
-    for name, config in compared.items():
-        if isinstance(config, VmResource):
-            with contextlib.suppress(ActionFailed):  # `ability` reports a domain that is missing
-                stored = await definition.read(
-                    Domain(config.domain), "--inactive", "--security-info"
-                )
-                digests = comparison.settings(stored)
-                resources[name] = Settings({what: Setting(one) for what, one in digests.items()})
-    services = {name: one for name, one in compared.items() if not isinstance(one, VmResource)}
-    return resources | (await _of_services(plan, services) if services else {})
-
-
-async def _of_services(
-    plan: GroupPlan, services: dict[str, SystemdResource | ContainerResource]
-) -> dict[str, Settings]:
+    services = comparable(plan)
     found = await asyncio.gather(*map(_setup, services.values()))
     setups = {name: one for name, one in zip(services, found, strict=True) if one is not None}
-    paths = {name: setup.files for name, (setup, _) in setups.items()}
+    # A guest uses no file or link of the node that its definition does not name.
+    paths = {name: one.files for name, (one, _) in setups.items() if not services[name].is_guest}
     task = ReadFiles(moving=plan.moving or (), own=reader.own_paths(plan), paths=paths)
-    resources = {}
-    for name, files in (await reader.run(task, dict[str, Files])).items():
-        setup, versions = setups[name]
+    read, resources = await reader.run(task, dict[str, Files]) if paths else {}, {}
+    for name, (setup, versions) in setups.items():
+        files = read.get(name, Files({}, {}, complete=True))
         named = {LINK + link: Setting(target) for link, target in files.links.items()}
         named |= {what: Setting(value) for what, value in setup.settings.items()}
         named |= {PACKAGE + package: Setting(version) for package, version in versions.items()}
@@ -117,14 +96,12 @@ async def _of_services(
     return resources
 
 
-async def _setup(
-    service: SystemdResource | ContainerResource,
-) -> tuple[Setup, dict[str, str]] | None:
+async def _setup(service: Service) -> tuple[Setup, dict[str, str]] | None:
     """With the versions of its packages. None if it is not installed, which `ability` reports."""
     if await registry.missing(service):
         return None
     setup = await setup_of(service)
-    if isinstance(service, ContainerResource):
+    if not isinstance(service, SystemdResource):
         return setup, {}
     return setup, await packages.versions(configuration.related(service.name, setup.packages))
 
