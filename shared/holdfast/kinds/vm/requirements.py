@@ -1,6 +1,7 @@
 """What a node lacks for a domain's definition: to boot the guest, or to migrate it live.
 
 A definition may come from another host, unsigned. So nothing that it names is executed or opened.
+The daemon's errors are in the host's language. Only virsh's own sentences are always in English.
 """
 
 import asyncio
@@ -67,6 +68,8 @@ async def examine(definition: Element, brought: Brought, processor: str = "") ->
         if processor and not lacks:
             not_live += await _processor_lacks(definition, processor)
     lacks += await _secrets_lacked(definition)
+    if "/" not in brought.paths:  # else a resource of the group may start the pool
+        lacks += await _pool_volumes_lacked(definition)
     lacks += await _listed(chain(_files_lacked(definition, brought), _devices_lacked(definition)))
     doubts = await _listed(_memory_lacked(definition))
     return GuestFit(lacks=_bounded(lacks), doubts=doubts, not_live=_bounded(not_live))
@@ -127,7 +130,7 @@ def in_container() -> bool:
 async def _certain(definition: Element) -> list[str]:
     found = await _listed(_not_on_host(definition))
     found = found or await _not_in_qemu(definition)
-    if wanted := definitions.values(definition, "interface[@type='network']/source", "network"):
+    if wanted := definitions.values(definition, "interface/source", "network"):
         active = {line.strip() for line in (await virsh("net-list", "--name")).splitlines()}
         found += [
             f"libvirt's network {network} is not active: `virsh net-start {network}`"
@@ -143,9 +146,16 @@ def _not_on_host(definition: Element) -> Iterator[str]:
     emulator = definition.findtext("devices/emulator")
     if emulator and not os.access(emulator, os.X_OK):
         yield f"{emulator} is not installed on this node"
-    for bridge in definitions.values(definition, "interface[@type='bridge']/source", "bridge"):
-        if not os.path.exists(SYS / "class/net" / bridge):
-            yield f"this node has no bridge {bridge}: add it to the host's network configuration"
+    for bridge in _links_lacked(definition, "bridge", "bridge"):
+        yield f"this node has no bridge {bridge}: add it to the host's network configuration"
+
+
+def _links_lacked(definition: Element, kind: str, attribute: str) -> Iterator[str]:
+    """A running guest also shows what a network of libvirt has chosen, which is for one host."""
+    for source in definition.iterfind(f"devices/interface[@type='{kind}']/source[@{attribute}]"):
+        link = source.attrib[attribute]
+        if not source.get("network") and not os.path.exists(SYS / "class/net" / link):
+            yield link
 
 
 async def _not_in_qemu(definition: Element) -> list[str]:
@@ -155,9 +165,9 @@ async def _not_in_qemu(definition: Element) -> list[str]:
     try:
         offered = await _offered(hypervisor)
     except ActionFailed as error:
-        if "the machine '" not in str(error):
-            return []
         machine = next(one.get("machine") for one in definition.iterfind("os/type"))
+        if not machine or machine not in str(error):
+            return []
         cure = "upgrade it, or choose a type that `virsh capabilities` lists on every node"
         return [f"this node's QEMU lacks the machine type {machine}: {cure}"]
     chosen_by_libvirt = not definition.findtext("os/loader")
@@ -221,18 +231,43 @@ async def _processor_lacks(definition: Element, cpu: str) -> list[str]:
         return []
     with tempfile.NamedTemporaryFile(prefix="holdfast-", buffering=0) as file:
         file.write(cpu.encode())
-        try:
-            await virsh("hypervisor-cpu-compare", "--error", f"--file={file.name}", *hypervisor)
-        except NoAnswer:
-            raise
-        except ActionFailed as error:
-            said = str(error).rpartition(f"{file.name}; ")[2].rpartition(": ")[2][:200]
-            if "incompatible" in str(error) or "Unknown CPU" in str(error):
-                return [
-                    f"this node's processor lacks what the guest has ({said}): give the domain a "
-                    "<cpu> model that `virsh domcapabilities` calls usable on every node"
-                ]
-    return []
+        compare = ("hypervisor-cpu-compare", f"--file={file.name}", *hypervisor)
+        if not (said := await _failure(*compare)):
+            return []
+        parts = definitions.parse(cpu)
+        names = {parts.findtext("model"), *(one.get("name") for one in parts.iterfind("feature"))}
+        if "is incompatible" in said:
+            said = await _failure(*compare, "--error")  # names the features
+        elif names.isdisjoint(said.split()):  # else this libvirt does not know that name
+            return []
+    missing = said.rpartition(f"{file.name}; ")[2].rpartition(": ")[2][:200]
+    return [
+        f"this node's processor lacks what the guest has ({missing}): give the domain a "
+        "<cpu> model that `virsh domcapabilities` calls usable on every node"
+    ]
+
+
+async def _failure(*arguments: str) -> str:
+    """What a command of virsh says if it fails, else "". Raises NoAnswer."""
+    try:
+        await virsh(*arguments)
+    except NoAnswer:
+        raise
+    except ActionFailed as error:
+        return str(error)
+    return ""
+
+
+async def _pool_volumes_lacked(definition: Element) -> list[str]:
+    """libvirt knows an image that another host has put on a share only after a refresh."""
+    found = []
+    for source in definition.iterfind("devices/disk/source[@pool][@volume]"):
+        pool, volume = source.attrib["pool"], source.attrib["volume"]
+        needed = source.get("startupPolicy") != "optional"
+        if needed and await _failure("vol-path", f"--pool={pool}", f"--vol={volume}"):
+            cure = f"define and start that pool, or run `virsh pool-refresh {shlex.quote(pool)}`"
+            found.append(f"this node lacks the volume {volume} of libvirt's pool {pool}: {cure}")
+    return found
 
 
 async def _secrets_lacked(definition: Element) -> list[str]:
@@ -287,6 +322,9 @@ def _devices_lacked(definition: Element) -> Iterator[str]:
                 address = "{:04x}:{:02x}:{:02x}.{:x}".format(*numbers)
                 if not (SYS / "bus/pci/devices" / address).exists():
                     yield f"this node lacks the passed-through PCI device {address}: {cure}"
+    for card in _links_lacked(definition, "direct", "dev"):
+        same = "give it that name on every node, or put the guest on a bridge"
+        yield f"this node has no network card {card} for the guest's macvtap: {same}"
     for source in definition.iterfind("devices/hostdev[@type='usb']/source[vendor][product]"):
         wanted = ":".join(
             one.get("id", "")[2:] for one in source if one.tag in ("vendor", "product")

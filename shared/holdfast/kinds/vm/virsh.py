@@ -36,7 +36,8 @@ async def virsh(*arguments: str, within: float | None = ANSWER_WITHIN) -> str:
     lines = ended.errors.decode(errors="replace").splitlines()
     message = "; ".join(line.removeprefix("error: ") for line in lines if line)[-600:]
     if "failed to connect to the hypervisor" not in message:
-        raise ActionFailed(f"virsh {arguments[0]}: {message or ended.how}")
+        said = message or ended.text.strip()[-600:] or ended.how
+        raise ActionFailed(f"virsh {arguments[0]}: {said}")
     if "No such file" in message or "Connection refused" in message:
         raise NotRunning("libvirt does not run on this node: `systemctl start libvirtd`")
     raise NoAnswer(message)

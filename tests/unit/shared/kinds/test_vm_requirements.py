@@ -1,12 +1,13 @@
 """What a node lacks for a guest, and how definitions differ, as far as that needs no libvirt."""
 
+import os
 import random
 
 import pytest
 
 from holdfast.failover_decider.core import differences
 from holdfast.kinds.base import ActionFailed
-from holdfast.kinds.vm import comparison, definition, requirements
+from holdfast.kinds.vm import comparison, definition, requirements, virsh
 from holdfast.kinds.vm.requirements import Brought
 from holdfast.local import mounts
 from holdfast.wire.comparisons import Described, Setting, Settings, with_cure
@@ -45,6 +46,7 @@ def node(tmp_path, monkeypatch):
         (ISO.format(__file__, ""), "", ""),
         (PCI, "PCI device 0000:fe:1e.7", "passed-through device"),
         ('<interface type="bridge"><source bridge="br7"/></interface>', "no bridge br7", ""),
+        ('<interface type="direct"><source dev="eno1"/></interface>', "no network card eno1", ""),
         ("<emulator>/bin/true</emulator>", "", ""),
     ],
 )
@@ -53,6 +55,65 @@ async def test_what_a_node_lacks(devices, lacks, not_live):
     fit = await requirements.examine(wanted, Brought(["/copied"], {"erp"}))
     for found, expected in (fit.lacks, lacks), (fit.not_live, not_live):
         assert [expected in one for one in found] == [True] * bool(expected), found
+
+
+@pytest.fixture
+def answering(tmp_path, monkeypatch):
+    """Sets the branches of a `case` over the arguments of virsh."""
+    monkeypatch.setattr(requirements, "virsh", virsh.virsh)
+    monkeypatch.setattr(requirements, "_offers", {})
+    monkeypatch.setattr(os, "access", lambda *_: True)
+    monkeypatch.setattr(virsh, "clean_environment", lambda: {"PATH": str(tmp_path)})
+
+    def answer(branches):
+        script = f'#!/bin/sh\ncase "$*" in {branches};; *) echo "<a/>"; exit;; esac; exit 1'
+        (tmp_path / "virsh").write_text(script)
+        (tmp_path / "virsh").chmod(0o755)
+
+    return answer
+
+
+def compared(error):
+    verdict = "CPU described in a is incompatible with the CPU provided by hypervisor on the host"
+    return f'*--error*) echo "error: {error}" >&2;; *compare*) echo {verdict}'
+
+
+@pytest.mark.parametrize(
+    ("branches", "said"),
+    [
+        (compared("the CPU is incompatible with host CPU: " + "vmx-ept, " * 80), "vmx-ept"),
+        (compared("CPU はホスト CPU と互換性がありません: avx2"), "(avx2)"),
+        ("*compare*) echo error: Modelo de CPU EPYC desconocido >&2", "EPYC desconocido"),
+        ("*compare*) echo error: not supported >&2", ""),
+        (
+            "*domcapabilities*) echo \"error: マシン 'pc-q35-7.2' は\" >&2",
+            "machine type pc-q35-7.2",
+        ),
+    ],
+)
+async def test_a_lack_is_seen_in_a_long_error_and_in_any_language(answering, branches, said):
+    answering(branches)
+    wanted = definition.parse(XML.format("<emulator>/usr/libexec/qemu-kvm</emulator>"))
+    fit = await requirements.examine(wanted, Brought(), "<cpu><model>EPYC</model></cpu>")
+    assert [said in one for one in fit.lacks + fit.not_live] == [True] * bool(said)
+
+
+async def test_a_pool_must_know_the_volume(answering):
+    answering("*--vol=new*) echo error: failed to get vol >&2")
+    disk = '<disk type="volume"><source pool="nas" volume="{}"/></disk>'
+    wanted = definition.parse(XML.format(disk.format("old") + disk.format("new")))
+    (lack,) = (await requirements.examine(wanted, Brought())).lacks
+    assert "volume new" in lack
+    assert "`virsh pool-refresh nas`" in lack
+
+
+async def test_a_running_guest_needs_its_network_and_not_the_bridge_behind_it(answering):
+    card = '<interface type="bridge"><source network="lan" bridge="br7"/></interface>'
+    running = definition.parse(XML.format(card))
+    answering("*net-list*) echo lan; exit")
+    assert not await requirements.lacking(running)
+    answering("*net-list*) exit")
+    assert "network lan is not active" in await requirements.lacking(running)
 
 
 async def test_tight_memory_is_only_a_doubt():

@@ -117,10 +117,13 @@ def _nodes_of(cluster: ClusterFile, group: str) -> list[str]:
 async def survey(bus: Bus, plan: Plan, nodes: list[str] | None = None) -> dict[str, Surveyed]:
     """What the nodes say of the guest as it will be. Raises HoldfastError and ActionFailed."""
     guest = plan.guest
-    needs = await requirements.needs(Switch(guest.name).domain, "--inactive")
+    switch = Switch(guest.name)
+    needs = await requirements.needs(switch.domain, "--inactive")
     future = definition.parse(needs.definition)
+    # After an interrupted switch, the definition may still name the volume of a pool.
+    begun = {key: one.destination for key, one in switch.marks().items() if one.destination.export}
     for disk in future.iterfind("devices/disk"):
-        redirect(disk, plan.destinations)
+        redirect(disk, begun | plan.destinations)
     home = plan.draft.nodes[0]
     copies = [one.members[home].path for one in plan.volumes.values() if home in one.members]
     asked = Proposal(
