@@ -6,7 +6,6 @@ from collections.abc import Callable
 from typing import Any, Literal
 
 from holdfast.bus import subjects
-from holdfast.bus.bus import BusError
 from holdfast.bus.requests import Gate
 from holdfast.checks import names
 from holdfast.clock import monotonic
@@ -17,8 +16,6 @@ from holdfast.events.fields import node_entity
 from holdfast.events.hands import LeaseAcquired, LeaseLost
 from holdfast.events.health import HealthSignal
 from holdfast.ids import uuid7
-from holdfast.kinds.base import Host
-from holdfast.kinds.vm.route import without_tls
 from holdfast.kinds.volume.served import sockets
 from holdfast.lease import electorate
 from holdfast.local.stopping import end
@@ -37,8 +34,7 @@ from holdfast.recovery.shell.lease.watchdog import Watchdog
 from holdfast.recovery.shell.lease.watchdog_device import device
 from holdfast.recovery.shell.lifecycle import Booting, Leaving
 from holdfast.recovery.shell.maintenance import Maintenance
-from holdfast.recovery.shell.readiness import settings
-from holdfast.recovery.shell.readiness.survey import Surveyor
+from holdfast.recovery.shell.questions import Question, Questions
 from holdfast.recovery.shell.rehearsals.manager import Rehearsals
 from holdfast.recovery.shell.releases import Releases
 from holdfast.recovery.shell.reporter import Reporter
@@ -49,18 +45,13 @@ from holdfast.wire import (
     MonitorPulse,
     Order,
     OrderReply,
-    PreflightReply,
-    PreflightRequest,
     Pulse,
     SignalSummary,
     Suspend,
 )
-from holdfast.wire.comparisons import Compared, Describe
-from holdfast.wire.domains import DefineRequest, NeedsRequest, Offer
+from holdfast.wire.domains import DefineRequest, Offer
 from holdfast.wire.message import Message
-from holdfast.wire.observations import MONITOR_WITHIN, ObservationsReply, ObservationsRequest
 from holdfast.wire.rehearsals import FollowRequest, RehearsalTurn, RehearseRequest
-from holdfast.wire.surveys import Survey, Surveyed
 from holdfast.workloads.deadman import DeadMan
 from holdfast.workloads.launcher import forbid_vfork
 
@@ -178,9 +169,9 @@ class Recovery:
         self._reporter.leaving = lambda: self._leaving.reason
         self._reporter.booting = lambda: self._booting.reason
         self._roles = Roles(rt, self._actors, self._lease, self._emitter)
-        self._surveyor = Surveyor(Host(rt.place, rt.boot), rt.secrets)
         self._domains = Domains(rt.place, self._emitter.emit)
         self._releases = Releases(lambda: rt.cluster, rt.place, self._groups.dropped)
+        self._questions = Questions(rt, self._actors, self._releases.pending)
         self._rehearsals = Rehearsals(rt, self._actors, self._emitter, self._booting, self._leaving)
         rt.reconfigured = self._reconfigured
         self._dead_man.start()
@@ -223,9 +214,8 @@ class Recovery:
     async def _listen(self) -> None:
         await self._rt.bus.ready.wait()
         await self._rt.bus.subscribe(subjects.pulse(self._rt.place), Pulse, self._on_pulse)
-        requests = Order | Suspend | PreflightRequest | Survey | ObservationsRequest
-        background = Describe | Compared | RehearsalTurn | NeedsRequest
-        await self._rt.bus.serve(self._subject, requests | background, self._on_any)
+        requests = Order | Suspend | RehearsalTurn | Question
+        await self._rt.bus.serve(self._subject, requests, self._on_request)
         asked = RehearseRequest | FollowRequest | Offer | DefineRequest
         admin = subjects.recovery_admin(self._rt.place)
         await self._rt.bus.serve(admin, asked, self._on_operator, Gate(self._rt))
@@ -235,46 +225,17 @@ class Recovery:
             return await self._domains.serve(request)
         return await self._rehearsals.serve(request)
 
-    async def _on_any(self, request: Any) -> Message | None:
+    async def _on_request(self, request: Any) -> Message | None:
+        if isinstance(request, Order):
+            return await self._on_order(request)
         if isinstance(request, RehearsalTurn):
             return self._rehearsals.take_turn(request)
-        if not isinstance(request, Describe | Compared | NeedsRequest):
-            return await self._on_request(request)
-        actor = self._actors.get(request.group)
-        if actor is None or request.boot != self._rt.boot:
+        if isinstance(request, Suspend):
+            self._maintenance.update(request, monotonic())
             return None
-        if isinstance(request, NeedsRequest):
-            return await actor.readiness.live_moves.needs()
-        if isinstance(request, Describe):
-            return await settings.describe(actor.plan, self._rt.state)
-        actor.readiness.compared(request.differs)
-        return await settings.keep(self._rt.state, request)
+        return await self._questions.answer(request)
 
-    async def _ask_monitor(self, request: ObservationsRequest) -> ObservationsReply:
-        bus, node = self._rt.bus, self._rt.place
-        subject = subjects.command(node, "monitor")
-        try:
-            return await bus.request(subject, request, ObservationsReply, timeout=MONITOR_WITHIN)
-        except BusError:
-            problem = "its monitor does not answer: is it up, and of this version?"
-            return ObservationsReply(node=node, problem=problem)
-
-    async def _on_request(
-        self, order: Order | Suspend | PreflightRequest | Survey | ObservationsRequest
-    ) -> OrderReply | PreflightReply | Surveyed | ObservationsReply | None:
-        if isinstance(order, ObservationsRequest):
-            return await self._ask_monitor(order)
-        if isinstance(order, Survey):
-            if order.boot != self._rt.boot:
-                return None
-            surveyed = await self._surveyor.survey(order.proposal)
-            return replace(surveyed, unreleased=self._releases.pending())
-        if isinstance(order, Suspend):
-            self._maintenance.update(order, monotonic())
-            return None
-        if isinstance(order, PreflightRequest):
-            asked = self._actors.get(order.group) if order.boot == self._rt.boot else None
-            return await self._preflight(asked, order) if asked is not None else None
+    async def _on_order(self, order: Order) -> OrderReply | None:
         await self._rehearsals.make_way(order)
         if order.group not in self._actors:
             await self._rt.catch_up()  # who leads has a new cluster file a moment before
@@ -309,11 +270,6 @@ class Recovery:
             reply = await actor.outcome(received, reply)
         # Another machine may live under this name, and its answer must not be overtaken.
         return reply if order.boot == self._rt.boot else None
-
-    async def _preflight(self, actor: Actor, asked: PreflightRequest) -> PreflightReply:
-        reply = await actor.preflight(asked)
-        why = actor.plan.live_guest and without_tls(self._rt.place, self._rt.secrets)
-        return replace(reply, not_live=why) if why else reply
 
     def _owns(self) -> bool:
         """Whether anything may run here: a group counts until each part was seen to be stopped."""

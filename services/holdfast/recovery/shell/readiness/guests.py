@@ -59,7 +59,8 @@ class LiveMoves:
     """This node's part in the preflight of a group whose guest migrates live."""
 
     def __init__(self, plan: GroupPlan) -> None:
-        *before, guest = [plan.resources[name] for name in plan.receiving] or [None]
+        guest = plan.resources[plan.live_guest] if plan.live_guest else None
+        before = (plan.resources[name] for name in plan.receiving)
         self._domain = Domain(guest.domain) if isinstance(guest, VmResource) else None
         self._volumes = {one.volume for one in before if isinstance(one, VolumeResource)}
         self._processor = ""

@@ -1,0 +1,65 @@
+"""Answers the leader's questions about this node. None of them starts or stops anything."""
+
+from collections.abc import Callable, Mapping
+
+from holdfast.bus import subjects
+from holdfast.bus.bus import BusError
+from holdfast.kinds.base import Host
+from holdfast.kinds.vm.route import without_tls
+from holdfast.recovery.shell.groups.actor import Actor
+from holdfast.recovery.shell.readiness import settings
+from holdfast.recovery.shell.readiness.survey import Surveyor
+from holdfast.service import Runtime
+from holdfast.structs import replace
+from holdfast.wire import PreflightReply, PreflightRequest
+from holdfast.wire.comparisons import Compared, Describe
+from holdfast.wire.domains import NeedsRequest
+from holdfast.wire.message import Message
+from holdfast.wire.observations import MONITOR_WITHIN, ObservationsReply, ObservationsRequest
+from holdfast.wire.surveys import Survey
+
+Question = PreflightRequest | Survey | ObservationsRequest | Describe | Compared | NeedsRequest
+
+
+class Questions:
+    """`unreleased` tells, by former group, why it is not released yet."""
+
+    def __init__(
+        self, rt: Runtime, actors: Mapping[str, Actor], unreleased: Callable[[], dict[str, str]]
+    ) -> None:
+        self._rt, self._actors, self._unreleased = rt, actors, unreleased
+        self._surveyor = Surveyor(Host(rt.place, rt.boot), rt.secrets)
+
+    async def answer(self, asked: Question) -> Message | None:
+        """None if it is meant for another boot, or is about a group that this node lacks."""
+        if isinstance(asked, ObservationsRequest):
+            return await self._ask_monitor(asked)
+        if asked.boot != self._rt.boot:
+            return None
+        if isinstance(asked, Survey):
+            surveyed = await self._surveyor.survey(asked.proposal)
+            return replace(surveyed, unreleased=self._unreleased())
+        if (actor := self._actors.get(asked.group)) is None:
+            return None
+        if isinstance(asked, PreflightRequest):
+            return await self._preflight(actor, asked)
+        if isinstance(asked, NeedsRequest):
+            return await actor.readiness.live_moves.needs()
+        if isinstance(asked, Describe):
+            return await settings.describe(actor.plan, self._rt.state)
+        actor.readiness.compared(asked.differs)
+        return await settings.keep(self._rt.state, asked)
+
+    async def _preflight(self, actor: Actor, asked: PreflightRequest) -> PreflightReply:
+        reply = await actor.preflight(asked)
+        why = actor.plan.live_guest and without_tls(self._rt.place, self._rt.secrets)
+        return replace(reply, not_live=why) if why else reply
+
+    async def _ask_monitor(self, request: ObservationsRequest) -> ObservationsReply:
+        bus, node = self._rt.bus, self._rt.place
+        subject = subjects.command(node, "monitor")
+        try:
+            return await bus.request(subject, request, ObservationsReply, timeout=MONITOR_WITHIN)
+        except BusError:
+            problem = "its monitor does not answer: is it up, and of this version?"
+            return ObservationsReply(node=node, problem=problem)
