@@ -9,19 +9,20 @@ from typing import Annotated, Literal
 
 from cyclopts import Parameter
 
+from holdfast.bus.bus import Bus
 from holdfast.client.arguments import Reason, Timeout
-from holdfast.client.connection import DEFAULT_CLUSTER, Which
+from holdfast.client.configurations import Revision
+from holdfast.client.connection import DEFAULT_CLUSTER, Target, Which
 from holdfast.client.terminal import Console
 from holdfast.console.commands.config_apply import confirmed
 from holdfast.console.config import verified
 from holdfast.console.protect import data_plan, preflight, rehearsal
 from holdfast.console.protect.data_move import LONGEST_MOVE, DataMove
 from holdfast.console.protect.data_plan import MoveOptions
-from holdfast.console.protect.draft import Found, as_name
+from holdfast.console.protect.draft import Draft, Found, as_name
 from holdfast.console.protect.guest import proposal as guests
 from holdfast.console.protect.guest.disks import Side
 from holdfast.console.protect.guest.finding import find_guest
-from holdfast.console.protect.guest.plan import Plan
 from holdfast.console.protect.guest.steps import GuestMove
 from holdfast.console.protect.guest.switching import Switch
 from holdfast.console.protect.plan_text import show
@@ -217,50 +218,79 @@ async def protect(
     where = which.find()
     found = await find_whole(service, selection)
     _check_options(found, address, selection, moving)
-
-    async def declined(problems: list[str]) -> int | None:
-        if problems or dry_run:
-            console.print("nothing is changed")
-            return 1 if problems else 0
-        return None if yes or await asyncio.to_thread(confirmed, console, "Protect it?") else 1
-
     bus = await where.connect()
     try:
         now = await verified.fetch(bus, where)
-        if isinstance(found.service, VmResource):
-            switch = Switch(found.name, moving.newer)
-            planned = await guests.propose(bus, now, found, options, switch)
-            guests.show(console, planned)
-            if (code := await declined(planned.problems)) is not None:
-                return code
-            draft, base = planned.plan.draft, planned.base
-            takeover = Takeover(bus, where, console, draft=draft, base=base, now=now, reason=reason)
-            await _take_guest(takeover, planned.plan, switch, timeout)
-            return 0
-        cluster = now.cluster()
-        has = preflight.group_with(cluster, found.service)
-        if has and preflight.whole(cluster.groups[has]):
-            console.print(f"{found.title} is in the group {has} already: nothing is changed")
-            if options.move and not data_plan.begun_data(cluster, has):
-                console.print(f"to move its data, run `holdfast unprotect {has}` first")
-                return 1
-            return 0
-        proposed = await propose(bus, now, found, options)
-        show(console, proposed)
-        if (code := await declined(proposed.problems)) is not None:
-            return code
-        draft, base = proposed.draft, proposed.base
-        takeover = Takeover(bus, where, console, draft=draft, base=base, now=now, reason=reason)
-        if draft.data and proposed.volume:
-            task, copy = draft.data.folders.task(), proposed.volume.members[draft.nodes[0]].path
-            await DataMove(takeover, task, timeout=timeout, limit=moving.max_downtime).run(copy)
-        else:
-            await takeover.run(timeout)
-        paths = draft.data.folders.paths if draft.data else []
-        await _conclude(takeover, [path + KEPT for path in paths])
+        run = _Run(bus, where, console, now, dry_run, yes, reason, timeout)
+        take = run.guest if isinstance(found.service, VmResource) else run.service
+        return await take(found, options, moving)
     finally:
         await bus.close()
-    return 0
+
+
+@dataclass(frozen=True)
+class _Run:
+    """One use of the command. `guest` and `service` return its exit code."""
+
+    bus: Bus
+    where: Target
+    console: Console
+    now: Revision
+    dry_run: bool
+    yes: bool
+    reason: str
+    timeout: float
+
+    async def guest(self, found: Found, options: GroupOptions, moving: Moving) -> int:
+        switch = Switch(found.name, moving.newer)
+        planned = await guests.propose(self.bus, self.now, found, options, switch)
+        guests.show(self.console, planned)
+        if (code := await self._declined(planned.problems)) is not None:
+            return code
+        plan, takeover = planned.plan, self._takeover(planned.plan.draft, planned.base)
+        move = GuestMove(takeover, plan, switch, self.timeout)
+        if plan.stage == "protected":
+            await move.redefine()
+            return 0
+        await move.run()
+        paths = [plan.guest.layers[target][0] for target in plan.destinations]
+        await _conclude(takeover, [one if one.startswith("/dev/") else one + KEPT for one in paths])
+        return 0
+
+    async def service(self, found: Found, options: GroupOptions, moving: Moving) -> int:
+        cluster = self.now.cluster()
+        has = preflight.group_with(cluster, found.service)
+        if has and preflight.whole(cluster.groups[has]):
+            self.console.print(f"{found.title} is in the group {has} already: nothing is changed")
+            if options.move and not data_plan.begun_data(cluster, has):
+                self.console.print(f"to move its data, run `holdfast unprotect {has}` first")
+                return 1
+            return 0
+        proposed = await propose(self.bus, self.now, found, options)
+        show(self.console, proposed)
+        if (code := await self._declined(proposed.problems)) is not None:
+            return code
+        draft, takeover = proposed.draft, self._takeover(proposed.draft, proposed.base)
+        if draft.data and proposed.volume:
+            task, copy = draft.data.folders.task(), proposed.volume.members[draft.nodes[0]].path
+            move = DataMove(takeover, task, timeout=self.timeout, limit=moving.max_downtime)
+            await move.run(copy)
+        else:
+            await takeover.run(self.timeout)
+        paths = draft.data.folders.paths if draft.data else []
+        await _conclude(takeover, [path + KEPT for path in paths])
+        return 0
+
+    async def _declined(self, problems: list[str]) -> int | None:
+        if problems or self.dry_run:
+            self.console.print("nothing is changed")
+            return 1 if problems else 0
+        agreed = self.yes or await asyncio.to_thread(confirmed, self.console, "Protect it?")
+        return None if agreed else 1
+
+    def _takeover(self, draft: Draft, base: bytes) -> Takeover:
+        bus, where, console, now = self.bus, self.where, self.console, self.now
+        return Takeover(bus, where, console, draft=draft, base=base, now=now, reason=self.reason)
 
 
 def _options(
@@ -305,17 +335,6 @@ def _check_options(found: Found, address: str | None, selection: Selection, movi
         }
     for option in filter(given.get, given):
         raise HoldfastError(f"it is only for {what}", place=option, cure="leave it out")
-
-
-async def _take_guest(takeover: Takeover, plan: Plan, switch: Switch, timeout: float) -> None:
-    move = GuestMove(takeover, plan, switch, timeout)
-    if plan.stage == "protected":
-        await move.redefine()
-        return
-    await move.run()
-    paths = [plan.guest.layers[target][0] for target in plan.destinations]
-    kept = [path if path.startswith("/dev/") else path + KEPT for path in paths]
-    await _conclude(takeover, kept)
 
 
 async def _conclude(takeover: Takeover, originals: list[str]) -> None:
