@@ -7,7 +7,10 @@ import pytest
 
 from holdfast.config.model import CommandCheck, ProcessResource
 from holdfast.kinds.base import ResourceState, RunAction, Running, Stopped
+from holdfast.local.stopping import end
+from holdfast.recovery.shell.groups import executor
 from holdfast.recovery.shell.groups.executor import Executor
+from holdfast.structs import replace
 from tests.support.waiting import until
 
 
@@ -78,3 +81,32 @@ async def test_it_fails_at_once_when_it_ends(tmp_path: Path, watched: bool) -> N
     program.died.set()
     done = await asyncio.wait_for(under_way, 30.0)
     assert "it ended while it was starting" in done.reason
+
+
+class Hanging:
+    """A kind whose starts never end."""
+
+    def __init__(self):
+        self.begun = []
+
+    async def start(self, action):
+        self.begun.append(action.number)
+        await asyncio.Event().wait()
+
+
+@pytest.mark.parametrize(("pause", "later"), [(3600.0, []), (0.0, range(8, 20))])
+async def test_starts_take_turns_but_wait_for_none_that_hangs(monkeypatch, pause, later):
+    monkeypatch.setattr(executor, "TURN_PAUSE", pause)
+    kind, turns, configs = Hanging(), executor.Turns(), {"db": ProcessResource(command=["db"])}
+    actions = [replace(start(0.0), number=number, timeout=3600.0) for number in range(20)]
+    actions.append(replace(actions[0], number=99, move="a paused guest waits"))
+    tasks = [
+        asyncio.create_task(Executor({"db": kind}, configs, turns=turns).run(one))
+        for one in actions
+    ]
+    expected = [*range(8), 99, *later]
+    await until(lambda: len(kind.begun) >= len(expected))
+    assert kind.begun == expected
+    await end(*tasks[:8])
+    await until(lambda: 15 in kind.begun, what="an abandoned start passes its turn on")
+    await end(*tasks)

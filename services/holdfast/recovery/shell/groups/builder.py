@@ -18,7 +18,7 @@ from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import GroupState, blank
 from holdfast.recovery.shell.emitter import Emitter
 from holdfast.recovery.shell.groups.actor import Actor, Inputs
-from holdfast.recovery.shell.groups.executor import Executor
+from holdfast.recovery.shell.groups.executor import Executor, Turns
 from holdfast.recovery.shell.groups.footprints import FootprintTracker
 from holdfast.recovery.shell.groups.wrappers import ChangedKind, ConfirmedKind, UnmanagedKind
 from holdfast.recovery.shell.journal import Journal
@@ -51,6 +51,7 @@ class Builder:
         self._sockets, self._booted, self._unwatched = sockets, booted, unwatched
         self._cluster, self._secrets = cluster, secrets
         self._addresses: dict[object, tuple[AddressResource, Kind]] = {}
+        self._turns = Turns()
         self._announcing: WeakSet[Announcing] = WeakSet()
         self._trackers: dict[str, list[FootprintTracker]] = {}
         """Of each group's newest actor."""
@@ -77,7 +78,7 @@ class Builder:
         for tracker in self._trackers.pop(plan.group, []):
             tracker.pause()
         kinds = {name: self._confirmed(plan, name, kind) for name, kind in kinds.items()}
-        executor = Executor(kinds, plan.resources, plan.node)
+        executor = Executor(kinds, plan.resources, plan.node, self._turns)
         actor = Actor(
             plan,
             state,

@@ -5,6 +5,8 @@ cannot tell fails neither, since no other node would do better; the monitor repo
 """
 
 import asyncio
+import contextlib
+from collections.abc import AsyncIterator
 
 from holdfast import checks, clock
 from holdfast.checks import databases
@@ -32,6 +34,34 @@ SLOW_EVERY = 2.0
 """The same for what is slower than it may be, and goes on."""
 UNSEEN_START = 3.0
 """Seconds that a start is given to come up, or to end, when a check cannot see the resource."""
+MOST_TURNS = 8
+TURN_PAUSES, TURN_PAUSE = 4, 0.025
+
+
+class Turns:
+    """Spreads the starts of a node over time: dozens at once would leave the lease unrenewed.
+
+    A turn ends with its start, or after a few short pauses, so a start that waits or hangs holds up
+    no other. Pauses last longer while the event loop lags, and then fewer starts begin.
+    """
+
+    def __init__(self) -> None:
+        self._free = asyncio.Semaphore(MOST_TURNS)
+
+    @contextlib.asynccontextmanager
+    async def taken(self) -> AsyncIterator[None]:
+        """Wait for a turn, in the order of arrival."""
+        await self._free.acquire()
+        turn = asyncio.create_task(self._last(), name="turn")
+        turn.add_done_callback(lambda _: self._free.release())
+        try:
+            yield
+        finally:
+            turn.cancel()
+
+    async def _last(self) -> None:
+        for _ in range(TURN_PAUSES):
+            await asyncio.sleep(TURN_PAUSE)
 
 
 class Ended(ActionFailed):
@@ -46,8 +76,14 @@ class Executor:
     """The resources of one group."""
 
     def __init__(
-        self, kinds: dict[str, Kind], configs: dict[str, Resource], node: str = ""
+        self,
+        kinds: dict[str, Kind],
+        configs: dict[str, Resource],
+        node: str = "",
+        turns: Turns | None = None,
     ) -> None:
+        """`turns`: those of the node, shared with its other groups."""
+        self._turns = turns or Turns()
         self._kinds, self._configs, self._node = kinds, configs, node
         self._started: dict[str, Running] = {}
         self.slow = ""
@@ -98,7 +134,9 @@ class Executor:
         done = ActionDone(number=action.number, ok=True, took=0.0)
         match action.verb:
             case "start":
-                running = await self._start(kind, action)
+                # A migrated guest is paused until this start, so it waits for no turn.
+                async with contextlib.nullcontext() if action.move else self._turns.taken():
+                    running = await self._start(kind, action)
                 return replace(done, instance=running.instance, migrated_at=running.resumed_at)
             case "stop":
                 stopped = await self._stop(kind, action)
