@@ -8,10 +8,10 @@ A group that does not exist is empty; one that cannot be read raises OSError.
 import asyncio
 import contextlib
 import errno
+import functools
 import hashlib
 import os
 import select
-from collections.abc import Iterator
 from pathlib import Path
 
 from holdfast.local import mounts
@@ -53,9 +53,9 @@ class Cgroup:
     def pids(self) -> set[int]:
         """Who is in it, or in groups that were made below it."""
         found = set[int]()
-        for folder in self._all():
+        for folder, _, _ in os.walk(self.path, onerror=_raise_unless_absent):
             try:
-                found.update(map(int, (folder / "cgroup.procs").read_text().split()))
+                found.update(map(int, _read(f"{folder}/cgroup.procs").split()))
             except OSError as error:
                 if error.errno != errno.EOPNOTSUPP:  # a group of threads: one above lists them
                     _raise_unless_absent(error)
@@ -64,13 +64,13 @@ class Cgroup:
     def populated(self) -> bool:
         """Whether a live process is in it or below it."""
         with may_be_absent():
-            return "populated 1" in (self.path / "cgroup.events").read_text()
+            return "populated 1" in _read(f"{self.path}/cgroup.events")
         return False
 
     def holds_us(self) -> bool:
         """Whether this process is in the group or below it."""
         ours = _ours()
-        return ours is not None and ours[1].is_relative_to(self.path)
+        return ours is not None and self.path in _upwards(ours[1])
 
     async def emptied(self, timeout: float) -> None:
         """Return when nobody is in it any more, or after `timeout` seconds."""
@@ -103,11 +103,8 @@ class Cgroup:
     def remove(self) -> None:
         """Leave nothing of it, nor of the folder it lies in, if nobody is there."""
         if self.path.parent.name.startswith(_PREFIX):
-            remove_empty(self.path.parent)
-
-    def _all(self) -> Iterator[Path]:
-        for folder, _, _ in os.walk(self.path, onerror=_raise_unless_absent):
-            yield Path(folder)
+            # A folder in use may hold the groups of a full host, and each of them ends with this.
+            remove_empty(self.path if Cgroup(self.path.parent).populated() else self.path.parent)
 
 
 def of_log(log: Path) -> Cgroup:
@@ -121,7 +118,7 @@ def of(owner: str, name: str) -> Cgroup:
     One that is in use stays where it is, though a new one would lie elsewhere by now.
     """
     folder = f"{_PREFIX}{hashlib.sha256(owner.encode()).hexdigest()[:_HEX]}"
-    found = [Cgroup(parent / folder / name) for parent in _parents()]
+    found = [Cgroup(parent / f"{folder}/{name}") for parent in _parents()]
     return next((one for one in found if one.populated()), found[0] if found else nowhere())
 
 
@@ -146,7 +143,7 @@ def name_of(pid: int | str) -> str:
     """The name of a process's group in the kernel's own words; "" if there is none."""
     lines = []
     with may_be_absent(or_forbidden=True):
-        lines = Path(f"/proc/{pid}/cgroup").read_text().splitlines()
+        lines = _read(f"/proc/{pid}/cgroup").splitlines()
     return next((line[3:] for line in lines if line.startswith("0::")), "")
 
 
@@ -175,10 +172,15 @@ def _parents() -> list[Path]:
     if ours is None:
         return []
     top, own = ours
-    above = [own, *own.parents]
+    above = _upwards(own)
     above = above[: above.index(top) + 1]
     delegated = [parent / HOME for parent in above if (parent / HOME).is_dir()]
     return [*delegated[:1], own]
+
+
+@functools.lru_cache(maxsize=8)
+def _upwards(path: Path) -> tuple[Path, ...]:
+    return (path, *path.parents)
 
 
 def _ours() -> tuple[Path, Path] | None:
@@ -203,6 +205,15 @@ def _search_mounts(own: str) -> tuple[Path, Path] | None:
 def _raise_unless_absent(error: OSError) -> None:
     with may_be_absent():
         raise error
+
+
+def _read(file: str) -> str:
+    """With half the system calls of `Path.read_text`: each one hands the interpreter's lock on."""
+    fd = os.open(file, os.O_RDONLY | os.O_CLOEXEC)
+    try:
+        return os.fsdecode(b"".join(iter(lambda: os.read(fd, 65536), b"")))
+    finally:
+        os.close(fd)
 
 
 def _write(file: Path, text: str) -> None:

@@ -190,6 +190,19 @@ async def test_what_a_start_command_leaves_is_held(group: Cgroup, by: str, tmp_p
     assert gone(stray)
 
 
+def test_a_removal_visits_the_other_groups_of_the_host_only_when_all_are_empty(group, tmp_path):
+    ended, other = (cgroup.of(str(tmp_path), name) for name in ("ended", "other"))
+    with workload() as process:
+        group.enter(process.pid)
+        ended.path.mkdir()
+        other.path.mkdir()
+        ended.remove()
+        assert (ended.path.exists(), other.path.exists()) == (False, True)
+    asyncio.run(cgroup.Cgroup(group.path.parent).emptied(30.0))
+    group.remove()
+    assert not group.path.parent.exists()
+
+
 def test_a_group_that_is_removed_while_it_is_entered_is_made_again(
     group: Cgroup, monkeypatch: pytest.MonkeyPatch
 ) -> None:

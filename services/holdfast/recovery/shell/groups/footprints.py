@@ -12,7 +12,7 @@ from collections.abc import Iterable, Iterator, Sequence
 from holdfast.kinds.address import network
 from holdfast.kinds.base import ActionFailed, Kind, ResourceState
 from holdfast.kinds.section import Claim
-from holdfast.local import block_device, mounts
+from holdfast.local import block_device, mounts, ticks
 from holdfast.local.mounts import Mount
 from holdfast.recovery.shell.journal import Journal, JournalError, StoredFootprint
 from holdfast.structs import replace
@@ -87,8 +87,10 @@ def _users(device: Device, table: list[Mount]) -> Iterator[str]:
         yield f"the file system on {path} is still in use: unmounted lazily, or in a namespace"
 
 
-def _occupied(footprint: Footprint) -> list[str]:
-    return sorted({str(one.path) for one in footprint.workload().cgroups if one.populated()})
+def _followed(footprint: Footprint) -> tuple[Footprint, list[str]]:
+    """The footprint as it is now, and the control groups that hold its processes."""
+    now = footprint.followed()
+    return now, sorted({str(one.path) for one in now.workload().cgroups if one.populated()})
 
 
 class FootprintTracker:
@@ -191,7 +193,7 @@ class FootprintTracker:
 
     async def _follow(self, known: ResourceState, pause: float, longest: float) -> None:
         while True:
-            await asyncio.sleep(pause)
+            await asyncio.sleep(ticks.within(pause))
             await self.trace(known)
             pause = backoff(max(pause, FIRST_PAUSE / 2), longest)
 
@@ -214,8 +216,7 @@ class FootprintTracker:
         if not self._current.token:  # not started here: a device's other users are not ours
             named = named.only_processes()
         self._current = replace(self._current, footprint=self.footprint | named)
-        followed = await asyncio.to_thread(self.footprint.followed)
-        self.occupied = await asyncio.to_thread(_occupied, followed)
+        followed, self.occupied = await asyncio.to_thread(_followed, self.footprint)
         # The kind's own control groups stay, also while they are empty.
         self._current = replace(
             self._current, footprint=followed | Footprint(cgroups=named.cgroups)
