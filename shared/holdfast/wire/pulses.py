@@ -87,7 +87,7 @@ FAILED_REHEARSAL = "its last rehearsal failed"
 """How a `GroupReport.obstacle` begins that is nothing else."""
 
 
-class GroupReport(msgspec.Struct, frozen=True, kw_only=True):
+class GroupReport(msgspec.Struct, frozen=True, kw_only=True, omit_defaults=True):
     """What recovery reports of one group: the known `state`, never the expected one."""
 
     group: GroupName

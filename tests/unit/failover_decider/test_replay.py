@@ -169,6 +169,20 @@ async def test_a_state_of_an_unknown_shape_is_refused(tmp_path: Path) -> None:
         decode_state(msgspec.msgpack.encode(tree))
 
 
+def test_a_report_with_all_its_defaults_is_read_and_one_with_more_is_refused():
+    world = World(cluster())
+    world.run(20.0)
+    state = world.deciders["alpha"]
+    tree = msgspec.msgpack.decode(encode_state(state))
+    report = tree["nodes"]["alpha"]["hands"]["groups"][0]
+    assert "left" not in report
+    report |= {"left": [], "local_data": {}, "kill": None, "resumable": False}
+    assert decode_state(msgspec.msgpack.encode(tree)).nodes == state.nodes
+    report["invented"] = []
+    with pytest.raises(UnknownShape, match=r"hands\.groups\.invented"):
+        decode_state(msgspec.msgpack.encode(tree))
+
+
 async def test_options_of_fence_devices_are_not_kept(tmp_path: Path) -> None:
     file = cluster()
     alpha = file.nodes["alpha"]

@@ -160,6 +160,17 @@ async def source(node):
     return node
 
 
+async def test_a_report_is_reused_until_something_in_it_changes(source):
+    actor = source.actor
+    assert actor.report() is actor.report()
+    actor.readiness._of_guests = {"vm": "/var/lib/disk"}
+    assert actor.report().local_data == {"vm": "/var/lib/disk"}
+    actor._executor.slow = "not up"
+    assert actor.report().reason == "not up"
+    await source.done("stop", 5, msgspec.UNSET)
+    assert actor.report().state == "stopped"
+
+
 @pytest.mark.parametrize("restarted", [False, True])
 async def test_the_end_of_the_lease_kills_an_arrived_guest(node, restarted):
     await node.done("receive", 5)

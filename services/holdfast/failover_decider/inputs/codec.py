@@ -16,7 +16,7 @@ from holdfast.failover_decider.core import messages
 from holdfast.failover_decider.core.messages import Effect, Emit, Input
 from holdfast.failover_decider.core.state import GroupView, State
 from holdfast.lease import VoterState
-from holdfast.wire import MAX_SNAPSHOT_BYTES, RecoveryPulse, Refused, SnapshotReply
+from holdfast.wire import MAX_SNAPSHOT_BYTES, GroupReport, RecoveryPulse, Refused, SnapshotReply
 from holdfast.wire.volumes import VolumePulse
 
 MAX_UNPACKED = 16 * 1024 * 1024
@@ -82,10 +82,13 @@ _STORED_NAMES = {kind: name for name, kind in (INPUTS | EFFECTS).items()}
 _decoders = {name: msgspec.msgpack.Decoder(kind) for name, kind in INPUTS.items()}
 _state_decoder = msgspec.msgpack.Decoder(State)
 _snapshot_decoder = msgspec.msgpack.Decoder(Snapshot)
-_COPY_DEFAULTS = {
-    field.name: field.default_factory() if callable(field.default_factory) else field.default
-    for field in msgspec.structs.fields(VolumePulse)
-}
+_COPY_DEFAULTS, _REPORT_DEFAULTS = (
+    {
+        field.name: field.default_factory() if callable(field.default_factory) else field.default
+        for field in msgspec.structs.fields(kind)
+    }
+    for kind in (VolumePulse, GroupReport)
+)
 _encoder = msgspec.msgpack.Encoder()
 # Sets have no order of their own: without this, equal effects could be different bytes.
 _canonical = msgspec.msgpack.Encoder(order="deterministic")
@@ -233,6 +236,8 @@ def _decode(raw: bytes, decoder: msgspec.msgpack.Decoder[Any], what: str) -> Any
 def _lost(written: Any, understood: Any, where: str) -> str:
     """The first part of what was written that was not understood; fields added since are fine."""
     if isinstance(written, dict) and isinstance(understood, dict):
+        if where.endswith((".groups", ".report")):  # up to 0.7.0, a report has all its defaults
+            understood = _REPORT_DEFAULTS | understood
         for key, value in written.items():
             if key not in understood:
                 return f"{where}.{key}"

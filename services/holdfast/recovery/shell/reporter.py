@@ -55,15 +55,18 @@ class ReadinessSignals:
         self._node, self._emit = node, emit
         self._published: dict[tuple[str, ProbeName], tuple[Health, Draft]] = {}
         """By group and probe, the last signal, unless that was ok."""
+        self._bases: dict[str, object] = {}
 
     def see(self, groups: Mapping[str, Readiness]) -> None:
         """How every group stands now."""
         self._published = {
             key: published for key, published in self._published.items() if key[0] in groups
         }
+        before, self._bases = self._bases, {name: one.basis() for name, one in groups.items()}
         for name, readiness in groups.items():
-            for signal in readiness.signals():
-                self._see(name, readiness, *signal)
+            if self._bases[name] != before.get(name):
+                for signal in readiness.signals():
+                    self._see(name, readiness, *signal)
 
     def _see(
         self, group: str, readiness: Readiness, probe: ProbeName, health: Health, reason: str

@@ -133,6 +133,7 @@ class Actor:
         self.readiness = Readiness(plan, lambda: self.state, changed, executor.processes)
         self._recheck = Recheck(plan, emitter.emit)
         self._watched: tuple[object, list[WatchedResource]] = None, []
+        self._reported: tuple[object, GroupReport] | None = None
         self.signals: tuple[SignalSummary, ...] = ()
         """What the node's pulses said last."""
         self._changes = asyncio.Event()
@@ -220,6 +221,14 @@ class Actor:
 
     def report(self) -> GroupReport:
         """What the pulse says. What is not stored is not said: a crash would take it back."""
+        state, executor = self.state, self._executor
+        basis = state, self._problem, executor.slow, executor.transfer, self.readiness.basis()
+        timed = state.kill or state.failing()
+        if timed or self._reported is None or self._reported[0] != basis:
+            self._reported = basis, self._report()
+        return self._reported[1]
+
+    def _report(self) -> GroupReport:
         state, kill, arrival = self.state, self.state.kill, self.state.held_arrival()
         why, withheld = causes.report(state, clock.monotonic())
         given_up = ", ".join(state.unrestored)[:800] if state.phase == "active" else ""

@@ -57,6 +57,12 @@ class Readiness:
         self.rehearsal: Standing | UnsetType | None = UNSET
         """Unset until `rehearsed` was called."""
 
+    def basis(self) -> object:
+        """All that the properties and `signals` follow from: a pulse reuses what is unchanged."""
+        found = self._unable, self._obstacle, self._differs, self.rehearsal
+        data = self._written.found, self._written.known, self._of_containers, self._of_guests
+        return self._state().phase, found, data
+
     @property
     def local_data(self) -> dict[str, str]:
         """By resource, the data that would stay on this node."""
