@@ -130,7 +130,7 @@ async def _emptied(
 
     try:
         for _ in range(MOST_STEPS):
-            status = await status_where(bus, at_rest, timeout, advance)
+            status = await status_where(bus, at_rest, timeout, advance, brief=True)
             groups = next_groups(status, node, tried, moving) if status is not None else []
             if status is None or not (groups or moving):
                 break
@@ -147,7 +147,7 @@ async def _emptied(
         return not any(waiting(one) for one in status.groups if one.group in why)
 
     # One that follows another group leaves by itself, and may be on its way still.
-    last = await status_where(bus, arrived, timeout, advance)
+    last = await status_where(bus, arrived, timeout, advance, brief=True)
     return outcome_of(last or await _status(bus), node, incident, why)
 
 

@@ -134,7 +134,7 @@ async def request_and_wait(
     def advance(status: StatusReply) -> object:
         return migrations.advance(one for one in status.groups if one.group == request.group)
 
-    status = await status_where(bus, settled, timeout, advance)
+    status = await status_where(bus, settled, timeout, advance, brief=True)
     end = of(status) if status else None
     if status is None or end is None:
         late = f"not finished within {timeout:.0f} s and still under way; see `holdfast status`"

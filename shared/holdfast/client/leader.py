@@ -68,8 +68,8 @@ async def await_leader(bus: Bus) -> None:
 
     A leader that does not get to read them is left to say so in its refusal.
     """
-    if (await read_status(bus)).loading:
-        await status_where(bus, lambda status: not status.loading, TAKE_OVER_TIMEOUT)
+    if (await read_status(bus, brief=True)).loading:
+        await status_where(bus, lambda status: not status.loading, TAKE_OVER_TIMEOUT, brief=True)
 
 
 async def ask_with_retries(
@@ -89,14 +89,16 @@ async def status_where(
     wanted: Callable[[StatusReply], bool],
     timeout: float,
     advance: Callable[[StatusReply], object] = lambda _: None,
+    *,
+    brief: bool = False,
 ) -> StatusReply | None:
     """The leader's status as soon as it is as wanted; None if that takes more than `timeout` s.
 
-    That time begins anew whenever the value of `advance` changes.
+    That time begins anew whenever the value of `advance` changes. `brief`: see `StatusRequest`.
     """
     began = monotonic()
     deadline, reached = began + timeout, None
-    with shared_status(bus) as status:
+    with shared_status(bus, brief=brief) as status:
         while monotonic() < deadline:
             try:
                 reply = await status.read(ASK_TIMEOUT)
@@ -112,7 +114,9 @@ async def status_where(
     return None
 
 
-async def read_status(bus: Bus, wait: float = ELECTED_WITHIN) -> StatusReply:
+async def read_status(
+    bus: Bus, wait: float = ELECTED_WITHIN, *, brief: bool = False
+) -> StatusReply:
     """What the leading decider sees. Raises Unreachable.
 
     A change of leader is waited out: the last question is asked `wait` seconds from now at most.
@@ -120,7 +124,7 @@ async def read_status(bus: Bus, wait: float = ELECTED_WITHIN) -> StatusReply:
     deadline = monotonic() + wait
     while True:
         try:
-            with shared_status(bus) as status:
+            with shared_status(bus, brief=brief) as status:
                 return await status.read(ASK_TIMEOUT)
         except BusError as error:
             # Every decider listens, so without a listener no election is under way.

@@ -20,8 +20,8 @@ GAP_PER_READER, LONGEST_GAP = 0.01, 0.15
 class SharedStatus:
     """Of one connection, for as long as it has readers."""
 
-    def __init__(self, bus: Bus) -> None:
-        self._bus = bus
+    def __init__(self, bus: Bus, request: StatusRequest) -> None:
+        self._bus, self._request = bus, request
         self.readers = 0
         self._asking = asyncio.Lock()
         self._asked_at = -math.inf
@@ -37,7 +37,7 @@ class SharedStatus:
                 asked_at, subject = monotonic(), subjects.admin("decider")
                 try:
                     self._answer = await self._bus.request(
-                        subject, StatusRequest(), StatusReply, timeout=timeout
+                        subject, self._request, StatusReply, timeout=timeout
                     )
                 except BusError as error:
                     self._answer = error
@@ -47,17 +47,17 @@ class SharedStatus:
             return self._answer
 
 
-_in_use: dict[int, SharedStatus] = {}
+_in_use: dict[tuple[int, bool], SharedStatus] = {}
 
 
 @contextlib.contextmanager
-def shared_status(bus: Bus) -> Iterator[SharedStatus]:
+def shared_status(bus: Bus, *, brief: bool = False) -> Iterator[SharedStatus]:
     """Be one of the readers on this connection."""
-    shared = _in_use.setdefault(id(bus), SharedStatus(bus))
+    shared = _in_use.setdefault((id(bus), brief), SharedStatus(bus, StatusRequest(brief=brief)))
     shared.readers += 1
     try:
         yield shared
     finally:
         shared.readers -= 1
         if not shared.readers:
-            del _in_use[id(bus)]
+            del _in_use[id(bus), brief]

@@ -20,6 +20,8 @@ class StatusRequest(Message, frozen=True, kw_only=True, tag="status"):
     sends its status; it would record and notify a message of an unknown type as rejected."""
     standbys: bool = False
     """Asks for the `StandbysReply` instead, in the same way."""
+    brief: bool = False
+    """Leaves out `unbearable` and `rehearsals`, which cost most to compute."""
 
 
 class LeadRequest(Change, frozen=True, kw_only=True, tag="lead"):

@@ -61,3 +61,14 @@ async def test_a_slow_move_keeps_only_its_own_place_and_a_refused_one_is_asked_a
         drained = await draining._emptied(leader, "alpha", move, 2, 30.0, "")
     assert drained.empty
     assert began == ["g0", "g1", "g2", "g3", "g1"]
+
+
+async def test_a_reader_of_the_whole_status_never_gets_a_brief_one():
+    class Echo:
+        async def request(self, _subject, request, *_, **__):
+            await asyncio.sleep(0)
+            return request
+
+    bus, wanted = Echo(), [True, True, False, True, False]
+    answers = await asyncio.gather(*(read_status(bus, brief=brief) for brief in wanted))
+    assert [one.brief for one in answers] == wanted

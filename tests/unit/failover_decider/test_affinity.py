@@ -226,6 +226,8 @@ def test_whether_a_loss_could_be_borne_is_said_when_it_changes() -> None:
     leader = world.deciders[world.leader() or ""]
     assert leader is not None
     assert [loss.node for loss in status(leader, world.now).unbearable] == ["alpha"]
+    brief = status(leader, world.now, brief=True)
+    assert (brief.unbearable, brief.groups) == ([], status(leader, world.now).groups)
     assert isinstance(world.ask("stop", group="g1"), Begun)
     world.run(20.0)
     said = [s for s in world.emitted(HealthSignal) if s.probe == "redundancy"]

@@ -280,8 +280,8 @@ class Admin:
                 return await observations(self._rt.bus, node)
             case StatusRequest(standbys=True):
                 return standbys(self._state(), clock.monotonic())
-            case StatusRequest():
-                reply = status(self._state(), clock.monotonic(), time.time())
+            case StatusRequest(brief=brief):
+                reply = status(self._state(), clock.monotonic(), time.time(), brief=brief)
                 return fitting(replace(reply, overridden=list(self._rt.overridden)))
             case GroupRequest():
                 if not await self._preflight_first(request):

@@ -34,8 +34,9 @@ from holdfast.wire.replies import MigrationStatus
 from holdfast.wire.volumes import VolumePulse, VolumeStatus
 
 
-def status(state: State, now: float, wall: float = 0.0) -> StatusReply:
-    """The whole cluster; pure. `wall`: the Unix time."""
+def status(state: State, now: float, wall: float = 0.0, *, brief: bool = False) -> StatusReply:
+    """The whole cluster; pure. `wall`: the Unix time. `brief`: see `StatusRequest`."""
+    unbearable = {} if brief else losses(state, now)
     return StatusReply(
         cluster=state.cluster.cluster.name,
         configuration=state.configuration,
@@ -53,9 +54,9 @@ def status(state: State, now: float, wall: float = 0.0) -> StatusReply:
             for view in state.nodes.values()
             for pulse in view.volumes
         ],
-        unbearable=[_loss(state, node, why, now) for node, why in losses(state, now).items()],
+        unbearable=[_loss(state, node, why, now) for node, why in unbearable.items()],
         loading=not (state.buckets_lost or (state.records_loaded and state.buckets_checked)),
-        rehearsals=rehearsals(state, now, wall),
+        rehearsals=[] if brief else rehearsals(state, now, wall),
     )
 
 
