@@ -205,6 +205,7 @@ class Monitor:
             await self._rt.catch_up()  # they run as recovery's cluster file has them
         self._migrations.watch(watch.migrating or {}, clock.monotonic())
         self._strains.watch(watch)
+        self._started.note(self._rt.cluster, watch.resources)
         self._supervisor.watch(watch.resources)
         self._started.only(watch.resources)
         return Acknowledged(ok=True)

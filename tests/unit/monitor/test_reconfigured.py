@@ -84,3 +84,13 @@ def test_a_damaged_file_keeps_no_monitor_from_starting(tmp_path: Path) -> None:
     (tmp_path / FILE).write_text("{half")
     assert StartedSections(tmp_path, "boot").section(file(WEB), WATCHED) == WEB
     assert (tmp_path / FILE).stat().st_mode & 0o77 == 0
+
+
+def test_resources_that_start_together_are_stored_with_one_write(tmp_path, monkeypatch):
+    started, writes = StartedSections(tmp_path, "boot"), []
+    store = started._store
+    monkeypatch.setattr(started, "_store", lambda: writes.append(store()))
+    started.note(file(WEB), [WATCHED, AGAIN])
+    assert [started.section(file(WEB), one) for one in (WATCHED, AGAIN)] == [WEB, WEB]
+    assert len(writes) == 1
+    assert StartedSections(tmp_path, "boot").section(file(None), AGAIN) == WEB

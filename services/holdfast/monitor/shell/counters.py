@@ -96,7 +96,7 @@ def read(location: Location, *, threads: bool = True) -> Reading:
         (str(path), scarce, line.partition(" ")[0]): int(total) / 1e6
         for path in location.own
         for scarce in ("cpu", "memory", "io")
-        for line in _text(path / f"{scarce}.pressure").splitlines()
+        for line in _text(f"{path}/{scarce}.pressure").splitlines()
         if (total := line.rpartition("total=")[2]).isdecimal()
     }
     limits = {
@@ -193,11 +193,11 @@ def _domain(pid: int) -> str:
 
 def _limits(path: Path, *, own: bool) -> Limits:
     # The plain file also counts what happens to the other groups below a parent.
-    events = numbers(path / ("memory.events" if own else "memory.events.local"))
+    events = numbers(f"{path}/memory.events" if own else f"{path}/memory.events.local")
     high = limit(path / "memory.high") if events else None
     return Limits(
         own=own,
-        throttled=numbers(path / "cpu.stat").get("throttled_usec", 0) / 1e6,
+        throttled=numbers(f"{path}/cpu.stat").get("throttled_usec", 0) / 1e6,
         reclaims=events.get("high", 0) + events.get("max", 0),
         above_high=high is not None and (limit(path / "memory.current") or 0) > high,
     )

@@ -56,20 +56,22 @@ class StartedSections:
 
     def section(self, cluster: ClusterFile, watched: WatchedResource) -> Resource | None:
         """By which a running resource is looked at; None: nobody ever said how."""
-        group = cluster.groups.get(watched.group)
-        filed = group.resources.get(watched.resource) if group else None
-        watched = _start(watched)
-        started = self._known.get(watched)
+        filed, started = _filed(cluster, watched), self._known.get(_start(watched))
         if started is None:
-            if filed is not None:
-                self._known[watched] = filed
-                self._store()
+            self.note(cluster, [watched])
             return filed
         return (
             filed
             if filed is not None and _without_timing(filed) == _without_timing(started)
             else started
         )
+
+    def note(self, cluster: ClusterFile, running: Collection[WatchedResource]) -> None:
+        """Remember the sections of those that are new, with one write for all."""
+        new = (one for one in map(_start, running) if one not in self._known)
+        if found := {one: filed for one in new if (filed := _filed(cluster, one)) is not None}:
+            self._known |= found
+            self._store()
 
     def only(self, running: Collection[WatchedResource]) -> None:
         """Forget what runs no more."""
@@ -87,6 +89,11 @@ class StartedSections:
             replace_atomically(self._path, content, mode=0o600)
         except OSError as error:
             _log.error("%s cannot be written: %s", self._path, error.strerror)
+
+
+def _filed(cluster: ClusterFile, watched: WatchedResource) -> Resource | None:
+    group = cluster.groups.get(watched.group)
+    return group.resources.get(watched.resource) if group else None
 
 
 def _start(watched: WatchedResource) -> WatchedResource:

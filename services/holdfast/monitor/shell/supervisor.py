@@ -146,7 +146,7 @@ class Supervisor:
 
     def observes(self, resources: Iterable[WatchedResource]) -> bool:
         """Whether probes observe each of these instances already."""
-        known = self.watched()
+        known = set(self.watched())
         return all(resource in known for resource in resources)
 
     def replace_probes(self, wanted: Callable[[WatchedResource], bool]) -> None:

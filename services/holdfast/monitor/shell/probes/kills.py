@@ -11,6 +11,7 @@ from pathlib import Path
 
 from holdfast import clock
 from holdfast.events.fields import Health, Layer
+from holdfast.local import ticks
 from holdfast.monitor.core.observation import Observation, Subject
 from holdfast.monitor.shell import counters
 from holdfast.monitor.shell.counters import Location
@@ -46,7 +47,7 @@ class KillsProbe:
                     sound = one.seen(Health.OK, "no process was killed recently")
                     lack = one.unsupported("no control group counts its memory")
                     report(sound if any(self._counted.values()) else lack)
-            await asyncio.sleep(INTERVAL)
+            await asyncio.sleep(ticks.within(INTERVAL))
 
     def before(self, seen: Observation) -> None:
         """Called before another probe of the resource reports."""
@@ -59,7 +60,7 @@ class KillsProbe:
     def _look(self, *, failed: bool) -> bool:
         location, before = self._location(), self._counted
         groups = (*location.own, *location.above)
-        self._counted = {path: counters.numbers(path / "memory.events") for path in groups}
+        self._counted = {path: counters.numbers(f"{path}/memory.events") for path in groups}
         now = {path: found for path, found in self._counted.items() if found}
 
         def rose(path: Path, name: str) -> bool:

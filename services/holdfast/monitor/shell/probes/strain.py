@@ -15,6 +15,7 @@ from holdfast import checks, clock
 from holdfast.checks.result import CheckResult
 from holdfast.config.model import Resource
 from holdfast.events.fields import Health, Layer, resource_entity
+from holdfast.local import ticks
 from holdfast.local.threads import SharedCall
 from holdfast.monitor.core import strain
 from holdfast.monitor.core.neighbours import REHEARSAL, User, busiest
@@ -71,7 +72,8 @@ class StrainProbe:
             report(self._shown[probe] if probe in self.findings else self._sound(probe, last))
         while True:
             self._opened.clear()
-            pause = CLOSE_EVERY if self.findings else POLL if self.polled else None
+            poll = ticks.within(POLL + ticks.BASE) if self.polled else None
+            pause = CLOSE_EVERY if self.findings else poll
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(pause):
                     await self._opened.wait()
