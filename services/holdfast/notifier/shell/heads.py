@@ -95,7 +95,7 @@ class HeadKeeper:
                 heads=self._saved.heads, whole=first <= 1, stream=info["created"], position=position
             )
             for number in range(position + 1, last + 1):
-                heads, found = self._saved.heads, await self._record.get(number)
+                heads, found = self._saved.heads, await self._record.again(info["created"], number)
                 if found is not None and keys is not None and (head := _head(found, keys)):
                     heads = remember(heads, head)
                 self._saved = msgspec.structs.replace(self._saved, heads=heads, position=number)

@@ -31,6 +31,8 @@ TIMEOUT = 5.0
 BATCH = 64
 MOST_AT_FIRST = 100_000
 """Events that a notifier without a file reads back."""
+MOST_KEPT = 1024
+"""Events that stay in memory for the second reader, `HeadKeeper`."""
 SAVE_EVERY = 60.0
 _NOTHING_THERE = 10037
 _log = logging.getLogger("holdfast.notifier")
@@ -59,6 +61,7 @@ class Record:
         self._reading, self._writing = asyncio.Lock(), asyncio.Lock()
         self._written: int | None = None
         self._write_at = 0.0
+        self._kept: dict[tuple[str, int], Envelope] = {}
 
     @property
     def known(self) -> Knowledge:
@@ -75,6 +78,8 @@ class Record:
             first, last = info["state"]["first_seq"], info["state"]["last_seq"]
             if saved.stream != info["created"]:
                 saved.stream, saved.position = info["created"], max(0, last - MOST_AT_FIRST)
+            if saved.position > last:  # these numbers will be given to other events
+                self._kept.clear()
             saved.position = min(max(saved.position, first - 1), last)
             batch = 1  # a server that does not permit it logs each request
             while saved.position < last:
@@ -85,7 +90,14 @@ class Record:
                         raise found
                     if found is not None:
                         learn(saved.known, self._cluster(), found, time.time())
+                        self._kept[saved.stream, saved.position + 1] = found
+                        if len(self._kept) > MOST_KEPT:
+                            del self._kept[next(iter(self._kept))]
                     saved.position += 1
+
+    async def again(self, stream: str, number: int) -> Envelope | None:
+        """As `get`, but once from memory if `catch_up` has just read the event."""
+        return self._kept.pop((stream, number), None) or await self.get(number)
 
     async def save_if_due(self) -> None:
         """Write the file now and then. Raises MemoryLost."""
