@@ -76,6 +76,24 @@ async def test_answers_requests_concurrently_and_none_is_silence(
         await asker.request("ha.lease.alpha", release("x", term=0), Acknowledged, timeout=0.1)
 
 
+async def test_the_held_orders_of_a_full_host_leave_room_for_their_repetitions(
+    nats_server, make_bus
+):
+    asker, server = await make_bus([nats_server]), await make_bus([nats_server])
+    orders = 2 * 64
+    all_here = asyncio.Barrier(orders)
+
+    async def answer(_):
+        await all_here.wait()
+        return Acknowledged(ok=True)
+
+    await server.serve("ha.lease.alpha", wire.LeaseRequest, answer)
+    await server.flush()
+    ask = ("ha.lease.alpha", release("x"), Acknowledged)
+    replies = await asyncio.gather(*(asker.request(*ask, timeout=30) for _ in range(orders)))
+    assert all(one.ok for one in replies)
+
+
 async def test_requests_beyond_the_limit_wait_in_order_and_hold_up_no_other_subject(
     nats_server: NatsServer, make_bus: MakeBus
 ) -> None:
