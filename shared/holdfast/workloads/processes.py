@@ -10,6 +10,7 @@ import contextlib
 import functools
 import itertools
 import os
+import random
 import signal
 import threading
 from collections import defaultdict
@@ -104,9 +105,10 @@ def _members(
 ) -> list[Process]:
     found = {process.pid: process for process in related(workload, table)}
     if marks := _marks(workload):
+        # Stops that share a scan would read the same environments side by side in one order.
         bearers = [
-            stat.process
-            for pid, stat in table.items()
+            table[pid].process
+            for pid in random.sample(list(table), len(table))
             if pid not in found and not marks.isdisjoint(marks_of(pid))
         ]
         found.update((process.pid, process) for process in _with_descendants(bearers, table))
