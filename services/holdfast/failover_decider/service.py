@@ -85,7 +85,7 @@ class Decider:
         self._record_again_at = 0.0
         self._routine = pace.Routine()
         self._spacing = pace.Spacing()
-        self._tick_follows = False
+        self._deferred_tick: asyncio.Task[None] | None = None
         self._fences = FenceRuns(runtime.cluster, lambda: self._state, self.feed)
         self._store = OwnershipStore(runtime.bus)
         self._publisher = StatusPublisher(runtime, lambda: self._state)
@@ -233,10 +233,12 @@ class Decider:
         except SpoolError as error:
             self._cannot_record(error)
         if is_deferred(happened):
-            if not self._tick_follows:
-                self._tick_follows = True
-                self._rt.spawn(self._tick_for_deferred(), "tick")
+            if self._deferred_tick is None:
+                self._deferred_tick = self._rt.spawn(self._tick_for_deferred(), "tick")
         elif effects or not is_routine(happened):
+            if self._deferred_tick is not None and isinstance(happened, Tick):
+                self._deferred_tick.cancel()  # this tick has served the deferred inputs
+                self._deferred_tick = None
             self._publisher.collect(clock.monotonic())
             self._spacing.ran(self._state, clock.monotonic())
         if isinstance(happened, FenceDone) or (self._state.leading and not led):
@@ -248,7 +250,7 @@ class Decider:
 
     async def _tick_for_deferred(self) -> None:
         await asyncio.sleep(self._spacing.until - clock.monotonic())
-        self._tick_follows = False
+        self._deferred_tick = None
         self.feed(Tick())
 
     def _signal_duplicate_voter(self, problem: str) -> None:

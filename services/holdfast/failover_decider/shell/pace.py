@@ -14,7 +14,7 @@ CALM_TICK = 0.25
 OVERDUE = 1.5
 """Pulse intervals after which a node has missed a pulse."""
 MAX_SPEAKERS = 256
-PER_MOVE = 0.001
+PER_MOVE = 0.002
 """Seconds between two runs of the rules, for each move beyond the first."""
 _AT_REST = (Phase.ACTIVE, Phase.STOPPED)
 
