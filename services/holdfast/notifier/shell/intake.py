@@ -33,6 +33,8 @@ MAX_ACK_PENDING = 2 * MAX_WAITING
 """More than can wait for a channel, so that one which takes nothing never keeps events from others.
 """
 BATCH = 32
+GATHER = 0.1
+"""Seconds after the last pending event. Each fetch costs every server a synced write."""
 FETCH_TIMEOUT = 5.0
 REST_WITHIN = 0.5
 STAND_BY = 10.0
@@ -188,6 +190,8 @@ class Intake:
                     number = message.metadata.sequence.stream
                     for next_ in self._gate.take(number, message, again=_again(message)):
                         self._take(next_)
+                if not messages[-1].metadata.num_pending:
+                    await asyncio.sleep(GATHER)
         except asyncio.CancelledError:
             self._unread = subscription
             raise
