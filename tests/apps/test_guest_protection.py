@@ -304,6 +304,7 @@ def test_a_disk_on_a_share_needs_no_copy(site):
         alpha.run("holdfast protect shop --yes")
         site.holdfast("switchover shop --to beta")
         seen.writes("beta")
+        assert "<seclabel model='dac' relabel='no'/>" in beta.run("virsh dumpxml shop")
         alpha.run("holdfast unprotect shop --yes")
         seen.writes("alpha")
         assert (len(seen.boots), seen.connections) == (1, 1)

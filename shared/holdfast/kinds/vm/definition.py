@@ -1,4 +1,4 @@
-"""Reads a domain's XML, and gives QEMU access to its volumes."""
+"""Reads a domain's XML, and gives QEMU access to its disks."""
 
 import asyncio
 import contextlib
@@ -49,6 +49,23 @@ async def grant_sockets(definition: Element, *others: str) -> None:
         user = await qemu_user(definition)
         for socket in sockets:
             await asyncio.to_thread(_grant, socket, user)
+
+
+def keeping_owners(definition: Element) -> str:
+    """XML for the target of a migration, whose libvirt then leaves the owners of the disk files
+    alone; "" if it would anyway. Changes the definition.
+
+    libvirt gives the files back to root when a QEMU ends that has fully arrived, although the guest
+    may run on at the source. An NFS server checks the owner at each request, also of an open file.
+    """
+    if any(one.get("relabel") != "yes" for one in definition.iterfind("seclabel[@model='dac']")):
+        return ""  # libvirt would also refuse a disk's own label
+    disks = (one for one in definition.iterfind("devices/disk") if one.find("readonly") is None)
+    sources = [source for disk in disks for source in disk.iterfind("source[@file]")]
+    for source in sources:
+        source[:] = [one for one in source if (one.tag, one.get("model")) != ("seclabel", "dac")]
+        ElementTree.SubElement(source, "seclabel", model="dac", relabel="no")
+    return ElementTree.tostring(definition, encoding="unicode") if sources else ""
 
 
 def disk_stamps(definition: Element) -> list[str]:

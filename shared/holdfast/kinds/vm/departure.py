@@ -6,6 +6,7 @@ so only libvirt's own word that QEMU has ended for a migration counts as success
 
 import asyncio
 import contextlib
+import tempfile
 from collections.abc import Callable, Coroutine
 from math import inf
 from pathlib import Path
@@ -15,7 +16,7 @@ from xml.sax.saxutils import escape
 
 from holdfast import clock
 from holdfast.kinds.base import ActionFailed, Progress, RunAction, RunsOn
-from holdfast.kinds.vm import guard, relay, states, transfer, tunnel
+from holdfast.kinds.vm import definition, guard, relay, states, transfer, tunnel
 from holdfast.kinds.vm.connection import Connection
 from holdfast.kinds.vm.qemu import Qemu
 from holdfast.kinds.vm.route import Route
@@ -78,13 +79,14 @@ class Departure:
         used.enter_context(self._libvirt.listening(self._domain, self._event))
         try:
             await self._prepare()
+            xml = await self._xml_for_target(used)
             way, addresses = await self._connect(route())
         except (ActionFailed, OSError) as error:
             raise (ActionFailed if qemu.ended else RunsOn)(str(error)) from error
         used.push_async_callback(way.close)
         logged, sender = await asyncio.to_thread(child_log.size, self._log), Connection()
         used.push_async_callback(sender.close)
-        command = ("migrate", "--domain", self._domain, *_FLAGS, *addresses)
+        command = ("migrate", "--domain", self._domain, *_FLAGS, *addresses, *xml)
         sending = asyncio.create_task(self._send(sender, command))
         watching = asyncio.create_task(self._supervise(progress))
         others = asyncio.create_task(qemu.ends(inf)), asyncio.create_task(way.broken.wait())
@@ -113,6 +115,17 @@ class Departure:
         except ActionFailed as error:
             raise ActionFailed(f"{error}: see `virsh domjobinfo`, and try again") from error
         self._note()
+
+    async def _xml_for_target(self, used: contextlib.AsyncExitStack) -> tuple[str, ...]:
+        """The option for a guest with disk files on a share. The file may hold a password."""
+        running = await self._libvirt.ask(
+            "dumpxml", "--migratable", "--security-info", self._domain
+        )
+        if not (text := definition.keeping_owners(definition.parse(running))):
+            return ()
+        file = Path(used.enter_context(tempfile.TemporaryDirectory(dir=guard.MARKS)), "domain.xml")
+        await asyncio.to_thread(file.write_bytes, text.encode())
+        return "--xml", str(file)
 
     async def _connect(self, route: Route) -> tuple[Tunnel, tuple[str, ...]]:
         """The tunnel, and the options that lead libvirt into it."""

@@ -16,7 +16,7 @@ from holdfast.console.provision.credentials import initialise
 from holdfast.console.provision.files import write
 from holdfast.keys import pins
 from holdfast.kinds.base import ActionFailed, Unable
-from holdfast.kinds.vm import guard, relay, route
+from holdfast.kinds.vm import definition, guard, relay, route
 from holdfast.kinds.vm.transfer import Job, Limits, job_in
 from holdfast.kinds.vm.tunnel import Tunnel
 from tests.support.cluster_file import write_cluster_file
@@ -149,6 +149,25 @@ def test_a_route_needs_a_live_group_its_nodes_and_tls(tmp_path):
         route.find(cluster, "erp", "alpha", "witness", tmp_path)
     with pytest.raises(Unable, match="no `live_migration"):
         route.find(plain, "erp", "alpha", "beta", tmp_path)
+
+
+def test_the_target_leaves_the_owners_of_writable_disk_files_alone():
+    def for_target(devices, label=""):
+        text = EXAMPLE.with_suffix(".xml").read_text()
+        text = text.replace("</devices>", f"{devices}</devices>{label}")
+        return definition.keeping_owners(definition.parse(text))
+
+    medium = '<disk><source file="/iso"/><readonly/></disk>'
+    labels = '<seclabel model="selinux" relabel="no"/><seclabel model="dac"><label/></seclabel>'
+    disks = f'<disk><source file="/a"/></disk><disk><source file="/b">{labels}</source></disk>'
+    changed = definition.parse(for_target(medium + disks))
+    assert {
+        source.get("file"): [(one.get("model"), one.get("relabel"), len(one)) for one in source]
+        for source in changed.iterfind("devices/disk/source[seclabel]")
+    } == {"/a": [("dac", "no", 0)], "/b": [("selinux", "no", 0), ("dac", "no", 0)]}
+    assert not for_target(medium)
+    assert not for_target(disks, '<seclabel type="none" model="dac"/>')
+    assert for_target(disks, '<seclabel type="static" model="dac" relabel="yes"/>')
 
 
 def test_only_an_outgoing_migration_is_read_as_a_job():
