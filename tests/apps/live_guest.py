@@ -32,8 +32,11 @@ _START_UP = """
 ip address flush dev eth0; ip address add $address/24 dev eth0
 writer &
 """
+# QEMU before 9.0 misses writes of an emulated processor during a migration, and so corrupts the
+# guest, if the memory is a multiple of 256 KiB. libvirt's own sizes all are. KVM is not affected.
+_ODD_MEMORY = "-object memory-backend-ram,id=ram,size=262136K -M memory-backend=ram -m 262136K"
 _DOMAIN = f"""\
-<domain type="qemu">
+<domain type="qemu" xmlns:qemu="http://libvirt.org/schemas/domain/qemu/1.0">
   <name>{{name}}</name><uuid>5d1c7a52-90b3-4e0f-8c47-2f6a1be3d9{{octet}}</uuid>
   <memory unit="MiB">256</memory><vcpu>1</vcpu>
   <os>
@@ -54,6 +57,9 @@ _DOMAIN = f"""\
     <channel type="unix"><target type="virtio" name="org.qemu.guest_agent.0"/></channel>
     <panic model="isa"/><controller type="usb" model="none"/><memballoon model="none"/>
   </devices>
+  <qemu:commandline>
+    {"".join(f'<qemu:arg value="{one}"/>' for one in _ODD_MEMORY.split())}
+  </qemu:commandline>
 </domain>
 """
 _HOST = f"""
