@@ -40,6 +40,8 @@ class VolumeKind:
     ) -> None:
         self._config, self._node, self._boot, self._bus = config, node, boot, bus
         self._served = served
+        self._done: VolumeOrder | None = None
+        """The last order, if the storage service has carried it out."""
 
     async def start(self, action: RunAction) -> Running:
         """Activate it; with `action.move`, only behind the waiting export of that move."""
@@ -86,6 +88,9 @@ class VolumeKind:
             cause=run.cause,
             move=run.move or UNSET,
         )
+        if run.move and action in ("activate", "release") and order == self._done:
+            return  # it was begun alongside the group's first volume, and a paused guest waits
+        self._done = None
         subject = subjects.command(self._node, "storage_replication")
         deadline = clock.monotonic() + run.timeout
         problem = "there was no time to ask"
@@ -100,5 +105,6 @@ class VolumeKind:
                 continue
             if not reply.ok:
                 raise ActionFailed(f"volume {self._config.volume}: {reply.error}")
+            self._done = order
             return
         raise ActionFailed(f"the storage service did not answer: {problem}")
