@@ -313,6 +313,20 @@ def test_a_migration_that_does_not_end_is_given_up(pair):
     pair.unharmed()
 
 
+@pytest.mark.parametrize(("before", "meanwhile"), [("300", "30"), ("500", "500")])
+def test_the_last_pass_is_short_unless_an_operator_has_set_its_limit(pair, before, meanwhile):
+    limit = "virsh migrate-getmaxdowntime erp"
+    pair.define(filled)
+    pair.boot()
+    pair.source.shell(f"virsh migrate-setmaxdowntime erp {before}")
+    pair.send(slowly=True)
+    job = pair.source.shell("virsh qemu-monitor-command --hmp erp info migrate_parameters")
+    assert f"downtime-limit: {meanwhile} " in job
+    pair.target.do("discard")
+    pair.runs_on("closed the tunnel")
+    assert pair.source.shell(limit) == before
+
+
 def test_a_guest_that_crashes_is_sent_no_further(pair):
     pair.define(
         lambda text: filled(text).replace("<devices>", "<on_crash>preserve</on_crash><devices>")

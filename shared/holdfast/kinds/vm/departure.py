@@ -51,6 +51,7 @@ class Departure:
         self._mark, self._log = guard.MARKS / f"{domain}.departure", LOGS / f"{domain}.log"
         self._libvirt = Connection()
         self._limits = transfer.Limits(clock.monotonic(), action.timeout)
+        self._shortened = False
         self._ran_at = clock.monotonic()
         """The last time at which the guest is known to have run."""
 
@@ -79,6 +80,8 @@ class Departure:
         used.enter_context(self._libvirt.listening(self._domain, self._event))
         try:
             await self._prepare()
+            used.push_async_callback(self._restore_downtime)
+            await self._shorten_downtime()
             xml = await self._xml_for_target(used)
             way, addresses = await self._connect(route())
         except (ActionFailed, OSError) as error:
@@ -94,10 +97,10 @@ class Departure:
         await asyncio.wait([sending, watching, *others], return_when=asyncio.FIRST_COMPLETED)
         watching.cancel()
         # libvirt logs why it ends QEMU before it does so, but answers only 0.2 s after that end.
-        if qemu.ended:
-            since = await asyncio.to_thread(child_log.tail, self._log, 4096, logged)
-            if b": shutting down, reason=migrated\n" in since:
-                return ""
+        # The kernel may take longer than any limit to free the memory of a large guest.
+        since = await asyncio.to_thread(child_log.tail, self._log, 4096, logged)
+        if b": shutting down, reason=migrated\n" in since and await qemu.ends(SETTLE_WITHIN):
+            return ""
         why = watching.result() if watching.done() and not watching.cancelled() else way.why
         await way.close()
         return why or (sending.result() if sending.done() else "see the guest's log")
@@ -115,6 +118,19 @@ class Departure:
         except ActionFailed as error:
             raise ActionFailed(f"{error}: see `virsh domjobinfo`, and try again") from error
         self._note()
+
+    async def _shorten_downtime(self) -> None:
+        """Unless an operator has set another limit."""
+        limit = await self._libvirt.ask("migrate-getmaxdowntime", self._domain)
+        if limit in (transfer.DEFAULT_DOWNTIME, transfer.SHORT_DOWNTIME):
+            self._shortened = True
+            await self._libvirt.ask("migrate-setmaxdowntime", self._domain, transfer.SHORT_DOWNTIME)
+
+    async def _restore_downtime(self) -> None:
+        if self._shortened and self._qemu is not None and not self._qemu.ended:
+            command = ("migrate-setmaxdowntime", self._domain, transfer.DEFAULT_DOWNTIME)
+            with contextlib.suppress(ActionFailed):
+                await self._libvirt.ask(*command, within=ASK_WITHIN)
 
     async def _xml_for_target(self, used: contextlib.AsyncExitStack) -> tuple[str, ...]:
         """The option for a guest with disk files on a share. The file may hold a password."""
@@ -164,6 +180,8 @@ class Departure:
                 if (job := await _job(self._libvirt, self._domain)) and job.total:
                     self._limits.saw(job, clock.monotonic())
                     progress(job.total, job.remaining, job.sent, job.throttle)
+                    if job.passes > transfer.SHORT_PASSES:
+                        await self._restore_downtime()
         return why
 
     def _event(self, event: str, details: str) -> None:

@@ -10,6 +10,9 @@ SECONDS_PER_GIB = 30.0
 STALLED_FOR = 30.0
 PAUSED_FOR = 10.0
 MAX_THROTTLE, THROTTLED_FOR = 99, 60.0
+SHORT_DOWNTIME, DEFAULT_DOWNTIME, SHORT_PASSES = "30", "300", 4
+"""QEMU pauses the guest once the rest of its memory can be sent in so many milliseconds. A guest
+that needs more passes than these for the short time gets QEMU's default."""
 _OUTGOING = 5
 _FIELD = re.compile(r"^(\w+): (\d{1,20})$", re.MULTILINE | re.ASCII)
 
@@ -22,6 +25,8 @@ class Job(NamedTuple):
     sent: int
     throttle: int
     """The percentage of processor time that QEMU takes from the guest, so that it changes less."""
+    passes: int = 0
+    """How often QEMU has begun to send what the guest has changed."""
 
 
 def job_in(statistics: str) -> Job | None:
@@ -30,7 +35,7 @@ def job_in(statistics: str) -> Job | None:
     if found.get("operation") != _OUTGOING:
         return None
     names = ("data_total", "data_remaining", "data_processed", "auto_converge_throttle")
-    return Job(*(found.get(name, 0) for name in names))
+    return Job(*(found.get(name, 0) for name in (*names, "memory_iteration")))
 
 
 @dataclass

@@ -171,8 +171,8 @@ def test_the_target_leaves_the_owners_of_writable_disk_files_alone():
 
 
 def test_only_an_outgoing_migration_is_read_as_a_job():
-    figures = "\ndata_total: 9\ndata_processed: 4\ndata_remaining: 6\n"
-    assert job_in(f"Job type: 2\n\noperation: 5{figures}") == Job(9, 6, 4, 0)
+    figures = "\ndata_total: 9\ndata_processed: 4\ndata_remaining: 6\nmemory_iteration: 2\n"
+    assert job_in(f"Job type: 2\n\noperation: 5{figures}") == Job(9, 6, 4, 0, 2)
     assert job_in(f"Job type: 2\n\noperation: 9{figures}") is None
     chance = random.Random(1)
     words = ["operation: 5\n", "data_total", ": ", "9" * 19, "-1", "\n", "²", "\0"]
