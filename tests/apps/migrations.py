@@ -1,4 +1,4 @@
-"""The guest of live_guest.py as a group on two replicated volumes, and its moves."""
+"""The guest of live_guest.py as a group on replicated volumes, and its moves."""
 
 import asyncio
 import contextlib
@@ -33,17 +33,20 @@ nodes = ["alpha", "beta"]
 max_moves = 100
 
 [groups.erp.resources]
-disk = { kind = "volume", volume = "erp" }
-logs = { kind = "volume", volume = "logs" }
-guest = { kind = "vm", domain = "erp", live_migration = true }
+{volumes}
+guest = {{ kind = "vm", domain = "erp", live_migration = true }}
 """
+_RESOURCE = '{name} = {{ kind = "volume", volume = "{name}" }}'
 
 
-def add_group(site):
+def add_group(site, disks=2):
     """`erp` is defined on both hosts of a deployed site, and starts on alpha."""
-    disks = "".join(map(_DISK.format_map, _VOLUMES))
-    site.on_each(lambda host: live_guest.define(host, disks), site.hosts)
-    site.desk.describe("".join(map(_VOLUME.format_map, _VOLUMES)) + _GROUP)
+
+    def each(text):
+        return "\n".join(map(text.format_map, _VOLUMES[:disks]))
+
+    site.on_each(lambda host: live_guest.define(host, each(_DISK)), site.hosts)
+    site.desk.describe(each(_VOLUME) + _GROUP.format(volumes=each(_RESOURCE)))
     site.holdfast(f"config apply {site.desk.home}/cluster.toml --yes")
 
 

@@ -15,19 +15,23 @@ PAGE = """\
 # The pause of a live migration
 
 <!-- Written by `make bench WHAT=migration`. -->
-Two equal guests with 256 MiB write and flush a block, and rest for 50 ms between two writes. The
-pause lasts from the last flushed write on one host to the first on the other, as a serial port
-shows it outside. So it includes that rest. Each guest moves {runs} times, and they take turns.
+Two equal guests, each with 256 MiB and one disk, write and flush a block, and rest for 50 ms
+between two writes. The pause lasts from the last flushed write on one host to the first on the
+other, as a serial port shows it outside. So it includes that rest. Each guest moves {runs} times,
+and they take turns.
 
-| moved by | its disks | median, s | range, s |
+| moved by | its disk | median, s | range, s |
 |---|---|---|---|
-| `holdfast switchover` | two replicated volumes | {ours} |
+| `holdfast switchover` | a replicated volume | {ours} |
 | `virsh migrate --live --p2p` | one `qemu-nbd` for both hosts | {plain} |
 
 The median of Holdfast is {ratio:.1f} times that of libvirt alone.
 
 The hosts are [minimal Debian containers](../../tests/apps/README.md) on one machine, installed by
-`holdfast deploy`. The guests are emulated. libvirt alone uses no TLS.
+`holdfast deploy`. The guests are emulated: after a move QEMU translates their code again, on
+processors that all three places share. libvirt alone uses no TLS, and QEMU's default limit for the
+[last pass](../../shared/holdfast/kinds/vm/README.md#limits-of-a-live-migration). Each further
+volume of a guest lengthens Holdfast's pause.
 
 Taken on {taken}. Machine: {machine}.
 """
@@ -55,7 +59,7 @@ def main() -> None:
     with tempfile.TemporaryDirectory(dir="/var/tmp") as folder, opened(Path(folder)) as site:
         live_guest.prepare(site)
         site.deploy()
-        migrations.add_group(site)
+        migrations.add_group(site, disks=1)
         add_peer(site)
         text = page(*measure(site, options.runs), machine)
     options.out.mkdir(parents=True, exist_ok=True)
