@@ -219,6 +219,8 @@ async def _processor_in_use(running: Element) -> str:
         cpu = offered.find("cpu/mode[@name='host-model'][model]")
     plain = Element("cpu", mode="custom")
     plain.extend(one for one in ([] if cpu is None else cpu) if one.tag in ("model", "feature"))
+    if len(_text(plain)) > LONGEST_PROCESSOR:  # newer libvirt adds many for nested guests
+        plain[:] = [one for one in plain if not one.get("name", "").startswith("vmx-")]
     text = _text(plain)
     if plain.find("model") is None or len(text) > LONGEST_PROCESSOR:
         return ""

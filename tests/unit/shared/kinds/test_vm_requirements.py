@@ -98,6 +98,16 @@ async def test_a_lack_is_seen_in_a_long_error_and_in_any_language(answering, bra
     assert [said in one for one in fit.lacks + fit.not_live] == [True] * bool(said)
 
 
+async def test_a_processor_with_too_many_features_is_compared_by_the_others(answering):
+    names = ["avx2", *(f"vmx-entry-load-{number}" for number in range(200))]
+    features = "".join(f'<feature policy="require" name="{one}"/>' for one in names)
+    text = XML.format("<emulator>/usr/libexec/qemu-kvm</emulator>")
+    text = text.replace("<os>", f"<cpu><model>EPYC</model>{features}</cpu><os>")
+    answering(f"*dumpxml*) echo '{text}'; exit")
+    processor = definition.parse((await requirements.needs(virsh.Domain("erp"))).processor)
+    assert [one.text or one.get("name") for one in processor] == ["EPYC", "avx2"]
+
+
 async def test_a_pool_must_know_the_volume(answering):
     answering("*--vol=new*) echo error: failed to get vol >&2")
     disk = '<disk type="volume"><source pool="nas" volume="{}"/></disk>'
