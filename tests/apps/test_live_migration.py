@@ -14,6 +14,8 @@ from holdfast.clock import wall_time
 from tests.apps import live_guest, migrations
 from tests.apps.host import WITHIN
 from tests.apps.site import opened
+from tests.lab.machines import OBSERVER
+from tests.support.collector import Collector
 
 pytestmark = [pytest.mark.apps, pytest.mark.timeout(3600)]
 ROUNDS = int(os.environ.get("MIGRATIONS", "4"))
@@ -118,6 +120,22 @@ def test_the_guest_keeps_its_boot_its_connection_and_every_write(site, seen):
     signals = [one for one in events if "health_signal" in one["type"] and "erp" in one["subject"]]
     assert not [one for one in signals if one["data"]["state"] != "ok"]
     site.holdfast("audit verify")
+
+
+def test_a_migration_is_one_trace(site, seen):
+    with contextlib.closing(Collector(OBSERVER)) as collector:
+        site.desk.describe(f'[telemetry]\nendpoint = "{collector.url}"')
+        site.holdfast(f"config apply {site.desk.home}/cluster.toml --yes")
+        site.holdfast(f"switchover erp --to {migrations.ends(site)[1].name}")
+        steps = ("receive", "migrate", "stop", "promote", "start", "verify")
+        spans = collector.wait_for("switchover erp", *steps, within=WITHIN)
+    root = spans["switchover erp"].span
+    parents = {(spans[one].span.trace_id, spans[one].span.parent_span_id) for one in steps}
+    assert parents == {(root.trace_id, root.span_id)}
+    (pause,) = (one.value.double_value for one in root.attributes if one.key == "holdfast.pause")
+    assert 0 < pause < (root.end_time_unix_nano - root.start_time_unix_nano) / 1e9
+    seen.writes()
+    assert (len(seen.boots), seen.connections) == (1, 1)
 
 
 def test_a_drain_and_a_reboot_move_it_live(site, seen):

@@ -40,9 +40,9 @@ def strings(attributes: "object") -> dict[str, str]:
 
 
 class Collector:
-    """Listens on loopback; `wait_for` returns spans by name once they have come."""
+    """Listens on `host`; `wait_for` returns spans by name once they have come."""
 
-    def __init__(self) -> None:
+    def __init__(self, host: str = "127.0.0.1") -> None:
         self.spans: list[Received] = []
         self.metrics: list[Metric] = []
         self.resource_attributes: set[str] = set()
@@ -69,8 +69,8 @@ class Collector:
             def log_message(self, format: str, *args: object) -> None:
                 pass
 
-        self._server = ThreadingHTTPServer(("127.0.0.1", 0), Handler)
-        self.url = f"http://127.0.0.1:{self._server.server_address[1]}"
+        self._server = ThreadingHTTPServer((host, 0), Handler)
+        self.url = f"http://{host}:{self._server.server_address[1]}"
         self._thread = threading.Thread(target=self._server.serve_forever, args=(0.02,))
         self._thread.start()
 
