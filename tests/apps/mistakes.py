@@ -3,9 +3,11 @@
 from dataclasses import dataclass
 
 from tests.apps.applications.base import payload
+from tests.support.debian import POSTGRESQL
 
 OTHER_POSTGRESQL = "/opt/postgresql-16"
-_PROGRAMS, _SETTINGS = "/usr/lib/postgresql/15", "/etc/postgresql/15/main/conf.d"
+_PROGRAMS = f"/usr/lib/postgresql/{POSTGRESQL}"
+_SETTINGS = f"/etc/postgresql/{POSTGRESQL}/main/conf.d"
 _CERTIFICATE = "/etc/ssl/certs/ssl-cert-snakeoil.pem"
 
 
@@ -90,7 +92,7 @@ MISTAKES = {
         "postgresql",
         f"mv {_PROGRAMS}/bin /root/missing; ln -s {OTHER_POSTGRESQL}/bin {_PROGRAMS}/bin",
         f"rm {_PROGRAMS}/bin; mv /root/missing {_PROGRAMS}/bin",
-        "initialized by PostgreSQL version 15, which is not compatible",
+        f"initialized by PostgreSQL version {POSTGRESQL}, which is not compatible",
     ),
     "postgresql-data-folder": Mistake(
         "postgresql",

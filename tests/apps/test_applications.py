@@ -10,6 +10,7 @@ from tests.apps import results
 from tests.apps.applications import APPLICATIONS
 from tests.apps.scenario import Scenario, prepare
 from tests.apps.site import Site, opened
+from tests.support.debian import SUITE
 
 pytestmark = [pytest.mark.apps, pytest.mark.timeout(3600)]
 PER_SITE = 4
@@ -61,5 +62,5 @@ def test_no_promised_write_is_lost(name, sites):
 
 def _keep(name: str, result: results.Result) -> None:
     result.load = round(os.getloadavg()[1], 1)
-    if os.environ.get("CI") != "true":
+    if os.environ.get("CI") != "true" and SUITE == "bookworm":  # the page is about Debian 12
         results.keep(name, result)

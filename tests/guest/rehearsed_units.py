@@ -13,12 +13,13 @@ from holdfast.local.rehearsing import FOLDER
 from holdfast.local.stopping import end
 from holdfast.recovery.rehearsal import needs
 from holdfast.recovery.rehearsal.slice import Slice
+from tests.support.debian import POSTGRESQL
 from tests.support.standby import Standby, on_volume, sh
 from tests.support.waiting import until
 
-DATA = "/var/lib/postgresql/15/drill"
-SETTINGS = Path("/etc/postgresql/15/drill/conf.d/more.conf")
-INITDB = "/usr/lib/postgresql/15/bin/initdb --no-sync /srv/other/main"
+DATA = f"/var/lib/postgresql/{POSTGRESQL}/drill"
+SETTINGS = Path(f"/etc/postgresql/{POSTGRESQL}/drill/conf.d/more.conf")
+INITDB = f"/usr/lib/postgresql/{POSTGRESQL}/bin/initdb --no-sync /srv/other/main"
 QUERY = "cd /; runuser -u postgres -- psql -p 5444 -Atc 'select 6 * 7'"
 
 
@@ -37,7 +38,7 @@ def standby(tmp_path):
 
 async def test_postgresql_on_folders_with_other_ids(standby, tmp_path):
     content, user = tmp_path / "content", pwd.getpwnam("postgres")
-    sh(f"""pg_createcluster -p 5444 15 drill -- --no-sync; systemctl daemon-reload
+    sh(f"""pg_createcluster -p 5444 {POSTGRESQL} drill -- --no-sync; systemctl daemon-reload
         mkdir -p {content}/{FILES}{Path(DATA).parent}; mv {DATA} {content}/{FILES}{DATA}
         chown -R 4242:{user.pw_gid} {content}/{FILES}{DATA}; echo moved >{content}/{RECORD}""")
     standby.fill(content)
@@ -45,12 +46,14 @@ async def test_postgresql_on_folders_with_other_ids(standby, tmp_path):
         f'resources.folders = {{ kind = "folders", store = "/srv/store", paths = ["{DATA}"],'
         " users = { postgres = 4242 } }\n"
     )
-    group += unit("postgresql@15-drill", '{ kind = "postgresql", host = "localhost", port = 5444 }')
+    group += unit(
+        f"postgresql@{POSTGRESQL}-drill", '{ kind = "postgresql", host = "localhost", port = 5444 }'
+    )
     result = await standby.rehearse(group, QUERY)
     assert result.outcome == "passed", result
     assert result.ran.output == "42\n"
     sh(f"test ! -e {DATA}")
-    sh("test ! -e /etc/systemd/system/postgresql@15-drill.service.d")
+    sh(f"test ! -e /etc/systemd/system/postgresql@{POSTGRESQL}-drill.service.d")
 
     write(SETTINGS, "shared_preload_libraries = 'absent'\n")
     result = await standby.rehearse(group)

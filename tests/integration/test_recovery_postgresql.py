@@ -10,15 +10,16 @@ from pathlib import Path
 import pytest
 
 from holdfast.local import cgroup
+from tests.support.debian import POSTGRESQL
 from tests.support.program import Resource, open_folder
 from tests.support.waiting import gone, until
 
-BIN = Path("/usr/lib/postgresql/15/bin")
+BIN = Path(f"/usr/lib/postgresql/{POSTGRESQL}/bin")
 WRITES = "create table t as select generate_series(1, 1000000000) g"
 
 pytestmark = [
     pytest.mark.skipif(os.geteuid() != 0, reason="needs root: su"),
-    pytest.mark.skipif(not BIN.exists(), reason="needs Debian's postgresql-15"),
+    pytest.mark.skipif(not BIN.exists(), reason=f"needs Debian's postgresql-{POSTGRESQL}"),
 ]
 
 

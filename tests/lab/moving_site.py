@@ -16,10 +16,11 @@ from tests.lab.container_host import ContainerHost
 from tests.lab.installed import INSTALL, InstalledCluster
 from tests.lab.machines import HERE_OCTET, LAN, machines
 from tests.support import lab
+from tests.support.debian import POSTGRESQL
 from tests.year.model import ADDRESSES
 from tests.year.outside import Outside
 
-ADDRESS, UNIT = ADDRESSES["database"], "postgresql@15-main"
+ADDRESS, UNIT = ADDRESSES["database"], f"postgresql@{POSTGRESQL}-main"
 WITHIN = 180.0
 _CLUSTER = f"""
 [cluster]
@@ -36,25 +37,25 @@ address = "10.9.{LAN}.{HERE_OCTET}"
 """
 _PLAIN = ("postgresql", "docker", "containerd")
 """Folders of /var/lib that do not work on an overlay."""
-PACKAGE = """set -e
+PACKAGE = f"""set -e
 rm -rf /etc/postgresql/*; chown postgres /var/lib/postgresql
-pg_createcluster 15 main -p 5432 -o listen_addresses='*' -- --no-sync --data-checksums
-echo 'host all all 10.9.0.0/16 trust' >>/etc/postgresql/15/main/pg_hba.conf
+pg_createcluster {POSTGRESQL} main -p 5432 -o listen_addresses='*' -- --no-sync --data-checksums
+echo 'host all all 10.9.0.0/16 trust' >>/etc/postgresql/{POSTGRESQL}/main/pg_hba.conf
 systemctl daemon-reload; systemctl enable postgresql
 """
-_IMAGE = """set -e
+_IMAGE = f"""set -e
 mkdir -p /srv/shop /srv/image/data /srv/image/tmp; cd /srv/image
 systemctl enable --now docker
-bin=/usr/lib/postgresql/15/bin lib=/usr/lib/postgresql/15/lib
+bin=/usr/lib/postgresql/{POSTGRESQL}/bin lib=/usr/lib/postgresql/{POSTGRESQL}/lib
 tar -ch /bin/busybox /bin/sh /etc/passwd $bin/postgres $bin/initdb $lib/dict_snowball.so \\
-    $lib/plpgsql.so /usr/share/postgresql/15 /usr/share/zoneinfo/UTC \\
+    $lib/plpgsql.so /usr/share/postgresql/{POSTGRESQL} /usr/share/zoneinfo/UTC \\
     $(ldd $bin/postgres $bin/initdb /bin/busybox | grep -o '/[^ :]*' | sort -u) | tar -x
 chown postgres data; chmod 1777 tmp
 cat >run-db <<END
-[ -e /data/PG_VERSION ] || {
+[ -e /data/PG_VERSION ] || {{
     $bin/initdb -D /data --no-sync --data-checksums
     echo 'host all all 10.9.0.0/16 trust' >>/data/pg_hba.conf
-}
+}}
 exec $bin/postgres -D /data -h '*' -k /tmp -c jit=off
 END
 tar -c . | docker import - shop

@@ -8,13 +8,15 @@ import pytest
 from tests.lab.machines import need
 from tests.lab.moving_site import PACKAGE, UNIT, running
 from tests.lab.test_move_data import DATA, TOOLS
+from tests.support.debian import POSTGRESQL, adapted
 from tests.support.documents import ROOT
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(1200)]
 
-GROUP, TIMER, JOB = "postgresql-15-main", "pg_dump@15-main.timer", "pg_dump@15-main.service"
-GIVEN_TIMER = "pg_basebackup@15-main.timer"
-CONF = "/etc/postgresql/15/main/postgresql.conf"
+GROUP = f"postgresql-{POSTGRESQL}-main"
+TIMER, JOB = f"pg_dump@{POSTGRESQL}-main.timer", f"pg_dump@{POSTGRESQL}-main.service"
+GIVEN_TIMER = f"pg_basebackup@{POSTGRESQL}-main.timer"
+CONF = f"/etc/postgresql/{POSTGRESQL}/main/postgresql.conf"
 SETUP = f"""{PACKAGE}
 echo "cluster_name = '$(cat /etc/machine-id)'" >>{CONF}
 systemctl enable {TIMER} {GIVEN_TIMER}
@@ -23,8 +25,10 @@ TABLESPACE = """install -d -o postgres /srv/space
 runuser -u postgres -- psql -c "create tablespace s location '/srv/space'" \\
     -c "create table far (n int) tablespace s" -c "insert into far values (1)" -c checkpoint
 """
-NEWER = "sed -i '/^Package: postgresql-15$/,/^$/s/^Version: .*/&+1/' /var/lib/dpkg/status"
-PAGE = (ROOT / "docs/jobs.md").read_text()
+NEWER = (
+    f"sed -i '/^Package: postgresql-{POSTGRESQL}$/,/^$/s/^Version: .*/&+1/' /var/lib/dpkg/status"
+)
+PAGE = adapted((ROOT / "docs/jobs.md").read_text())
 
 
 def warnings(site, check):
@@ -56,7 +60,7 @@ def differences_are_reported(site):
     site.until("status says so", lambda: f"beta differs from alpha in {CONF}" in status(site))
     site.beta.run(f"echo 'work_mem = 8MB' >>{CONF}; {NEWER}")
     said = warnings(site, "setup")
-    assert ("the package postgresql-15 (" in said, CONF in said) == (True, False), said
+    assert (f"the package postgresql-{POSTGRESQL} (" in said, CONF in said) == (True, False), said
     holdfast(site, f"group clear {GROUP}")
     site.until("it is accepted", lambda: "differs" not in status(site))
 
@@ -93,8 +97,8 @@ def test_what_changes_after_protect_is_reported_and_jobs_follow(tmp_path):
         holdfast(site, f"switchover {GROUP}")
         site.writes_on("beta")
         jobs_follow(site, beta, alpha)
-        assert beta.does("ls /var/backups/postgresql/15-main")[0] != 0
-        beta.run(f"systemctl start {JOB}; ls /var/backups/postgresql/15-main/*.dump")
+        assert beta.does(f"ls /var/backups/postgresql/{POSTGRESQL}-main")[0] != 0
+        beta.run(f"systemctl start {JOB}; ls /var/backups/postgresql/{POSTGRESQL}-main/*.dump")
         assert warnings(site, "setup") == ""
         beta.run(TABLESPACE)
         assert "keeps data in /srv/space/" in warnings(site, "try")

@@ -10,12 +10,13 @@ import pytest
 
 from tests.lab.machines import need
 from tests.lab.moving_site import ADDRESS, CONTAINER, PACKAGE, PROJECT, UNIT, running, seconds
+from tests.support.debian import POSTGRESQL
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(2400)]
 
 MEBIBYTES, RATE = int(os.environ.get("MOVE_MIB", 30)), int(os.environ.get("MOVE_RATE", 200))
 TOOLS = ("systemd-nspawn", "pgbench", "pg_createcluster", "rsync", "nbdfuse", "fusermount3")
-DATA = "/var/lib/postgresql/15/main"
+DATA = f"/var/lib/postgresql/{POSTGRESQL}/main"
 KINDS = {
     "unit": (PACKAGE, f"systemctl start {UNIT}"),
     "compose": (PROJECT, "cd /srv/shop && docker-compose start"),
@@ -23,8 +24,8 @@ KINDS = {
 }
 RULE = f"pref 1 to {ADDRESS} ipproto tcp unreachable"
 WALL = f"ip rule add pref 2 table local && ip rule del pref 0 && ip rule add {RULE}"
-LINKED_LOG = """set -e
-cd /var/lib/postgresql; mv 15/main/pg_wal wal; ln -s $PWD/wal 15/main/pg_wal
+LINKED_LOG = f"""set -e
+cd /var/lib/postgresql; mv {POSTGRESQL}/main/pg_wal wal; ln -s $PWD/wal {POSTGRESQL}/main/pg_wal
 """
 # Only the last pass runs while the folders have no note that they are started.
 HELD_RSYNC = """cat >/usr/local/bin/rsync <<'END'
@@ -69,7 +70,7 @@ def test_a_database_moves_under_load_and_outlives_its_host(tmp_path, kind):
         )
 
         # The old host returns, and gets the volume's data, not its original.
-        switchover = f"switchover {'postgresql-15-main' if unit else 'shop'} --to alpha"
+        switchover = f"switchover {f'postgresql-{POSTGRESQL}-main' if unit else 'shop'} --to alpha"
         with site.load(RATE, ADDRESS):
             alpha.boot()
             site.until("moved", lambda: not site.cluster.holdfast(switchover)[0])
@@ -113,7 +114,7 @@ def test_the_service_runs_on_whole_data_whatever_interrupts_the_move(tmp_path):
             site.cluster.until(lambda status: status.groups[0].runs, "started")
             assert (alpha.does(f"mountpoint {DATA}")[0] == 0) == (side == "volume")
 
-        beta.run(OTHER_ID + "echo >>/etc/postgresql/15/main/pg_hba.conf")
+        beta.run(OTHER_ID + f"echo >>/etc/postgresql/{POSTGRESQL}/main/pg_hba.conf")
         plan = ("gets /var/lib/postgresql/wal", f"beta has files in {DATA}", "raise --size")
         site.protect(f"{UNIT} --size 40MiB", 1, "pg_hba.conf differs", *plan)
         site.protect(f"{UNIT} --size 900TiB", 1, "are free")

@@ -11,6 +11,7 @@ from holdfast.kinds.ocf.run import RUNNING, STOPPED
 from holdfast.kinds.ocf.section import OcfResource
 from holdfast.local.environment import of_resource
 from tests.lab.machines import machines, need
+from tests.support.debian import POSTGRESQL
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(500)]
 PATIENCE = 120
@@ -23,7 +24,7 @@ class Case(NamedTuple):
     """A command that succeeds while the resource runs, without asking the agent."""
 
 
-PG = "/usr/lib/postgresql/15/bin"
+PG = f"/usr/lib/postgresql/{POSTGRESQL}/bin"
 CASES = {
     "IPaddr2": Case(
         'ip = "10.9.0.10", cidr_netmask = 24',

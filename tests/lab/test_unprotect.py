@@ -9,13 +9,14 @@ from tests.lab.machines import need
 from tests.lab.moving_site import ADDRESS, PACKAGE, PROJECT, UNIT, Site, running
 from tests.lab.test_move_data import DATA, HELD_RSYNC, TOOLS
 from tests.support import lab
+from tests.support.debian import POSTGRESQL
 
 pytestmark = [pytest.mark.lab, pytest.mark.timeout(2400)]
 
-GROUP = "postgresql-15-main"
+GROUP = f"postgresql-{POSTGRESQL}-main"
 CLEAN_WITHIN = 90.0
 VOLUME = "/var/lib/docker/volumes/shop_db/_data"
-TYPO = "/etc/postgresql/15/main/conf.d/typo.conf"
+TYPO = f"/etc/postgresql/{POSTGRESQL}/main/conf.d/typo.conf"
 TRACES = (
     "shopt -s nullglob; echo /etc/systemd/system/*/50-holdfast* /run/holdfast/{units,folders}/* "
     "/var/lib/holdfast-mount[s]; grep -o 'holdfast-mounts\\S*' /proc/1/mountinfo; "
@@ -176,7 +177,9 @@ def test_a_group_without_a_volume_is_not_restarted(tmp_path):
     with running(tmp_path, PACKAGE) as site:
         alpha, beta = site.alpha, site.beta
         # On beta, postgresql.service also starts a database that is not protected.
-        beta.run("pg_createcluster 15 other -p 5433 -- --no-sync; systemctl daemon-reload")
+        beta.run(
+            f"pg_createcluster {POSTGRESQL} other -p 5433 -- --no-sync; systemctl daemon-reload"
+        )
         invocation = f"systemctl show -P InvocationID {UNIT}"
         first = alpha.run(f"systemctl start {UNIT}; {invocation}")
         for _ in range(2):
@@ -186,7 +189,10 @@ def test_a_group_without_a_volume_is_not_restarted(tmp_path):
             is_clean(site, alpha, beta)
         holdfast(site, alpha, f"unprotect {GROUP} --yes", 2, "no such group")
         reboot(beta)
-        site.until("started", lambda: not beta.does("systemctl is-active postgresql@15-other")[0])
+        site.until(
+            "started",
+            lambda: not beta.does(f"systemctl is-active postgresql@{POSTGRESQL}-other")[0],
+        )
         assert not runs(beta)
         beta.run(f"systemctl start {UNIT}")
         assert runs(beta)

@@ -4,6 +4,8 @@ from collections.abc import Iterator, Mapping
 from dataclasses import dataclass, field, replace
 from typing import Any, Literal
 
+from tests.support.debian import POSTGRESQL
+
 HOSTS = ("alpha", "beta")
 """These have a vote and a copy of the volume."""
 WITNESS, THIRD = "witness", "gamma"
@@ -12,12 +14,16 @@ APPS = ("app1", "app2", "app3")
 ADDRESSES = {
     name: f"10.9.0.{octet}" for octet, name in enumerate(("nginx", "database", "wiki", *APPS), 10)
 }
-UNITS = {"nginx": "nginx.service", "database": "postgresql@15-main.service", "wiki": "wiki.service"}
+UNITS = {
+    "nginx": "nginx.service",
+    "database": f"postgresql@{POSTGRESQL}-main.service",
+    "wiki": "wiki.service",
+}
 VOLUME, FIRST_SIZE, GROWTH = "database", 320, 64
 """Sizes are in MiB."""
 MOVED_SIZE = 1024
 """What `protect --move-data` chooses for the database."""
-DATA = "/var/lib/postgresql/15/main"
+DATA = f"/var/lib/postgresql/{POSTGRESQL}/main"
 
 
 @dataclass(frozen=True)

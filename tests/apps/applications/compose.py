@@ -1,6 +1,6 @@
 """A Compose project: a web service with a published port, and PostgreSQL in a named volume.
 
-There is no registry. The image is made of this machine's packages postgresql-15 and busybox.
+There is no registry. The image is made of this machine's packages of PostgreSQL and busybox.
 """
 
 import contextlib
@@ -20,11 +20,12 @@ from tests.apps.applications.base import (
     payload,
     rows,
 )
+from tests.support.debian import POSTGRESQL
 
 IMAGE = "/root/shop.tar"
-_BIN, _LIB = "/usr/lib/postgresql/15/bin", "/usr/lib/postgresql/15/lib"
+_BIN, _LIB = f"/usr/lib/postgresql/{POSTGRESQL}/bin", f"/usr/lib/postgresql/{POSTGRESQL}/lib"
 _PROGRAMS = ["/bin/busybox", "/bin/sh", f"{_BIN}/postgres", f"{_BIN}/initdb", f"{_BIN}/psql"]
-_DATA = [f"{_LIB}/dict_snowball.so", f"{_LIB}/plpgsql.so", "/usr/share/postgresql/15"]
+_DATA = [f"{_LIB}/dict_snowball.so", f"{_LIB}/plpgsql.so", f"/usr/share/postgresql/{POSTGRESQL}"]
 _UID = 999
 _FILES = {
     "etc/passwd": f"postgres:x:{_UID}:{_UID}::/data:/bin/sh\n",

@@ -14,17 +14,18 @@ from tests.apps.applications.base import (
     output,
     payload,
 )
+from tests.support.debian import PHP
 
 UPLOADS = "/var/www/shop/uploads"
 
 
 class Nginx(Application):
     title = "nginx with PHP"
-    packages = ("nginx", "php8.2-fpm")
-    units = ("php8.2-fpm", "nginx")
+    packages = ("nginx", f"php{PHP}-fpm")
+    units = (f"php{PHP}-fpm", "nginx")
     user = "shop"
     folders = (UPLOADS,)
-    configure = r"""
+    configure = rf"""
 adduser --system --group shop
 install -d /var/www/shop
 install -d -o shop -g shop /var/www/shop/uploads
@@ -35,7 +36,7 @@ $stored = move_uploaded_file($_FILES['file']['tmp_name'], $path)
     && fsync(fopen($path, 'r+')) && fsync(fopen(dirname($path), 'r'));
 echo $stored ? 'stored' : 'failed';
 END
-cat >/etc/php/8.2/fpm/pool.d/shop.conf <<END
+cat >/etc/php/{PHP}/fpm/pool.d/shop.conf <<END
 [shop]
 user = shop
 group = shop
@@ -46,23 +47,24 @@ pm = ondemand
 pm.max_children = 4
 END
 cat >/etc/nginx/sites-available/shop <<END
-server {
+server {{
     listen 80 default_server;
     root /var/www/shop;
-    location /uploads/ { autoindex on; autoindex_format json; }
-    location = /upload.php {
+    location /uploads/ {{ autoindex on; autoindex_format json; }}
+    location = /upload.php {{
         include snippets/fastcgi-php.conf;
         fastcgi_pass unix:/run/php/shop.sock;
-    }
-}
+    }}
+}}
 END
 rm /etc/nginx/sites-enabled/default
 ln -s ../sites-available/shop /etc/nginx/sites-enabled/
-systemctl restart php8.2-fpm nginx
+systemctl restart php{PHP}-fpm nginx
 """
-    standby = "systemctl stop nginx php8.2-fpm"
+    standby = f"systemctl stop nginx php{PHP}-fpm"
     command = (
-        f"holdfast protect nginx --with php8.2-fpm --move-data --data {UPLOADS} --address {ADDRESS}"
+        f"holdfast protect nginx --with php{PHP}-fpm --move-data --data {UPLOADS}"
+        f" --address {ADDRESS}"
     )
     promise = "the answer of a script that has called `fsync` on the upload"
     pause = 0.2

@@ -17,6 +17,7 @@ from tests.apps.applications.base import (
     Application,
     payload,
 )
+from tests.support.debian import POSTFIX
 
 PORT = 2525
 
@@ -39,11 +40,11 @@ class NextServer:
 class Postfix(Application):
     title = "Postfix"
     packages = ("postfix",)
-    units = ("postfix@-",)
+    units = (POSTFIX,)
     user = "postfix"
     folders = ("/var/spool/postfix",)
-    standby = "systemctl stop postfix@-"
-    command = f"holdfast protect postfix@- --move-data --address {ADDRESS}"
+    standby = f"systemctl stop {POSTFIX}"
+    command = f"holdfast protect {POSTFIX} --move-data --address {ADDRESS}"
     promise = "`250` after the message, which then waits in the queue"
     pause = 0.25
     _smtp: smtplib.SMTP | None = None
@@ -58,7 +59,7 @@ postconf myhostname=mail.example.org mydestination=localhost 'relayhost=[{here}]
 postconf relay_domains=example.org
 postconf smtpd_peername_lookup=no
 echo mail.example.org >/etc/mailname
-systemctl restart postfix postfix@-
+systemctl restart postfix {POSTFIX}
 """
         self._next = NextServer()
         server = Controller(self._next, here, PORT, ready_timeout=60, server_hostname="next")

@@ -12,6 +12,7 @@ from tests.apps.applications.base import (
     payload,
     rows,
 )
+from tests.support.debian import POSTGRESQL
 
 ARCHIVE, TABLESPACE = "/srv/wal-archive", "/srv/tablespaces/fast"
 SEGMENT = 16 << 20
@@ -24,18 +25,18 @@ _ARCHIVE_COMMAND = (
 
 class PostgreSQL(Application):
     title = "PostgreSQL"
-    packages = ("postgresql", "postgresql-15")
-    units = ("postgresql@15-main",)
+    packages = ("postgresql", f"postgresql-{POSTGRESQL}")
+    units = (f"postgresql@{POSTGRESQL}-main",)
     user = "postgres"
-    folders = ("/var/lib/postgresql/15/main", ARCHIVE, TABLESPACE)
+    folders = (f"/var/lib/postgresql/{POSTGRESQL}/main", ARCHIVE, TABLESPACE)
     configure = f"""
-cat >/etc/postgresql/15/main/conf.d/shop.conf <<END
+cat >/etc/postgresql/{POSTGRESQL}/main/conf.d/shop.conf <<END
 listen_addresses = '*'
 archive_mode = on
 archive_command = '{_ARCHIVE_COMMAND}'
 END
-echo 'host all all samenet scram-sha-256' >>/etc/postgresql/15/main/pg_hba.conf
-systemctl restart postgresql@15-main
+echo 'host all all samenet scram-sha-256' >>/etc/postgresql/{POSTGRESQL}/main/pg_hba.conf
+systemctl restart postgresql@{POSTGRESQL}-main
 """
     populate = f"""
 install -d -m 755 /srv/tablespaces
@@ -46,8 +47,8 @@ create tablespace fast location '{TABLESPACE}';
 create table writes (n int primary key, content text) tablespace fast;
 END
 """
-    standby = "systemctl stop postgresql@15-main"
-    command = f"holdfast protect postgresql@15-main --move-data --address {ADDRESS}"
+    standby = f"systemctl stop postgresql@{POSTGRESQL}-main"
+    command = f"holdfast protect postgresql@{POSTGRESQL}-main --move-data --address {ADDRESS}"
     promise = "a commit; the archive must also hold every WAL segment"
 
     def write(self, address, number):

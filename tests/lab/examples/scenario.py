@@ -13,7 +13,7 @@ from tests.lab.cluster import BIN, KEPT
 from tests.lab.examples import outside, power
 from tests.lab.examples.software import EXAMPLES, NETWORK, PATIENCE
 from tests.lab.machines import machines
-from tests.support import lab
+from tests.support import debian, lab
 
 PAUSE = 0.1
 ENOUGH = 20
@@ -22,7 +22,7 @@ ENOUGH = 20
 
 def for_the_lab(text, profile):
     """An example with the lab's voters, addresses, power switch and disks, and the same group."""
-    text = outside.voting(text).replace("10.0.0.", f"{NETWORK}.")
+    text = outside.voting(debian.adapted(text)).replace("10.0.0.", f"{NETWORK}.")
     text, devices = re.subn(r'agent = "fence_ipmilan"\noptions = .*', power.DEVICE, text)
     assert devices == 2
     text = re.sub(r'size = ".*"', 'size = "192MiB"', text)

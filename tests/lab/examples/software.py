@@ -6,6 +6,7 @@ import subprocess
 from tests.lab.cluster import KEPT
 from tests.lab.examples import lock_holder
 from tests.lab.machines import LAN, OUT
+from tests.support.debian import POSTGRESQL
 from tests.support.documents import DOCS
 
 EXAMPLES = DOCS / "examples"
@@ -88,9 +89,9 @@ class Postgres(Software):
     file, tools = "postgresql.toml", ("pg_ctlcluster", "psql")
     on_hosts = f"""
         rm -rf /var/lib/postgresql /etc/postgresql
-        pg_createcluster 15 main --locale C -o ssl=off -o listen_addresses='*' \\
+        pg_createcluster {POSTGRESQL} main --locale C -o ssl=off -o listen_addresses='*' \\
             -o shared_buffers=16MB -- --no-sync --wal-segsize 1
-        echo 'host all all {NETWORK}.0/24 trust' >>/etc/postgresql/15/main/pg_hba.conf
+        echo 'host all all {NETWORK}.0/24 trust' >>/etc/postgresql/{POSTGRESQL}/main/pg_hba.conf
         mv /var/lib/postgresql /var/lib/postgresql.before
     """
     on_volume = "cp -a /var/lib/postgresql.before/. /var/lib/postgresql; sync"

@@ -6,19 +6,20 @@ from tests.apps import results
 from tests.apps.applications import APPLICATIONS
 from tests.apps.applications.base import payload
 from tests.apps.client import lost
+from tests.support.debian import adapted
 from tests.support.documents import DOCS, ROOT, blocks
 
 
 @pytest.mark.parametrize("name", APPLICATIONS)
 def test_the_manual_has_the_commands_that_are_tested(name):
     application = APPLICATIONS[name]
-    shown = blocks(DOCS / "applications.md", "text")
+    shown = map(adapted, blocks(DOCS / "applications.md", "text"))
     assert f"{application.standby}\n{application.command}\n" in shown
 
 
 def test_the_page_and_the_readme_quote_the_stored_results():
     stored = results.load()
-    assert results.PAGE.read_text() == results.page(stored)
+    assert adapted(results.PAGE.read_text()) == results.page(stored)
     assert results.headline(stored) in " ".join((ROOT / "README.md").read_text().split())
 
 

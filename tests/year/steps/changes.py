@@ -8,6 +8,7 @@ import tomlkit
 from tests.apps import manual
 from tests.lab.machines import OBSERVER
 from tests.support import lab
+from tests.support.debian import POSTGRESQL
 from tests.year import outside
 from tests.year.model import (
     ADDRESSES,
@@ -77,9 +78,9 @@ def add_database(site: Site) -> None:
     """By hand, which the released version needs."""
     alpha, data = site.machines["alpha"], "/var/lib/postgresql"
     _create_database(site)
-    lab.run("mv", f"{alpha.root}{data}/15", f"{site.folder}/data")
+    lab.run("mv", f"{alpha.root}{data}/{POSTGRESQL}", f"{site.folder}/data")
     # A new file system is refused on a mount point that has files.
-    site.machines["beta"].run(f"mv {data}/15 {data}-15.old")
+    site.machines["beta"].run(f"mv {data}/{POSTGRESQL} {data}-{POSTGRESQL}.old")
     _make_folder_of_volumes(site)
     member = {"path": f"/var/lib/holdfast-volumes/{VOLUME}.raw", "port": 7801}
     files = {"kind": "filesystem", "volume": VOLUME, "mountpoint": data, "type": "xfs"}
@@ -100,7 +101,7 @@ def add_database(site: Site) -> None:
         site.until("mounted", mounted)
     hosts = mounted()
     assert len(hosts) == 1, f"`apply` has returned, and {data} is mounted on {hosts}"
-    site.machines[hosts[0]].run(f"cp -a {site.folder}/data {data}/15")
+    site.machines[hosts[0]].run(f"cp -a {site.folder}/data {data}/{POSTGRESQL}")
     unit = {"postgresql": {"kind": "systemd", "unit": UNITS["database"]}}
     site.apply(
         lambda file: file["groups"]["database"]["resources"].update(unit), "--restart database"
@@ -135,11 +136,12 @@ def _make_folder_of_volumes(site: Site) -> None:
 def _create_database(site: Site) -> None:
     alpha = site.machines["alpha"]
     alpha.run(
-        "pg_createcluster 15 main -o listen_addresses='*' -o max_wal_size=32MB -o min_wal_size=32MB"
-        " -- --no-sync --wal-segsize=4 && echo 'host all all 10.9.0.0/24 trust' "
-        ">>/etc/postgresql/15/main/pg_hba.conf && echo 'create table writes (n int)' | "
-        "runuser -u postgres -- /usr/lib/postgresql/15/bin/postgres --single "
-        "-D /etc/postgresql/15/main postgres"
+        f"pg_createcluster {POSTGRESQL} main -o listen_addresses='*' -o max_wal_size=32MB"
+        " -o min_wal_size=32MB -- --no-sync --wal-segsize=4"
+        " && echo 'host all all 10.9.0.0/24 trust' "
+        f">>/etc/postgresql/{POSTGRESQL}/main/pg_hba.conf && echo 'create table writes (n int)' | "
+        f"runuser -u postgres -- /usr/lib/postgresql/{POSTGRESQL}/bin/postgres --single "
+        f"-D /etc/postgresql/{POSTGRESQL}/main postgres"
     )
     lab.run("cp", "-a", f"{alpha.root}/etc/postgresql", f"{site.folder}/")
     alpha.run("systemctl enable postgresql")
@@ -149,7 +151,7 @@ def _create_database(site: Site) -> None:
 def prepare_for_database(site: Site, host: str) -> None:
     """A standby has the empty database that its package makes, and alpha's configuration."""
     machine = site.machines[host]
-    machine.run("pg_createcluster 15 main -- --no-sync")
+    machine.run(f"pg_createcluster {POSTGRESQL} main -- --no-sync")
     lab.run("cp", "-a", f"{site.folder}/postgresql", f"{machine.root}/etc/")
     machine.run("systemctl enable postgresql")
 
