@@ -14,7 +14,7 @@ import os
 import select
 from pathlib import Path
 
-from holdfast.local import mounts
+from holdfast.local import kernel_file, mounts
 from holdfast.local.absent import may_be_absent
 
 HOME = "holdfast-workloads.service"
@@ -55,7 +55,7 @@ class Cgroup:
         found = set[int]()
         for folder, _, _ in os.walk(self.path, onerror=_raise_unless_absent):
             try:
-                found.update(map(int, _read(f"{folder}/cgroup.procs").split()))
+                found.update(map(int, kernel_file.read(f"{folder}/cgroup.procs").split()))
             except OSError as error:
                 if error.errno != errno.EOPNOTSUPP:  # a group of threads: one above lists them
                     _raise_unless_absent(error)
@@ -64,7 +64,7 @@ class Cgroup:
     def populated(self) -> bool:
         """Whether a live process is in it or below it."""
         with may_be_absent():
-            return "populated 1" in _read(f"{self.path}/cgroup.events")
+            return b"populated 1" in kernel_file.read(f"{self.path}/cgroup.events")
         return False
 
     def holds_us(self) -> bool:
@@ -143,7 +143,7 @@ def name_of(pid: int | str) -> str:
     """The name of a process's group in the kernel's own words; "" if there is none."""
     lines = []
     with may_be_absent(or_forbidden=True):
-        lines = _read(f"/proc/{pid}/cgroup").splitlines()
+        lines = os.fsdecode(kernel_file.read(f"/proc/{pid}/cgroup")).splitlines()
     return next((line[3:] for line in lines if line.startswith("0::")), "")
 
 
@@ -205,15 +205,6 @@ def _search_mounts(own: str) -> tuple[Path, Path] | None:
 def _raise_unless_absent(error: OSError) -> None:
     with may_be_absent():
         raise error
-
-
-def _read(file: str) -> str:
-    """With half the system calls of `Path.read_text`: each one hands the interpreter's lock on."""
-    fd = os.open(file, os.O_RDONLY | os.O_CLOEXEC)
-    try:
-        return os.fsdecode(b"".join(iter(lambda: os.read(fd, 65536), b"")))
-    finally:
-        os.close(fd)
 
 
 def _write(file: Path, text: str) -> None:

@@ -5,6 +5,7 @@ import os
 from collections.abc import Iterable
 from dataclasses import dataclass
 
+from holdfast.local import kernel_file
 from holdfast.local.absent import may_be_absent
 
 
@@ -53,11 +54,7 @@ def parse(text: str) -> Stat:
 
 def stat(pid: int) -> Stat:
     """Also of a zombie. Raises FileNotFoundError or ProcessLookupError if there is no process."""
-    fd = os.open(f"/proc/{pid}/stat", os.O_RDONLY | os.O_CLOEXEC)
-    try:
-        return parse(os.read(fd, 4096).decode(errors="replace"))
-    finally:
-        os.close(fd)
+    return parse(kernel_file.read(f"/proc/{pid}/stat", most=4096).decode(errors="replace"))
 
 
 def start_ticks(pid: int) -> int:

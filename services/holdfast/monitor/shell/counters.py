@@ -13,7 +13,7 @@ from dataclasses import dataclass
 from pathlib import Path
 
 from holdfast import clock
-from holdfast.local import cgroup, proctable
+from holdfast.local import cgroup, kernel_file, proctable
 from holdfast.local.cgroup import Cgroup
 from holdfast.monitor.core.neighbours import Usage, User, domain_of, used_before
 from holdfast.monitor.core.strain import Limits, Reading, Scarce, Task
@@ -227,10 +227,6 @@ def _threads(pid: int) -> list[int]:
 
 def _text(path: Path | str) -> str:
     try:
-        descriptor = os.open(path, os.O_RDONLY | os.O_CLOEXEC)
-        try:
-            return os.read(descriptor, _MAX_FILE).decode(errors="replace")
-        finally:
-            os.close(descriptor)
+        return kernel_file.read(path, most=_MAX_FILE).decode(errors="replace")
     except OSError:
         return ""
