@@ -126,11 +126,14 @@ class Departure:
             self._shortened = True
             await self._libvirt.ask("migrate-setmaxdowntime", self._domain, transfer.SHORT_DOWNTIME)
 
-    async def _restore_downtime(self) -> None:
+    async def _restore_downtime(self) -> bool:
+        """Whether it was set. The end of a failed job may bring back the limit it began with."""
         if self._shortened and self._qemu is not None and not self._qemu.ended:
             command = ("migrate-setmaxdowntime", self._domain, transfer.DEFAULT_DOWNTIME)
             with contextlib.suppress(ActionFailed):
                 await self._libvirt.ask(*command, within=ASK_WITHIN)
+                return True
+        return False
 
     async def _xml_for_target(self, used: contextlib.AsyncExitStack) -> tuple[str, ...]:
         """The option for a guest with disk files on a share. The file may hold a password."""
@@ -170,6 +173,7 @@ class Departure:
 
     async def _supervise(self, progress: Progress) -> str:
         """Returns why the migration is given up."""
+        restored = False
         while not (why := self._limits.exceeded(clock.monotonic())):
             await asyncio.sleep(ASK_EVERY)
             if self._limits.paused_at < inf:
@@ -180,8 +184,8 @@ class Departure:
                 if (job := await _job(self._libvirt, self._domain)) and job.total:
                     self._limits.saw(job, clock.monotonic())
                     progress(job.total, job.remaining, job.sent, job.throttle)
-                    if job.passes > transfer.SHORT_PASSES:
-                        await self._restore_downtime()
+                    if job.passes > transfer.SHORT_PASSES and not restored:
+                        restored = await self._restore_downtime()
         return why
 
     def _event(self, event: str, details: str) -> None:

@@ -34,8 +34,13 @@ def job_in(statistics: str) -> Job | None:
     found = {name: int(value) for name, value in _FIELD.findall(statistics)}
     if found.get("operation") != _OUTGOING:
         return None
-    names = ("data_total", "data_remaining", "data_processed", "auto_converge_throttle")
-    return Job(*(found.get(name, 0) for name in (*names, "memory_iteration")))
+    return Job(
+        total=found.get("data_total", 0),
+        remaining=found.get("data_remaining", 0),
+        sent=found.get("data_processed", 0),
+        throttle=found.get("auto_converge_throttle", 0),
+        passes=found.get("memory_iteration", 0),
+    )
 
 
 @dataclass
