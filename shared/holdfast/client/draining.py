@@ -207,7 +207,7 @@ def outcome_of(status: StatusReply, node: str, incident: str, why: Mapping[str, 
 
 async def _status(bus: Bus) -> StatusReply:
     """Raises Unreachable."""
-    status = await status_where(bus, lambda _: True, LEADER_WITHIN)
+    status = await status_where(bus, lambda _: True, LEADER_WITHIN, brief=True)
     if status is None:
         raise Unreachable(
             "no decider answered",
@@ -218,7 +218,7 @@ async def _status(bus: Bus) -> StatusReply:
 
 
 async def status_with(bus: Bus, node: str) -> StatusReply:
-    """The status of a cluster that has this host. Raises HoldfastError."""
+    """The brief status of a cluster that has this host. Raises HoldfastError."""
     status = await _status(bus)
     names = [one.node for one in status.nodes]
     if node not in names:
