@@ -27,6 +27,15 @@ def parse(text: str) -> Element:
         raise ActionFailed(f"libvirt's XML is malformed: {error}") from error
 
 
+def compact(element: Element) -> str:
+    """Its XML without indentation, and with quotes that JSON need not escape."""
+    for one in element.iter():
+        one.text, one.tail = (one.text if (one.text or "").strip() else None), None
+    return (
+        ElementTree.tostring(element, encoding="unicode").replace("'", "&apos;").replace('"', "'")
+    )
+
+
 def values(definition: Element, device: str, attribute: str) -> list[str]:
     """That attribute of each such device."""
     return [one.attrib[attribute] for one in definition.iterfind(f"devices/{device}[@{attribute}]")]

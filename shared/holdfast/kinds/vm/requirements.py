@@ -7,29 +7,25 @@ The daemon's errors are in the host's language. Only virsh's own sentences are a
 import asyncio
 import contextlib
 import os
-import re
 import shlex
-import tempfile
 from collections.abc import Collection, Iterator, Sequence
 from dataclasses import dataclass
 from itertools import chain
 from pathlib import Path
-from xml.etree import ElementTree
 from xml.etree.ElementTree import Element
 
-from holdfast import clock
 from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.vm import definition as definitions
-from holdfast.kinds.vm.virsh import Domain, NoAnswer, virsh
+from holdfast.kinds.vm import hypervisor
+from holdfast.kinds.vm.hypervisor import FIRMWARE_CURE
+from holdfast.kinds.vm.virsh import Domain, failure, virsh
 from holdfast.local import image, mounts
 from holdfast.local.file_trees import is_below
-from holdfast.wire.domains import LONGEST_DEFINITION, LONGEST_PROCESSOR, GuestFit, GuestNeeds
+from holdfast.wire.domains import LONGEST_DEFINITION, GuestFit, GuestNeeds
 
 IN_CONTAINER = "recovery runs in a container, apart from libvirt: deploy this node with systemd"
-REMEMBER_FOR, MOST_REMEMBERED, MOST_SENTENCES = 600.0, 16, 12
+MOST_SENTENCES = 12
 SYS, MEMINFO = Path("/sys"), Path("/proc/meminfo")
-_FIRMWARE = "install it (Debian: ovmf; RHEL: edk2-ovmf)"
-_QEMU = re.compile(r"/usr/(?:bin|libexec)/(?:qemu-system-\w+|qemu-kvm|kvm)")
 _OF_CLUSTERS = ("gfs2", "ocfs2")
 _BOUND_TO_HOST = {
     "hostdev": "a passed-through device",
@@ -39,7 +35,6 @@ _BOUND_TO_HOST = {
     "filesystem": "a folder of its host",
     "disk/transient": "a transient disk",
 }
-_offers: dict[tuple[str, ...], tuple[float, Element]] = {}
 
 
 @dataclass(frozen=True, slots=True)
@@ -64,9 +59,9 @@ async def examine(definition: Element, brought: Brought, processor: str = "") ->
     if not lacks:  # else libvirt may be unable to compare processors
         own = definition.find("cpu[@mode='custom'][model]")
         if own is not None and own.get("check", "partial") == "partial":  # else libvirt starts it
-            lacks += await _processor_lacks(definition, _text(own))
+            lacks += await hypervisor.processor_lacks(definition, definitions.compact(own))
         if processor and not lacks:
-            not_live += await _processor_lacks(definition, processor)
+            not_live += await hypervisor.processor_lacks(definition, processor)
     lacks += await _secrets_lacked(definition)
     if "/" not in brought.paths:  # else a resource of the group may start the pool
         lacks += await _pool_volumes_lacked(definition)
@@ -83,11 +78,11 @@ async def unmovable(definition: Element, brought: Brought) -> list[str]:
 async def needs(domain: Domain, *options: str) -> GuestNeeds:
     """Of a domain of this node; `options` are those of `virsh dumpxml`. Raises ActionFailed."""
     running = await definitions.read(domain)
-    text = _text(await definitions.read(domain, *options) if options else running)
+    text = definitions.compact(await definitions.read(domain, *options) if options else running)
     if len(text) > LONGEST_DEFINITION:
         cure = "shorten its <metadata> with `virsh edit`"
         raise ActionFailed(f"the definition has more than {LONGEST_DEFINITION} characters: {cure}")
-    return GuestNeeds(definition=text, processor=await _processor_in_use(running))
+    return GuestNeeds(definition=text, processor=await hypervisor.processor_in_use(running))
 
 
 async def unsendable(domain: Domain) -> str:
@@ -129,7 +124,7 @@ def in_container() -> bool:
 
 async def _certain(definition: Element) -> list[str]:
     found = await _listed(_not_on_host(definition))
-    found = found or await _not_in_qemu(definition)
+    found = found or await hypervisor.qemu_lacks(definition)
     if wanted := definitions.values(definition, "interface/source", "network"):
         active = {line.strip() for line in (await virsh("net-list", "--name")).splitlines()}
         found += [
@@ -158,115 +153,13 @@ def _links_lacked(definition: Element, kind: str, attribute: str) -> Iterator[st
             yield link
 
 
-async def _not_in_qemu(definition: Element) -> list[str]:
-    if (hypervisor := _hypervisor(definition)) is None:
-        return []
-    found = []
-    try:
-        offered = await _offered(hypervisor)
-    except ActionFailed as error:
-        machine = next(one.get("machine") for one in definition.iterfind("os/type"))
-        if not machine or machine not in str(error):
-            return []
-        cure = "upgrade it, or choose a type that `virsh capabilities` lists on every node"
-        return [f"this node's QEMU lacks the machine type {machine}: {cure}"]
-    chosen_by_libvirt = not definition.findtext("os/loader")
-    if definition.find("os[@firmware='efi']") is not None and chosen_by_libvirt:
-        firmware = offered.find("os/enum[@name='firmware']")
-        if firmware is not None and firmware.find("[value='efi']") is None:
-            found.append(f"this node has no UEFI firmware for guests: {_FIRMWARE}")
-    if definition.find("devices/tpm/backend[@type='emulator']") is not None:
-        backends = offered.find("devices/tpm/enum[@name='backendModel']")
-        if backends is not None and backends.find("[value='emulator']") is None:
-            found.append("this node cannot emulate a TPM: install swtpm and swtpm-tools")
-    if found:
-        _offers.pop(hypervisor, None)  # the cure counts at once
-    return found
-
-
-def _hypervisor(definition: Element) -> tuple[str, ...] | None:
-    """The options by which virsh chooses the domain's QEMU. None unless that is a distribution's:
-    libvirt executes the program that it is asked about."""
-    kind, emulator = definition.find("os/type"), definition.findtext("devices/emulator", "")
-    if kind is None or not _QEMU.fullmatch(emulator):
-        return None
-    options = {"virttype": definition.get("type"), "emulator": emulator}
-    options |= {key: kind.get(key) for key in ("arch", "machine")}
-    return tuple(f"--{key}={value}" for key, value in options.items() if value)
-
-
-async def _offered(hypervisor: tuple[str, ...]) -> Element:
-    """What that QEMU offers. The answer is remembered, since many guests share it."""
-    until, answer = _offers.get(hypervisor, (0.0, Element("")))
-    if clock.monotonic() >= until:
-        options = (one.replace("--emulator=", "--emulatorbin=") for one in hypervisor)
-        # Slow while libvirt probes a new QEMU.
-        answer = definitions.parse(await virsh("domcapabilities", *options, within=None))
-        if len(_offers) >= MOST_REMEMBERED:
-            _offers.clear()
-        _offers[hypervisor] = clock.monotonic() + REMEMBER_FOR, answer
-    return answer
-
-
-async def _processor_in_use(running: Element) -> str:
-    """libvirt shows `host-model` as the features that the guest has got, but not the modes that
-    pass the host's processor through. Their migration it does not check at all."""
-    cpu, hypervisor = running.find("cpu"), _hypervisor(running)
-    if cpu is None or hypervisor is None:
-        return ""
-    if cpu.get("mode", "custom") != "custom":
-        offered = await _offered(hypervisor)
-        cpu = offered.find("cpu/mode[@name='host-model'][model]")
-    plain = Element("cpu", mode="custom")
-    plain.extend(one for one in ([] if cpu is None else cpu) if one.tag in ("model", "feature"))
-    if len(_text(plain)) > LONGEST_PROCESSOR:  # newer libvirt adds many for nested guests
-        plain[:] = [one for one in plain if not one.get("name", "").startswith("vmx-")]
-    text = _text(plain)
-    if plain.find("model") is None or len(text) > LONGEST_PROCESSOR:
-        return ""
-    # A comparison that fails for the guest's own host says nothing about another one.
-    return "" if await _processor_lacks(running, text) else text
-
-
-async def _processor_lacks(definition: Element, cpu: str) -> list[str]:
-    if (hypervisor := _hypervisor(definition)) is None:
-        return []
-    with tempfile.NamedTemporaryFile(prefix="holdfast-", buffering=0) as file:
-        file.write(cpu.encode())
-        compare = ("hypervisor-cpu-compare", f"--file={file.name}", *hypervisor)
-        if not (said := await _failure(*compare)):
-            return []
-        parts = definitions.parse(cpu)
-        names = {parts.findtext("model"), *(one.get("name") for one in parts.iterfind("feature"))}
-        if "is incompatible" in said:
-            said = await _failure(*compare, "--error")  # names the features
-        elif names.isdisjoint(said.split()):  # else this libvirt does not know that name
-            return []
-    missing = said.rpartition(f"{file.name}; ")[2].rpartition(": ")[2][:200]
-    return [
-        f"this node's processor lacks what the guest has ({missing}): give the domain a "
-        "<cpu> model that `virsh domcapabilities` calls usable on every node"
-    ]
-
-
-async def _failure(*arguments: str) -> str:
-    """What a command of virsh says if it fails, else "". Raises NoAnswer."""
-    try:
-        await virsh(*arguments)
-    except NoAnswer:
-        raise
-    except ActionFailed as error:
-        return str(error)
-    return ""
-
-
 async def _pool_volumes_lacked(definition: Element) -> list[str]:
     """libvirt knows an image that another host has put on a share only after a refresh."""
     found = []
     for source in definition.iterfind("devices/disk/source[@pool][@volume]"):
         pool, volume = source.attrib["pool"], source.attrib["volume"]
         needed = source.get("startupPolicy") != "optional"
-        if needed and await _failure("vol-path", f"--pool={pool}", f"--vol={volume}"):
+        if needed and await failure("vol-path", f"--pool={pool}", f"--vol={volume}"):
             cure = f"define and start that pool, or run `virsh pool-refresh {shlex.quote(pool)}`"
             found.append(f"this node lacks the volume {volume} of libvirt's pool {pool}: {cure}")
     return found
@@ -297,9 +190,9 @@ def _files_lacked(definition: Element, brought: Brought) -> Iterator[str]:
     name = shlex.quote(definition.findtext("name", ""))
     copy = "copy it there, or to a share that every node mounts"
     named = [(definition.findtext(f"os/{tag}"), tag, copy) for tag in ("kernel", "initrd", "dtb")]
-    named.append((definition.findtext("os/loader"), "firmware", _FIRMWARE))
+    named.append((definition.findtext("os/loader"), "firmware", FIRMWARE_CURE))
     templates = (one.get("template") for one in definition.iterfind("os/nvram"))
-    named += [(path, "template for UEFI variables", _FIRMWARE) for path in templates]
+    named += [(path, "template for UEFI variables", FIRMWARE_CURE) for path in templates]
     for disk in definition.iterfind("devices/disk[source]"):
         if disk.find("source[@startupPolicy='optional']") is None:
             if disk.get("device") in ("cdrom", "floppy"):
@@ -394,15 +287,6 @@ def _path(disk: Element) -> str:
 
 def _target(disk: Element) -> str:
     return next((one.get("dev", "") for one in disk.iterfind("target")), "")
-
-
-def _text(element: Element) -> str:
-    """Without indentation, and with quotes that JSON need not escape."""
-    for one in element.iter():
-        one.text, one.tail = (one.text if (one.text or "").strip() else None), None
-    return (
-        ElementTree.tostring(element, encoding="unicode").replace("'", "&apos;").replace('"', "'")
-    )
 
 
 def _bounded(sentences: list[str]) -> list[str]:

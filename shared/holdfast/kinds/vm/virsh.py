@@ -43,6 +43,17 @@ async def virsh(*arguments: str, within: float | None = ANSWER_WITHIN) -> str:
     raise NoAnswer(message)
 
 
+async def failure(*arguments: str) -> str:
+    """What a command of virsh says if it fails, else "". Raises NoAnswer."""
+    try:
+        await virsh(*arguments)
+    except NoAnswer:
+        raise
+    except ActionFailed as error:
+        return str(error)
+    return ""
+
+
 class Domain:
     """One domain, by its name."""
 

@@ -7,7 +7,7 @@ import pytest
 
 from holdfast.failover_decider.core import differences
 from holdfast.kinds.base import ActionFailed
-from holdfast.kinds.vm import comparison, definition, requirements, virsh
+from holdfast.kinds.vm import comparison, definition, hypervisor, requirements, virsh
 from holdfast.kinds.vm.requirements import Brought
 from holdfast.local import mounts
 from holdfast.wire.comparisons import Described, Setting, Settings, with_cure
@@ -27,7 +27,7 @@ SHARE = "40 1 0:50 / /share rw - nfs4 nas:/guests rw"
 @pytest.fixture(autouse=True)
 def node(tmp_path, monkeypatch):
     """libvirt must not be asked: it would execute the emulator that a definition names."""
-    monkeypatch.setattr(requirements, "virsh", None)
+    monkeypatch.setattr(virsh, "clean_environment", None)
     monkeypatch.setattr(requirements, "SYS", tmp_path)
     monkeypatch.setattr(mounts, "read", lambda: mounts.parse(SHARE))
 
@@ -60,8 +60,7 @@ async def test_what_a_node_lacks(devices, lacks, not_live):
 @pytest.fixture
 def answering(tmp_path, monkeypatch):
     """Sets the branches of a `case` over the arguments of virsh."""
-    monkeypatch.setattr(requirements, "virsh", virsh.virsh)
-    monkeypatch.setattr(requirements, "_offers", {})
+    monkeypatch.setattr(hypervisor, "_offers", {})
     monkeypatch.setattr(os, "access", lambda *_: True)
     monkeypatch.setattr(virsh, "clean_environment", lambda: {"PATH": str(tmp_path)})
 
