@@ -41,7 +41,8 @@ class VolumeKind:
         self._config, self._node, self._boot, self._bus = config, node, boot, bus
         self._served = served
         self._done: VolumeOrder | None = None
-        """The last order, if the storage service has carried it out."""
+        """The last order, if the storage service has carried it out. Recovery cannot skip the
+        repeated start instead: only that one has the token under which the footprint is stored."""
 
     async def start(self, action: RunAction) -> Running:
         """Activate it; with `action.move`, only behind the waiting export of that move."""
