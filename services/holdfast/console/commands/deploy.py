@@ -32,7 +32,8 @@ async def deploy(package: Path | None = None, /, *, options: Options = USUAL) ->
     Parameters
     ----------
     package
-        For places without a working Holdfast: its wheel, or a folder with all wheels.
+        For places without a working Holdfast: its wheel, or a folder with all wheels. Default: the
+        package that is installed here; blank machines then get its dependencies, too.
     """
     async with begin(options, "deploy", package) as rollout:
         await rollout.survey()
@@ -51,7 +52,7 @@ async def deploy(package: Path | None = None, /, *, options: Options = USUAL) ->
     return 0
 
 
-async def upgrade(package: Path, /, *, options: Options = USUAL) -> int:
+async def upgrade(package: Path | None = None, /, *, options: Options = USUAL) -> int:
     """Bring every place to another version, newer or older, one place at a time.
 
     Groups keep running. It stops at the first problem, with exit code 2. Run it again to resume, or
@@ -60,9 +61,13 @@ async def upgrade(package: Path, /, *, options: Options = USUAL) -> int:
     Parameters
     ----------
     package
-        Holdfast's wheel, or a folder with all wheels. For places in containers, an image.
+        Holdfast's wheel, or a folder with all wheels. Default: the package that is installed here.
+        For places in containers, an image.
     """
     async with begin(options, "upgrade", package) as rollout:
+        if package is None and rollout.home.settings().image:
+            problem, cure = "the places run in containers", "name the new image"
+            raise HoldfastError(problem, place=str(rollout.home.path), cure=cure)
         rollout.text = await rollout.in_use()
         await rollout.survey()
         _require_one_file(rollout)

@@ -42,7 +42,8 @@ async def add_node(
     node
         The new host, as gamma=10.0.0.4.
     package
-        The wheel, or folder of wheels, of the cluster's version. Not needed in containers.
+        The wheel, or folder of wheels, of the cluster's version. Not needed in containers, or with
+        the package.
     """
     name, address = cluster_file.pair(node, "NODE")
     async with begin(options, f"node add {name}", package) as rollout:
@@ -63,7 +64,8 @@ async def add_witness(
     witness
         The new witness, as arbiter=10.0.0.9.
     package
-        The wheel, or folder of wheels, of the cluster's version. Not needed in containers.
+        The wheel, or folder of wheels, of the cluster's version. Not needed in containers, or with
+        the package.
     """
     name, address = cluster_file.pair(witness, "WITNESS", "arbiter=10.0.0.9")
     async with begin(options, f"witness add {name}", package) as rollout:
@@ -144,7 +146,8 @@ async def replace_witness(
     witness
         Its name and the new machine's address, as witness=10.0.0.9.
     package
-        The wheel, or folder of wheels, of the cluster's version. Not needed in containers.
+        The wheel, or folder of wheels, of the cluster's version. Not needed in containers, or with
+        the package.
     gone
         The old machine is off for good: do not try to reach it.
     """

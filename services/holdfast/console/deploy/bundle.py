@@ -1,8 +1,6 @@
 """What a place is given: its bundle of files, a compressed tar archive, and Holdfast's wheels."""
 
-import base64
 import gzip
-import hashlib
 import io
 import re
 import tarfile
@@ -21,7 +19,7 @@ from holdfast.config.live import layout
 from holdfast.config.load import understood
 from holdfast.config.model import ClusterFile
 from holdfast.config.web import serving
-from holdfast.console.deploy.installer import Package
+from holdfast.console.deploy import wheels
 from holdfast.console.deploy.machine import CLUSTER, MANIFEST, as_bytes, as_text
 from holdfast.console.deploy.steps import Files, Manifest
 from holdfast.console.provision.files import replacing
@@ -33,7 +31,6 @@ _TEMPLATES = Path(__file__).parent
 _KNOWN = re.compile(
     r"bundle\.json|cluster\.toml|compose\.yaml|\.env|(secrets|systemd)(/\w[\w@.-]*){1,2}"
 )
-MOST_PACKAGE_BYTES = 256 * 1024 * 1024
 _BUILD_WHEELS = (
     "in the project's folder: pip wheel --constraint constraints.txt --wheel-dir NEW "
     "'.[host,web,snmp,apprise]'"
@@ -148,32 +145,11 @@ def _unpacked(path: Path) -> Files:
     return files
 
 
-def read_package(path: Path) -> Package:
+def read_package(path: Path) -> wheels.Package:
     """Raises HoldfastError."""
     try:
-        return _package(path)
+        return wheels.read(path)
     except (OSError, EOFError, ValueError, zipfile.BadZipFile, zlib.error) as error:
         raise HoldfastError(
             f"is no package: {error}", place=str(path), cure=_BUILD_WHEELS
         ) from error
-
-
-def _package(path: Path) -> Package:
-    found = sorted(path.glob("*.whl")) if path.is_dir() else [path]
-    if sum(one.stat().st_size for one in found) > MOST_PACKAGE_BYTES:
-        raise ValueError(f"it is larger than {MOST_PACKAGE_BYTES >> 20} MiB")
-    own = [one.name for one in found if re.fullmatch(r"holdfast-[\w.+]+-[\w.-]+\.whl", one.name)]
-    if len(own) != 1:
-        raise ValueError(f"it has {len(own)} wheels of Holdfast, not one")
-    wheels = {one.name: one.read_bytes() for one in found}
-    with zipfile.ZipFile(io.BytesIO(wheels[own[0]])) as wheel:
-        pinned = [one for one in wheel.namelist() if one.endswith("share/holdfast/constraints.txt")]
-        constraints = wheel.read(pinned[0]).decode() if pinned else ""
-    # Two builds may bear one version number.
-    content = hashlib.sha256(b"".join(wheels.values())).hexdigest()[:12]
-    return Package(
-        release=f"{own[0].split('-')[1]}-{content}",
-        wheel=own[0],
-        constraints=constraints,
-        wheels={name: base64.b64encode(raw).decode() for name, raw in wheels.items()},
-    )

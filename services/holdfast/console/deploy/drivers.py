@@ -1,15 +1,18 @@
 """The places of a rollout, and what it does differently under systemd and in containers."""
 
 import asyncio
+import re
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
+from importlib.metadata import version
 from pathlib import Path
 from typing import Protocol, TypeVar
 
-from holdfast.console.deploy import containers, installer
+from holdfast.config import ClusterFile
+from holdfast.console.deploy import containers, installer, prerequisites, wheels
 from holdfast.console.deploy.bundle import read_package
 from holdfast.console.deploy.home import Home
-from holdfast.console.deploy.machine import RELEASES
+from holdfast.console.deploy.machine import PACKAGED_WHEELS, RELEASES
 from holdfast.console.deploy.remote import NoAnswer, Remote
 from holdfast.console.deploy.running import report
 from holdfast.console.deploy.steps import Files, Found
@@ -102,36 +105,65 @@ class Systemd:
     steps: Steps = installer
 
     def __init__(self, package: Path | None) -> None:
-        self._package = read_package(package) if package else None
+        """Without `package`, that of the deb or rpm here, if it is this command's version."""
+        own = f"holdfast-{version('holdfast')}-*.whl"
+        self._packaged = package is None and any(PACKAGED_WHEELS.glob(own))
+        source = PACKAGED_WHEELS if self._packaged else package
+        self._package = read_package(source) if source else None
+
+    async def equip(self, remote: Remote, cluster: ClusterFile) -> None:
+        """Give a blank machine what the deb or rpm depends on."""
+        if self._packaged:
+            await prerequisites.install(remote, cluster)
 
     async def require(self, place: Place, *, upgrade: bool) -> None:
         """Refuses a machine that lacks what `provide` needs. Changes nothing."""
         found, package = place.found, self._package
-        if package is None or (found["environment"] and found["text"] and not upgrade):
+        if package is None or self._stays(found, upgrade=upgrade):
             return
-        if not any(one.startswith(package["release"]) for one in found["releases"]):
+        runs, ours = wheels.version_of(found["environment"]), package["release"].partition("-")[0]
+        if self._packaged and _numbers(runs) > _numbers(ours):
+            problem = f"runs {runs}, and the package on this machine is the older {ours}"
+            cure = f"upgrade the package; to go back, run `holdfast upgrade {PACKAGED_WHEELS}`"
+            raise HoldfastError(problem, place=place.name, cure=cure)
+        fit = (one for one in found["releases"] if str(RELEASES / one) not in self._unfit(found))
+        if not any(one.startswith(package["release"]) for one in fit):
             await place.remote.run(installer.require_python, list(package["wheels"]))
 
     async def provide(self, place: Place, *, upgrade: bool, host: bool) -> str:
         """The environment that the place is to run, installed if need be."""
         found, package = place.found, self._package
-        if found["environment"] and found["text"] and not upgrade:
+        if self._stays(found, upgrade=upgrade):
             return found["environment"]
         if package is None:
             cure = "name the wheel, or folder of wheels, of the cluster's version"
             problem = "has no Holdfast yet"
-            if found["text"]:
+            if found["environment"] and upgrade:
+                problem = "no version is named, and this command is not that of a package"
+                cure = "name a folder of wheels, or install the package and use /usr/bin/holdfast"
+            elif found["text"]:
                 problem = "its Holdfast does not start; has its Python changed?"
             raise HoldfastError(problem, place=place.name, cure=cure)
-        role = "-host" if host else ""
-        release = package["release"] + role
-        if str(RELEASES / release) in found["broken"]:
-            # Beside the broken one, from which services may still run.
-            release = f"{package['release']}-py{found['python']}{role}"
+        python = found["python"]
+        release = wheels.release_name(package, python, host=host, unfit=self._unfit(found))
         if release not in found["releases"]:
             report(f"{place.name}: installing {package['release']}")
-            await place.remote.run(installer.install, package, release, host)
+            needed = wheels.for_python(package, python)
+            await place.remote.run(installer.install, needed, release, host)
         return str(RELEASES / release)
+
+    def _stays(self, found: Found, *, upgrade: bool) -> bool:
+        """Whether the place keeps its environment. Only `upgrade` changes a version that works."""
+        environment, package = found["environment"], self._package
+        if upgrade or not (environment and found["text"]):
+            return False
+        same = package and package["release"].startswith(f"{wheels.version_of(environment)}-")
+        return not (same and environment in self._unfit(found))
+
+    def _unfit(self, found: Found) -> list[str]:
+        """Also environments of the distribution's former Python, which `apt autoremove` deletes."""
+        replaceable = self._package and found["python"] in wheels.pythons(self._package["wheels"])
+        return found["broken"] + (found["other_python"] if replaceable else [])
 
     def version(self, place: Place, environment: str) -> str:
         """The same text for environments that are known to be the same."""
@@ -141,6 +173,10 @@ class Systemd:
 
     def upgraded(self) -> None:
         """The folder keeps no version."""
+
+
+def _numbers(release: str) -> list[int]:
+    return [int(one) for one in re.findall(r"\d+", release)[:3]]
 
 
 class Compose:
@@ -155,6 +191,9 @@ class Compose:
         self._home, self._image = home, image
         self._settings = replace(home.settings(), image=image)
         self._settings.check(image_flag=image)
+
+    async def equip(self, remote: Remote, cluster: ClusterFile) -> None:
+        """The image has what a place needs."""
 
     async def require(self, place: Place, *, upgrade: bool) -> None:
         """`inspect_machine` has checked the engine."""

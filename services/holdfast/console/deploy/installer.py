@@ -9,7 +9,6 @@ import shutil
 import sys
 import tempfile
 from pathlib import Path
-from typing import TypedDict
 
 from holdfast.console.deploy.key_steps import (
     KEYS_STAMP,
@@ -28,6 +27,7 @@ from holdfast.console.deploy.machine import (
     ETC,
     INSTALL_WITHIN,
     NEEDRESTART,
+    PACKAGED,
     RELEASES,
     SERVICES,
     STATE,
@@ -36,8 +36,10 @@ from holdfast.console.deploy.machine import (
     Failed,
     bus_user,
     holdfast_starts,
+    python_of,
     read_file,
     run,
+    this_python,
     unit_name,
     unit_property,
     unit_states,
@@ -54,6 +56,7 @@ from holdfast.console.deploy.steps import (
     unpack,
     wait_until_ready,
 )
+from holdfast.console.deploy.wheels import Package, pythons
 from holdfast.local.disk_reserve import require_near_state
 
 KEPT_RELEASES = 3
@@ -73,15 +76,6 @@ InaccessiblePaths=-{ETC}/secrets/operator -/run/systemd/private -/run/dbus -/run
 """With `StateDirectory`, systemd gives the service's folder back to root."""
 
 
-class Package(TypedDict):
-    """`wheels` are in base64, by name; `wheel` names Holdfast's own."""
-
-    release: str
-    wheel: str
-    constraints: str
-    wheels: dict[str, str]
-
-
 def inspect_machine(files: Files) -> Found:
     """Refuses a machine that is not the place of this bundle."""
     require_place(files)
@@ -90,7 +84,8 @@ def inspect_machine(files: Files) -> Found:
         raise Failed("systemd does not run here", "make the bundles with `init --compose IMAGE`")
     environment = _environment()
     releases = {str(one.parent) for one in RELEASES.glob("*/complete")}
-    broken = {one for one in {environment, *releases} - {""} if not holdfast_starts(one)}
+    known = {environment, *releases} - {""}
+    broken = {one for one in known if not holdfast_starts(one)}
     states = dict(unit_states())
     running = [one for one in SERVICES if states[one] not in ("inactive", "failed")]
     # nats-server needs no Python; the other services are then restarted without end.
@@ -102,7 +97,8 @@ def inspect_machine(files: Files) -> Found:
         running=running,
         releases=[Path(one).name for one in releases - broken],
         broken=sorted(broken),
-        python=f"{sys.version_info.major}.{sys.version_info.minor}",
+        python=this_python(),
+        other_python=sorted(one for one in known - broken if python_of(one) != this_python()),
     )
 
 
@@ -113,9 +109,11 @@ def _environment() -> str:
 
 def require_python(wheels: list[str]) -> str:
     """The Python for wheels of these names. Refuses one that cannot make an environment."""
-    # Where several Pythons are installed, take the one that the wheels were built for.
-    built_for = re.search(r"-cp3(\d+)-cp3\1-", " ".join(wheels))
-    python = (shutil.which(f"python3.{built_for[1]}") if built_for else None) or sys.executable
+    # Of those that the wheels were built for, the system's own comes first. By its full name,
+    # since an upgrade of the distribution gives `python3` to another.
+    versions = sorted(pythons(wheels) or [this_python()], key=lambda one: one != this_python())
+    found = (shutil.which(f"python{one}") for one in versions)
+    python = next(filter(None, found), sys.executable)
     if not run(python, "-I", "-c", "import venv, ensurepip; print('found')", codes=(0, 1)):
         name = Path(python).resolve().name
         cure = f"run `apt-get install {name}-venv` there, or `dnf install {name}-pip`"
@@ -158,14 +156,15 @@ def _require_room() -> None:
         raise Failed(problem, "free space on that disk, and run the command again") from error
 
 
-def prune() -> None:
+def prune(kept: int = KEPT_RELEASES) -> None:
     """Delete old releases. A volume's data path may outlive several upgrades in its own."""
-    used = unit_property("failover_decider", "ExecStart")
+    # Not from systemd, which need not run where the package is installed.
+    used = read_file(UNITS / "holdfast@.service.d/release.conf") + str(PACKAGED.resolve())
     for process in Path("/proc").glob("[0-9]*"):
         with contextlib.suppress(OSError):
             used += os.fsdecode((process / "cmdline").read_bytes())
-    complete = sorted(RELEASES.glob("*/complete"), key=lambda one: one.stat().st_mtime)
-    for marker in complete[:-KEPT_RELEASES]:
+    complete = sorted(RELEASES.glob("*/complete"), key=lambda one: -one.stat().st_mtime)
+    for marker in complete[kept:]:
         if str(marker.parent) not in used:
             marker.unlink()
             shutil.rmtree(marker.parent)

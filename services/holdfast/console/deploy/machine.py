@@ -8,6 +8,7 @@ import fcntl
 import os
 import pwd
 import subprocess
+import sys
 from collections.abc import Iterator
 from pathlib import Path
 
@@ -15,6 +16,8 @@ MANIFEST, CLUSTER = "bundle.json", "cluster.toml"
 ETC = Path("/etc/holdfast")
 STATE, STORE = Path("/var/lib/holdfast"), Path("/var/lib/holdfast-bus")
 RELEASES = Path("/opt/holdfast-releases")
+PACKAGED, PACKAGED_WHEELS = RELEASES / "packaged", Path("/usr/lib/holdfast/wheels")
+"""Of the deb or rpm package: the link to the `bin` of its release, and its wheels."""
 UNITS = Path("/usr/local/lib/systemd/system")
 """What the operator puts into /etc/systemd/system takes precedence, and is never touched."""
 NEEDRESTART = Path("/etc/needrestart/conf.d/holdfast.conf")
@@ -121,6 +124,16 @@ def holdfast_starts(environment: str | Path) -> bool:
         run(f"{environment}/bin/python", "-I", "-c", "import holdfast")
         return True
     return False
+
+
+def this_python() -> str:
+    return f"{sys.version_info.major}.{sys.version_info.minor}"
+
+
+def python_of(environment: str | Path) -> str:
+    """The version of Python that an environment was made with, such as 3.11."""
+    folders = Path(environment).glob("lib/python3.*")
+    return min((one.name.removeprefix("python") for one in folders), default="")
 
 
 def beat_since(folder: Path, moment: float) -> bool:

@@ -18,21 +18,22 @@ from holdfast.console.deploy import (
     machine,
     project,
     steps,
+    wheels,
 )
 from holdfast.errors import HoldfastError
 from holdfast.local import disk_reserve, files
 from holdfast.local import machine as local_machine
 
 WITHIN = machine.INSTALL_WITHIN + 3 * machine.STEP_WITHIN
-_MODULES = (
+MODULES = (
     *(files, disk_reserve, local_machine),
-    *(machine, key_steps, steps, installer, engine, project, containers),
+    *(machine, wheels, key_steps, steps, installer, engine, project, containers),
 )
 """Each after those that it imports."""
 # An entry in sys.modules is found first, so a step never imports a Holdfast that is there.
 _SOURCE = f"""\
 import sys, types
-for name, source in {[(one.__name__, inspect.getsource(one)) for one in _MODULES]!r}:
+for name, source in {[(one.__name__, inspect.getsource(one)) for one in MODULES]!r}:
     sys.modules[name] = module = types.ModuleType(name)
     exec(source, vars(module))
 sys.modules[{steps.__name__!r}].serve()"""
@@ -71,7 +72,7 @@ class Remote:
     async def run(self, step: Callable[P, R], *args: P.args, **kwargs: P.kwargs) -> R:
         """Keys travel on standard input only. Raises HoldfastError."""
         lines = (_SOURCE, [step.__module__, step.__name__, args, kwargs])
-        output, complaint = await self._ssh("\n".join(map(json.dumps, lines)).encode())
+        output, complaint = await self._ssh(self.argv, "\n".join(map(json.dumps, lines)).encode())
         try:
             outcome = json.loads(output.splitlines()[-1])
         except (IndexError, ValueError):
@@ -82,15 +83,28 @@ class Remote:
         result: R = outcome["result"]
         return result
 
+    async def shell(self, script: str) -> tuple[bool, str]:
+        """Whether a script for `sh` has failed, and its output. It needs no Python there."""
+        request = f"PATH=$PATH:/usr/sbin:/sbin\n({script}\n) </dev/null 2>&1 && printf '\\0'\n"
+        output, complaint = await self._ssh(self._command(f"{self._sudo}sh"), request.encode())
+        said = (output.removesuffix(b"\0") + complaint).decode(errors="replace")
+        return not output.endswith(b"\0"), said
+
+    @property
+    def _sudo(self) -> str:
+        return "" if self.user == "root" else "sudo -n "
+
     @property
     def _python(self) -> str:
-        return "python3" if self.user == "root" else "sudo -n python3"
+        return f"{self._sudo}python3"
 
     @property
     def argv(self) -> tuple[str, ...]:
         """The command that runs a Python program there, given as the first line of its input."""
         arguments = (_CHOOSER, _LOADER, json.dumps({"failed": _TOO_OLD}))
-        command = f"{self._python} -I -c {shlex.join(arguments)}"
+        return self._command(f"{self._python} -I -c {shlex.join(arguments)}")
+
+    def _command(self, command: str) -> tuple[str, ...]:
         return ("ssh", *_OPTIONS, "-l", self.user, "--", self.address, command)
 
     @property
@@ -98,8 +112,7 @@ class Remote:
         """For a machine that does not answer."""
         return f"`ssh {self.user}@{self.address} {self._python} -V` must work without a prompt"
 
-    async def _ssh(self, request: bytes) -> tuple[bytes, bytes]:
-        argv = self.argv
+    async def _ssh(self, argv: tuple[str, ...], request: bytes) -> tuple[bytes, bytes]:
         pipe = asyncio.subprocess.PIPE
         try:
             ssh = await asyncio.create_subprocess_exec(*argv, stdin=pipe, stdout=pipe, stderr=pipe)

@@ -58,6 +58,7 @@ class Rollout:
         """The cluster file that the places are to have."""
         self.places: list[Place] = []
         self._running: Running | None = None
+        self._equipped: set[str] = set()
         self._extends: dict[str, bool] = {}
         self.base: int | None = None
         """The last configuration that `text` rests on; None: the leader's version knows none."""
@@ -132,6 +133,7 @@ class Rollout:
         wanted = parsed(self.text)
         self.home.settings().check()
         self.home.make_keys(wanted)
+        await self._equip(also)
         self.places = await side_by_side(map(self._inspect, self._names(also)))
         verifying = await self._verifying(also)
         acceptance.require_before_use(self.home.path, verifying)
@@ -140,7 +142,14 @@ class Rollout:
     async def try_new_certificates(self, *, also: str = "") -> None:
         """Refuses unless the same places accept what the authority would issue now."""
         if (self.home.path / "operator/ca.pem").exists():
+            await self._equip(also)
             acceptance.require_before_issuing(self.home.path, await self._verifying(also))
+
+    async def _equip(self, also: str) -> None:
+        names = [one for one in self._names(also) if one not in self._equipped]
+        self._equipped.update(names)
+        remotes = [self.home.remote(self.text, one) for one in names]
+        await side_by_side(self.driver.equip(one, parsed(self.text)) for one in remotes)
 
     def _names(self, also: str) -> list[str]:
         wanted = parsed(self.text)

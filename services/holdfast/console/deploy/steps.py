@@ -53,7 +53,8 @@ class Manifest(TypedDict):
 class Found(TypedDict):
     """What a machine has: its cluster file, its Python environment, and the services that run.
 
-    An environment that does not start, as after a change of Python, is only in `broken`.
+    An environment that does not start, as after a change of Python, is only in `broken`. One that
+    starts, but not with the system's `python`, is also in `other_python`.
     """
 
     text: str
@@ -62,6 +63,7 @@ class Found(TypedDict):
     releases: list[str]
     broken: NotRequired[list[str]]
     python: NotRequired[str]
+    other_python: NotRequired[list[str]]
 
 
 def manifest_of(files: Files) -> Manifest:

@@ -1,0 +1,76 @@
+"""The system's packages that a place needs, and their installation on a blank machine.
+
+The deb and rpm packages take their dependencies from the same tables.
+"""
+
+import shlex
+
+from holdfast.config import ClusterFile
+from holdfast.console.deploy.machine import CLUSTER, ETC
+from holdfast.console.deploy.remote import Remote
+from holdfast.console.deploy.running import report
+
+APT = {
+    "python": ("python3-venv",),
+    "volumes": ("e2fsprogs", "fuse3", "libnbd-bin", "rsync"),
+    "fencing": ("fence-agents", "ipmitool", "snmp"),
+}
+DNF = {
+    "python": ("python3", "python3.12"),
+    "volumes": ("e2fsprogs", "fuse3", "nbdfuse", "rsync"),
+    "fencing": ("fence-agents-all",),
+}
+_FOR_VOLUMES = ("mkfs.ext4", "fusermount3", "nbdfuse", "rsync")
+_HAS_PYTHON = (
+    "(for one in python3 /usr/bin/python3.[1-9][0-9]; "
+    "do $one -Ic 'import ensurepip, tomllib' && exit; done)"
+)
+# Nothing is removed, and needrestart restarts nothing. A new machine may still be updating itself.
+_APT_GET = (
+    "DEBIAN_FRONTEND=noninteractive NEEDRESTART_SUSPEND=1 apt-get -qq -o DPkg::Lock::Timeout=300"
+)
+_INSTALL = {
+    "apt-get": f"{_APT_GET} install --no-install-recommends --no-upgrade --no-remove",
+    "dnf": "dnf --quiet --assumeyes install",
+}
+
+
+def needs(cluster: ClusterFile, place: str) -> dict[str, str]:
+    """The rows of the tables that the place needs, each with a shell's test that it is met."""
+    tests = {"python": _HAS_PYTHON}
+    if place in cluster.nodes:
+        tests["volumes"] = _has(*_FOR_VOLUMES)
+    agents = {device.agent for node in cluster.nodes.values() for device in node.fence}
+    # No package brings an agent that is given by its path, or Holdfast's own.
+    usual = sorted(one for one in agents if "/" not in one and one != "fence_holdfast_host")
+    if usual and place in cluster.cluster.all_voters():
+        tests["fencing"] = _has(*usual)
+    return tests
+
+
+def _has(*programs: str) -> str:
+    return " && ".join(f"command -v -- {shlex.quote(one)}" for one in programs)
+
+
+async def install(remote: Remote, cluster: ClusterFile) -> None:
+    """On a machine that is no place yet. A failure only warns: later steps name what they lack."""
+    lacking = [
+        f"{{ {test}; }} >/dev/null 2>&1 || echo {row}"
+        for row, test in needs(cluster, remote.place).items()
+    ]
+    managers = f"for one in {' '.join(_INSTALL)}; do command -v $one >/dev/null && echo $one; done"
+    _, said = await remote.shell("\n".join([f"[ -e {ETC / CLUSTER} ] && exit", managers, *lacking]))
+    manager = next((one for one in said.splitlines() if one in _INSTALL), None)
+    rows = [one for one in said.splitlines() if one in APT]
+    if manager is None or not rows:
+        return
+    table = APT if manager == "apt-get" else DNF
+    names = " ".join(name for row in rows for name in table[row])
+    report(f"{remote.place}: {manager} install {names}")
+    if manager == "apt-get":
+        await remote.shell(f"{_APT_GET} update")  # old lists may do, too
+    for row in rows:  # one at a time: RHEL has its fence agents in a repository of their own
+        failed, said = await remote.shell(f"{_INSTALL[manager]} {' '.join(table[row])}")
+        if failed:
+            last = said.strip().rpartition("\n")[2]
+            report(f"{remote.place}: {' '.join(table[row])} not installed: {last}", style="yellow")

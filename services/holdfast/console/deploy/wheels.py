@@ -1,0 +1,76 @@
+"""A version of Holdfast as a folder of wheels, and the names of its environments on a place.
+
+This file is sent over ssh with the steps (`steps.py`), so it uses the standard library only.
+"""
+
+import base64
+import hashlib
+import io
+import re
+import zipfile
+from collections.abc import Collection, Iterable
+from pathlib import Path
+from typing import TypedDict
+
+from holdfast.console.deploy.machine import RELEASES
+
+MOST_BYTES = 256 * 1024 * 1024
+_FOR_ONE_PYTHON = re.compile(r"-cp3(\d+)-cp3\1-")
+
+
+class Package(TypedDict):
+    """`wheels` are in base64, by name; `wheel` names Holdfast's own."""
+
+    release: str
+    wheel: str
+    constraints: str
+    wheels: dict[str, str]
+
+
+def read(path: Path) -> Package:
+    """A wheel, or a folder of wheels. Raises OSError, ValueError and the errors of zipfile."""
+    found = sorted(path.glob("*.whl")) if path.is_dir() else [path]
+    if sum(one.stat().st_size for one in found) > MOST_BYTES:
+        raise ValueError(f"it is larger than {MOST_BYTES >> 20} MiB")
+    own = [one.name for one in found if re.fullmatch(r"holdfast-[\w.+]+-[\w.-]+\.whl", one.name)]
+    if len(own) != 1:
+        raise ValueError(f"it has {len(own)} wheels of Holdfast, not one")
+    wheels = {one.name: one.read_bytes() for one in found}
+    with zipfile.ZipFile(io.BytesIO(wheels[own[0]])) as wheel:
+        pinned = [one for one in wheel.namelist() if one.endswith("share/holdfast/constraints.txt")]
+        constraints = wheel.read(pinned[0]).decode() if pinned else ""
+    # Two builds may bear one version number.
+    content = hashlib.sha256(b"".join(wheels.values())).hexdigest()[:12]
+    return Package(
+        release=f"{own[0].split('-')[1]}-{content}",
+        wheel=own[0],
+        constraints=constraints,
+        wheels={name: base64.b64encode(raw).decode() for name, raw in wheels.items()},
+    )
+
+
+def pythons(names: Iterable[str]) -> list[str]:
+    """The versions of Python that wheels of these names were compiled for, the newest first."""
+    minors = {int(found[1]) for found in map(_FOR_ONE_PYTHON.search, names) if found}
+    return [f"3.{minor}" for minor in sorted(minors, reverse=True)]
+
+
+def for_python(package: Package, python: str) -> Package:
+    """The package without the wheels for other versions, if it has wheels for this one."""
+    if python not in pythons(package["wheels"]):
+        return package
+    wheels = {n: one for n, one in package["wheels"].items() if pythons([n]) in ([], [python])}
+    return {**package, "wheels": wheels}
+
+
+def release_name(package: Package, python: str, *, host: bool, unfit: Collection[str]) -> str:
+    """The folder in RELEASES. It is none of the `unfit` environments: services may run there."""
+    role = "-host" if host else ""
+    usual = package["release"] + role
+    return f"{package['release']}-py{python}{role}" if str(RELEASES / usual) in unfit else usual
+
+
+def version_of(environment: str | Path) -> str:
+    """The version number of an environment in RELEASES; "" for any other."""
+    path = Path(environment)
+    return path.name.partition("-")[0] if path.parent == RELEASES else ""
