@@ -12,7 +12,7 @@ import uuid
 from collections.abc import Iterator
 from pathlib import Path
 
-from tests.apps import software
+from tests.apps import mirror
 from tests.lab.container_host import ContainerHost
 from tests.lab.machines import HERE_OCTET, LAN, OUT
 from tests.support import lab
@@ -47,16 +47,16 @@ class DebianHost(ContainerHost):
         self._login: subprocess.Popen[bytes] | None = None
         self._disk_root: int | None = None
 
-    def new_disk(self) -> None:
-        """What an installer leaves: the base system with a name, an address and keys for ssh."""
+    def new_disk(self, base: Path) -> None:
+        """What an installer leaves: the base system with a name, an address, a proxy, ssh keys."""
         self.discard()
         for folder in (self.root, self._room / "block"):
             folder.mkdir(parents=True)
-        self._base = software.base()
-        subprocess.run(["cp", "--sparse=always", self._base, self._image], check=True)
+        subprocess.run(["cp", "--sparse=always", base, self._image], check=True)
         lab.run("tune2fs", "-U", "random", str(self._image))
         with self.disk_mounted() as root:
             for name, text in {
+                "apt/apt.conf.d/proxy": f'Acquire::http::Proxy "{mirror.PROXY}";\n',
                 "hostname": f"{self.name}\n",
                 "hosts": f"127.0.0.1 localhost\n127.0.1.1 {self.name}\n",
                 "machine-id": f"{uuid.uuid4().hex}\n",
@@ -144,15 +144,8 @@ class DebianHost(ContainerHost):
         return done.returncode, said
 
     def install(self, *packages: str) -> str:
-        """`apt-get install`, whose options may be among `packages`, such as `--reinstall`.
-
-        The host has no route to a mirror, so what its apt asks for is put into its archives first.
-        """
+        """`apt-get install`, whose options may be among `packages`, such as `--reinstall`."""
         command = f"DEBIAN_FRONTEND=noninteractive apt-get install -y -q {shlex.join(packages)}"
-        asked = self.run(f"{command} --print-uris").splitlines()
-        names = [line.split()[1] for line in asked if line.startswith("'")]
-        for file in software.debs(self._base, names):
-            shutil.copy(file, self.files / "var/cache/apt/archives")
         return self.run(command, within=INSTALL_WITHIN)
 
     def _ssh(self, *options: str) -> list[str]:

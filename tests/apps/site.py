@@ -20,7 +20,7 @@ from typing import TypeVar
 
 import pytest
 
-from tests.apps import manual, power, software
+from tests.apps import manual, mirror, power, software
 from tests.apps.host import WITHIN, DebianHost
 from tests.lab.machines import LAN, OBSERVER, machines
 from tests.support import lab
@@ -119,7 +119,7 @@ def _require_programs() -> None:
 
 
 @contextlib.contextmanager
-def opened(folder: Path) -> Iterator[Site]:
+def opened(folder: Path, suite: str = software.SUITE) -> Iterator[Site]:
     """The three places run, with nothing installed. The calling thread is in their network.
 
     An exception that leaves the block gets the site's logs as a note.
@@ -138,7 +138,9 @@ def opened(folder: Path) -> Iterator[Site]:
         stack.enter_context(lab.inside(places[0].namespace))
         site = Site(folder, places, wheels)
         stack.enter_context(power.switch({one.name: one for one in site.hosts}, site.switched_off))
-        site.on_each(DebianHost.new_disk, places)
+        base = software.base(suite)
+        stack.enter_context(mirror.proxy(base))
+        site.on_each(lambda one: one.new_disk(base), places)
         site.on_each(DebianHost.boot, places)
         try:
             yield site

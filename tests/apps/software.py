@@ -4,14 +4,15 @@ import contextlib
 import fcntl
 import hashlib
 import os
+import platform
+import re
 import shutil
 import subprocess
 import sys
 import tempfile
 import time
-from collections.abc import Iterable, Iterator
+from collections.abc import Iterator
 from pathlib import Path
-from urllib.parse import unquote
 
 from tests.apps import manual
 from tests.support.documents import ROOT
@@ -20,24 +21,26 @@ CACHE = Path(os.environ.get("HOLDFAST_APPS_CACHE", "/var/cache/holdfast-apps"))
 KEPT_FOR = 2 * 24 * 3600
 """Seconds. After that the mirror may no longer have the versions that the base system knows."""
 DISK = "16G"
+SUITE = platform.freedesktop_os_release().get("VERSION_CODENAME", "")
+"""The hosts have this machine's Debian, whose Python builds the wheels."""
+SOURCES = "etc/apt/sources.list"
 _BASE = (
     "--variant=minbase",
     "--include=systemd-sysv,dbus,libpam-systemd,openssh-server",
     "--skip=cleanup/apt/lists",
-    "bookworm",
 )
 _NETWORK = os.open("/proc/self/ns/net", os.O_RDONLY)
 """This machine's own network, which reaches the mirrors. The hosts' network does not."""
 
 
-def base() -> Path:
-    """An ext4 image of a minimal Debian 12. The folder `root` beside it has the same files."""
-    with _made(f"base-{_digest(*_BASE, DISK)}") as (folder, missing):
+def base(suite: str = SUITE) -> Path:
+    """An ext4 image of a minimal Debian. The folder `root` beside it has the same files."""
+    with _made(f"base-{_digest(*_BASE, suite, DISK)}") as (folder, missing):
         if missing:
             root = folder / "root"
             # Its own mounts, so that an interrupted run leaves no /dev in a folder that is deleted.
             unsynced = "--dpkgopt=force-unsafe-io"
-            _run("unshare", "--mount", "mmdebstrap", "--quiet", unsynced, *_BASE, root)
+            _run("unshare", "--mount", "mmdebstrap", "--quiet", unsynced, *_BASE, suite, root)
             (root / "etc/dpkg/dpkg.cfg.d/99mmdebstrap").unlink()  # a host's dpkg does sync
             _run("chroot", root, "apt-cache", "gencaches")
             options = ("-O", "metadata_csum_seed", "-E", "assume_storage_prezeroed=1")
@@ -45,21 +48,22 @@ def base() -> Path:
     return folder / "disk.img"
 
 
-def debs(image: Path, names: Iterable[str]) -> list[Path]:
-    """Packages by the names of their files, in the versions that the base system `image` knows."""
-    folder = image.with_name("debs")
-    files = [folder / name for name in names]
-    with _locked("debs"):
-        if missing := [one.name.split("_") for one in files if not one.exists()]:
-            folder.mkdir(exist_ok=True)
-            wanted = [f"{package}={unquote(version)}" for package, version, _ in missing]
-            with tempfile.TemporaryDirectory(dir=folder) as room:
-                options = ("-o", f"Dir={image.with_name('root')}", "-o", "APT::Sandbox::User=root")
-                options += ("-o", "Dir::Cache::pkgcache=pkgcache.bin")
-                _run("apt-get", *options, "download", *wanted, folder=Path(room))
-                for one in Path(room).iterdir():
-                    one.rename(folder / one.name)
-    return files
+def mirrored(image: Path, url: str) -> Path | None:
+    """A file of the base system's mirrors, as it was at first; None if there is none."""
+    mirrors = re.findall(r"http://\S+", (image.with_name("root") / SOURCES).read_text())
+    if not url.startswith(tuple(f"{one.rstrip('/')}/" for one in mirrors)):
+        return None
+    file = image.with_name("mirror") / _digest(url)
+    file.parent.mkdir(exist_ok=True)
+    if not file.exists():
+        with tempfile.TemporaryDirectory(dir=file.parent) as room:
+            download = ("/usr/lib/apt/apt-helper", "-oAPT::Sandbox::User=root", "download-file")
+            try:
+                _run(*download, url, f"{room}/file")
+            except AssertionError:
+                return None
+            Path(room, "file").rename(file)
+    return file
 
 
 def wheels(target: Path) -> None:
@@ -115,10 +119,10 @@ def _digest(*texts: str) -> str:
     return hashlib.sha256("\0".join(texts).encode()).hexdigest()[:12]
 
 
-def _run(*argv: str | Path, folder: Path = ROOT) -> None:
+def _run(*argv: str | Path) -> None:
     done = subprocess.run(
         ["nsenter", f"--net=/proc/{os.getpid()}/fd/{_NETWORK}", *argv],
-        cwd=folder,
+        cwd=ROOT,
         stdin=subprocess.DEVNULL,
         capture_output=True,
         text=True,
