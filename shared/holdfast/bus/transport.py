@@ -93,7 +93,9 @@ class AbortingTransport(Transport):
 
     def writelines(self, payload: list[bytes]) -> None:
         """Several at once."""
-        self._open_writer().writelines(payload)
+        # On a lost connection, the `writelines` of Python 3.12 and early 3.13 raises TypeError, or
+        # leaves the descriptor registered: the next socket with that number then gets no events.
+        self.write(b"".join(payload))
 
     async def drain(self) -> None:
         """Wait until the connection has taken most of what was written."""
