@@ -8,6 +8,7 @@ from holdfast.bus.bus import Bus
 from holdfast.bus.certificates import RenewedContext
 from holdfast.config import ClusterFile
 from holdfast.errors import HoldfastError
+from holdfast.local import absent
 
 
 class CredentialsMissing(HoldfastError):
@@ -86,7 +87,7 @@ def tls_context(secrets: Path) -> ssl.SSLContext | None:
 
     Files that are renewed later are taken at the next handshake.
     """
-    if not (secrets / "ca.pem").exists():
+    if not absent.exists(secrets / "ca.pem"):
         return None
     _readable(secrets / "ca.pem", "the certificate of the cluster's authority")
     _readable(secrets / "client.pem", "the client certificate")

@@ -1,11 +1,16 @@
-"""Tells "it is not there" from "it cannot be read", for the kernel's files.
+"""Tells "it is not there" from "it cannot be read".
 
 Only the first may count towards a stop. A lack of descriptors or memory says nothing of the object.
+pathlib does not tell them apart: `Path.glob` hides all errors since Python 3.12, and `Path.exists`
+since 3.14.
 """
 
 import contextlib
 import errno
+import fnmatch
+import os
 from collections.abc import Iterator
+from pathlib import Path
 
 _ABSENT = (errno.ENOENT, errno.ENOTDIR, errno.ESRCH, errno.ENODEV)
 """The last two come from a process or a control group that ends while its file is open."""
@@ -23,3 +28,22 @@ def may_be_absent(*, or_forbidden: bool = False) -> Iterator[None]:
     except OSError as error:
         if error.errno not in _ABSENT and not (or_forbidden and error.errno in _FORBIDDEN):
             raise
+
+
+def exists(path: Path) -> bool:
+    """As `Path.exists`. Raises OSError if that cannot be told."""
+    with may_be_absent():
+        path.stat()
+        return True
+    return False
+
+
+def glob(folder: Path, pattern: str) -> list[Path]:
+    """As `Path.glob` without `**`, sorted. Raises OSError for a folder that cannot be read,
+    unless it is forbidden."""
+    first, _, rest = pattern.partition("/")
+    names = []
+    with may_be_absent(or_forbidden=True):
+        names = sorted(fnmatch.filter(os.listdir(folder), first))
+    found = [folder / name for name in names]
+    return [below for one in found for below in glob(one, rest)] if rest else found

@@ -16,6 +16,7 @@ import msgspec
 from holdfast.events import ChainHead, Envelope, MalformedEvent, decode_envelope
 from holdfast.events.chain import head_after
 from holdfast.events.envelope import compute_hash
+from holdfast.local import absent
 from holdfast.local.files import replace_atomically
 from holdfast.outbox.spool import SPOOL_BYTES, Cursor, Segment, Spool, unusable
 
@@ -62,7 +63,7 @@ class _Recovery:
         self._aside: list[SetAside] = []
 
     def run(self, limit: int) -> tuple[Spool, list[SetAside]]:
-        for path in sorted(self._folder.glob("*.seg")):
+        for path in absent.glob(self._folder, "*.seg"):
             self._read(path)
         head = self._head or ChainHead()
         return Spool(self._folder, self._segments, head, self._cursor, limit), self._aside

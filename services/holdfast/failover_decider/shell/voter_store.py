@@ -12,6 +12,7 @@ import msgspec
 
 from holdfast.errors import HoldfastError
 from holdfast.lease.extension import Seconds
+from holdfast.local import absent
 from holdfast.local.disk_reserve import store_json
 from holdfast.structs import replace
 from holdfast.timing import LONGEST_TTL
@@ -67,7 +68,7 @@ def load_all(
     is promised. Terms beside a pledge that does not read are taken for lost, too.
     """
     beside = pledge_of(path)
-    written = beside.exists()
+    written = absent.exists(beside)
     pledge, terms = _read(beside, _pledges), load(path)
     if pledge is not None and pledge.without_work:
         pledge = replace(pledge, longest_ttl=pledge.without_work, without_work=0.0)

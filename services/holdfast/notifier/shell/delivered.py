@@ -4,6 +4,7 @@ import os
 from pathlib import Path
 
 from holdfast.errors import HoldfastError
+from holdfast.local import absent
 from holdfast.local.files import private, replace_durably
 
 ID_LENGTH = 36
@@ -25,7 +26,7 @@ class Delivered:
         self._path, self._limit = path, remembered
         self._ids: dict[str, None] = {}
         try:
-            text = path.read_bytes() if path.exists() else b""
+            text = path.read_bytes() if absent.exists(path) else b""
             for line in text.decode("ascii", "replace").split("\n"):
                 if len(line) == ID_LENGTH:
                     self._ids[line] = None

@@ -15,6 +15,7 @@ from typing import NamedTuple
 from holdfast.bus.certificates import RenewedContext
 from holdfast.errors import HoldfastError
 from holdfast.keys import pins
+from holdfast.local import absent
 from holdfast.local.tls import common_name
 
 RECHECK_EVERY = 1.0
@@ -114,7 +115,7 @@ class Admission:
 
 def admission_of(secrets: Path | None, clients: Iterable[str] = ()) -> Admission | None:
     """As for the bus: TLS if and only if the place has `ca.pem`. Raises HoldfastError."""
-    if secrets is None or not (secrets / "ca.pem").exists():
+    if secrets is None or not absent.exists(secrets / "ca.pem"):
         return None
     return Admission(secrets, clients)
 

@@ -16,7 +16,7 @@ from holdfast.kinds.volume.attaching import attach as attaching
 from holdfast.kinds.volume.attaching import disk, sizing
 from holdfast.kinds.volume.attaching.attachments import AttachError, Attachment, AttachmentStore
 from holdfast.kinds.volume.attaching.in_use import users
-from holdfast.local import mounts
+from holdfast.local import absent, mounts
 from holdfast.nbd_protocol import OPEN_ENDED
 
 LINKS = Path("/dev/holdfast")
@@ -197,7 +197,7 @@ def release_loops(file: str) -> None:
 def loops(file: str) -> list[str]:
     """The loop devices that have this file behind them."""
     found = []
-    for backing in _BLOCKS.glob("loop*/loop/backing_file"):
+    for backing in absent.glob(_BLOCKS, "loop*/loop/backing_file"):
         with unless_gone():
             if os.fsdecode(backing.read_bytes()).rstrip("\n") == file:
                 found.append(f"/dev/{backing.parents[1].name}")

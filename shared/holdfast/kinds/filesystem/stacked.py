@@ -17,7 +17,7 @@ from pathlib import Path
 from holdfast.kinds.filesystem.files import field, unless_gone
 from holdfast.kinds.filesystem.namespaces import Namespace
 from holdfast.kinds.filesystem.programs import log, run
-from holdfast.local import mounts
+from holdfast.local import absent, mounts
 from holdfast.local.mounts import Mount
 
 _LOOP_STATUS, _LOOP_STATUS_SIZE = 0x4C05, 232
@@ -131,7 +131,7 @@ def _is_layered(mount: Mount, space: Namespace, host: Namespace, base: Sequence[
 
 
 def _loops(base: Sequence[Placed], disk: str) -> Iterator[Loop]:
-    for backing in Path("/sys/block").glob("loop*/loop/backing_file"):
+    for backing in absent.glob(Path("/sys/block"), "loop*/loop/backing_file"):
         folder, file = backing.parents[1], _text(backing).removesuffix("\n")
         named = [one.mount for one in base if one.has(file)]
         if not (named or disk):
@@ -146,12 +146,13 @@ def _loops(base: Sequence[Placed], disk: str) -> Iterator[Loop]:
             if number in (disk, *(one.device for one in named)) or (
                 btrfs and os.stat(file).st_dev == device
             ):
-                parts = [folder, *sorted(folder.glob(f"{folder.name}p*"))]
+                parts = [folder, *absent.glob(folder, f"{folder.name}p*")]
+                holders = [top for one in parts for top in absent.glob(one, "holders/*")]
                 yield Loop(
                     file,
                     tuple(f"/dev/{one.name}" for one in parts),
                     tuple(_text(one / "dev").strip() for one in parts),
-                    tuple(f"/dev/{top.name}" for one in parts for top in one.glob("holders/*")),
+                    tuple(f"/dev/{top.name}" for top in holders),
                 )
 
 

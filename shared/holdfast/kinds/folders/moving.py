@@ -28,7 +28,7 @@ from pathlib import Path
 from holdfast.kinds.filesystem.task import Problem
 from holdfast.kinds.folders import copying, inspecting
 from holdfast.kinds.folders.task import KEPT, RETURNING, Copying, Side, Task, notes
-from holdfast.local import mounts
+from holdfast.local import absent, mounts
 from holdfast.local.files import replace_durably, sync_folder
 
 RECORD, LISTING, FILES = Path("moved"), Path("copied"), "./files"
@@ -66,9 +66,10 @@ def side(task: Task, node: str) -> Side:
     if not (os.path.ismount(task.store) and os.path.samefile(".", task.store)):
         raise Problem(f"nothing is mounted at {task.store}: let its `filesystem` start before")
     sync_folder(Path())  # act only on a record that survives a loss of power
-    record = RECORD.read_text("utf-8", "replace").strip() if RECORD.exists() else None
+    record = RECORD.read_text("utf-8", "replace").strip() if absent.exists(RECORD) else None
     kept = [path + KEPT for path in task.paths if os.path.lexists(path + KEPT)]
-    returned_to = next((one.name.removeprefix(RETURNED) for one in Path().glob(f"{RETURNED}*")), "")
+    returns = absent.glob(Path(), f"{RETURNED}*")
+    returned_to = returns[0].name.removeprefix(RETURNED) if returns else ""
     return side_of(task, node, record, kept, returned_to)
 
 
@@ -102,7 +103,7 @@ def set_aside(folder: str, name: str) -> None:
 
 def record_return(node: str) -> None:
     """From now on the copy on that node is the data. Raises OSError."""
-    for earlier in Path().glob(f"{RETURNED}*"):
+    for earlier in absent.glob(Path(), f"{RETURNED}*"):
         earlier.unlink()
     os.rename(RECORD, RETURNED + node)
 
@@ -143,7 +144,7 @@ class Move:
 
 
 def _check_copyable(task: Task) -> None:
-    if RECORD.exists():
+    if absent.exists(RECORD):
         raise Problem(
             f"the volume at {task.store} has the data of an earlier move, which is not "
             "overwritten: remove this group, and give another name with --group"

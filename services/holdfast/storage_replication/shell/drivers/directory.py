@@ -13,6 +13,7 @@ from pathlib import Path
 
 import msgspec
 
+from holdfast.local import absent
 from holdfast.local.files import replace_durably
 from holdfast.storage_replication.core.epochs import Mark, refusal
 from holdfast.storage_replication.shell.drivers.base import VolumeProblem
@@ -61,7 +62,7 @@ class DirectoryDriver:
             raise VolumeProblem(f"{self._path} is not a directory, or is not mounted")
 
     def _require_mark(self, marked: bool) -> None:
-        if (self._path / MARK).exists():
+        if absent.exists(self._path / MARK):
             return
         if point := not_mounted(str(self._path)):
             raise VolumeProblem(f"{point} is not mounted, though /etc/fstab names it: mount it")

@@ -11,6 +11,7 @@ from holdfast.config.volume_check import address_of
 from holdfast.config.volumes import ReplicatedVolume, size_in_bytes
 from holdfast.ids import uuid7
 from holdfast.kinds.volume import served
+from holdfast.local import absent
 from holdfast.local.files import replace_durably
 from holdfast.storage_replication import control
 from holdfast.storage_replication.blocks.smallfile import FolderStore, SmallFile
@@ -53,7 +54,7 @@ class LocalCopy(msgspec.Struct, kw_only=True):
     @property
     def tls(self) -> bool:
         """Whether its data path uses TLS."""
-        return (self.secrets / "ca.pem").exists()
+        return absent.exists(self.secrets / "ca.pem")
 
     def admitted(self, record: VolumeRecord | None) -> control.Admit:
         """Whose certificates its data path accepts. A member may be known to the record first."""
@@ -128,7 +129,7 @@ class LocalCopy(msgspec.Struct, kw_only=True):
         They may be all that is left of a record that was lost, and this copy the one that has every
         acknowledged write; so nobody but an operator lets go of them. Raises OSError, DiskRefused.
         """
-        if not (self.folder / SUPERBLOCK).exists():
+        if not absent.exists(self.folder / SUPERBLOCK):
             return ""
         found = superblock.load(FolderStore(self.folder, SmallFile), str(self.folder))
         if found is None or found.uuid == uuid:
@@ -141,7 +142,7 @@ class LocalCopy(msgspec.Struct, kw_only=True):
 
     def of_a_removed_volume(self) -> str:
         """Why the data path may not start, if its files are those of a removed volume."""
-        if not (self.folder / REMOVED).exists():
+        if not absent.exists(self.folder / REMOVED):
             return ""
         return (
             "a removed volume had this name, and its copy is not at `path`: restore that, or give "
@@ -168,7 +169,7 @@ class LocalCopy(msgspec.Struct, kw_only=True):
 
         What it was on stays known: the next member may overwrite that without being told to.
         """
-        for name in os.listdir(self.folder) if self.folder.exists() else ():
+        for name in os.listdir(self.folder) if absent.exists(self.folder) else ():
             if name not in (LOG, control.SOCKET, backing.NAME):
                 (self.folder / name).unlink(missing_ok=True)
 

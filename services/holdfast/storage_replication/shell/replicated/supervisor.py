@@ -15,7 +15,7 @@ from pathlib import Path
 
 from holdfast.clock import monotonic
 from holdfast.errors import HoldfastError
-from holdfast.local import pidfds
+from holdfast.local import absent, pidfds
 from holdfast.local.child_log import last_line, open_log
 from holdfast.local.heartbeat import POLL_INTERVAL, Standstill
 from holdfast.storage_replication.control import VERSION, Admit, Ask, DataPathEvent, State
@@ -320,7 +320,7 @@ class Supervisor:
             return ""
         if problem := copy.of_another_record(record.uuid):
             return problem
-        if mine and (copy.folder / SUPERBLOCK).exists():
+        if mine and absent.exists(copy.folder / SUPERBLOCK):
             await self.end_unheard()
             copy.forget()  # of an earlier membership, which ended
             mine = ""

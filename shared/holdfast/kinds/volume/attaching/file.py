@@ -14,7 +14,7 @@ from msgspec.structs import replace
 from holdfast.clock import monotonic
 from holdfast.kinds.volume.attaching.attachments import AttachError, Attachment
 from holdfast.kinds.volume.attaching.in_use import in_use, users
-from holdfast.local import block_device, child_log, pidfds, proctable, programs
+from holdfast.local import absent, block_device, child_log, pidfds, proctable, programs
 from holdfast.local.files import private
 
 WITHIN = 20.0
@@ -107,7 +107,7 @@ def _until_mounted(path: Path, process: subprocess.Popen[bytes], log: Path) -> N
 
 def _mounted(path: Path) -> bool:
     """Raises OSError if nobody is behind it."""
-    return path.exists() and path.stat().st_dev != path.parent.stat().st_dev
+    return absent.exists(path) and path.stat().st_dev != path.parent.stat().st_dev
 
 
 def _shown(path: Path) -> bool:

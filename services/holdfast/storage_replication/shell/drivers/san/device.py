@@ -17,7 +17,7 @@ from typing import Protocol, TypeVar
 
 from holdfast.clock import monotonic
 from holdfast.kinds.volume.attaching.in_use import users
-from holdfast.local import mounts
+from holdfast.local import absent, mounts
 from holdfast.storage_replication.shell.drivers.base import VolumeProblem
 from holdfast.storage_replication.shell.drivers.san import unit
 from holdfast.storage_replication.shell.drivers.san.multipath import Map
@@ -89,7 +89,7 @@ class Disk:
     def paths(self) -> "Sequence[DiskPath]":
         """As `driver.Reached`."""
         with _opened(self._name) as fd:
-            found = sorted(one.name for one in (_folder(fd) / "slaves").glob("*"))
+            found = [one.name for one in absent.glob(_folder(fd), "slaves/*")]
         if not found:
             return [DiskPath(self._name, self._within)]
         paths = [DiskPath(f"/dev/{one}", self._within) for one in found]
@@ -106,9 +106,9 @@ class Disk:
         """As `driver.Reached`."""
         disk = self._folder()
         maps = _partition_maps(disk)
-        parts = [disk, *maps, *(one.parent for one in disk.glob("*/partition"))]
+        parts = [disk, *maps, *(one.parent for one in absent.glob(disk, "*/partition"))]
         numbers = {(one / "dev").read_text().strip() for one in parts}
-        holders = (one.resolve() for part in parts for one in part.glob("holders/*"))
+        holders = (one.resolve() for part in parts for one in absent.glob(part, "holders/*"))
         return [
             *(f"held by {_named(one)}" for one in holders if one not in maps),
             *(f"mounted at {one.point}" for one in mounts.read() if one.device in numbers),
@@ -193,7 +193,7 @@ def _in_use(name: str, found: list[str]) -> VolumeProblem:
 
 def _partition_maps(disk: Path) -> list[Path]:
     """Those that kpartx has made, as udev has it do for every multipath disk."""
-    uuids = disk.glob("holders/*/dm/uuid")
+    uuids = absent.glob(disk, "holders/*/dm/uuid")
     return [one.parents[1].resolve() for one in uuids if re.match(r"part\d+-", one.read_text())]
 
 

@@ -8,7 +8,7 @@ import logging
 from pathlib import Path
 
 from holdfast.kinds.filesystem.programs import PATH
-from holdfast.local import programs
+from holdfast.local import absent, programs
 from holdfast.storage_replication.shell.drivers.base import VolumeProblem
 
 HELD = Path("/run/holdfast/multipath")
@@ -26,11 +26,11 @@ class Map:
 
     def paths(self) -> list[str]:
         """All of the map, whether they work or not."""
-        return [one.name for one in self._folder.glob("slaves/*")]
+        return [one.name for one in absent.glob(self._folder, "slaves/*")]
 
     def held(self) -> list[str]:
         """The paths that `hold` took out of use."""
-        return [one.name for one in self._held.glob("*")]
+        return [one.name for one in absent.glob(self._held, "*")]
 
     def hold(self, path: str) -> None:
         """No I/O is sent over the path until `let_in`. Raises VolumeProblem, OSError."""
