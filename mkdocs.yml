@@ -32,6 +32,7 @@ nav:
       - docs/install.md
       - Fencing: docs/fencing.md
       - Virtual nodes: docs/virtual-nodes.md
+      - docs/wheels.md
       - docs/containers.md
       - docs/manual-setup.md
       - docs/security.md

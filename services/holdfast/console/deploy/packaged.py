@@ -11,16 +11,18 @@ from pathlib import Path
 from holdfast.console.deploy import installer, wheels
 from holdfast.console.deploy.machine import (
     COMMAND,
-    ETC,
     PACKAGED,
     PACKAGED_WHEELS,
     RELEASES,
+    UNITS,
     Failed,
     holdfast_starts,
     python_of,
     session,
     this_python,
 )
+
+_UNITS_BY_HAND = Path("/etc/systemd/system")
 
 
 def configure() -> None:
@@ -37,10 +39,10 @@ def configure() -> None:
 
 def remove() -> None:
     """Delete the environments. Data and keys stay."""
-    if (ETC / "place.env").exists():
+    if any((one / "holdfast@.service").exists() for one in (UNITS, _UNITS_BY_HAND)):
         raise Failed(
             "this machine is a place of a cluster, and needs the package's dependencies",
-            "take it out first with `holdfast node remove`, or as docs/packages.md says",
+            "take it out first with `holdfast node remove`, or as docs/uninstall.md says",
         )
     for link in filter(_is_ours, (PACKAGED, COMMAND)):
         link.unlink()
