@@ -123,6 +123,8 @@ class System:
     leftovers: bool = False
     absent: list[str] = field(default_factory=list)
     """The programs and files of the plan that are not here."""
+    former_python: str = ""
+    """The Python of the installed services, if the distribution has gone on to a newer one."""
 
 
 @dataclass(frozen=True)
@@ -183,7 +185,18 @@ def system(plan: Plan, root: Path) -> System:
             *(one for one in plan.programs if not shutil.which(one, path=path)),
             *(one for one in plan.files if not os.access(one, os.R_OK)),
         ],
+        former_python=_former_python(root) if _installed(plan, root) == "systemd" else "",
     )
+
+
+def _former_python(root: Path) -> str:
+    unit = _read(root / "usr/local/lib/systemd/system/holdfast@.service.d/release.conf")
+    environment = re.search(r"^ExecStart=/(\S+)/bin/python ", unit, re.MULTILINE)
+    if environment is None:
+        return ""
+    paths = (root / environment[1] / "bin/python", root / "usr/bin/python3")
+    ours, usual = (re.search(r"/usr/bin/python3\.(\d+)$", os.path.realpath(one)) for one in paths)
+    return f"3.{ours[1]}" if ours and usual and int(ours[1]) < int(usual[1]) else ""
 
 
 def loaded_keys(monitor: str) -> int | None:

@@ -242,6 +242,22 @@ def test_clocks_are_blamed_only_beyond_the_error_of_the_reading(clocks, expected
     )
 
 
+@pytest.mark.parametrize(
+    ("usual", "expected"),
+    [("3.13", "warn"), ("3.11", "pass"), ("3.9", "pass")],
+    ids=["upgraded", "as installed", "RHEL 9"],
+)
+def test_a_place_on_the_former_python_of_its_system(tmp_path, usual, expected):
+    drop_in = "usr/local/lib/systemd/system/holdfast@.service.d/release.conf"
+    files = {"etc/holdfast/place.env": "HOLDFAST_STATE=/var/lib/holdfast\n", "opt/a/bin/pip": ""}
+    files[drop_in] = "[Service]\nExecStart=\nExecStart=/opt/a/bin/python -m holdfast.%i\n"
+    write(tmp_path, files | {"usr/bin/python3.11": ""})
+    (tmp_path / "opt/a/bin/python").symlink_to(tmp_path / "usr/bin/python3.11")
+    (tmp_path / "usr/bin/python3").symlink_to(f"python{usual}")
+    found = place(system=facts.system(Plan(), tmp_path))
+    has(lines("versions", examined={"alpha": found, "beta": found})[:1], expected)
+
+
 def test_versions_that_differ(tmp_path):
     systems = {}
     for name, release in (("alpha", "Debian 12"), ("beta", "Debian 13"), ("witness", "Raspbian")):

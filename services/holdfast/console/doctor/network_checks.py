@@ -111,10 +111,16 @@ def versions(evidence: Evidence) -> Iterator[Verdict]:
     own |= {name: "an older one" for name, one in evidence.unexamined.items() if one.older}
     alike = "update the hosts alike, so that a group finds the same on each"
     problems = [
-        *_differs("Holdfast", own, "finish the upgrade: `holdfast upgrade PACKAGE`"),
+        *_differs("Holdfast", own, "finish the upgrade: `holdfast upgrade`"),
         *_differs("the system", {name: one.release for name, one in hosts.items()}, alike),
         *_differs("the kernel", {name: one.kernel for name, one in hosts.items()}, alike),
     ]
+    for name, one in known.items():
+        if one.former_python:
+            text = f"Holdfast runs on Python {one.former_python}, which the system may remove"
+            problems.append(
+                Verdict("warn", text, "docs/distribution-upgrade.md has the steps", name)
+            )
     for group, tried in evidence.running.tried.items() if evidence.running else ():
         problems += [Verdict("warn", f"in {group}, {text}", alike) for text in differing(tried)]
     few = Verdict("skip", "fewer than two places were examined")
