@@ -8,7 +8,7 @@ STAMP := $(VENV)/.installed
 # Without bytecode every start of a service compiles some hundred files, while its lease runs out.
 unexport PYTHONDONTWRITEBYTECODE
 
-.PHONY: demo compose-demo test collected quick test-loaded test-newest test-oldest constraints check soak-part lab-part models-part chaos-part operator-part trust web soak-all compose-part compose-rest compose chaos drills fencing network network-soak volumes postgres causes causes-part lab lab-all year year-part apps apps-part traces simulation simulate crash crash-replay soak model bench generate docs docs-serve clean
+.PHONY: demo compose-demo test collected quick test-loaded test-newest test-oldest constraints check soak-part lab-part models-part chaos-part operator-part trust web soak-all compose-part compose-rest compose chaos drills fencing network network-soak volumes postgres causes causes-part lab lab-all year year-part apps apps-part traces simulation simulate crash crash-replay soak model bench generate docs docs-serve tag-check wheel packages manual image clean
 
 # The pip of Debian 12 takes twice as long as a recent one. Either would compile on one processor,
 # and not the editable project. Large packages that no service imports are left uncompiled.
@@ -287,6 +287,29 @@ docs: $(STAMP)
 
 docs-serve: $(STAMP)
 	$(BIN)/mkdocs serve
+
+# What a release consists of, in dist/. The hosted workflow makes these for a tag.
+VERSION = $(shell sed -n 's/^version = "\(.*\)"$$/\1/p' pyproject.toml)
+tag-check:
+	@[ "$$TAG" = v$(VERSION) ] || { echo "TAG is '$$TAG', but pyproject.toml asks for v$(VERSION)"; exit 1; }
+	@grep -qxF '## $(VERSION)' CHANGELOG.md || { echo "CHANGELOG.md has no section $(VERSION)"; exit 1; }
+
+wheel: $(STAMP)
+	$(BIN)/pip wheel --quiet --disable-pip-version-check --no-deps --wheel-dir dist .
+
+# A deb for Debian 12 and for 13, and an rpm for RHEL 9, each linted (Debian: git lintian rpm rpmlint).
+packages: $(STAMP)
+	$(BIN)/python packaging/builder.py --lint
+
+manual: docs
+	mkdir -p dist
+	tar --create --gzip --file dist/holdfast-$(VERSION)-manual.tar.gz --transform 's/^site/holdfast-$(VERSION)-manual/' site
+
+# For `docker load`.
+image:
+	mkdir -p dist
+	docker build --quiet --tag holdfast:$(VERSION) --build-arg VERSION=$(VERSION) --build-arg REVISION=$$(git rev-parse HEAD) .
+	docker save --output dist/holdfast-$(VERSION)-image.tar holdfast:$(VERSION)
 
 clean:
 	rm -rf $(VENV) .venv-newest .venv-oldest $(BACKEND) $(BACKEND)-phoenix .demo dist site

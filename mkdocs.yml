@@ -30,6 +30,7 @@ nav:
   - Install:
       - docs/requirements.md
       - docs/install.md
+      - docs/packages.md
       - Fencing: docs/fencing.md
       - Virtual nodes: docs/virtual-nodes.md
       - docs/wheels.md

@@ -1,10 +1,12 @@
-# `make test` on Debian 12, as an ordinary user. Tests that need root, namespaces or further
-# packages skip themselves; .ci/run runs those, too, on a machine of your own.
+# `make test` on Debian 12 with each Python, as an ordinary user. Tests that need root, namespaces or
+# further packages skip themselves; .ci/run runs those, too, on a machine of your own.
+# For a tag it then builds the files of a release, and keeps them with the run. It publishes nothing.
 name: test
 
 on:
   push:
     branches: [main]
+    tags: ['v*']
   pull_request:
 
 permissions:
@@ -18,8 +20,12 @@ jobs:
   test:
     runs-on: ubuntu-latest
     timeout-minutes: 45
+    strategy:
+      fail-fast: false
+      matrix:
+        python: ['3.11', '3.12', '3.13', '3.14']
     container:
-      image: debian:12
+      image: python:${{ matrix.python }}-slim-bookworm
       # Without an init, killed processes stay zombies and count as alive.
       options: --init
     steps:
@@ -40,4 +46,48 @@ jobs:
         run: |
           useradd --create-home tester
           chown -R tester: .
-          runuser -u tester -- make test
+          runuser -u tester -- make test PYTHON=/usr/local/bin/python3
+
+  files:
+    if: github.ref_type == 'tag'
+    needs: test
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    container: debian:12
+    steps:
+      - name: Install packages
+        env:
+          DEBIAN_FRONTEND: noninteractive
+        run: |
+          apt-get -qq update
+          apt-get -qq install -y --no-install-recommends \
+            ca-certificates git make python3 python3-venv lintian rpm rpmlint
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - name: Build the wheel, the packages and the manual
+        run: |
+          useradd --create-home builder
+          chown -R builder: .
+          TAG=$GITHUB_REF_NAME runuser -u builder -- make tag-check wheel packages manual
+      - uses: actions/upload-artifact@v4
+        with:
+          name: files
+          path: dist
+          if-no-files-found: error
+
+  image:
+    if: github.ref_type == 'tag'
+    needs: test
+    runs-on: ubuntu-latest
+    timeout-minutes: 20
+    steps:
+      - uses: actions/checkout@v4
+        with:
+          persist-credentials: false
+      - run: TAG=$GITHUB_REF_NAME make tag-check image
+      - uses: actions/upload-artifact@v4
+        with:
+          name: image
+          path: dist
+          if-no-files-found: error

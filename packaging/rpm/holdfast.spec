@@ -15,7 +15,7 @@ License: Apache-2.0
 Packager: @MAINTAINER@
 AutoReqProv: no
 Requires: @DEPENDS@, openssh-clients, glibc >= 2.34
-Requires(post): @DEPENDS@
+Requires(post): @PYTHON@
 Requires(preun): @PYTHON@
 Recommends: iproute, iptables-nft, qemu-img
 Suggests: @FENCING@, bash-completion
@@ -29,6 +29,9 @@ hosts of a cluster. It starts and restarts no service.
 
 %install
 cp -a "@TREE@/." %{buildroot}
+# After a refusal in preun, dnf would still remove the dependencies. `rpm --erase` removes none.
+mkdir -p %{buildroot}/etc/dnf/protected.d
+echo holdfast >%{buildroot}/etc/dnf/protected.d/holdfast.conf
 
 %post
 @PYTHON@ -IBS /usr/lib/holdfast/installer configure
@@ -40,6 +43,7 @@ if [ "$1" = 0 ]; then
 fi
 
 %files
+%config(noreplace) /etc/dnf/protected.d/holdfast.conf
 /usr/bin/holdfast
 /usr/lib/holdfast
 /usr/share/bash-completion
