@@ -7,6 +7,7 @@ import contextlib
 import errno
 import fcntl
 import os
+import shutil
 import subprocess
 import threading
 import time
@@ -75,6 +76,7 @@ class ContainerHost(SystemContainer):
     def _give_loops(self) -> None:
         # Loop devices belong to the one kernel, and are told apart by paths that are the same in
         # every container. So each sees only devices of its own, in /dev and in /sys/block.
+        shutil.copy(HERE / "losetup", self.root / "usr/local/sbin")
         for _ in range(self.loop_devices):
             self._loops.append(_add_loop())
             loop = f"loop{self._loops[-1]}"
