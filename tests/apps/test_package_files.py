@@ -14,6 +14,7 @@ pytestmark = [pytest.mark.apps, pytest.mark.timeout(2400)]
 APT = "DEBIAN_FRONTEND=noninteractive apt-get -qq --no-install-recommends"
 KEPT = "/etc/holdfast/secrets/key /var/lib/holdfast/volume /var/lib/holdfast-bus/store"
 STATES = r"dpkg-query --show --showformat '${Package} ${db:Status-Status}\n'"
+JOINED = "/usr/local/lib/systemd/system/holdfast@.service"
 REFUSAL = "is a place of a cluster"
 
 
@@ -37,12 +38,13 @@ def built(tmp_path_factory):
 @pytest.fixture
 def system(tmp_path, built):
     """Copies a minimal Debian, and returns its shell, which has no network unless asked."""
-    root = tmp_path / "packaged"
+    root, shared = tmp_path / "packaged", tmp_path / "shared"
+    shared.mkdir()
 
     def shell(script, code=0, network=False):
         return run(
             *("systemd-nspawn", "--quiet", "--pipe", "--register=no", "--keep-unit", "--as-pid2"),
-            *(f"--directory={root}", f"--bind-ro={built}:/mnt"),
+            *(f"--directory={root}", f"--bind-ro={built}:/mnt", f"--bind-ro={shared}"),
             *(() if network else ("--private-network",)),
             *("bash", "-ec", f"exec 2>&1; {script}"),
             code=code,
@@ -89,12 +91,12 @@ def test_a_deb_is_installed_upgraded_and_purged_without_a_network(system, suite,
     shell(f"{cure}holdfast --version")
 
     plant_data(shell)
-    shell(f"touch /etc/holdfast/place.env; {APT} purge --autoremove fish")  # it needs Python
+    shell(f"install -D /dev/null {JOINED}; {APT} purge --autoremove fish")  # it needs Python
     before = shell(STATES)
     assert REFUSAL in shell(f"{APT} purge --autoremove holdfast", code=100)
     assert REFUSAL in shell(f"{APT} remove python3", code=100)
     assert shell(STATES) == before
-    shell("holdfast --version; rm /etc/holdfast/place.env")
+    shell(f"holdfast --version; rm {JOINED}")
     shell(f"{APT} purge --autoremove holdfast python3")
     shell(f"ls {KEPT}; [ ! -e /usr/lib/holdfast ]; [ ! -e /opt/holdfast-releases ]")
 
@@ -102,17 +104,19 @@ def test_a_deb_is_installed_upgraded_and_purged_without_a_network(system, suite,
 def test_the_scripts_of_the_rpm_work_under_debian_s_rpm(system, tmp_path):
     shell = system("bookworm")
     shell(f"{APT} install dnf rpm", network=True)
+    python = tmp_path / "shared/python"
     run(
-        *("micromamba", "create", "--yes", "--quiet", "--channel", "conda-forge", "--always-copy"),
-        *("--prefix", tmp_path / "packaged/opt/python", "python=3.12"),
+        *("micromamba", "create", "--yes", "--quiet", "--channel", "conda-forge"),
+        *("--prefix", python, "python=3.12"),
     )
-    shell("ln -s /opt/python/bin/python3.12 /usr/bin; rpm --install --nodeps /mnt/*.rpm")
+    shell(f"ln -s {python}/bin/python3.12 /usr/bin")
+    assert "failed" not in shell("rpm --install --nodeps /mnt/*.rpm")
     assert "3.12" in shell("holdfast --version; /opt/holdfast-releases/packaged/python -V")
     plant_data(shell)
-    shell("touch /etc/holdfast/place.env; rpm --reinstall --nodeps /mnt/*.rpm")
+    shell(f"install -D /dev/null {JOINED}; rpm --reinstall --nodeps /mnt/*.rpm")
     assert "protected packages: holdfast" in shell("dnf --releasever=9 -y remove holdfast", code=1)
     assert REFUSAL in shell("rpm --erase holdfast", code=1)
-    shell("rpm --verify --nodeps holdfast; holdfast --version; rm /etc/holdfast/place.env")
+    shell(f"rpm --verify --nodeps holdfast; holdfast --version; rm {JOINED}")
     shell("rpm --erase holdfast")
     shell(f"ls {KEPT}; [ ! -e /usr/lib/holdfast ]; [ ! -e /opt/holdfast-releases ]")
 
