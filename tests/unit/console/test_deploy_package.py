@@ -1,0 +1,121 @@
+"""Which environment a place gets from a package, and which of the system's packages."""
+
+import zipfile
+from importlib.metadata import version
+
+import pytest
+
+from holdfast.console.deploy import drivers, installer, prerequisites, wheels
+from holdfast.console.deploy.bundle import parsed
+from holdfast.console.deploy.drivers import Place, Systemd
+from holdfast.console.deploy.machine import RELEASES
+from holdfast.console.deploy.remote import Remote
+from holdfast.console.deploy.steps import Found
+from holdfast.errors import HoldfastError
+from tests.support.documents import DOCS
+
+OURS = version("holdfast")
+COMPILED = {one: f"msgspec-1-cp{one}-cp{one}-manylinux_x86_64.whl" for one in ("311", "313")}
+STABLE = "psutil-7-cp36-abi3-manylinux_x86_64.whl"
+WEB = parsed((DOCS / "examples/web.toml").read_text())
+
+
+@pytest.fixture
+def packaged(tmp_path, monkeypatch):
+    """The wheels of a package that is installed on this machine."""
+    zipfile.ZipFile(tmp_path / f"holdfast-{OURS}-py3-none-any.whl", "w").close()
+    for name in (*COMPILED.values(), STABLE):
+        (tmp_path / name).write_text(name)
+    monkeypatch.setattr(drivers, "PACKAGED_WHEELS", tmp_path)
+    return tmp_path
+
+
+class Steps:
+    def __init__(self):
+        self.installed = None
+
+    async def run(self, step, *arguments):
+        if step is installer.install:
+            self.installed = set(arguments[0]["wheels"])
+
+
+async def provided(driver, runs, python, *, state="", upgrade=False):
+    """The environment's name, and the wheels that were sent."""
+    path = [str(RELEASES / runs)] if runs else []
+    found = Found(
+        text="a file" if runs else "",
+        environment="" if state == "broken" or not runs else path[0],
+        running=[],
+        releases=[runs] if runs and state != "broken" else [],
+        broken=path if state == "broken" else [],
+        other_python=path if state == "other_python" else [],
+        python=python,
+    )
+    place = Place("alpha", Steps(), found)
+    await driver.require(place, upgrade=upgrade)
+    environment = await driver.provide(place, upgrade=upgrade, host=True)
+    return environment.removeprefix(f"{RELEASES}/"), place.remote.installed
+
+
+async def test_a_blank_place_gets_the_wheels_for_its_own_python(packaged):
+    name, sent = await provided(Systemd(None), "", "3.13")
+    assert name == wheels.read(packaged)["release"] + "-host"
+    assert sent == {f"holdfast-{OURS}-py3-none-any.whl", COMPILED["313"], STABLE}
+
+
+@pytest.mark.parametrize("state", ["broken", "other_python"])
+async def test_a_new_python_gets_an_environment_beside_the_old_one(packaged, state):
+    release = wheels.read(packaged)["release"]
+    name, sent = await provided(Systemd(None), f"{release}-host", "3.13", state=state)
+    assert (name, COMPILED["313"] in sent) == (f"{release}-py3.13-host", True)
+
+
+@pytest.mark.parametrize(
+    ("runs", "python"),
+    [("0.1.0-abc-host", "3.13"), (f"{OURS}-abc-host", "3.12")],
+    ids=["another version", "no wheels for that Python"],
+)
+async def test_deploy_leaves_an_environment_that_it_cannot_make_again(packaged, runs, python):
+    assert await provided(Systemd(None), runs, python, state="other_python") == (runs, None)
+
+
+async def test_upgrade_goes_back_only_to_wheels_that_are_named(packaged):
+    with pytest.raises(HoldfastError, match=f"runs 10.0.0, .* the older {OURS}"):
+        await provided(Systemd(None), "10.0.0-abc-host", "3.11", upgrade=True)
+    name, _ = await provided(Systemd(packaged), "10.0.0-abc-host", "3.11", upgrade=True)
+    assert name.startswith(OURS)
+
+
+async def test_a_package_of_another_version_than_the_command_is_not_used(packaged):
+    next(packaged.glob("holdfast-*")).rename(packaged / "holdfast-0.0.1-py3-none-any.whl")
+    with pytest.raises(HoldfastError, match="use /usr/bin/holdfast"):
+        await provided(Systemd(None), "0.0.1-abc-host", "3.11", upgrade=True)
+
+
+def test_each_role_needs_its_own_packages():
+    assert list(prerequisites.needs(WEB, "alpha")) == ["python", "volumes", "fencing"]
+    assert list(prerequisites.needs(WEB, "witness")) == ["python", "fencing"]
+
+
+async def test_a_package_that_cannot_be_had_stops_no_other(tmp_path, monkeypatch, capsys):
+    """With a dnf of the test's own: RHEL is not to be had. The tests of `make apps` run apt."""
+    programs = {
+        # The script's own PATH would find this machine's programs.
+        "ssh": '/bin/sed 1d | /bin/sh -c "exec /bin/sh"',
+        "dnf": f'echo "$*" >>{tmp_path}/asked; case "$*" in *fence*) echo No match; exit 1; esac',
+    }
+    for name, line in programs.items():
+        (tmp_path / name).write_text(f"#!/bin/sh\n{line}\n")
+        (tmp_path / name).chmod(0o755)
+    monkeypatch.setenv("PATH", str(tmp_path))
+    monkeypatch.setattr(prerequisites, "ETC", tmp_path)
+    remote = Remote("alpha", "127.0.0.1", "root")
+    await prerequisites.install(remote, WEB)
+    volumes, fencing = (tmp_path / "asked").read_text().splitlines()[-2:]
+    assert ("nbdfuse" in volumes, "fence-agents-all" in fencing) == (True, True)
+    assert "alpha: fence-agents-all not installed: No match" in "".join(capsys.readouterr())
+
+    (tmp_path / "asked").unlink()
+    (tmp_path / "cluster.toml").touch()
+    await prerequisites.install(remote, WEB)
+    assert not (tmp_path / "asked").exists(), "a place of a cluster gets no packages"
