@@ -81,6 +81,7 @@ nav:
       - Nightly backup: docs/backup.md
       - docs/restore.md
       - docs/upgrading.md
+      - docs/distribution-upgrade.md
       - docs/notifications.md
       - docs/channels.md
       - docs/networks.md

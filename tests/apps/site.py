@@ -33,7 +33,7 @@ _PROGRAMS = {
     "ssh": "openssh-client",
     "mkfs.ext4": "e2fsprogs",
 }
-_OWN_VALUES = {
+OWN_VALUES = {
     "10.0.0.": f"10.9.{LAN}.",
     "fence_ipmilan,ip=10.0.9.1,lanplus=1,secret_file=/root/ipmi": f"fence_year,ip={OBSERVER}",
     "fence_ipmilan,ip=10.0.9.2,lanplus=1,secret_file=/root/ipmi": f"fence_year,ip={OBSERVER}",
@@ -78,7 +78,7 @@ class Site:
         for one in self.places:
             shutil.copy(power.AGENT, one.files / "usr/sbin")
         self._wheels.result()
-        return self.desk.run(manual.command("wheels.md", "holdfast init --name", _OWN_VALUES))
+        return self.desk.run(manual.command("wheels.md", "holdfast init --name", OWN_VALUES))
 
     def holdfast(self, arguments: str, *, code: int | None = 0) -> str:
         """What the command says on the operator's machine. `code`: how it must end, or None."""

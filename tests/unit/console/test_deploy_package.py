@@ -111,8 +111,8 @@ async def test_a_package_that_cannot_be_had_stops_no_other(tmp_path, monkeypatch
     monkeypatch.setattr(prerequisites, "ETC", tmp_path)
     remote = Remote("alpha", "127.0.0.1", "root")
     await prerequisites.install(remote, WEB)
-    volumes, fencing = (tmp_path / "asked").read_text().splitlines()[-2:]
-    assert ("nbdfuse" in volumes, "fence-agents-all" in fencing) == (True, True)
+    asked = [line.split()[-1] for line in (tmp_path / "asked").read_text().splitlines()]
+    assert asked[-3:] == ["rsync", "fence-agents-ipmilan", "fence-agents-all"]
     assert "alpha: fence-agents-all not installed: No match" in "".join(capsys.readouterr())
 
     (tmp_path / "asked").unlink()

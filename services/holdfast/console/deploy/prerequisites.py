@@ -3,7 +3,7 @@
 The deb and rpm packages take their dependencies from the same tables.
 """
 
-import shlex
+import re
 
 from holdfast.config import ClusterFile
 from holdfast.console.deploy.machine import CLUSTER, ETC
@@ -40,16 +40,19 @@ def needs(cluster: ClusterFile, place: str) -> dict[str, str]:
     tests = {"python": _HAS_PYTHON}
     if place in cluster.nodes:
         tests["volumes"] = _has(*_FOR_VOLUMES)
-    agents = {device.agent for node in cluster.nodes.values() for device in node.fence}
-    # No package brings an agent that is given by its path, or Holdfast's own.
-    usual = sorted(one for one in agents if "/" not in one and one != "fence_holdfast_host")
-    if usual and place in cluster.cluster.all_voters():
-        tests["fencing"] = _has(*usual)
+    if _agents(cluster) and place in cluster.cluster.all_voters():
+        tests["fencing"] = _has(*_agents(cluster))
     return tests
 
 
+def _agents(cluster: ClusterFile) -> list[str]:
+    """No package brings an agent that is given by its path, or Holdfast's own."""
+    named = {device.agent for node in cluster.nodes.values() for device in node.fence}
+    return sorted(filter(re.compile(r"fence_(?!holdfast)\w+").fullmatch, named))
+
+
 def _has(*programs: str) -> str:
-    return " && ".join(f"command -v -- {shlex.quote(one)}" for one in programs)
+    return " && ".join(f"command -v {one}" for one in programs)
 
 
 async def install(remote: Remote, cluster: ClusterFile) -> None:
@@ -65,12 +68,20 @@ async def install(remote: Remote, cluster: ClusterFile) -> None:
     if manager is None or not rows:
         return
     table = APT if manager == "apt-get" else DNF
-    names = " ".join(name for row in rows for name in table[row])
-    report(f"{remote.place}: {manager} install {names}")
+    report(f"{remote.place}: installing with {manager} what it lacks for {', '.join(rows)}")
     if manager == "apt-get":
         await remote.shell(f"{_APT_GET} update")  # old lists may do, too
     for row in rows:  # one at a time: RHEL has its fence agents in a repository of their own
-        failed, said = await remote.shell(f"{_INSTALL[manager]} {' '.join(table[row])}")
+        choices = [" ".join(table[row])]
+        if row == "fencing":
+            # Most agents have a package of their own, except in Debian 12. All together are large.
+            own = (
+                f"fence-agents{one.removeprefix('fence').replace('_', '-')}"
+                for one in _agents(cluster)
+            )
+            choices.insert(0, " ".join(own))
+        script = " || ".join(f"{_INSTALL[manager]} {one}" for one in choices)
+        failed, said = await remote.shell(script)
         if failed:
             last = said.strip().rpartition("\n")[2]
-            report(f"{remote.place}: {' '.join(table[row])} not installed: {last}", style="yellow")
+            report(f"{remote.place}: {choices[-1]} not installed: {last}", style="yellow")
