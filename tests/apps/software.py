@@ -4,7 +4,6 @@ import contextlib
 import fcntl
 import hashlib
 import os
-import platform
 import re
 import shutil
 import subprocess
@@ -15,14 +14,13 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from tests.apps import manual
+from tests.support.debian import SUITE
 from tests.support.documents import ROOT
 
 CACHE = Path(os.environ.get("HOLDFAST_APPS_CACHE", "/var/cache/holdfast-apps"))
 KEPT_FOR = 2 * 24 * 3600
 """Seconds. After that the mirror may no longer have the versions that the base system knows."""
 DISK = "16G"
-SUITE = platform.freedesktop_os_release().get("VERSION_CODENAME", "")
-"""The hosts have this machine's Debian, whose Python builds the wheels."""
 SOURCES = "etc/apt/sources.list"
 _BASE = (
     "--variant=minbase",
