@@ -59,6 +59,23 @@ def test_a_silent_host_is_left_alone_and_one_that_is_off_is_taken_over() -> None
     assert (world.record().phase, world.record().owner) == (Phase.ACTIVE, "beta")
 
 
+def test_status_does_not_name_work_that_has_ended() -> None:
+    world, _ = announced()
+    world.fence_says["alpha"] = lambda _: ("on", "it is on")
+
+    def reason() -> str:
+        return status(world.deciders[world.leader()], world.now).groups[0].reason
+
+    world.hosts["alpha"].cut_off = True
+    world.run(60.0)
+    assert "is in maintenance" in reason()
+    world.hosts["alpha"].cut_off = False
+    world.run(15.0)
+    world.maintain("cluster", "w", on=False)
+    world.run(15.0)
+    assert (world.record().owner, reason()) == ("alpha", "")
+
+
 @pytest.mark.parametrize(("seconds", "scope"), [(5 * 3600.0, "cluster"), (600.0, "node")])
 def test_what_cannot_be_announced_is_refused(seconds: float, scope: str) -> None:
     _, reply = announced(seconds, scope)

@@ -12,13 +12,14 @@ from holdfast.failover_decider.core.placement import constraints
 from holdfast.failover_decider.core.placement.placement import alive, choose, failed_start
 from holdfast.failover_decider.core.placement.redundancy import losses
 from holdfast.failover_decider.core.requests.scheduled import obstacle
-from holdfast.failover_decider.core.rules import live, planned, retry
+from holdfast.failover_decider.core.rules import live, maintenance, planned, retry
 from holdfast.failover_decider.core.rules.verdicts import DISABLED
 from holdfast.failover_decider.core.state import GroupView, NodeView, State
 from holdfast.failover_decider.status.rehearsals import rehearsals
 from holdfast.ids import moment
 from holdfast.overrides import Mark, Switchover, utc
 from holdfast.ownership import OwnershipRecord, Phase
+from holdfast.rules import Rule
 from holdfast.structs import replace
 from holdfast.wire import (
     GroupReport,
@@ -204,7 +205,9 @@ def _group(state: State, view: GroupView, now: float) -> GroupStatus:
     report = owner.report(view.group) if owner else None
     cure = cures.of_group(state, view, now)
     # A refusal that has the cure is newer than the record's reason.
-    refused = view.refused[1]
+    rule, refused = view.refused
+    if rule == Rule.IN_MAINTENANCE and maintenance.over(state, view) is None:
+        refused = ""  # a refusal is kept until the record changes
     first = refused if cure is not None and f"`{cure.command}`" in refused else record.reason
     reason = _held_by(state, view, now) or first or refused or (report.reason if report else "")
     if view.writing is None and (failure := live.recent_failure(view, now)):
