@@ -71,6 +71,16 @@ def test_a_folder_of_an_earlier_version_gets_the_key_of_the_page(init, tmp_path)
     assert key.read_text() in home.bundle(home.text(), "beta").values()
 
 
+def test_places_in_containers_are_upgraded_only_to_an_image_that_is_named(
+    init, tmp_path, monkeypatch, capsys
+):
+    init(f"{PLACES} --watchdog --compose holdfast:1")
+    monkeypatch.setattr(sys, "argv", ["", "upgrade", "--state", str(tmp_path)])
+    with pytest.raises(SystemExit, match="2"):
+        cli.main()
+    assert "name the new image" in capsys.readouterr().err
+
+
 @pytest.mark.parametrize(
     ("package", "said"), [("holdfast-1-py3-none-any.whl", "in containers"), ("a b", "no image")]
 )
