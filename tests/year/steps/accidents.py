@@ -51,10 +51,25 @@ def reboot(site: Site, place: str, slow: bool) -> None:
 def power_cut(site: Site, host: str, back: str) -> None:
     if back == "later":
         lose(site, host)
-    else:
-        site.loses(host)
-        site.machines[host].cut_power()
-    site.boot(host)
+        site.boot(host)
+        return
+
+    def boot_id() -> str | None:
+        nodes = site.status()[1].get("nodes", ())
+        return next((one["boot"] for one in nodes if one["node"] == host), None)
+
+    machine, before = site.machines[host], boot_id()
+    site.loses(host)
+    # A host that is not heard again within its lease is rightly switched off while it boots.
+    site.outside.unhealthy.add(host)
+    machine.cut_power()
+    machine.switch_on()
+    site.until(
+        f"{host} is back or switched off",
+        lambda: not machine.powered or (boot_id() not in (before, None) and site.healthy()),
+    )
+    site.outside.unhealthy.clear()
+    (site.booted if machine.powered else site.boot)(host)
 
 
 @step(1, lambda model: each(group=model.running), planned=False)
