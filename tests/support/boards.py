@@ -42,18 +42,17 @@ def _record(kind: int, body: list[int], name: str) -> str:
 _HEAT = [0x20, 0, 1, 3, 1, 0x7F, 0x68, 1, 1, 0, 0, 0, 0x70, 0x38, 0x38, 0, 1, 0, 0, 1]
 _HEAT += [0, 0, 0, 0, 0, 0, 0, 0, 0, 255, 0, 90, 80, 70, 0, 0, 0, 0, 0, 0, 0, 0]
 _SUPPLY = [0x20, 0, 2, 10, 1, 0x67, 0x40, 8, 0x6F, 15, 0, 15, 0, 15, 0, 0xC0, *[0] * 10]
+# Each sensor reads a file: ipmi_sim 2.0.37 does not report a value that a command has set.
 _COMMANDS = f"""\
 mc_setbmc 0x20
 mc_add 0x20 0 no-device-sdrs 0x23 9 8 0x9f 0x1291 0xf02
-sensor_add 0x20 0 1 1 1
+sensor_add 0x20 0 1 1 1 poll 100 file "heat"
 {_record(1, _HEAT, "CPU Temp")}
 sensor_set_threshold 0x20 0 1 settable 111000 90 80 70 0 0 0
 sensor_set_event_support 0x20 0 1 enable scanning per-state {" ".join(["000111111000000"] * 4)}
-sensor_set_value 0x20 0 1 40 0
-sensor_add 0x20 0 2 8 0x6f
+sensor_add 0x20 0 2 8 0x6f poll 100 file "supply"
 {_record(2, _SUPPLY, "PS1 Status")}
 sensor_set_event_support 0x20 0 2 enable scanning per-state {" ".join(["000000000001111"] * 4)}
-sensor_set_bit 0x20 0 2 0 1 0
 mc_enable 0x20
 """
 
@@ -65,10 +64,9 @@ def discrete_sensors(states: list[tuple[int, int, int]]) -> str:
         body = [0x20, 0, number, 7, 1, 0x67, 0x40, kind, event, *[255, 127] * 3, 0xC0, *[0] * 10]
         masks = " ".join(["1" * 15] * 4)
         lines += [
-            f"sensor_add 0x20 0 {number} {kind} {event}",
+            f'sensor_add 0x20 0 {number} {kind} {event} poll 100 file "one" mult={1 << bit}',
             _record(2, body, f"{kind:02x}.{event:02x}.{bit}"),
             f"sensor_set_event_support 0x20 0 {number} enable scanning per-state {masks}",
-            f"sensor_set_bit 0x20 0 {number} {bit} 1 0",
         ]
     return "".join(f"{line}\n" for line in lines)
 
@@ -81,18 +79,16 @@ def _secret_file(folder: Path) -> str:
 class IpmiBoard:
     """Has the sensors `CPU Temp` and `PS1 Status`. A change takes effect a moment later."""
 
-    def __init__(self, process: asyncio.subprocess.Process, device: FenceDevice) -> None:
-        self.process, self.device = process, device
+    def __init__(
+        self, process: asyncio.subprocess.Process, device: FenceDevice, folder: Path
+    ) -> None:
+        self.process, self.device, self._folder = process, device, folder
 
     def heat(self, degrees: int) -> None:
-        self._command(f"sensor_set_value 0x20 0 1 {degrees} 0")
+        (self._folder / "heat").write_text(str(degrees))
 
     def fail_supply(self) -> None:
-        self._command("sensor_set_bit 0x20 0 2 1 1 0")
-
-    def _command(self, line: str) -> None:
-        assert self.process.stdin is not None
-        self.process.stdin.write(f"{line}\n".encode())
+        (self._folder / "supply").write_text("3")  # the bits "present" and "failed"
 
 
 @contextlib.asynccontextmanager
@@ -106,15 +102,17 @@ async def ipmi_board(folder: Path, more: str = "") -> AsyncIterator[IpmiBoard]:
     control.chmod(0o755)
     (folder / "lan.conf").write_text(_LAN.format(port=port, control=control))
     (folder / "commands").write_text(_COMMANDS + more)
+    for name, value in ("heat", "40"), ("supply", "1"), ("one", "1"):
+        (folder / name).write_text(value)
     options = {"ip": "127.0.0.1", "ipport": str(port), "lanplus": "1", "cipher": "3"}
     device = FenceDevice(agent="fence_ipmilan", options=options, secret_file=_secret_file(folder))
     words = ["-c", folder / "lan.conf", "-f", folder / "commands", "-s", folder / "state"]
     with (folder / "log").open("wb") as log:
         process = await asyncio.create_subprocess_exec(
-            "ipmi_sim", *map(str, words), stdin=subprocess.PIPE, stdout=log, stderr=log
+            "ipmi_sim", *map(str, words), cwd=folder, stdin=subprocess.PIPE, stdout=log, stderr=log
         )
     try:
-        yield IpmiBoard(process, device)
+        yield IpmiBoard(process, device, folder)
     finally:
         if process.returncode is None:
             process.kill()

@@ -1,6 +1,7 @@
 """What a resource started is held by its control group, or by its kinship where there is none."""
 
 import asyncio
+import contextlib
 import os
 import signal
 from collections.abc import Iterator
@@ -88,6 +89,7 @@ async def test_what_an_older_version_started_comes_into_its_group(
     token = ids.uuid7()
     old = await asyncio.create_subprocess_exec("/bin/sh", "-c", script, process_group=0)
     try:
+        await until(lambda: len(proctable.family({old.pid})) == 3)  # they were there before us
         known = ResourceState(token=token, instance=processes.identify(old.pid).instance)
         web = Resource(tmp_path, "")
         web.kind.hold(known)
@@ -96,7 +98,8 @@ async def test_what_an_older_version_started_comes_into_its_group(
         assert (await web.kind.stop(web.action("stop"))).found
         assert group_of(tmp_path).pids() == set()
     finally:
-        processes.kill(Workload(processes.Process(old.pid, -1), ""))
+        with contextlib.suppress(ProcessLookupError):
+            os.killpg(old.pid, signal.SIGKILL)
         await old.wait()
 
 

@@ -4,6 +4,7 @@ import contextlib
 import os
 import subprocess
 import sys
+import tempfile
 import time
 from functools import partial
 
@@ -83,15 +84,18 @@ def test_a_file_that_is_only_mapped_is_found(disk):
 
 
 @needs_root
-def test_a_file_behind_a_bind_mount_has_its_path_on_the_host(tmp_path):
+def test_a_file_behind_a_bind_mount_has_its_path_on_the_host():
     script = 'mount -t tmpfs t /mnt; mkdir /mnt/data; mount --bind "$0" /mnt/data; cd /mnt/data; '
     script += "exec 3>>/mnt/data/db 4>/mnt/private; echo; exec cat"
-    command = ["unshare", "--mount", "sh", "-ec", script, tmp_path]
-    with subprocess.Popen(command, cwd="/", **PIPES) as service:
+    command = ["unshare", "--mount", "sh", "-ec", script]
+    with (
+        tempfile.TemporaryDirectory(dir="/var/tmp") as folder,  # /tmp may be in memory
+        subprocess.Popen([*command, folder], cwd="/", **PIPES) as service,
+    ):
         assert service.stdout.readline()
         found = written.of_processes([service.pid])
-        assert found == [written.Written(str(tmp_path / "db"), "data", "/mnt/data/db")]
-        assert written.working_folder(service.pid) == ("/mnt/data", str(tmp_path))
+        assert found == [written.Written(f"{folder}/db", "data", "/mnt/data/db")]
+        assert written.working_folder(service.pid) == ("/mnt/data", folder)
 
 
 def test_recent_files_of_a_user_are_found_once_for_each_folder(disk):
