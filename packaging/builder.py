@@ -98,7 +98,9 @@ def release_values() -> Values:
 
 
 def add_wheels(tree: Path) -> None:
-    folder = shutil.copytree(downloads(), tree / "usr/lib/holdfast/wheels")
+    folder = tree / "usr/lib/holdfast/wheels"
+    # Without the times of the downloads: only later ones are set back to the commit's time.
+    shutil.copytree(downloads(), folder, copy_function=shutil.copyfile)
     build_wheels(folder, ROOT)
     lines = ["wheel\tversion\tlicence\tSHA-256", *map(describe, sorted(folder.iterdir()))]
     write(tree / "usr/share/doc/holdfast/wheels.tsv", "\n".join([*lines, ""]))
