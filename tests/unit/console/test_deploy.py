@@ -59,6 +59,14 @@ def test_a_bundle_holds_its_own_keys_only(init, tmp_path):
     assert Which(state=tmp_path).find().secrets == tmp_path
 
 
+def test_init_names_the_deploy_that_finds_its_folder(init, tmp_path, monkeypatch, capsys):
+    init(f"{PLACES} --watchdog")
+    assert f"`holdfast deploy --state {tmp_path}`" in capsys.readouterr().out
+    monkeypatch.setenv("HOLDFAST_HOME", str(tmp_path))
+    init("")
+    assert "`holdfast deploy`" in capsys.readouterr().out
+
+
 def test_a_folder_of_an_earlier_version_gets_the_key_of_the_page(init, tmp_path):
     init(f"{PLACES} --watchdog --compose holdfast:1")
     home, key = Home(tmp_path), credentials.seed_file(tmp_path, "web@beta")

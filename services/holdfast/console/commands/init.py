@@ -1,6 +1,7 @@
 """`holdfast init`, `holdfast bus-config`: what a cluster of several machines needs beforehand."""
 
 import os
+import shlex
 from contextlib import suppress
 from datetime import UTC, datetime
 from pathlib import Path
@@ -69,7 +70,9 @@ def init(
             console.print(Text(f"made {out / place}.tar.gz"))
             warn_of_ends(out / place)
         _name_shut_out(console, out, load(out / "cluster.toml"))
-        console.print("Next: `holdfast deploy`, or `holdfast join BUNDLE` on each place")
+        found = out == Path(os.environ.get("HOLDFAST_HOME", ".holdfast"))
+        deploy = "holdfast deploy" if found else f"holdfast deploy --state {shlex.quote(str(out))}"
+        console.print(Text(f"Next: `{deploy}`, or `holdfast join BUNDLE` on each place"))
         return 0
     cluster = load(config, new=True)
     if not (out / OPERATOR).exists():  # Compose runs this again at every start
