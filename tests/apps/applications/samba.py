@@ -37,6 +37,7 @@ read only = no
 valid users = clerk
 sync always = yes
 END
+! systemctl is-active winbind || systemctl disable --now winbind
 systemctl restart smbd nmbd
 """
     populate = f"printf '%s\\n' {PASSWORD} {PASSWORD} | smbpasswd -s -a clerk"
