@@ -28,6 +28,8 @@ _MEMORY = ("tmpfs", "ramfs", "hugetlbfs")
 _CACHE_FOLDERS = frozenset({"cache", ".cache", "__pycache__"})
 _CACHE_NAME = re.compile(r".*\.(pid|lock)|\.\w+_history|\.lesshst|\.viminfo")
 _LOG_NAME = re.compile(r"(?i).*log.*|[^.]*(\.(err|out|txt|csv|json))?([.-]\d+)?(\.\w?z\w*)?")
+_TEXT_WITH_HOLES = re.compile(rb"[^\x01-\x08]*[^\x00-\x08]{16}\n")
+"""A power cut can leave zeros in place of a log's last lines. The next lines follow them."""
 _COMPRESSED = (".gz", ".bz2", ".xz", ".zst")
 _SAMPLE = 4096
 
@@ -62,7 +64,8 @@ def nature_of(path: str, read_tail: Callable[[], bytes]) -> Nature:
     if name.endswith(_COMPRESSED):
         return "log" if mounts.within(path, LOGS) else "data"
     tail = read_tail()
-    return "log" if b"\0" not in tail and (tail or mounts.within(path, LOGS)) else "data"
+    text = b"\0" not in tail or _TEXT_WITH_HOLES.fullmatch(tail)
+    return "log" if text and (tail or mounts.within(path, LOGS)) else "data"
 
 
 def of_processes(pids: Iterable[int]) -> list[Written]:
@@ -176,8 +179,9 @@ def _written(link: Path, inside: str, theirs: list[Mount], ours: list[Mount]) ->
         return None
     if not stat.S_ISREG(about.st_mode):
         return None
-    path = _on_host(inside, about, theirs, ours) or inside
-    return Written(path, nature_of_file(inside, str(link)), inside)
+    path = _on_host(inside, about, theirs, ours)
+    # The link ends with its process, and a file that cannot be read counts as data.
+    return Written(path or inside, nature_of_file(inside, path or str(link)), inside)
 
 
 def nature_of_file(path: str, file: str) -> Nature:

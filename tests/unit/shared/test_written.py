@@ -31,6 +31,9 @@ def disk(tmp_path, monkeypatch):
     [
         ("/var/log/mysql/error.log", TEXT, "log"),
         ("/var/log/mysql/error.log", b"", "log"),
+        ("/var/log/mysql/error.log", TEXT + bytes(900) + b"started after a power cut\n", "log"),
+        ("/var/log/mysql/ib_logfile0", bytes(4095) + b"\n", "data"),
+        ("/var/log/mysql/ib_logfile0", b"\1\0a record with a line of text\n", "data"),
         ("/var/log/samba/log.smbd", TEXT, "log"),
         ("/var/log/nginx/access.log.2.gz", BINARY, "log"),
         ("/opt/shop/logs/catalina.out", TEXT, "log"),
@@ -50,6 +53,22 @@ def disk(tmp_path, monkeypatch):
 )
 def test_only_text_is_evidently_a_log(path, content, nature):
     assert written.nature_of(path, lambda: content) == nature
+
+
+def test_a_log_stays_one_if_its_writer_closes_it_meanwhile(disk, monkeypatch):
+    (disk / "log").mkdir()
+    on_host = written._on_host
+    with (disk / "log/server.log").open("wb", buffering=0) as log:
+        log.write(TEXT)
+
+        def closing(inside, *more):
+            if inside == log.name:
+                log.close()
+            return on_host(inside, *more)
+
+        monkeypatch.setattr(written, "_on_host", closing)
+        found = written.of_processes([os.getpid()])
+    assert [one.nature for one in found if one.path == log.name] == ["log"]
 
 
 def test_files_that_are_open_for_writing_are_found(disk):
