@@ -63,10 +63,15 @@ async def test_an_order_that_is_refused_or_known_arms_nothing(
 ) -> None:
     groups = GROUPS.format(folder=tmp_path)
     async with host(await make_bus([nats_server]), nats_server, tmp_path, groups) as alpha:
-        # The first renewals in a row: before, it could not be armed at all.
+        # A lease that comes before the first probe has ended arms the watchdog until then.
+        before = len(said())
+
+        def times(word: str) -> int:
+            return said()[before:].count(word)
+
         await armed_start(alpha, 1, "a")
         await alpha.done("stop", 1, "b")
-        await until(lambda: said().count("disarmed") == 1, what="disarmed")
+        await until(lambda: times("disarmed") == 1, what="disarmed")
         with pytest.raises(BusTimeout):
             await alpha.order("start", 2, "other", boot="boot-0", timeout=0.5)
         late = [await alpha.order("start", 1, "late"), await alpha.order("stop", 1, "b")]
@@ -74,20 +79,20 @@ async def test_an_order_that_is_refused_or_known_arms_nothing(
         alpha.forget()
         await until(lambda: len(alpha.pulses) > 5, within=PATIENCE)
         assert [p.watchdog.armed for p in alpha.pulses if p.watchdog] == [False] * len(alpha.pulses)
-        assert said().count("armed for") == 1
+        assert times("armed for") == 1
 
         assert (await armed_start(alpha, 2, "c")).error == ""
-        assert said().count("armed for") == 2
+        assert times("armed for") == 2
         alpha.voters.silent = {"beta", "witness"}
         await alpha.leased(held=False)
         await alpha.group("stopped")
-        await until(lambda: said().count("disarmed") == 2, what="disarmed with the lease")
+        await until(lambda: times("disarmed") == 2, what="disarmed with the lease")
         alpha.voters.silent = set()
         await alpha.leased()
         assert (await alpha.order("start", 2, "c")).done, "known, and over"
         seen = len(alpha.pulses)
         await until(lambda: len(alpha.pulses) > seen + 5, within=PATIENCE)
-        assert said().count("armed for") == 2
+        assert times("armed for") == 2
 
 
 async def test_one_that_cannot_be_armed_is_on_record_until_it_can(
