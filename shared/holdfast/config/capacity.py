@@ -85,6 +85,11 @@ def _homeless(cluster: ClusterFile, homes: dict[str, str | None]) -> list[tuple[
     return found
 
 
+def room(capacity: float, used: float) -> float:
+    """What is left of a capacity. Rounded, so that loads of 0.1 and 0.2 fit into 0.3."""
+    return round(capacity - used, 9) or 0.0  # never -0
+
+
 def _fits(cluster: ClusterFile, name: str, node: str, homes: dict[str, str | None]) -> bool:
     groups = cluster.groups
     there = [other for other, home in homes.items() if home == node]
@@ -94,7 +99,7 @@ def _fits(cluster: ClusterFile, name: str, node: str, homes: dict[str, str | Non
         return False
     capacity = cluster.nodes[node].capacity
     used = sum(groups[other].load for other in there)
-    return capacity is None or used + groups[name].load <= capacity
+    return capacity is None or groups[name].load <= room(capacity, used)
 
 
 def voter_weaknesses(cluster: ClusterFile) -> list[str]:

@@ -16,6 +16,7 @@ from tests.support.decider_world import World, cluster
 Groups = dict[str, dict[str, Any]]
 FITS: Groups = {"g0": {"load": 4}, "g1": {"load": 3, "nodes": ["beta", "alpha"]}}
 TOO_MUCH: Groups = {"g0": {"load": 4}, "g1": {"load": 4, "nodes": ["beta", "alpha"]}}
+FRACTIONS: Groups = {"g0": {"load": 0.1}, "g1": {"load": 0.2}}
 ROOM = {"alpha": {"capacity": 8}, "beta": {"capacity": 7}}
 
 
@@ -54,8 +55,9 @@ def test_a_new_group_with_which_a_loss_could_not_be_borne_is_refused_with_the_re
         cluster(policies=TOO_MUCH, of_nodes=ROOM),
         enforced(cluster(policies=FITS, of_nodes=ROOM)),
         enforced(cluster(groups=3)),
+        enforced(cluster(policies=FRACTIONS, of_nodes={one: {"capacity": 0.3} for one in ROOM})),
     ],
-    ids=["not enforced", "borne", "without capacities"],
+    ids=["not enforced", "borne", "without capacities", "filled exactly by fractions"],
 )
 def test_what_is_not_enforced_or_can_be_borne_is_admitted(file: ClusterFile) -> None:
     world = world_of(file)

@@ -4,6 +4,7 @@ A group counts at its owner and, while it moves, at its target, too: so two deci
 cannot both take the last room, and what is kept apart never meets.
 """
 
+from holdfast.config.capacity import room
 from holdfast.config.machines import machine_of
 from holdfast.failover_decider.core.state import GroupView, State
 from holdfast.ownership import OwnershipRecord, Phase
@@ -20,10 +21,10 @@ def forbids(state: State, group: str, node: str) -> str | None:
         heading = _heading(state.groups[other])
         if heading not in (None, node):
             return f"it stays together with {other}, which is on {heading}"
-    room, load = free(state, group, node), state.cluster.groups[group].load
-    if room is not None and room < load:
+    left, load = free(state, group, node), state.cluster.groups[group].load
+    if left is not None and left < load:
         capacity = state.cluster.nodes[node].capacity
-        return f"of its capacity of {capacity:g} only {room:g} is free, and it takes {load:g}"
+        return f"of its capacity of {capacity:g} only {left:g} is free, and it takes {load:g}"
     return None
 
 
@@ -76,11 +77,12 @@ def free(state: State, group: str, node: str) -> float | None:
     capacity = state.cluster.nodes[node].capacity
     if capacity is None:
         return None
-    return capacity - sum(
+    used = sum(
         state.cluster.groups[other].load
         for other, view in state.groups.items()
         if other != group and node in _places(view)
     )
+    return room(capacity, used)
 
 
 def apart(state: State, group: str) -> list[str]:
