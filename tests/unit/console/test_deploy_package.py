@@ -26,7 +26,8 @@ def packaged(tmp_path, monkeypatch):
     zipfile.ZipFile(tmp_path / f"holdfast-{OURS}-py3-none-any.whl", "w").close()
     for name in (*COMPILED.values(), STABLE):
         (tmp_path / name).write_text(name)
-    monkeypatch.setattr(drivers, "PACKAGED_WHEELS", tmp_path)
+    for module in (drivers, prerequisites):
+        monkeypatch.setattr(module, "PACKAGED_WHEELS", tmp_path)
     return tmp_path
 
 

@@ -16,7 +16,7 @@ from holdfast.config import ClusterFile, examination
 from holdfast.config.load import understood
 from holdfast.console.commands.report import report
 from holdfast.console.config.validation import judge
-from holdfast.console.doctor import checks
+from holdfast.console.doctor import checks, machine_checks
 from holdfast.console.doctor.collecting import OLDER
 from holdfast.console.doctor.evidence import Clock, Evidence, Examined, Running
 from holdfast.console.doctor.hosts import remotes_of
@@ -359,3 +359,11 @@ async def test_a_report_never_replaces_a_file(tmp_path):
         with pytest.raises(HoldfastError, match=r"already exists|cannot be written"):
             await report(wrong)
     assert file.read_text() == "mine"
+
+
+@pytest.mark.parametrize(("packaged", "result"), [(False, "fail"), (True, "pass")])
+def test_a_blank_machine_needs_venv_unless_deploy_brings_it(packaged, result):
+    system = System(python="3.13.5", systemd=True, venv=False)
+    blank = Examined(facts=Facts(system=system), clock=Clock(0.0, 0.0), blank=True)
+    (verdict,) = machine_checks.install(Evidence(packaged=packaged), "alpha", blank)
+    assert verdict.result == result

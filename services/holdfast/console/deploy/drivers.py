@@ -4,7 +4,6 @@ import asyncio
 import re
 from collections.abc import Awaitable, Callable, Iterable
 from dataclasses import dataclass, field
-from importlib.metadata import version
 from pathlib import Path
 from typing import Protocol, TypeVar
 
@@ -106,8 +105,7 @@ class Systemd:
 
     def __init__(self, package: Path | None) -> None:
         """Without `package`, that of the deb or rpm here, if it is this command's version."""
-        own = f"holdfast-{version('holdfast')}-*.whl"
-        self._packaged = package is None and any(PACKAGED_WHEELS.glob(own))
+        self._packaged = package is None and prerequisites.packaged()
         source = PACKAGED_WHEELS if self._packaged else package
         self._package = read_package(source) if source else None
 

@@ -4,23 +4,26 @@ The deb and rpm packages take their dependencies from the same tables.
 """
 
 import re
+from importlib.metadata import version
 
 from holdfast.config import ClusterFile
-from holdfast.console.deploy.machine import CLUSTER, ETC
+from holdfast.console.deploy.machine import CLUSTER, ETC, PACKAGED_WHEELS
 from holdfast.console.deploy.remote import Remote
 from holdfast.console.deploy.running import report
+from holdfast.kinds.filesystem.needs import packages
 
+_FOR_VOLUMES = ("mkfs.ext4", "fusermount3", "nbdfuse", "rsync")
+_VOLUMES_APT, _VOLUMES_DNF = packages(_FOR_VOLUMES)
 APT = {
-    "python": ("python3-venv",),
-    "volumes": ("e2fsprogs", "fuse3", "libnbd-bin", "rsync"),
-    "fencing": ("fence-agents", "ipmitool", "snmp"),
+    "python": ["python3-venv"],
+    "volumes": _VOLUMES_APT,
+    "fencing": ["fence-agents", "ipmitool", "snmp"],
 }
 DNF = {
-    "python": ("python3", "python3.12"),
-    "volumes": ("e2fsprogs", "fuse3", "nbdfuse", "rsync"),
-    "fencing": ("fence-agents-all",),
+    "python": ["python3", "python3.12"],
+    "volumes": _VOLUMES_DNF,
+    "fencing": ["fence-agents-all"],
 }
-_FOR_VOLUMES = ("mkfs.ext4", "fusermount3", "nbdfuse", "rsync")
 _HAS_PYTHON = (
     "(for one in python3 /usr/bin/python3.[1-9][0-9]; "
     "do $one -Ic 'import ensurepip, tomllib' && exit; done)"
@@ -33,6 +36,11 @@ _INSTALL = {
     "apt-get": f"{_APT_GET} install --no-install-recommends --no-upgrade --no-remove",
     "dnf": "dnf --quiet --assumeyes install",
 }
+
+
+def packaged() -> bool:
+    """Whether the deb or rpm of this command's version is installed here."""
+    return any(PACKAGED_WHEELS.glob(f"holdfast-{version('holdfast')}-*.whl"))
 
 
 def needs(cluster: ClusterFile, place: str) -> dict[str, str]:

@@ -79,3 +79,5 @@ class Evidence(msgspec.Struct, frozen=True, kw_only=True):
     """The list of keys that this machine has."""
     for_containers: bool = False
     """The machines were reached over ssh, and `holdfast init` made bundles for Compose."""
+    packaged: bool = False
+    """This command is that of the deb or rpm, whose `deploy` gives a blank machine its Python."""

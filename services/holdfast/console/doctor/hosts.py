@@ -14,6 +14,7 @@ from holdfast.config import ClusterFile, examination
 from holdfast.config.load import load
 from holdfast.config.model import Bus
 from holdfast.console.config.validation import judge
+from holdfast.console.deploy import prerequisites
 from holdfast.console.deploy.home import Home
 from holdfast.console.deploy.machine import CLUSTER
 from holdfast.console.deploy.remote import Remote
@@ -44,6 +45,7 @@ async def collect(which: Which, hosts: list[str]) -> Evidence:
         examined={name: visit.examined[name] for name in remotes if name in visit.examined},
         unexamined=visit.unexamined,
         for_containers=settings.image is not None,
+        packaged=prerequisites.packaged(),
     )
 
 

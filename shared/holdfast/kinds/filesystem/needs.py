@@ -2,7 +2,7 @@
 
 import os
 import shutil
-from collections.abc import Iterable
+from collections.abc import Collection, Iterable
 from pathlib import Path
 
 from holdfast.kinds.filesystem.programs import PATH
@@ -28,13 +28,19 @@ _OF_TYPE = {"ext4": ("mkfs.ext4", "fsck.ext4"), "xfs": ("mkfs.xfs",)}
 _FOR_FILE = ("nbdfuse", "fusermount3", "losetup")
 
 
+def packages(programs: Collection[str]) -> tuple[list[str], list[str]]:
+    """The packages that bring these programs: for apt, and for dnf."""
+    apt, dnf = (sorted({_PACKAGES[one][n] for one in programs}) for n in (0, 1))
+    return apt, dnf
+
+
 def installation(programs: Iterable[str]) -> str:
     """The programs that this node lacks, with the install commands; "" if it has them all."""
     path = os.pathsep.join(filter(None, (os.environ.get("PATH"), PATH)))
     absent = [one for one in programs if shutil.which(one, path=path) is None]
     if not absent:
         return ""
-    apt, dnf = (" ".join(sorted({_PACKAGES[one][n] for one in absent})) for n in (0, 1))
+    apt, dnf = map(" ".join, packages(absent))
     return (
         f"{', '.join(absent)} {'is' if len(absent) == 1 else 'are'} not installed: run "
         f"`apt-get install {apt}`, or `dnf install {dnf}`"
