@@ -181,13 +181,16 @@ def add_help(tree: Path) -> None:
     write(share / "doc/holdfast/changelog.gz", (ROOT / "CHANGELOG.md").read_text())
 
 
-def build_deb(tree: Path, values: Values, out: Path) -> Path:
-    table = prerequisites.APT
-    values = values | {
-        "PYTHON": "/usr/bin/python3",
+def dependencies(table: dict[str, list[str]], python: str) -> Values:
+    return {
+        "PYTHON": python,
         "DEPENDS": ", ".join([*table["python"], *table["volumes"]]),
         "FENCING": ", ".join(table["fencing"]),
     }
+
+
+def build_deb(tree: Path, values: Values, out: Path) -> Path:
+    values = values | dependencies(prerequisites.APT, "/usr/bin/python3")
     for template, path in {
         "launcher": "usr/bin/holdfast",
         "copyright": "usr/share/doc/holdfast/copyright",
@@ -208,13 +211,7 @@ def build_deb(tree: Path, values: Values, out: Path) -> Path:
 
 
 def build_rpm(tree: Path, values: Values, out: Path) -> Path:
-    table = prerequisites.DNF
-    values = values | {
-        "PYTHON": "/usr/bin/python3.12",
-        "DEPENDS": ", ".join([*table["python"], *table["volumes"]]),
-        "FENCING": ", ".join(table["fencing"]),
-        "TREE": str(tree),
-    }
+    values = values | dependencies(prerequisites.DNF, "/usr/bin/python3.12") | {"TREE": str(tree)}
     write(tree / "usr/bin/holdfast", fill("launcher", values))
     write(tree / "usr/share/licenses/holdfast/copyright", fill("copyright", values))
     write(tree / "usr/share/licenses/holdfast/LICENSE", (ROOT / "LICENSE").read_text())

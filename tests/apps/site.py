@@ -119,7 +119,7 @@ def _require_programs() -> None:
 
 
 @contextlib.contextmanager
-def opened(folder: Path, suite: str = software.SUITE) -> Iterator[Site]:
+def opened(folder: Path) -> Iterator[Site]:
     """The three places run, with nothing installed. The calling thread is in their network.
 
     An exception that leaves the block gets the site's logs as a note.
@@ -138,7 +138,7 @@ def opened(folder: Path, suite: str = software.SUITE) -> Iterator[Site]:
         stack.enter_context(lab.inside(places[0].namespace))
         site = Site(folder, places, wheels)
         stack.enter_context(power.switch({one.name: one for one in site.hosts}, site.switched_off))
-        base = software.base(suite)
+        base = software.base()
         stack.enter_context(mirror.proxy(base))
         site.on_each(lambda one: one.new_disk(base), places)
         site.on_each(DebianHost.boot, places)

@@ -172,12 +172,13 @@ def system(plan: Plan, root: Path) -> System:
     """Versions, the kind of installation, and what an installation needs."""
     path = os.pathsep.join([os.path.dirname(sys.executable), os.getenv("PATH", ""), "/usr/sbin"])
     named = re.search(r'^PRETTY_NAME="?([^"\n]*)', _read(root / "etc/os-release"), re.MULTILINE)
+    installed = _installed(plan, root)
     return System(
         holdfast=_holdfast_version(),
         python=platform.python_version(),
         release=named[1] if named else "",
         kernel=platform.release(),
-        installed=_installed(plan, root),
+        installed=installed,
         systemd=os.path.isdir(root / "run/systemd/system"),
         venv=importlib.util.find_spec("ensurepip") is not None,
         leftovers=os.path.exists(root / STATE[1:] / "failover_decider"),
@@ -185,7 +186,7 @@ def system(plan: Plan, root: Path) -> System:
             *(one for one in plan.programs if not shutil.which(one, path=path)),
             *(one for one in plan.files if not os.access(one, os.R_OK)),
         ],
-        former_python=_former_python(root) if _installed(plan, root) == "systemd" else "",
+        former_python=_former_python(root) if installed == "systemd" else "",
     )
 
 

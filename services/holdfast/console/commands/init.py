@@ -11,6 +11,7 @@ from cyclopts import Parameter
 from rich.text import Text
 
 from holdfast.bus.certificates import CURE, ending
+from holdfast.client.connection import state_folder
 from holdfast.client.terminal import Console
 from holdfast.config.load import in_order, load, read
 from holdfast.config.model import ClusterFile
@@ -70,7 +71,7 @@ def init(
             console.print(Text(f"made {out / place}.tar.gz"))
             warn_of_ends(out / place)
         _name_shut_out(console, out, load(out / "cluster.toml"))
-        found = out == Path(os.environ.get("HOLDFAST_HOME", ".holdfast"))
+        found = out.absolute() == state_folder(None)
         deploy = "holdfast deploy" if found else f"holdfast deploy --state {shlex.quote(str(out))}"
         console.print(Text(f"Next: `{deploy}`, or `holdfast join BUNDLE` on each place"))
         return 0
