@@ -56,8 +56,11 @@ def test_deploy_finishes_a_revocation_that_a_place_has_missed(tmp_path, software
         assert behind(desk) == []
         assert delta.does("test -e /etc/holdfast/secrets/system.token")[0]
 
+        newer = r"""sed '/^\[groups\.[a-z]*\]$/a failback = "automatic"' web/cluster.toml"""
+        desk.run(f"{newer} >new.toml; holdfast config apply new.toml --yes")
         desk.run("holdfast keys admit delta")
         desk.status()
+        assert "failback" in delta.run("cat /etc/holdfast/cluster.toml")
         assert delta.run("cat /etc/holdfast/secrets/server.key") != key
         delta.run("test ! -e /etc/holdfast/secrets/operator")
         assert alpha.run(f"{WORKLOAD}; {SERVICES}") == before

@@ -3,12 +3,13 @@
 import contextlib
 from pathlib import Path
 
+from holdfast.client.configurations import Revision
 from holdfast.client.leader import LEADER_WITHIN, status_where
 from holdfast.config.model import ClusterFile
 from holdfast.console.config.verified import Verifier, trusted
 from holdfast.console.deploy.drivers import Place, driver_for
 from holdfast.console.deploy.home import Home
-from holdfast.console.deploy.machine import SERVICES
+from holdfast.console.deploy.machine import SERVICES, as_text
 from holdfast.console.deploy.remote import NoAnswer
 from holdfast.console.deploy.running import report
 from holdfast.console.keys import consequences
@@ -24,7 +25,10 @@ async def revoke(folder: KeyFolder, place: str, *, force: bool) -> int:
     if place not in {*folder.cluster.places(), *key_list.places_in(folder.path)}:
         cure = f"one of: {', '.join(folder.cluster.places())}"
         raise HoldfastError("there is no such place", place=place, cure=cure)
-    cluster, status = await _ask(folder)
+    in_use, status = await _ask(folder)
+    if status is None:
+        report("no leader answers: it is not known which voters and groups run", style="yellow")
+    cluster = in_use.cluster() if in_use else folder.cluster
     shut_out = key_list.shut_out(folder.path)
     if not force and place not in shut_out:
         for found in consequences.objections(cluster, status, place, shut_out):
@@ -70,19 +74,17 @@ def remaining_access(folder: KeyFolder, place: str) -> list[str]:
     return gaps
 
 
-async def _ask(folder: KeyFolder) -> tuple[ClusterFile, StatusReply | None]:
-    """The configuration in use and the leader's view. A revocation must work without both."""
-    cluster, status = folder.cluster, None
+async def _ask(folder: KeyFolder) -> tuple[Revision | None, StatusReply | None]:
+    """The configuration in use and the leader's view. Both commands must work without them."""
+    in_use, status = None, None
     with contextlib.suppress(HoldfastError):
         bus = await folder.target.connect()
         try:
             if status := await status_where(bus, lambda _: True, LEADER_WITHIN):
-                cluster = trusted(await Verifier(bus, folder.target).examine()).cluster()
+                in_use = trusted(await Verifier(bus, folder.target).examine())
         finally:
             await bus.close()
-    if status is None:
-        report("no leader answers: it is not known which voters and groups run", style="yellow")
-    return cluster, status
+    return in_use, status
 
 
 async def admit(folder: KeyFolder, place: str, package: Path | None) -> int:
@@ -121,9 +123,13 @@ async def _admit_over_ssh(
     folder: KeyFolder, place: str, package: Path | None, others: list[str]
 ) -> int:
     home = Home(folder.path)
-    text, driver = home.text(), driver_for(home, package)
+    driver = driver_for(home, package)
+    # On the place, an older file would count as an edit, and override the settings in use.
+    in_use, _ = await _ask(folder)
+    text = as_text(in_use.text) if in_use else home.text()
     remote, steps, files = home.remote(text, place), driver.steps, home.bundle(text, place)
     try:
+        await driver.equip(remote, folder.cluster)
         machine = Place(place, remote, await remote.run(steps.inspect_machine, files))
     except NoAnswer:  # it is down, or is installed without ssh
         shutting_out.give_new_keys(folder.path, folder.cluster, place)
@@ -140,4 +146,7 @@ async def _admit_over_ssh(
     await remote.run(steps.start, files, environment, services)
     await remote.run(steps.ready, files)
     report(f"{place} runs with new keys", style="green")
+    if in_use is None:
+        cure = "run `holdfast deploy` when a leader answers"
+        report(f"{place} has this folder's cluster file, which may be old: {cure}", style="yellow")
     return outcome.report()
