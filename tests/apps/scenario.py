@@ -20,7 +20,7 @@ TRUE_OF_THE_SITE = {"notify", "power", "fsync"}
 """Checks of the doctor that may warn: there is no channel, no watchdog, and a shared disk."""
 _REHEARSED = re.compile("^passed: |cannot be rehearsed: the service starts, but uses nothing", re.M)
 """Some services touch their data only when a client asks."""
-_BUSY = re.compile(r"is degraded \(\w+, (load|pressure-\w+)\)")
+_BUSY = re.compile(r"node/(\S+) is degraded \(\w+, (?:load|pressure-\w+)\)")
 
 
 def prepare(site: Site) -> None:
@@ -178,7 +178,9 @@ class Scenario:
         """The cluster becomes healthy, and the doctor then finds nothing about the application."""
         self.site.desk.status()
         said = self.site.holdfast("doctor --json", code=None)
-        found = [line for line in json.loads(said)["lines"] if _unexpected(line)]
+        lines = json.loads(said)["lines"]
+        busy = {node for line in lines for node in _BUSY.findall(line["text"])}
+        found = [line for line in lines if _unexpected(line, busy)]
         assert not found, json.dumps(found, indent=1)
 
     def _check_no_mounts(self) -> None:
@@ -186,11 +188,15 @@ class Scenario:
             assert self.owner.run(f"findmnt -no target --target {folder}").strip() == "/", folder
 
 
-def _unexpected(line: dict) -> bool:
-    if line["result"] == "warn":
-        busy = line["check"] == "health" and _BUSY.search(line["text"])
-        return not busy and line["check"] not in TRUE_OF_THE_SITE
-    return line["result"] == "fail"
+def _unexpected(line: dict, busy: set[str]) -> bool:
+    """`busy`: the nodes that are short of processor time or disk, by the same report."""
+    if line["result"] != "warn":
+        return line["result"] == "fail"
+    if line["check"] == "try" and line["text"].endswith("the node is busy, or something hangs"):
+        return not busy.issuperset(line["places"])
+    if line["check"] == "health":
+        return not _BUSY.search(line["text"])
+    return line["check"] not in TRUE_OF_THE_SITE
 
 
 def _say(text: str) -> None:
