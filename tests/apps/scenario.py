@@ -107,11 +107,16 @@ class Scenario:
                 assert began.strip() == "0", f"the boot has started {unit} on the standby"
 
     def reinstall(self) -> None:
+        def recoveries() -> int:
+            return self.site.holdfast("events --since all").count(" recovery_started ")
+
+        before = recoveries()
         with self.step("reinstall"):
             for host in (self.standby, self.owner):
                 host.install("--reinstall", *self.application.packages)
             (group,) = self.site.desk.status()["groups"]
             assert group["owner"] == self.owner.name, "the reinstallation has moved the group"
+        assert recoveries() == before, "the application was restarted during its reinstallation"
         self._check_findings()
 
     def unprotect(self) -> None:

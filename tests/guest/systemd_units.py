@@ -117,3 +117,45 @@ async def test_its_end_is_heard_and_a_restart_of_systemd_is_none(web: SystemdKin
     await asyncio.to_thread(systemctl, "kill", "--signal=KILL", UNIT)
     await until(lambda: seen[-1:] == [Health.FAILED], within=30)
     await end(watching)
+
+
+@pytest.mark.parametrize(
+    ("before", "after", "stop_within", "meanwhile", "in_the_end"),
+    [
+        ("stop", "start", 60, Health.DEGRADED, Health.OK),
+        ("stop", "cat", 60, Health.DEGRADED, Health.FAILED),
+        ("stop", "start", 1, Health.FAILED, Health.OK),
+        ("kill --signal=KILL", "cat", 60, Health.FAILED, Health.FAILED),
+    ],
+    ids=["started again", "left stopped", "overdue", "crashed"],
+)
+async def test_a_stop_by_a_package_is_no_failure_until_dpkg_ends(
+    web, tmp_path, before, after, stop_within, meanwhile, in_the_end
+):
+    install(f"ExecStart=/bin/sleep 1000\nTimeoutStopSec={stop_within}")
+    await web.start(action("start"))
+    seen = []
+    watcher = make(SystemdResource(unit=UNIT, start_timeout=1), RUNS)
+    watching = asyncio.create_task(watcher.run(lambda *said: seen.append(said)))
+    await until(lambda: seen and seen[-1][0] is Health.OK, within=30)
+
+    deb = package(tmp_path, f"systemctl {before} {UNIT}; read go; systemctl {after} {UNIT}")
+    dpkg = await asyncio.create_subprocess_exec("dpkg", "--install", deb, stdin=subprocess.PIPE)
+    await until(lambda: seen[-1][0] is meanwhile and "deactivating" not in seen[-1][1], within=30)
+    if meanwhile is Health.DEGRADED:
+        assert seen[-1][1] == "it is paused by the package manager: it is inactive (dead)"
+        assert Health.FAILED not in dict(seen)
+    await dpkg.communicate(b"go\n")
+    assert dpkg.returncode == 0
+    await until(lambda: seen[-1][0] is in_the_end, within=30)
+    await end(watching)
+
+
+def package(folder, preinst):
+    control = folder / "deb/DEBIAN"
+    control.mkdir(parents=True)
+    (control / "control").write_text("Package: web-test\nVersion: 1\nArchitecture: all\n")
+    (control / "preinst").write_text(f"#!/bin/sh\n{preinst}\n")
+    (control / "preinst").chmod(0o755)
+    subprocess.run(["dpkg-deb", "--build", folder / "deb"], check=True, capture_output=True)
+    return folder / "deb.deb"

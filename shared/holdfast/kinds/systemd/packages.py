@@ -1,5 +1,8 @@
 """Asks dpkg or rpm about the packages of a service. Without either, no package is known."""
 
+import fcntl
+import os
+import struct
 from collections.abc import Iterable
 
 from holdfast.kinds.base import ActionFailed
@@ -7,6 +10,8 @@ from holdfast.local import image, programs
 from holdfast.local.environment import clean_environment
 
 WITHIN = 15.0
+_DPKG_LOCK = "/var/lib/dpkg/lock-frontend"
+_FLOCK = struct.Struct("hhqqi0q")
 _ASK = """root=$1 question=$2; shift 2
 exec 2>/dev/null
 if [ -s "$root/var/lib/dpkg/status" ]; then
@@ -44,6 +49,18 @@ async def versions(patterns: Iterable[str]) -> dict[str, str]:
     """The version of each installed package that matches, as in `nginx*`. Raises ActionFailed."""
     lines = sorted(await _ask("versions", list(patterns)))
     return {name: version for name, _, version in (line.partition(" ") for line in lines)}
+
+
+def being_changed() -> bool:
+    """Whether apt or dpkg is at work. The scripts of an rpm restart a service in one step."""
+    # The lock is only asked about: to take it for a moment could make apt fail.
+    whole_file = _FLOCK.pack(fcntl.F_WRLCK, os.SEEK_SET, 0, 0, 0)
+    try:
+        with open(image.host_root() + _DPKG_LOCK, "rb") as lock:
+            held, *_ = _FLOCK.unpack(fcntl.fcntl(lock, fcntl.F_GETLK, whole_file))
+    except OSError:
+        return False
+    return bool(held != fcntl.F_UNLCK)
 
 
 async def _ask(question: str, words: list[str]) -> list[str]:

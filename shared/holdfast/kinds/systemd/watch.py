@@ -6,7 +6,7 @@ from dataclasses import dataclass
 from holdfast import clock
 from holdfast.events.fields import Health
 from holdfast.kinds.base import PAUSED, ActionFailed, Report, ResourceState
-from holdfast.kinds.systemd import family
+from holdfast.kinds.systemd import family, packages
 from holdfast.kinds.systemd.manager import Unit, manager
 from holdfast.kinds.systemd.section import AS_THE_UNIT_ASKS, SystemdResource
 
@@ -16,6 +16,7 @@ ASK_AGAIN = 1.0
 CRASHES = 3
 STABLE_AFTER = 60.0
 """A crash loop is CRASHES crashes, between which the unit was never up for this many seconds."""
+_PACKAGE_MANAGER = "the package manager"
 
 
 def make(config: SystemdResource, known: ResourceState) -> "SystemdWatcher":
@@ -54,33 +55,40 @@ class SystemdWatcher:
                         units = family.essential(await family.read(systemd, self._unit))
                         if await systemd.watch(*(unit.name for unit in units)):
                             continue  # it may have changed before it was watched
-                        seen = [self._seen(unit, systemd.crashes(unit.name)) for unit in units]
+                        by = self._paused_by(units)
+                        seen = [self._seen(one, systemd.crashes(one.name), by) for one in units]
                         health, reason = _worst(units, seen)
-                        paused = self._restarting(units) and health is Health.DEGRADED
-                        report(health, f"{PAUSED} by systemd: {reason}" if paused else reason)
+                        paused = by and health is Health.DEGRADED
+                        report(health, f"{PAUSED} by {by}: {reason}" if paused else reason)
                         await systemd.changed(ASK_AGAIN if paused else FALLBACK_POLL)
             except ActionFailed as error:
                 report(Health.UNKNOWN, str(error))
                 await asyncio.sleep(ASK_AGAIN)
 
-    def _restarting(self, units: list[Unit]) -> bool:
-        """Whether a job is under way and not overdue, as for a package's `systemctl restart`.
+    def _paused_by(self, units: list[Unit]) -> str:
+        """Who is restarting the units; "" if nobody is, or the restart is overdue.
 
-        Its checks fail meanwhile, and a local recovery would cancel that job.
+        Checks fail meanwhile. A local recovery would cancel systemd's job, or start a program
+        that is half replaced: some packages keep their service stopped during an upgrade.
         """
-        if not any(unit.job for unit in units):
+        stopped = any(unit.down and unit.active == "inactive" for unit in units)
+        if stopped and packages.being_changed():
+            by = _PACKAGE_MANAGER
+        elif any(unit.job for unit in units):
+            by = "systemd"
+        else:
             self._busy_since = None
-            return False
+            return ""
         now = clock.monotonic()
         self._busy_since = self._busy_since or now
         stop_within = min(max(unit.stop_within for unit in units), AS_THE_UNIT_ASKS)
-        return now - self._busy_since < stop_within + self._start_within
+        return by if now - self._busy_since < stop_within + self._start_within else ""
 
-    def _seen(self, unit: Unit, crashes: int) -> tuple[Health, str]:
+    def _seen(self, unit: Unit, crashes: int, paused_by: str) -> tuple[Health, str]:
         """What is on its way up or down is neither: systemd may be restarting it by itself."""
         before = self._streaks.get(unit.name, Streak())
         streak = self._streaks[unit.name] = before.after(crashes, up=unit.up, now=clock.monotonic())
-        if unit.down:
+        if unit.down and (paused_by, unit.active) != (_PACKAGE_MANAGER, "inactive"):
             return Health.FAILED, f"is {unit.describe()}"
         if streak.crashes >= CRASHES:
             return Health.FAILED, f"is in a crash loop: see `journalctl --unit {unit.name}`"
