@@ -18,6 +18,7 @@ import nats.errors
 import orjson
 from nats.aio.client import Client
 
+from holdfast.bus.client import FailFastClient
 from holdfast.bus.credentials import tls_context
 from holdfast.bus.errors import BusUnavailable
 from holdfast.config.model import ClusterFile
@@ -104,7 +105,7 @@ async def _connect(servers: list[str], secrets: Path) -> Client:
 
 
 async def _connect_with(password: str, servers: list[str], secrets: Path) -> Client:
-    client = Client()
+    client = FailFastClient()
     try:
         async with asyncio.timeout(CONNECT_WITHIN):
             await client.connect(
