@@ -48,7 +48,8 @@ class SystemContainer(Machine):
         mounts = [line.split() for line in Path("/proc/mounts").read_text().splitlines()]
         top = next(path for _, path, kind, *_ in mounts if kind == "cgroup2")
         ours = Path("/proc/self/cgroup").read_text().partition("0::/")[2].strip()
-        self._cgroup = Path(top, ours, own)
+        # Runs in two namespaces of process ids can have the same `own`.
+        self._cgroup = Path(top, ours, f"{own}-{os.stat('/proc/self/ns/pid').st_ino}")
         self._cgroup.mkdir()
         argv = ["sh", "-ec", 'echo $$ >"$0/cgroup.procs"; exec "$@"', self._cgroup]
         argv += ["unshare", "--cgroup", "--pid", "--fork", "--mount-proc"]
