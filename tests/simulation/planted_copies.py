@@ -63,10 +63,10 @@ def told_before_recorded() -> Any:
     """The data path leads before the record says so, which is written beside it."""
     real = role.Role._recorded
 
-    async def recorded(self: Any, epoch: int, state: Any, cause: Any) -> Any:
+    async def recorded(self: Any, epoch: int, *more: Any) -> Any:
         async def write() -> None:
             with contextlib.suppress(HoldfastError):
-                await real(self, epoch, state, cause)
+                await real(self, epoch, *more)
 
         record = self._record_store.record(self._volume)
         self.writing = asyncio.create_task(write())

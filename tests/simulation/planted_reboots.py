@@ -20,7 +20,7 @@ def goodbye_counts_as_stopped() -> Any:
 def starts_while_the_machine_goes_down() -> Any:
     """The hands obey a start on a machine that shuts down."""
     real = orders._accept
-    return patch.object(orders, "_accept", lambda turn, order, _leaving: real(turn, order, ""))
+    return patch.object(orders, "_accept", lambda *given: real(*given[:-1], ""))
 
 
 def silence_after_a_goodbye_is_never_questioned() -> Any:
