@@ -66,8 +66,8 @@ def _spin(site: Site, host: str, folders: dict[str, Path]) -> None:
     assert site.status()[0] != 0, f"`status` is healthy while {GROUP} does not answer"
     time.sleep(max(0.0, began + SERVICES_RESTART_AT - time.monotonic()))
     site.disturbs(places=[host])
-    for service in ("monitor", "recovery"):  # not at once, says the manual: that costs the lease
-        site.machines[host].run(f"systemctl restart holdfast@{service}")
+    for unit in ("monitor", "recovery"):  # not at once, says the manual: that costs the lease
+        site.machines[host].run(f"systemctl restart holdfast@{unit}")
     site.until(f"{GROUP} is started anew", lambda: starts() != before)
     assert (took := time.monotonic() - began) < ACTED_WITHIN, f"started anew after {took:.0f} s"
     assert not notified("incident_resolved", "info"), "the incident ended before the failure"
