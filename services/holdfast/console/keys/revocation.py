@@ -81,7 +81,9 @@ async def _ask(folder: KeyFolder) -> tuple[Revision | None, StatusReply | None]:
         bus = await folder.target.connect()
         try:
             if status := await status_where(bus, lambda _: True, LEADER_WITHIN):
-                in_use = trusted(await Verifier(bus, folder.target).examine())
+                found = trusted(await Verifier(bus, folder.target).examine())
+                found.cluster()  # one that this version cannot read counts as unknown
+                in_use = found
         finally:
             await bus.close()
     return in_use, status
