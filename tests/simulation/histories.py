@@ -9,6 +9,8 @@ from tests.simulation.simulator.world import World
 
 SEEDS = int(os.environ.get("SIMULATION_SEEDS", "400"))
 QUARTERS = 4
+WITHIN = 6 * SEEDS // QUARTERS
+"""Seconds for one quarter."""
 PER_500_SEEDS = {
     "clocks at different rates": 300,
     "boot with disk": 100,
