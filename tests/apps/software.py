@@ -14,6 +14,7 @@ from collections.abc import Iterator
 from pathlib import Path
 
 from tests.apps import manual
+from tests.support import lab
 from tests.support.debian import SUITE
 from tests.support.documents import ROOT
 
@@ -27,8 +28,6 @@ _BASE = (
     "--include=systemd-sysv,dbus,libpam-systemd,openssh-server",
     "--skip=cleanup/apt/lists",
 )
-_NETWORK = os.open("/proc/self/ns/net", os.O_RDONLY)
-"""This machine's own network, which reaches the mirrors. The hosts' network does not."""
 
 
 def base(suite: str = SUITE) -> Path:
@@ -118,12 +117,8 @@ def _digest(*texts: str) -> str:
 
 
 def _run(*argv: str | Path) -> None:
-    done = subprocess.run(
-        ["nsenter", f"--net=/proc/{os.getpid()}/fd/{_NETWORK}", *argv],
-        cwd=ROOT,
-        stdin=subprocess.DEVNULL,
-        capture_output=True,
-        text=True,
-        timeout=1200,
-    )
+    with lab.outside():
+        done = subprocess.run(
+            argv, cwd=ROOT, stdin=subprocess.DEVNULL, capture_output=True, text=True, timeout=1200
+        )
     assert done.returncode == 0, f"{argv}\n{done.stdout}{done.stderr}"

@@ -12,7 +12,6 @@ import pytest
 from tests.apps import live_guest
 from tests.apps.live_guest import FILE_DISK, Observer
 from tests.apps.site import opened
-from tests.lab.vm import linux_image
 
 pytestmark = [pytest.mark.apps, pytest.mark.timeout(3600)]
 IMAGES = "/var/lib/libvirt/images"
@@ -61,7 +60,6 @@ echo $PPID >/run/stalled; exec sleep 100
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
-    linux_image.built()  # the site's network has no way to the mirror
     with opened(tmp_path_factory.mktemp("site")) as made:
         prepare(made)
         made.deploy()

@@ -11,7 +11,6 @@ import pytest
 from holdfast.local.rehearsing import SLICE
 from tests.apps import guests
 from tests.apps.site import opened
-from tests.lab.vm import linux_image
 
 pytestmark = [pytest.mark.apps, pytest.mark.timeout(3600)]
 ROUNDS = int(os.environ.get("REHEARSALS", "2"))
@@ -39,7 +38,6 @@ MISTAKES = {
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
-    linux_image.built()  # the site's network has no way to the mirror
     with opened(tmp_path_factory.mktemp("site")) as made:
         guests.set_up(made)
         yield made

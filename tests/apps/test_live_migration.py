@@ -15,7 +15,6 @@ from tests.apps import live_guest, migrations
 from tests.apps.host import WITHIN
 from tests.apps.site import opened
 from tests.lab.machines import OBSERVER
-from tests.lab.vm import linux_image
 from tests.support.collector import Collector
 
 pytestmark = [pytest.mark.apps, pytest.mark.timeout(3600)]
@@ -40,7 +39,6 @@ systemctl daemon-reload; systemctl restart holdfast@monitor
 
 @pytest.fixture(scope="module")
 def site(tmp_path_factory):
-    linux_image.built()  # the site's network has no way to the mirror
     with opened(tmp_path_factory.mktemp("site")) as made:
         live_guest.prepare(made)
         made.deploy()

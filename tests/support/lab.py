@@ -23,6 +23,7 @@ OBSERVER_OCTET = 254
 COMMAND_TIMEOUT = 20.0
 _CLONE_NEWNET = 0x40000000
 _NAMED = Path("/run/netns")
+_FIRST_NETWORK = os.open("/proc/self/ns/net", os.O_RDONLY)
 _libc = ctypes.CDLL(None, use_errno=True)
 _numbers = itertools.count(1)
 
@@ -83,8 +84,20 @@ def missing() -> str:
 @contextlib.contextmanager
 def inside(namespace: str) -> Iterator[None]:
     """This thread, and what it starts and opens, belongs to the network namespace meanwhile."""
-    with open("/proc/thread-self/ns/net") as home, (_NAMED / namespace).open() as there:
-        _enter(there.fileno())
+    with (_NAMED / namespace).open() as there, _entered(there.fileno()):
+        yield
+
+
+def outside() -> contextlib.AbstractContextManager[None]:
+    """As `inside`, for the network that this process began in, which reaches the mirrors."""
+    there_already = os.path.samestat(os.stat("/proc/thread-self/ns/net"), os.fstat(_FIRST_NETWORK))
+    return contextlib.nullcontext() if there_already else _entered(_FIRST_NETWORK)
+
+
+@contextlib.contextmanager
+def _entered(descriptor: int) -> Iterator[None]:
+    with open("/proc/thread-self/ns/net") as home:
+        _enter(descriptor)
         try:
             yield
         finally:

@@ -12,7 +12,6 @@ from collections import defaultdict
 from pathlib import Path
 
 from holdfast.clock import wall_time
-from tests.lab.vm import linux_image
 from tests.support import lab
 from tests.year import builds, plans
 from tests.year.drawing import Step
@@ -83,8 +82,6 @@ def run(steps: list[Step], released: str, title: str, again: str) -> int:
     folder.chmod(0o755)
     if any(step.name == "reinstall_package" for step in steps):
         shutil.copy(builds.package("nginx"), folder / "nginx.deb")
-    if any(step.name == "adopt_guest" for step in steps):
-        linux_image.built()  # the site's network has no way to the mirror
     say(f"{title}: {len(steps)} steps, in {folder}")
     times: Times = defaultdict(list)
     findings: list[str] = []

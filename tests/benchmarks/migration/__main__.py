@@ -10,7 +10,6 @@ from pathlib import Path
 from tests.apps import live_guest, migrations
 from tests.apps.site import Site, opened
 from tests.benchmarks.machine import facts
-from tests.lab.vm import linux_image
 
 PAGE = """\
 # The pause of a live migration
@@ -57,7 +56,6 @@ def main() -> None:
     if options.runs < 1:
         parser.error("at least one run")
     machine = facts()
-    linux_image.built()  # the site's network has no way to the mirror
     with tempfile.TemporaryDirectory(dir="/var/tmp") as folder, opened(Path(folder)) as site:
         live_guest.prepare(site)
         site.deploy()

@@ -11,6 +11,8 @@ import tempfile
 from collections.abc import Mapping
 from pathlib import Path
 
+from tests.support import lab
+
 CACHE = Path(os.environ.get("XDG_CACHE_HOME") or Path.home() / ".cache") / "holdfast-lab"
 TOOLS = ("apt-get", "dpkg-deb", "cpio", "depmod", "modprobe", "ldd")
 PACKAGES = ("busybox-static", "qemu-guest-agent", "smartmontools", "mdadm")
@@ -54,7 +56,7 @@ def built() -> Path:
     with (CACHE / "lock").open("w") as lock:
         fcntl.flock(lock, fcntl.LOCK_EX)
         if not folder.exists():
-            with tempfile.TemporaryDirectory(dir=CACHE) as scratch:
+            with tempfile.TemporaryDirectory(dir=CACHE) as scratch, lab.outside():
                 _build(Path(scratch)).rename(folder)
     return folder
 
