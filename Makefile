@@ -154,10 +154,14 @@ chaos: $(STAMP)
 drills: N = 50
 drills: $(STAMP)
 	DRILLS=$(N) DRILL_SEED=$(SEED) $(BIN)/pytest -m drill -s tests/drills
+
 # Every installed fence agent, IPMI, watchdogs, and a guest's kernel with its own (Debian:
-# fence-agents, openipmi, ipmitool, user-mode-linux, kmod, iproute2).
+# fence-agents, openipmi, ipmitool, user-mode-linux, kmod, iproute2). The guest runs alone: beside
+# other tests, a restart of recovery in it outlasts the watchdog.
+GUEST_WATCHDOG := tests/integration/test_watchdog_kernel.py
 fencing: $(STAMP)
-	$(BIN)/pytest -n 2 --dist loadfile -m fencing tests/integration
+	$(BIN)/pytest -n 2 --dist loadfile -m fencing tests/integration --ignore=$(GUEST_WATCHDOG)
+	$(BIN)/pytest $(GUEST_WATCHDOG)
 
 # Clusters on real networks (root, iproute2, nftables), two at a time. The soak is N random faults
 # from SEED on, on one network and on two, between hosts with a fence device, with a watchdog, with
