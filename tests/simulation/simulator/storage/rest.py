@@ -38,6 +38,10 @@ def behind(world: "World", group: str) -> str:
             continue
         others = (host for host in record.members if host != record.primary)
         late = [host for host in others if _runs(world, record, host)]
+        path = world.volumes.path(record.in_sync[0], volume)
+        if path is not None and path.served is not None:
+            # Until the volume is released, an async copy can do no more than follow.
+            late = [host for host in late if not record.counts(host)]
         if late and _sound(world, record, record.in_sync[0]):
             return f"the copy of {volume} on {late[0]} is still behind"
     return ""
