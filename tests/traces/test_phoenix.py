@@ -23,7 +23,8 @@ from tests.support.nats import free_ports
 pytestmark = pytest.mark.skipif(not shutil.which("phoenix"), reason="`make traces` installs it")
 
 READY_WITHIN = 300.0
-FENCE_TAKES = 2
+FENCE_TAKES = 8
+"""Seconds. The device is asked early, so only what outlasts the 4 s of detection is a step."""
 SLOW_DEVICE = f'#!/bin/sh\nsleep {FENCE_TAKES}\nexec "{{}}" "$@"\n'
 
 
@@ -119,6 +120,6 @@ async def test_a_failover_with_a_slow_fence_device(
     assert {span["parent_id"] for span in spans.values()} == {root["context"]["span_id"]}
     del spans["promote", ""]
     assert {key: took(span) for key, span in spans.items()} == pytest.approx(steps, abs=0.001)
-    assert steps["fence", ""] >= FENCE_TAKES / 2  # storing the decision may overlap with it
+    assert steps["fence", ""] >= 1, steps
     assert ("start", "web") in steps
     assert explained["trace_links"] == {f"move of {GROUP}": f"{phoenix}/redirects/traces/{trace}"}
