@@ -37,6 +37,10 @@ def test_the_two_voters_that_are_left_do_not_split_the_vote_for_ever() -> None:
     assert run(2447).violation == ""
 
 
+def test_a_diagnosis_that_a_full_disk_kept_from_the_log_is_no_cause_later() -> None:
+    assert run(2952).violation == ""
+
+
 def test_other_seeds_are_other_histories() -> None:
     tapes = [Tape(), Tape()]
     for seed, tape in enumerate(tapes):

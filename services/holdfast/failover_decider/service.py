@@ -17,6 +17,7 @@ from holdfast.events.health import HealthSignal
 from holdfast.failover_decider.core.decide import is_deferred, is_routine
 from holdfast.failover_decider.core.messages import (
     Configured,
+    Emit,
     FenceDone,
     Input,
     OverridesSeen,
@@ -227,11 +228,13 @@ class Decider:
         led, now = self._state.leading, clock.monotonic()
         happened = self._spacing.marked(self._routine.marked(happened), now)
         self._state, effects = self._recorder.decide(self._state, happened, now)
-        try:
-            for effect in effects:
+        for at, effect in enumerate(effects):
+            try:
                 self._effects.start(effect)
-        except SpoolError as error:
-            self._cannot_record(error)
+            except SpoolError as error:
+                unlogged = (one.draft.id for one in effects[at:] if isinstance(one, Emit))
+                self._cannot_record(error, tuple(unlogged))
+                break
         if is_deferred(happened):
             if self._deferred_tick is None:
                 self._deferred_tick = self._rt.spawn(self._tick_for_deferred(), "tick")
@@ -291,13 +294,13 @@ class Decider:
         with contextlib.suppress(SpoolError):
             self._rt.emit(inputs_signal(self._rt.place, problem), entity=entity)
 
-    def _cannot_record(self, error: SpoolError) -> None:
+    def _cannot_record(self, error: SpoolError, unlogged: tuple[str, ...] = ()) -> None:
         """What cannot be recorded is not done: the rest of the step is dropped, we step down."""
         if self._state.recording:
             _log.critical("this decider leaves the lead to others, and only votes: %s", error)
         self._record_again_at = clock.monotonic() + RECORD_AGAIN
         if self._state.recording:
-            self.feed(Recording(possible=False))
+            self.feed(Recording(possible=False, unlogged=unlogged))
 
     def _try_to_record(self) -> None:
         """Whether events can be recorded again is found out by recording that they can."""

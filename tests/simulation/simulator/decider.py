@@ -134,12 +134,13 @@ class DeciderService(Service):
                 self.world.seen["deferred input"] += 1
         self.state, effects = decide.decide(before, happened, self.clock(), self.world.mint)
         self.world.invariants.on_decided(self, happened, effects)
-        for effect in effects:
+        for at, effect in enumerate(effects):
             if self.blown():
                 return
             if isinstance(effect, Emit) and self.disk_full:
                 if self.state.recording:
-                    self.feed(Recording(possible=False))
+                    unlogged = (one.draft.id for one in effects[at:] if isinstance(one, Emit))
+                    self.feed(Recording(possible=False, unlogged=tuple(unlogged)))
                 return
             self._carry_out(effect)
         self.world.fences.end_overtaken(self)

@@ -15,6 +15,7 @@ from holdfast.failover_decider.core.messages import (
     Effect,
     FenceDone,
     Input,
+    Recording,
     StoreDistrust,
 )
 from holdfast.failover_decider.core.nodes.device_checks import AGAIN, APART, FIRST
@@ -71,6 +72,17 @@ def test_changed_devices_are_asked_at_once() -> None:
         world.feed(place, Configured(world.file, 1, [], ["alpha"]))
     world.run(5.0)
     assert [state for _, state in signals(world, since)] == [Health.OK] * 3
+
+
+def test_an_alarm_that_did_not_reach_the_log_is_raised_again() -> None:
+    world = world_whose_devices_say("failed", "wrong password")
+    since = world.now
+    lost = world.deciders["beta"].device_checks["alpha"].alarm.cause
+    for place in "beta", "gamma":
+        world.feed(place, Recording(possible=False, unlogged=(lost,)))
+        world.feed(place, Recording(possible=True))
+    world.run(ALL_ASKED)
+    assert signals(world, since) == [("beta", Health.FAILED)]
 
 
 def test_one_that_says_off_of_a_living_node_is_not_believed_alone() -> None:

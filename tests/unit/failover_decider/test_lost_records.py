@@ -6,7 +6,7 @@ from holdfast.config.model import VolumeResource
 from holdfast.events import Health
 from holdfast.events.health import HealthSignal
 from holdfast.events.ownership import DecisionMade, DecisionRefused, FenceStarted
-from holdfast.failover_decider.core.messages import BucketsChecked
+from holdfast.failover_decider.core.messages import BucketsChecked, Recording
 from holdfast.failover_decider.core.rules.reports import next_epoch
 from holdfast.ownership import OwnershipRecord, Phase
 from holdfast.structs import replace
@@ -208,6 +208,23 @@ def test_nothing_is_decided_while_the_buckets_are_lost() -> None:
     assert (world.record().owner, world.record().epoch) == ("alpha", 3)
     signals = [s for s in world.emitted(HealthSignal) if s.probe == "records"]
     assert [s.state for s in signals] == [Health.FAILED, Health.OK]
+
+
+def test_a_loss_that_did_not_reach_the_log_is_signalled_again() -> None:
+    world = on_beta()
+    world.buckets_lost = "KV_ha_ownership: the bucket is missing"
+    leader = world.leader()
+    world.feed(leader, BucketsChecked(world.buckets_lost))
+    lost = world.deciders[leader].buckets_signal.cause
+    world.feed(leader, Recording(possible=False, unlogged=(lost,)))
+    for place in world.deciders.keys() - {leader}:
+        world.feed(place, Recording(possible=False))
+    since = world.now + 1.0
+    world.run(2.0)
+    world.feed(leader, Recording(possible=True))
+    world.run(10.0)
+    (signal,) = [s for s in world.emitted(HealthSignal, since) if s.probe == "records"]
+    assert (signal.node, signal.state) == (leader, Health.FAILED)
 
 
 def test_a_group_that_never_ran_is_not_started_before_the_buckets_were_looked_at() -> None:

@@ -166,8 +166,8 @@ def _take_in(step: Step, happened: Input) -> None:
             scheduled.on_wall_time(step, seconds)
         case Configured():
             configuration.on_configured(step, happened)
-        case Recording(possible):
-            leadership.on_recording(step, possible)
+        case Recording(possible, unlogged):
+            leadership.on_recording(step, possible, unlogged)
         case LeadAsked(request):
             leadership.on_lead_asked(step, request)
         case _:

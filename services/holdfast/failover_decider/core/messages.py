@@ -190,6 +190,8 @@ class Recording(msgspec.Struct, frozen=True):
     """Events cannot be recorded here, or can again. Who cannot record does not decide."""
 
     possible: bool
+    unlogged: tuple[str, ...] = ()
+    """The ids of the last step's events that did not reach the log."""
 
 
 class GroupAsked(Frequent, frozen=True):

@@ -122,13 +122,13 @@ def step_down(step: Step, reason: str, after: Cause | None = None) -> None:
     _stop_leading(step)
 
 
-def on_recording(step: Step, possible: bool) -> None:
+def on_recording(step: Step, possible: bool, unlogged: tuple[str, ...] = ()) -> None:
     """Without an event log there is no leading: leave it to a decider whose disk is well.
 
     Nor is anybody suspected: what rests on an event that is not logged would be an action
     without a cause. So what was noted of the nodes is forgotten, and found anew.
     """
-    step.state = replace(step.state, recording=possible)
+    step.state = replace(_forget_events(step.state, unlogged), recording=possible)
     for view in step.state.nodes.values():
         step.set_node(replace(view, seen=None, suspicion=None, revocation=None, revoked=None))
     if possible:
@@ -140,6 +140,21 @@ def on_recording(step: Step, possible: bool) -> None:
         leadership, release = step.state.leadership.release()
         step.state = replace(step.state, leadership=leadership, candidate_since=0.0)
         step.do(AskVoters(release))
+
+
+def _forget_events(state: State, events: tuple[str, ...]) -> State:
+    """Drop these events from what outlasts a leadership, so that they are emitted again."""
+    if state.diagnosed:
+        kept = {key: one for key, one in state.diagnosed.items() if one.event not in events}
+        state = replace(state, diagnosed=kept)
+    if state.buckets_signal is not None and state.buckets_signal.cause in events:
+        state = replace(state, buckets_checked=False, buckets_lost="", buckets_signal=None)
+    due = {
+        node: replace(check, alarm=None, problem="", due=0.0)
+        for node, check in state.device_checks.items()
+        if check.alarm is not None and check.alarm.cause in events
+    }
+    return replace(state, device_checks={**state.device_checks, **due})
 
 
 def _stop_leading(step: Step) -> None:
