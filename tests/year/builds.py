@@ -23,6 +23,7 @@ RELEASED = {
     "0.6.0": "017fa9b7",
     "0.7.0": "73ac7cda",
     "0.7.1": "881eff39",
+    "0.8.0": "a94ba266",
 }
 """The commit of each version that a year can begin with."""
 CACHE = ROOT / ".year/software"
