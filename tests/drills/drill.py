@@ -194,7 +194,10 @@ async def _happened(cluster: RunningCluster, began: str) -> Outcome:
 
 
 def _now(status: StatusReply) -> tuple[tuple[Any, ...], ...]:
-    return tuple(sorted((g.group, g.owner, g.phase, g.reported == "active") for g in status.groups))
+    """The last report of a silent host does not count: a frozen host serves nothing."""
+    alive = {one.node for one in status.nodes if one.state == "alive"}
+    served = {g.group for g in status.groups if g.reported == "active" and g.owner in alive}
+    return tuple(sorted((g.group, g.owner, g.phase, g.group in served) for g in status.groups))
 
 
 def _sorted(values: list[dict[str, Any]], *names: str) -> tuple[tuple[Any, ...], ...]:
