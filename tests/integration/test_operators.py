@@ -24,7 +24,7 @@ from holdfast.console.commands import operator
 from holdfast.console.commands.audit import audit_verify
 from holdfast.console.commands.backup import backup
 from holdfast.console.commands.config_apply import apply, edit, rollback
-from holdfast.console.commands.config_history import history, show
+from holdfast.console.commands.config_history import diff, history, show
 from holdfast.console.config import verified
 from holdfast.console.config.verified import Unverified
 from holdfast.console.provision import credentials
@@ -192,6 +192,18 @@ async def test_a_retired_key_signs_nothing_new_and_what_it_signed_still_verifies
             *saved.getnames()
         }
     await cluster.audit()
+
+
+async def test_a_rollback_undoes_the_last_change_of_an_operator_who_was_removed(
+    cluster: RunningCluster, tmp_path: Path, capsys: Capture
+) -> None:
+    which = keys(cluster)
+    wanted = await comments(cluster, which, "wanted")
+    await comments(cluster, await person(cluster, "leaver", tmp_path), "by the leaver")
+    assert await operator.remove("leaver", which=which) == 0
+    assert "+# by the leaver" in await printed(diff(which=which), capsys, code=1)
+    assert await rollback(yes=True, which=which) == 0
+    assert (await configurations.fetch(cluster.operator)).text == wanted.text
 
 
 @contextlib.asynccontextmanager

@@ -60,6 +60,16 @@ class Revision(msgspec.Struct, frozen=True, kw_only=True):
         """For people."""
         return f"configuration {self.number}" if self.number else "the places' own cluster file"
 
+    @property
+    def previous(self) -> int | None:
+        """The number of the last configuration before this one that has another text.
+
+        The removal of an operator signs the same text anew, which is no change to show or undo.
+        """
+        below = self.number or self.latest + 1
+        earlier = (one for one in self.history if one.number < below)
+        return next((one.number for one in earlier if one.digest != self.digest), None)
+
     def cluster(self) -> ClusterFile:
         """What it says. Raises ConfigError."""
         return understood(self.text, self.name).cluster

@@ -132,7 +132,7 @@ async def rollback(
     Parameters
     ----------
     number
-        The one to go back to: default the one before the present one. `config history` lists them.
+        The one to go back to: default the last one with another text. `config history` lists them.
     yes
         Do not ask.
     reason
@@ -148,14 +148,14 @@ async def rollback(
         if number is None and now.doubt:
             cure = "name the one to go back to; `holdfast config history` lists them"
             raise HoldfastError(now.doubt, place=now.name, cure=cure)
-        before = [one.number for one in now.history if one.number < (now.number or now.latest + 1)]
-        if number is None and not before:
+        wanted = number or now.previous
+        if wanted is None:
             raise HoldfastError(
                 "there is no earlier one",
                 place=now.name,
                 cure="apply the file that you want: `holdfast config apply FILE`",
             )
-        found = trusted(await verifier.examine(number or before[0]))
+        found = trusted(await verifier.examine(wanted))
     finally:
         await bus.close()
     why = reason or f"back to configuration {found.number}"

@@ -46,17 +46,16 @@ async def diff(file: Path | None = None, /, *, which: Which = DEFAULT_CLUSTER) -
     Parameters
     ----------
     file
-        A cluster file: default the configuration that was in use before.
+        A cluster file: default the last configuration with another text.
     """
     now = await fetch_revision(which, 0)
     if file is not None:
         one, other, names = now.text, read_new(file).text, (now.name, str(file))
     else:
-        before = [old.number for old in now.history if old.number < now.number]
-        if not before:
+        if now.previous is None:
             Console(highlight=False).print(f"there is none before {now.name}")
             return 0
-        earlier = await fetch_revision(which, before[0])
+        earlier = await fetch_revision(which, now.previous)
         one, other, names = earlier.text, now.text, (earlier.name, now.name)
     lines = list(difflib.unified_diff(_lines(one), _lines(other), *names, lineterm=""))
     console = Console(highlight=False, soft_wrap=True)
