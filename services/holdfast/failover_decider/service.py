@@ -17,7 +17,6 @@ from holdfast.events.health import HealthSignal
 from holdfast.failover_decider.core.decide import is_deferred, is_routine
 from holdfast.failover_decider.core.messages import (
     Configured,
-    Emit,
     FenceDone,
     Input,
     OverridesSeen,
@@ -29,6 +28,7 @@ from holdfast.failover_decider.core.messages import (
     Tick,
     WallTime,
     Windows,
+    event_ids,
 )
 from holdfast.failover_decider.core.nodes.leadership import votes
 from holdfast.failover_decider.core.rules.planned import open_windows, stopped_by_operator
@@ -232,8 +232,7 @@ class Decider:
             try:
                 self._effects.start(effect)
             except SpoolError as error:
-                unlogged = (one.draft.id for one in effects[at:] if isinstance(one, Emit))
-                self._cannot_record(error, tuple(unlogged))
+                self._cannot_record(error, event_ids(effects[at:]))
                 break
         if is_deferred(happened):
             if self._deferred_tick is None:

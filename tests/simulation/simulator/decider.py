@@ -33,6 +33,7 @@ from holdfast.failover_decider.core.messages import (
     Write,
     WriteDone,
     WriteOverrides,
+    event_ids,
 )
 from holdfast.failover_decider.core.state import State, initial
 from holdfast.failover_decider.shell.pace import Routine
@@ -139,8 +140,7 @@ class DeciderService(Service):
                 return
             if isinstance(effect, Emit) and self.disk_full:
                 if self.state.recording:
-                    unlogged = (one.draft.id for one in effects[at:] if isinstance(one, Emit))
-                    self.feed(Recording(possible=False, unlogged=tuple(unlogged)))
+                    self.feed(Recording(possible=False, unlogged=event_ids(effects[at:])))
                 return
             self._carry_out(effect)
         self.world.fences.end_overtaken(self)

@@ -1,5 +1,6 @@
 """What goes into the core (inputs) and what comes out of it (effects)."""
 
+from collections.abc import Iterable
 from typing import Literal
 
 import msgspec
@@ -377,3 +378,8 @@ Effect = (
     | MoveStreamLeaders
     | Reject
 )
+
+
+def event_ids(effects: Iterable[Effect]) -> tuple[str, ...]:
+    """The ids of the events that these effects append to the log."""
+    return tuple(one.draft.id for one in effects if isinstance(one, Emit))
