@@ -24,6 +24,7 @@ RELEASED = {
     "0.7.0": "73ac7cda",
     "0.7.1": "881eff39",
     "0.8.0": "a94ba266",
+    "0.8.1": "d2347a1a",
 }
 """The commit of each version that a year can begin with."""
 CACHE = ROOT / ".year/software"
