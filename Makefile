@@ -146,7 +146,7 @@ compose-rest: $(STAMP)
 compose: compose-part compose-rest
 	$(BIN)/pytest $(ALONE)
 
-# Any one process killed at every step of every flow; volumes and policies; some two hours.
+# Any one process killed at every step of every flow; volumes and policies; some four hours.
 chaos: $(STAMP)
 	$(BIN)/pytest -m chaos tests/integration
 
