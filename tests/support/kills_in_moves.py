@@ -87,21 +87,44 @@ async def killed_in(move: Move, cluster: RunningCluster, case: tuple[str, str, s
             await cluster.seen_where(
                 move.steps[step](source, target), what=step, since=began, timeout=STEP_WITHIN
             )
+            killed = wall_time()
             pid = cluster.send(place, victim, signal.SIGKILL)
         finally:
             await asking
         await cluster.restarted(place, victim, pid)
-        if (victim, step) == ("failover_decider", "group_verified"):
-            # It may die between storing the end and saying so.
-            await cluster.seen(
-                "group_state", state="active", node=target, since=began, timeout=MOVED_WITHIN
-            )
-        elif victim != "failover_decider" or step not in move.unstored:
+        if victim != "failover_decider":
             await cluster.seen(move.last, "move_failed", since=began, timeout=MOVED_WITHIN)
+        elif step not in move.unstored:
+            await _ends_without_its_leader(move, cluster, target, began, killed)
         await _runs_again(cluster)
         assert await asyncio.to_thread(ledger.wait_acknowledged, WRITES, ANSWERS_WITHIN)
         await cluster.healthy()
         assert (await cluster.group()).epoch >= before
+
+
+async def _ends_without_its_leader(
+    move: Move, cluster: RunningCluster, target: str, began: str, killed: str
+) -> None:
+    """A kill takes effect some time after its step, so it may come just after the end is stored.
+
+    Then only `group_state` reports the end. If the next leader stores the end, it logs it too.
+    """
+    logged = event(move.last, "move_failed")
+    final = (
+        {"state": "stopped"} if move.last == "group_held" else {"state": "active", "node": target}
+    )
+    reported = event("group_state", **final)
+    end = await cluster.seen_where(
+        lambda seen: logged(seen) or (seen.envelope.time >= killed and reported(seen)),
+        what="the end of the move",
+        since=began,
+        timeout=MOVED_WITHIN,
+    )
+    if logged(end):
+        return
+    elected = await cluster.seen("leader_elected", since=killed)
+    if any(map(event("ownership_changed"), cluster.follower.since(elected.envelope.time))):
+        await cluster.seen_where(logged, what=move.last, since=began, timeout=MOVED_WITHIN)
 
 
 async def _switchover(cluster: RunningCluster, target: str) -> None:
