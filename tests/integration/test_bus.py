@@ -280,3 +280,19 @@ async def test_a_bus_whose_server_is_silent_is_closed_all_the_same(
     nats_server.freeze()
     await bus.close(0.05)
     assert bus.client.is_closed, "it would connect again, and go on serving its subscriptions"
+
+
+async def test_an_error_of_the_task_that_closed_the_bus_is_no_fault_of_the_bus(
+    nats_server: NatsServer, make_bus: MakeBus
+) -> None:
+    bus = await make_bus([nats_server])
+    faults: list[BaseException] = []
+    bus.on_fault = faults.append
+
+    async def close_and_fail() -> None:
+        await bus.close()
+        raise KeyError
+
+    await asyncio.wait([failed := asyncio.create_task(close_and_fail())])
+    assert isinstance(failed.exception(), KeyError)
+    assert not faults

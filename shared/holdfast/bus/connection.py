@@ -179,7 +179,7 @@ class Connection:
         for callback in self.on_disconnected:
             callback()
         task = asyncio.current_task()
-        if task is not None:
+        if task is not None and not self._closing:  # else it is the caller of `close`
             task.add_done_callback(self._reconnecting_ended)
 
     def _reconnecting_ended(self, task: "asyncio.Task[Any]") -> None:
