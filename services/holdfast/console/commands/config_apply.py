@@ -151,7 +151,7 @@ async def rollback(
         wanted = number or now.previous
         if wanted is None:
             raise HoldfastError(
-                "there is no earlier one",
+                "there is no earlier one with another text",
                 place=now.name,
                 cure="apply the file that you want: `holdfast config apply FILE`",
             )

@@ -39,7 +39,7 @@ async def show(
 
 
 async def diff(file: Path | None = None, /, *, which: Which = DEFAULT_CLUSTER) -> int:
-    """Compare the configuration in use with a file, or with the one before it, line by line.
+    """Compare the configuration in use with a file, or with the last that differed, line by line.
 
     Exit code 0: they are the same; 1: they differ.
 
@@ -53,7 +53,7 @@ async def diff(file: Path | None = None, /, *, which: Which = DEFAULT_CLUSTER) -
         one, other, names = now.text, read_new(file).text, (now.name, str(file))
     else:
         if now.previous is None:
-            Console(highlight=False).print(f"there is none before {now.name}")
+            Console(highlight=False).print(f"no earlier one differs from {now.name}")
             return 0
         earlier = await fetch_revision(which, now.previous)
         one, other, names = earlier.text, now.text, (earlier.name, now.name)
