@@ -25,6 +25,7 @@ RELEASED = {
     "0.7.1": "881eff39",
     "0.8.0": "a94ba266",
     "0.8.1": "d2347a1a",
+    "0.8.2": "2601af44",
 }
 """The commit of each version that a year can begin with."""
 CACHE = ROOT / ".year/software"
