@@ -40,8 +40,9 @@ def image():
 
 
 def released_image():
-    source = subprocess.run(["git", "archive", RELEASED], cwd=ROOT, capture_output=True, check=True)
-    tag = f"holdfast-bundles:{RELEASED}"
+    commit = RELEASED["0.1.0"]
+    source = subprocess.run(["git", "archive", commit], cwd=ROOT, capture_output=True, check=True)
+    tag = f"holdfast-bundles:{commit}"
     build = ["docker", "build", "--quiet", "--tag", tag, "-"]
     subprocess.run(build, input=source.stdout, check=True, timeout=900)
     return tag
