@@ -124,7 +124,7 @@ def test_who_keeps_the_device_open_is_named(shop):
     shop.cluster.holdfast("stop shop --timeout 1")
     shop.shows(f"open in sleep ({pid})", "events --json --group shop")
     owner.run(f"kill {pid}")
-    shop.do("stop shop")
+    shop.cluster.until(lambda status: status.groups[0].owner is None, "the stop is repeated")
 
 
 def test_afterwards_the_copies_are_equal_and_clean_and_the_record_is_whole(shop):
