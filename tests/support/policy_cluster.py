@@ -33,7 +33,7 @@ _NEEDS = (
 )
 QUIET = """
 [monitor] # the load of this machine must not choose between its hosts
-pressure_degraded = 1000
+pressure_degraded = 100
 load_per_core_degraded = 10000
 memory_available_degraded = 0.001
 disk_free_degraded = 0.001
