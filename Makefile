@@ -220,7 +220,7 @@ lab: N = 1
 lab: $(STAMP)
 	LAB_ROUNDS=$(N) $(BIN)/pytest -rP -n 2 --dist loadgroup tests/lab/test_takeover.py
 
-# Every scenario there: also failing disks, NTFS, the examples, installations and upgrades; two hours.
+# Every scenario there: also failing disks, NTFS, the examples, installations and upgrades; some hours.
 lab-all: $(STAMP)
 	$(BIN)/pytest -m lab tests/lab tests/integration/test_database_checks.py
 
