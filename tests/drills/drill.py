@@ -17,6 +17,7 @@ from holdfast.fence_host.processes import living_members
 from holdfast.wire import Begun, GroupRequest, Refused, StatusReply
 from tests.support.cluster import HOSTS, RunningCluster, eventually
 from tests.support.follower import event
+from tests.support.policy_cluster import QUIET
 
 WITNESS = "witness"
 GROUPS = ("ledger", "sleeper", "pinned")
@@ -43,12 +44,6 @@ kind = "process"
 command = ["/bin/sleep", "infinity"]
 checks = [{ kind = "process" }]
 recovery = { attempts = 0 }
-
-[monitor] # the load of this machine must not choose between its hosts
-pressure_degraded = 100
-load_per_core_degraded = 10000
-memory_available_degraded = 0.001
-disk_free_degraded = 0.001
 """
 """A group that prefers beta, and one that only alpha may run. Every failure calls for a move."""
 
@@ -79,7 +74,7 @@ class Drilled:
 
 def cluster_of_drills(folder: Path) -> RunningCluster:
     """Three groups on two hosts, and a witness."""
-    made = RunningCluster(folder, profile="standard", extra=EXTRA)
+    made = RunningCluster(folder, profile="standard", extra=EXTRA + QUIET)
     text = made.local.config.read_text().replace("attempts = 50", "attempts = 0")
     # So many losses and moves are this test's doing: no host and no group is to blame.
     for section in ("nodes.alpha", "nodes.beta"):

@@ -11,6 +11,7 @@ from tests.postgres import remains
 from tests.postgres.database import SIZE, Server, make
 from tests.support.cluster import HOSTS, RunningCluster
 from tests.support.nats import free_ports
+from tests.support.policy_cluster import QUIET
 
 GROUP = "database"
 VOLUME = "orders"
@@ -53,14 +54,6 @@ checks = [{{ kind = "process" }},
           {{ kind = "command", interval = 1, command = {ready} }}]
 start_timeout = 120
 stop_timeout = 30
-
-"""
-_MONITOR = """\
-[monitor] # the load of this machine must not choose between its hosts
-pressure_degraded = 100
-load_per_core_degraded = 10000
-memory_available_degraded = 0.001
-disk_free_degraded = 0.001
 
 """
 _VOLUME_LIMITS = "member_timeout = 15  # this machine's load must not take a copy out of the set"
@@ -149,7 +142,7 @@ class DatabaseCluster(RunningCluster):
         )
         if not self._default_limits:
             text = re.sub(r"(\[nodes\.\w+\]\n)", r"\1max_failures = 100\n", text)
-            group += _MONITOR
+            group += QUIET
         head, _, rest = text.partition("[volumes.ledger]")
         return head + group + "[notifications" + rest.partition("[notifications")[2]
 
