@@ -84,7 +84,7 @@ def test_four_commands_protect_a_database_on_blank_hosts(tmp_path, deb):
 
 
 def test_a_cluster_from_wheels_changes_to_the_package_and_then_to_debian_13(tmp_path, deb):
-    old = builds.build(max(builds.RELEASED))
+    old = builds.build([*builds.RELEASED][-1])
     with opened(tmp_path) as site:
         alpha, beta, command = site.alpha, site.beta, tmp_path / "ssh/holdfast"
         beta.run("adduser --system --group past")

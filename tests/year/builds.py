@@ -27,7 +27,7 @@ RELEASED = {
     "0.8.1": "d2347a1a",
     "0.8.2": "2601af44",
 }
-"""The commit of each version that a year can begin with."""
+"""The commit of each version that a year can begin with, the oldest first."""
 CACHE = ROOT / ".year/software"
 KEPT_FOR = 24 * 3600
 _SOURCE = ("services", "shared", "pyproject.toml", "constraints.txt")
