@@ -219,7 +219,10 @@ class MoveFailed(EventData, frozen=True, kw_only=True):
 
 @event("group_held")
 class GroupHeld(EventData, frozen=True, kw_only=True):
-    """The group stays down until an operator or a change of circumstances releases it."""
+    """The group stays down until an operator or a change of circumstances releases it.
+
+    It is missing if the leader dies just after it stored that. `group_state` is sent in any case.
+    """
 
     group: GroupName
     epoch: Epoch
