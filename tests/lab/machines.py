@@ -173,7 +173,9 @@ def machines(folder: Path, *names: str, kind: type[Machine] = Machine) -> Iterat
     made = [kind(folder, namespace, name, octet) for octet, name in enumerate(names, 1)]
     try:
         for net in NETWORKS:
-            lab.run(*ip, "link", "add", f"net{net}", "type", "bridge")
+            # Else a bridge takes a port's address, and changes it when that port goes.
+            address = f"02:00:00:00:{net:02x}:{HERE_OCTET:02x}"
+            lab.run(*ip, "link", "add", f"net{net}", "address", address, "type", "bridge")
             lab.run(*ip, "link", "set", f"net{net}", "up")
             for one in made:
                 tap = f"tap{one.octet}-{net}"
