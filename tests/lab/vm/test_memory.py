@@ -22,7 +22,7 @@ members.beta = {{ path = "{KEPT}/memory.raw", port = 7802 }}
 def test_a_switchover_resumes_the_guest_and_a_stop_shuts_it_down(tmp_path, record_property):
     need("nbd-client")
     page = (guest.ROOT / "shared/holdfast/kinds/vm/README.md").read_text()
-    resources = re.search(r"\[groups.erp.resources]\n[^`]*", page)[0]
+    resources = re.search(r"\[groups.erp.resources]\n[^`]*memory_dir[^`]*", page)[0]
     text = example().partition("[groups.erp.resources]")[0] + resources + VOLUME
     with opened(tmp_path, text) as office:
         owner, other = office.settled()
