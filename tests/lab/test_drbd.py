@@ -121,7 +121,9 @@ def test_the_disk_of_the_owner_fails_and_is_replaced(shop):
 def test_who_keeps_the_device_open_is_named(shop):
     owner, _ = shop.settled()
     pid = owner.run("setsid sleep 600 </dev/drbd0 >/dev/null 2>&1 & echo $!").strip()
-    shop.cluster.holdfast("stop shop --timeout 1")
+    # Without --force the request waits for the owner's preflight, which may outlast this timeout.
+    _, said = shop.cluster.holdfast("stop shop --force --timeout 1")
+    assert "still under way" in " ".join(said.split()), said
     shop.shows(f"open in sleep ({pid})", "events --json --group shop")
     owner.run(f"kill {pid}")
     shop.cluster.until(lambda status: status.groups[0].owner is None, "the stop is repeated")
