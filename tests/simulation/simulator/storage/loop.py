@@ -86,6 +86,10 @@ class VirtualLoop(_Loop):
     def _set(self) -> Iterator[None]:
         """As the running loop, in place of the test's, if that has one."""
         outside = asyncio._get_running_loop()
+        # Since Python 3.14 the current task belongs to the thread, not to a loop.
+        caller = asyncio.current_task(outside) if outside else None
+        if caller:
+            asyncio._leave_task(caller.get_loop(), caller)
         asyncio._set_running_loop(self._me)
         stand_in()
         try:
@@ -93,6 +97,8 @@ class VirtualLoop(_Loop):
         finally:
             stand_back()
             asyncio._set_running_loop(outside)
+            if caller:
+                asyncio._enter_task(caller.get_loop(), caller)
 
     # --- what asyncio asks for ------------------------------------------------------------
 
