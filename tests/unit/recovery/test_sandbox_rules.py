@@ -81,11 +81,14 @@ def test_a_group_that_lacks_the_group_it_requires_has_not_failed():
         ('cannot load certificate "/mnt/tls/shop.pem"', "cannot"),
         ("no such folder: /mnt", "cannot"),
         ("cannot open /mnt-old/a or /srv/mnt/a", "failed"),
+        ("start -D /mnt/shop: no /mnt/shop/home/a", "failed"),
+        ("/mnt/shop/a needs /mnt/shopping", "cannot"),
     ],
 )
 def test_a_group_that_misses_a_file_system_that_was_left_out_has_not_failed(line, outcome):
     error = Failed("web", "web does not start")
-    assert verdict.failure(error, [line], "", "beta", [], ["/home", "/mnt"]).outcome == outcome
+    result = verdict.failure(error, [line], "", "beta", [], ["/home", "/mnt"], ["/mnt/shop"])
+    assert result.outcome == outcome
 
 
 def test_a_view_that_is_closed_under_its_mount_cannot_panic_the_node():

@@ -219,7 +219,11 @@ class Steps:
             elif error.resource:
                 log = (await self._ask("log", error.resource)).lines
                 log += (await self._examine("logs", self._began[error.resource])).log
-        return verdict.failure(error, log, cure, self._node, self._others, self._lacking)
+        mounted = [self._resources[one.resource] for one in self._plan.mounts]
+        own = [
+            claim.name for one in mounted for claim in one.claims() if claim.type == "mountpoint"
+        ]
+        return verdict.failure(error, log, cure, self._node, self._others, self._lacking, own)
 
     async def _own_fault(self, *, passed: bool) -> Cannot | None:
         """What went wrong with the rehearsal itself, so that its result says nothing."""

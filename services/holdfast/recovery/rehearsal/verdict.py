@@ -62,9 +62,11 @@ def failure(
     node: str,
     others: Sequence[str],
     lacking: Sequence[str] = (),
+    own: Sequence[str] = (),
 ) -> Result:
     """A group may have failed only because the sandbox lacks the groups that it depends on, or a
-    file system that its messages name. `lacking`: the mount points of those left out."""
+    file system that its messages name. `lacking`: the mount points of those left out. `own`: the
+    folders that the group mounts, which the sandbox has even below such a mount point."""
     cure = cure or (
         f"correct on {node} what the error and the log name, or compare the service's files with"
         " the owner's. Leave out what needs another machine with `rehearse_without`"
@@ -72,9 +74,16 @@ def failure(
     log = list(dict.fromkeys(log))  # many services log each line to the journal and to a file
     result = Result(outcome="failed", reason=str(error), cure=cure, detail=error.detail, log=log)
     said = "\n".join([error.detail, *log])
-    named = (one for one in lacking if re.search(rf"(?<![\w/]){re.escape(one)}(?![\w-])", said))
+    for folder in own:
+        said = _path(folder).sub("own", said)
+    named = (one for one in lacking if _path(one).search(said))
     absent = [f"the group {one}" for one in others] + [f"the file system at {one}" for one in named]
     if absent and error.resource and not error.cure:
         reason = f"{error}, perhaps only because the sandbox lacks {absent[0]}"
         return replace(result, outcome="cannot", reason=reason)
     return result
+
+
+def _path(folder: str) -> re.Pattern[str]:
+    """Matches the folder in a message, alone or as the start of a longer path."""
+    return re.compile(rf"(?<![\w/]){re.escape(folder)}(?![\w-])")
