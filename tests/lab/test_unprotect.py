@@ -71,6 +71,18 @@ def reboot(*hosts: ContainerHost) -> None:
         host.does("systemctl is-system-running --wait")
 
 
+def has_rejoined(site: Site, host: ContainerHost) -> None:
+    """For some seconds after a reboot, the status still shows the lease of the boot before."""
+    boot = host.run("cat /proc/sys/kernel/random/boot_id").strip()
+    site.cluster.until(
+        lambda status: (
+            all(one.lease_valid for one in status.nodes)
+            and any(str(one.boot).startswith(boot) for one in status.nodes)
+        ),
+        "leased",
+    )
+
+
 def runs(host: ContainerHost) -> bool:
     return not host.does(f"systemctl is-active {UNIT}")[0]
 
@@ -102,7 +114,7 @@ def test_a_unit_returns_to_another_node_and_is_protected_again(tmp_path):
         site.until("started at boot", lambda: runs(beta))
         assert alpha.run(f"systemctl show -P ActiveState {UNIT}").strip() == "inactive"
 
-        site.cluster.until(lambda status: all(one.lease_valid for one in status.nodes), "leased")
+        has_rejoined(site, beta)
         again = f"protect {UNIT} --yes --move-data --address {ADDRESS}/24"
         holdfast(site, beta, again, 0, "is protected")
         site.writes_on("beta")
@@ -246,7 +258,7 @@ def test_the_service_runs_on_whole_data_whatever_interrupts_its_return(tmp_path)
 
         begin("grep -qs 'managed = false' /var/lib/holdfast/recovery/cluster.toml")
         reboot(alpha)
-        site.cluster.until(lambda status: all(one.lease_valid for one in status.nodes), "leased")
+        has_rejoined(site, alpha)
         holdfast(site, alpha, unprotect, 0, "does not manage it now", "no longer protected")
         has_every_write(site, alpha)
         is_clean(site, alpha, site.beta)

@@ -127,6 +127,8 @@ async def _plan(bus: Bus, now: configurations.Revision, group: str, timeout: flo
     if group in cluster.groups and not parts.foreign:
         if not node or os.geteuid():
             cure = "run this as root on the node that is to keep the service"
+            if not node:
+                cure += "; if it has just booted, try again in a few seconds"
             problem = "you are not root" if node else "this machine is no running node"
             raise HoldfastError(problem, place=f"group {group}", cure=cure)
         if node in cluster.groups[group].nodes:
