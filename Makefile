@@ -226,7 +226,7 @@ lab-all: $(STAMP)
 
 # One installed cluster through STEPS steps drawn from SEED, or through ONLY='step; step' (root; it
 # names the Debian packages that it lacks). docs/evidence/year.md has the method. It begins with the version
-# RELEASED, from 0.1.0 to 0.8.2.
+# RELEASED, from 0.1.0 to 0.8.3.
 STEPS ?= 100
 RELEASED ?= 0.1.0
 year: $(STAMP)
