@@ -75,7 +75,8 @@ class Jaeger:
         """What it has of a trace, as it ended; nothing, if it does not know it."""
         try:
             found = _ask(f"{self._page}/api/traces/{trace}")["data"][0]["spans"]
-        except urllib.error.HTTPError:
+        except urllib.error.HTTPError as error:
+            error.close()
             return []
         return sorted(found, key=end)
 

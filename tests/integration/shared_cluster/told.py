@@ -42,6 +42,7 @@ class Told(RunningCluster):
                 with urllib.request.urlopen(url, timeout=2) as answer:
                     return int(answer.status)
             except urllib.error.HTTPError as error:
+                error.close()
                 return error.code
             except OSError:
                 return 0
