@@ -53,7 +53,8 @@ async def process(tmp_path):
         return Executor({"it": kinds[0]}, {"it": config}, "a"), start
 
     yield make
-    await kinds[0].stop(replace(start, verb="stop"))
+    for kind in kinds:
+        await kind.stop(replace(start, verb="stop"))
 
 
 async def test_a_check_that_cannot_tell_fails_neither_start_nor_verify(process, monkeypatch):

@@ -101,7 +101,8 @@ def _piped(command: list[str], variables: dict[str, str]) -> tuple[int, bytes]:
 
 def main(action: str) -> int:
     """Run it, and end our output with its reason."""
-    os.makedirs("/run/resource-agents", mode=0o1755, exist_ok=True)
+    if os.access("/run", os.W_OK):  # without root, agents that keep nothing there still work
+        os.makedirs("/run/resource-agents", mode=0o1755, exist_ok=True)
     run = _logged if stat.S_ISREG(os.fstat(2).st_mode) else _piped
     command = [os.environ["HOLDFAST_OCF_AGENT"], action]
     try:
