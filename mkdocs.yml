@@ -154,4 +154,5 @@ nav:
           - tests/simulation/README.md
           - tests/model/README.md
           - tests/apps/README.md
+          - tests/released/README.md
           - Running benchmarks: tests/benchmarks/README.md

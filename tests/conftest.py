@@ -4,7 +4,6 @@ import faulthandler
 import gc
 import os
 from collections.abc import Generator
-from pathlib import Path
 from random import Random
 
 import pytest
@@ -18,6 +17,7 @@ pytest_plugins = [
     "tests.support.collector",
     "tests.support.cluster_fixture",
     "tests.support.volume_pair",
+    "tests.suites.progress",
 ]
 
 # How long an example takes says nothing: the machine may be busy with something else.
@@ -86,11 +86,6 @@ def pytest_addoption(parser: pytest.Parser) -> None:
     parser.addoption(
         "--lanes", action="store_true", help="with --dist loadgroup: two whole clusters at most"
     )
-    parser.addoption("--quick", action="store_true", help="leave the longest files out")
-
-
-def pytest_ignore_collect(collection_path: Path, config: pytest.Config) -> bool | None:
-    return True if config.getoption("quick") and collection_path.name in LONG else None
 
 
 def pytest_configure(config: pytest.Config) -> None:

@@ -29,8 +29,6 @@ jobs:
       # Without an init, killed processes stay zombies and count as alive.
       options: --init
     steps:
-      # With CI set, the tests of the lease model and of the Node client fail rather than skip
-      # when spin, gcc or npm is missing.
       - name: Install packages
         env:
           DEBIAN_FRONTEND: noninteractive
@@ -38,7 +36,7 @@ jobs:
           apt-get -qq update
           apt-get -qq install -y --no-install-recommends \
             ca-certificates git make python3 python3-venv procps iproute2 curl e2fsprogs \
-            spin gcc libc6-dev nodejs npm resource-agents redis-server
+            xz-utils resource-agents redis-server
       - uses: actions/checkout@v4
         with:
           persist-credentials: false
@@ -46,7 +44,7 @@ jobs:
         run: |
           useradd --create-home tester
           chown -R tester: .
-          runuser -u tester -- make test PYTHON=/usr/local/bin/python3
+          runuser -u tester -- make test suite NAME=released PYTHON=/usr/local/bin/python3
 
   files:
     if: github.ref_type == 'tag'

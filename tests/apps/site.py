@@ -7,7 +7,6 @@ with opened(tmp_path) as site:
 """
 
 import contextlib
-import os
 import shutil
 import signal
 import subprocess
@@ -115,7 +114,7 @@ def _require_programs() -> None:
     missing = [package for name, package in _PROGRAMS.items() if not shutil.which(name)]
     why = f"needs `apt-get install {' '.join(missing)}`" if missing else lab.unusable()
     if why:
-        (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)(why)
+        pytest.skip(why)
 
 
 @contextlib.contextmanager

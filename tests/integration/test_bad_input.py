@@ -25,7 +25,7 @@ from tests.support.cluster import HOSTS, SETTLE, RunningCluster, eventually
 from tests.support.follower import event
 from tests.support.waiting import gone, until
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
 NAMES = [family.name for family in families(Facts("alpha", "b", 1, "i", "c"))]
 TIMES = 10

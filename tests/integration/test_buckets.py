@@ -17,6 +17,8 @@ from holdfast.wire import Terms
 from tests.support.buses import WITHIN, MakeBus, patient, writable
 from tests.support.nats import NatsServer
 
+pytestmark = pytest.mark.slow
+
 PLACES = ("alpha", "beta", "witness")
 
 

@@ -32,6 +32,7 @@ async def follow_a_bucket(bus):
     await Watch(bus, "some", lambda *_: None, lambda: None, lambda *_: None).run()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("work", "messages"), [(ask, 1), (read_the_record, 4), (follow_a_bucket, 2)]
 )

@@ -13,6 +13,8 @@ from holdfast.console.sandbox.demo import cluster_file
 from tests.support.cluster import RunningCluster
 from tests.support.cluster_fixture import running
 
+pytestmark = pytest.mark.slow
+
 UP_WITHIN = 30.0
 
 

@@ -19,6 +19,8 @@ from holdfast.storage_replication.nbd.server import MAX_CONNECTIONS
 from tests.support.data_path import DEADLINE, DataPath, running
 from tests.support.nbd_client import Client, connect, exactly, go, option, reply, request
 
+pytestmark = pytest.mark.slow
+
 MIB = 1024 * 1024
 COMMAND = (sys.executable, "-m", "holdfast.storage_replication.data_path")
 

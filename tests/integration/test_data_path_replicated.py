@@ -52,6 +52,7 @@ def test_a_write_is_on_both_and_survives_its_primary(tmp_path: Path) -> None:
         assert first.bytes <= 64 << 10
 
 
+@pytest.mark.slow
 def test_the_restarted_primary_goes_on_with_clients_that_come_back(tmp_path: Path) -> None:
     with running(PatientVolume(tmp_path)) as volume:
         volume.settled()
@@ -67,6 +68,7 @@ def test_the_restarted_primary_goes_on_with_clients_that_come_back(tmp_path: Pat
         assert volume.record.in_sync == {"a", "b"}
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("trouble", ["refuses", "silent"])
 def test_writes_freeze_until_the_record_can_be_changed(tmp_path: Path, trouble: str) -> None:
     with running(PatientVolume(tmp_path)) as volume:
@@ -91,6 +93,7 @@ def test_writes_freeze_until_the_record_can_be_changed(tmp_path: Path, trouble: 
         assert primary.soon(MemberLost)
 
 
+@pytest.mark.slow
 def test_a_member_that_stands_still_is_told_of_and_waited_for(tmp_path: Path) -> None:
     bounds = Bounds(member_timeout=60.0)
     with running(PatientVolume(tmp_path, bounds=bounds)) as volume:
@@ -223,6 +226,7 @@ def dirtied(volume: Volume, dirty: int) -> None:
             assert client.write(offset, data) == 0
 
 
+@pytest.mark.slow
 def test_a_member_gets_in_sync_over_a_link_slower_than_the_clients(tmp_path: Path) -> None:
     """They wait for room on it; else it is closed, again and again."""
     size, dirty = 256 * MIB, 12 * MIB
@@ -247,6 +251,7 @@ def test_a_member_gets_in_sync_over_a_link_slower_than_the_clients(tmp_path: Pat
         volume.same()
 
 
+@pytest.mark.slow
 def test_a_hung_member_in_a_resync_holds_clients_no_longer_than_its_time_out(
     tmp_path: Path,
 ) -> None:

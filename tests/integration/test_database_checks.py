@@ -72,6 +72,7 @@ async def times_out_while_stopped(check, process):
     assert (result.health, result.slow) == (Health.FAILED, True)
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(os.geteuid() != 0 or not POSTGRES.exists(), reason="needs root and PostgreSQL")
 async def test_postgresql():
     (port,) = free_ports(1)

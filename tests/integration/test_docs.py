@@ -96,6 +96,7 @@ authorization { users: [
 """
 
 
+@pytest.mark.slow
 async def test_an_unwritable_record_is_replaced(make_nats: MakeServers) -> None:
     servers = make_nats(["alpha", "beta", "witness"], extra=_USERS)
     bus = await nats.connect(servers[0].url, user="service", password="its-own")

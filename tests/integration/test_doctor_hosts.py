@@ -114,7 +114,7 @@ class Site:
 
 @pytest.fixture
 def site(tmp_path) -> Iterator[Site]:
-    if reason := lab.missing():
+    if reason := lab.unusable():
         pytest.skip(reason)
     require(sshd="openssh-server", ssh="openssh-client")
     if os.path.exists("/etc/holdfast/place.env"):

@@ -18,6 +18,8 @@ from holdfast.errors import HoldfastError
 from tests.integration.test_up import DEADLINE, cluster_file, session_members, until
 from tests.support.waiting import gone
 
+pytestmark = pytest.mark.slow
+
 
 async def test_up_reports_what_gives_up_and_down_ends_what_outlives_it(tmp_path: Path) -> None:
     config, state = cluster_file(tmp_path), tmp_path / "state"

@@ -20,7 +20,7 @@ from tests.support.kills import (
     recover_locally,
 )
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
 RECOVERY_EVERY_TIME = {("recovery_started", "recovery"), ("health_signal", "monitor")}
 EVERY_TIME = {

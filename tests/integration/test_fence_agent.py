@@ -189,6 +189,7 @@ async def test_a_missing_agent_says_what_to_install() -> None:
 async def test_nothing_inherits_the_deciders_files(tmp_path: Path) -> None:
     switch = Switch(tmp_path, status="ls -l /proc/self/fd >&2; exit 1")
     held = os.open(tmp_path / "held", os.O_CREAT | os.O_RDWR)
+    os.set_inheritable(held, True)
     try:
         result = await fence("alpha", "b", node(switch.device()), "status")
     finally:

@@ -16,6 +16,8 @@ import pytest
 from holdfast.fence_host.processes import living_members, process
 from holdfast.local import pidfds, proctable
 
+pytestmark = pytest.mark.slow
+
 DEADLINE = 60.0
 AGENT = [sys.executable, "-m", "holdfast.fence_host"]
 # Prints each pid of the host, then waits for ever. Children end only by a signal.

@@ -18,6 +18,8 @@ from tests.support.supervised import supervised
 from tests.support.waiting import until
 from tests.volumes.tools import need, run
 
+pytestmark = pytest.mark.slow
+
 AGENT = """#!/bin/sh
 case $1 in
 start) {start}; touch "$0.up" ;;

@@ -28,7 +28,10 @@ from tests.support.network_namespace import neighbours, present
 from tests.support.recovery_host import PATIENCE, host
 from tests.support.waiting import until
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root for a network of its own")
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(os.geteuid() != 0, reason="needs root for a network of its own"),
+]
 
 SERVICE = "10.77.0.10"
 SIOCETHTOOL, ETHTOOL_SGSO = 0x8946, 0x24

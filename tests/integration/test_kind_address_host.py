@@ -22,7 +22,10 @@ from tests.support.network_namespace import present
 from tests.support.waiting import until
 from tests.volumes.tools import need, run
 
-pytestmark = pytest.mark.skipif(os.geteuid() != 0, reason="needs root for a network of its own")
+pytestmark = [
+    pytest.mark.slow,
+    pytest.mark.skipif(os.geteuid() != 0, reason="needs root for a network of its own"),
+]
 
 RUNNING = ResourceState(state="running", instance="epoch:1.1", token="t", starts=1)
 ACTION = RunAction(1, "start", "web", "address", 1, RUNNING, 5.0, "incident", "cause")

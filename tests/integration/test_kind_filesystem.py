@@ -72,6 +72,7 @@ def of_volume(path: DataPath, **keys: object) -> Mounted:
     return Mounted(FilesystemResource(**given), path.socket)  # type: ignore[arg-type]
 
 
+@pytest.mark.slow
 def test_a_device_is_mounted_and_unmounted_as_often_as_told(device: Path, tmp_path: Path) -> None:
     it = files(tmp_path, device, locks=["data/pid", "none"])
     assert it.does("probe")[0] == 7
@@ -90,6 +91,7 @@ def test_a_device_is_mounted_and_unmounted_as_often_as_told(device: Path, tmp_pa
         assert it.there() is None
 
 
+@pytest.mark.slow
 def test_users_are_named_asked_and_killed_and_nobody_else(device: Path, tmp_path: Path) -> None:
     it = files(tmp_path, device, stop_timeout=30.0)
     it.ok("start")
@@ -107,6 +109,7 @@ def test_users_are_named_asked_and_killed_and_nobody_else(device: Path, tmp_path
     assert it.there() is None
 
 
+@pytest.mark.slow
 def test_a_bind_mount_is_not_the_file_system_that_it_lies_on(tmp_path: Path) -> None:
     """Whoever uses that, this test first of all, has nothing to fear."""
     need_mounts()
@@ -121,6 +124,7 @@ def test_a_bind_mount_is_not_the_file_system_that_it_lies_on(tmp_path: Path) -> 
         assert outside.poll() is None
 
 
+@pytest.mark.slow
 def test_who_is_spared_keeps_it_mounted_and_is_named(device: Path, tmp_path: Path) -> None:
     it = files(tmp_path, device, stop_timeout=1.0)
     it.ok("start")
@@ -135,6 +139,7 @@ def test_who_is_spared_keeps_it_mounted_and_is_named(device: Path, tmp_path: Pat
     files(tmp_path, device).ok("stop")
 
 
+@pytest.mark.slow
 def test_what_was_unmounted_lazily_is_stopped_when_nobody_has_it(
     device: Path, tmp_path: Path
 ) -> None:
@@ -156,6 +161,7 @@ def test_what_was_unmounted_lazily_is_stopped_when_nobody_has_it(
     assert it.does("probe")[0] == 7
 
 
+@pytest.mark.slow
 def test_a_disk_that_is_mounted_elsewhere_is_left_alone(device: Path, tmp_path: Path) -> None:
     other = tmp_path / "other"
     other.mkdir()
@@ -172,6 +178,7 @@ def test_a_disk_that_is_mounted_elsewhere_is_left_alone(device: Path, tmp_path: 
     files(tmp_path, device).ok("stop")
 
 
+@pytest.mark.slow
 def test_what_is_in_the_way_is_told(device: Path, tmp_path: Path) -> None:
     it = files(tmp_path, device)
     it.root.parent.mkdir()
@@ -188,6 +195,7 @@ def test_what_is_in_the_way_is_told(device: Path, tmp_path: Path) -> None:
     assert "holds ext4, not `xfs`" in wrong.refused()
 
 
+@pytest.mark.slow
 def test_damage_is_a_finding_and_repaired_when_told(device: Path, tmp_path: Path) -> None:
     it = files(tmp_path, device)
     run("debugfs", "-w", "-R", "clri <2>", device)
@@ -212,6 +220,7 @@ def test_a_new_volume_gets_a_file_system_and_keeps_it(served: DataPath) -> None:
     it.ok("stop")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("type", ["xfs", "btrfs"])  # ext4 needs CAP_SYS_RESOURCE: see tests/lab
 def test_it_grows_with_its_volume_in_use_and_at_a_start(tmp_path: Path, type: str) -> None:
     need_mounts("nbdfuse", "fusermount3", "nbdinfo", f"mkfs.{type}")
@@ -240,6 +249,7 @@ def test_it_grows_with_its_volume_in_use_and_at_a_start(tmp_path: Path, type: st
             it.ok("stop")
 
 
+@pytest.mark.slow
 def test_a_volume_that_holds_anything_is_not_overwritten(served: DataPath) -> None:
     """Also in its last byte."""
     with served.file.open("r+b") as file:
@@ -253,12 +263,14 @@ def test_a_volume_that_holds_anything_is_not_overwritten(served: DataPath) -> No
     assert served.file.read_bytes() == before
 
 
+@pytest.mark.slow
 def test_without_a_type_nothing_is_made(served: DataPath) -> None:
     it = of_volume(served, type=None)
     assert 'write `type = "ext4"`' in it.refused()
     it.ok("stop")
 
 
+@pytest.mark.slow
 def test_files_are_not_hidden_by_an_empty_new_volume(served: DataPath) -> None:
     it = of_volume(served)
     (it.root / "15").mkdir(parents=True)
@@ -266,6 +278,7 @@ def test_files_are_not_hidden_by_an_empty_new_volume(served: DataPath) -> None:
     it.ok("stop")
 
 
+@pytest.mark.slow
 def test_a_lost_data_path_is_seen_and_a_new_one_mounted(served: DataPath) -> None:
     it = of_volume(served)
     it.ok("start")
@@ -285,6 +298,7 @@ def test_a_lost_data_path_is_seen_and_a_new_one_mounted(served: DataPath) -> Non
     it.ok("stop")
 
 
+@pytest.mark.slow
 def test_a_start_that_was_ended_halfway_is_undone(served: DataPath) -> None:
     it = of_volume(served)
     it.ok("start")
@@ -302,6 +316,7 @@ def loops_of(it: Mounted) -> list[str]:
     return loops(str(notes.folder(Task(mountpoint=str(it.root))) / "v1"))
 
 
+@pytest.mark.slow
 def test_a_volume_that_another_mount_namespace_has_copied_is_detached(served):
     it = of_volume(served)
     it.ok("start")

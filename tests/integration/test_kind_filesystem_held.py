@@ -40,6 +40,8 @@ from tests.support.mounting import Mounted, cleared
 from tests.unit.recovery import test_ability
 from tests.volumes.tools import need, run
 
+pytestmark = pytest.mark.slow
+
 __all__ = ["any_task", "own_notes", "task"]
 NOBODY = ("setpriv", "--reuid=65534", "--regid=65534", "--clear-groups")
 ROOTLESS = (*NOBODY, "unshare", "--user", "--map-root-user", "--mount")

@@ -20,6 +20,8 @@ from tests.support.loop_device import loop_device
 from tests.support.mounting import cleared, need_mounts
 from tests.volumes.tools import need, run
 
+pytestmark = pytest.mark.slow
+
 SHUTDOWN, WITHOUT_FLUSH = 0x8004587D, 2
 
 

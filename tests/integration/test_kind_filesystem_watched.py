@@ -30,6 +30,8 @@ from tests.support.recovery_host import Host, host
 from tests.support.waiting import until
 from tests.volumes.tools import run
 
+pytestmark = pytest.mark.slow
+
 SIZE = 64 << 20
 KNOWN = ResourceState(state="running", instance="epoch:1.1", starts=1)
 GROUP = """

@@ -64,6 +64,7 @@ def test_what_an_agent_starts_holds_nobody_up_and_its_last_reason_is_told(tmp_pa
     assert (code, said) == (1, "the disk is full (the agent's exit code is 1)")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("code", "answer"),
     [(0, 0), (7, 7), (8, 0), (190, 0), (5, 5), (6, 5), (2, 5), (3, 2), (1, 1), (9, 9), (77, 77)],
@@ -98,6 +99,7 @@ async def test_parameters_are_compared_with_what_the_agent_takes() -> None:
     assert "not installed on this node" in await missing(OcfResource(agent="nowhere"))
 
 
+@pytest.mark.slow
 @installed
 async def test_recovery_starts_and_stops_an_agent_twice(
     nats_server: NatsServer, make_bus: MakeBus, tmp_path: Path

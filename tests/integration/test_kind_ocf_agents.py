@@ -116,6 +116,7 @@ async def test_metadata_that_never_ends_is_a_finding(agent, monkeypatch):
         await asyncio.wait_for(metadata.describe(config.program), PATIENCE)
 
 
+@pytest.mark.slow
 async def test_an_agent_finds_the_commands_of_pacemaker(agent):
     config = agent("""set -e
         $HA_SBIN_DIR/attrd_updater 0s -S status -n ports -v 'a b'
@@ -148,6 +149,7 @@ def test_what_one_node_cannot_answer_is_refused(tmp_path, command):
     assert not list(tmp_path.iterdir())
 
 
+@pytest.mark.slow
 @settings(max_examples=50, derandomize=True)
 @given(st.text(min_size=1), st.text())
 def test_any_attribute_is_read_as_it_was_written(name, value):

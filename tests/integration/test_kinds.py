@@ -14,6 +14,8 @@ from tests.support.nats import NatsServer
 from tests.support.recovery_host import BOOT, PATIENCE, Host, host
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.slow
+
 GROUP = """
 [groups.web]
 nodes = ["alpha", "beta"]

@@ -19,6 +19,8 @@ from holdfast.ledger.file_log import FILE_NAME
 from tests.support.ledgers import COMMAND, DEADLINE, Ledger, ledger, refused_start, without_limit
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.slow
+
 
 def test_entries_are_acknowledged_once_and_listed(tmp_path: Path) -> None:
     with ledger(tmp_path, "--epoch", "3") as running:

@@ -148,6 +148,7 @@ def test_a_wrong_url_is_refused(url: str) -> None:
         LedgerClient([url])
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how_long", [["--seconds", "4"], ["--until-stdin-closes"]])
 def test_the_command_ends_with_its_report_as_json(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch, how_long: list[str]

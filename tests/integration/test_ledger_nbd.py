@@ -23,6 +23,8 @@ from tests.support.data_path import DataPath, running
 from tests.support.ledgers import ledger, refused_start
 from tests.support.memory_volume import MemoryVolume
 
+pytestmark = pytest.mark.slow
+
 SIZE = 8 * 1024 * 1024
 PATIENCE = 30.0
 

@@ -3,10 +3,14 @@
 import signal
 from pathlib import Path
 
+import pytest
+
 from holdfast.ledger.client import LedgerClient
 from tests.support.ledgers import ledger
 from tests.support.replicated import MIB, PatientVolume, Volume, running
 from tests.support.replicated_member import Node
+
+pytestmark = pytest.mark.slow
 
 PATIENCE = 30.0
 

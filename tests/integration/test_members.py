@@ -19,6 +19,8 @@ from tests.support.bus_servers import Servers
 from tests.support.buses import led, written
 from tests.support.cluster import eventually
 
+pytestmark = pytest.mark.slow
+
 VOTERS = ["alpha", "beta", "witness"]
 BUCKETS = (OWNERSHIP_STREAM, VOLUMES_STREAM)
 

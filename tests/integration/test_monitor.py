@@ -26,6 +26,8 @@ from tests.support.monitored import PATIENCE, Monitored, monitored, watched, wor
 from tests.support.nats import NatsServer
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.slow
+
 
 @pytest.fixture
 async def bus(nats_server: NatsServer, make_bus: MakeBus) -> Bus:

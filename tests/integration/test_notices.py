@@ -25,6 +25,8 @@ from tests.support.notifiers import Notifiers, notifiers
 from tests.support.waiting import until
 from tests.support.webhooks import receiver
 
+pytestmark = pytest.mark.slow
+
 START = "holdfast start orders"
 TAKEOVER = 150.0
 

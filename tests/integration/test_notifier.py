@@ -195,6 +195,7 @@ async def test_status_fails_while_no_notifier_takes_events(
         assert await wrong("log") == [NO_NOTIFIER]
 
 
+@pytest.mark.slow
 async def test_replayed_and_redelivered_events_are_not_told_again(
     bus_as: Callable[[str], Any], tmp_path: Path
 ) -> None:
@@ -213,6 +214,7 @@ async def test_replayed_and_redelivered_events_are_not_told_again(
     assert len(log.read_text().splitlines()) == len(NOTABLE)
 
 
+@pytest.mark.slow
 async def test_a_dead_channel_holds_up_no_other_and_is_reported(
     bus_as: Callable[[str], Any], tmp_path: Path
 ) -> None:
@@ -517,6 +519,7 @@ async def test_a_webhook_that_never_answers_is_given_up_at_its_deadline() -> Non
             await WebhookChannel(url=hook.url, deadline=0.05).open(Path()).send(NOTABLE[0])
 
 
+@pytest.mark.slow
 async def test_a_channel_far_behind_gives_up_its_oldest_and_says_so(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:

@@ -77,6 +77,7 @@ async def test_waits_for_a_stream_that_does_not_exist_yet(
     assert len(await stored(bus)) == 1
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("how", ["kill", "freeze"])
 async def test_an_outage_loses_reorders_and_repeats_nothing(
     how: str, nats_server: NatsServer, make_bus: MakeBus, make_outbox: MakeOutbox
@@ -102,6 +103,7 @@ async def test_an_outage_loses_reorders_and_repeats_nothing(
     assert_whole(record)
 
 
+@pytest.mark.slow
 async def test_the_death_of_the_stream_leader_loses_nothing(
     nats_cluster: list[NatsServer], make_bus: MakeBus, make_outbox: MakeOutbox
 ) -> None:
@@ -123,6 +125,7 @@ async def test_the_death_of_the_stream_leader_loses_nothing(
     assert_whole(record)
 
 
+@pytest.mark.slow
 async def test_killed_producers_leave_a_whole_chain(
     make_nats: MakeServers, make_bus: MakeBus, tmp_path: Path
 ) -> None:

@@ -17,6 +17,8 @@ from holdfast.pod.protocol import SOCKET
 from tests.support.nats import free_ports
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.slow
+
 WITHIN = 30.0
 ENDED = (0, 128 + signal.SIGTERM)
 """In order; or before it was up, when a signal still ends it at once."""

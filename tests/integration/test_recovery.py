@@ -92,6 +92,7 @@ async def test_start_verify_stop(alpha: Host, tmp_path: Path) -> None:
     assert (await alpha.group("stopped")).epoch == 3
 
 
+@pytest.mark.slow
 async def test_an_ordered_stop_gives_a_stalled_monitor_time_to_hear_of_it(alpha: Host) -> None:
     await alpha.done("start", 1, "a")
     pid = await alpha.pid()
@@ -102,6 +103,7 @@ async def test_an_ordered_stop_gives_a_stalled_monitor_time_to_hear_of_it(alpha:
     assert clock.monotonic() - ordered >= WATCH_DEADLINE
 
 
+@pytest.mark.slow
 async def test_the_reply_to_an_order_waits_for_its_end(alpha: Host) -> None:
     await alpha.done("start", 1, "a")
     ordered = clock.monotonic()
@@ -110,6 +112,7 @@ async def test_the_reply_to_an_order_waits_for_its_end(alpha: Host) -> None:
     assert reply.done or clock.monotonic() - ordered >= HOLD_REPLY
 
 
+@pytest.mark.slow
 async def test_a_past_epoch_is_refused_and_recorded_once(alpha: Host) -> None:
     await alpha.done("start", 3, "a")
     pid = await alpha.pid()
@@ -122,6 +125,7 @@ async def test_a_past_epoch_is_refused_and_recorded_once(alpha: Host) -> None:
     assert not gone(pid)
 
 
+@pytest.mark.slow
 async def test_a_service_whose_check_passes_again_is_not_restarted(alpha: Host) -> None:
     await alpha.done("start", 1, "a")
     pid = await alpha.pid()
@@ -168,6 +172,7 @@ async def test_a_killed_workload_is_restarted_here_then_escalated(alpha: Host) -
     assert report.incident == event
 
 
+@pytest.mark.slow
 async def test_a_start_that_dies_fails_with_its_last_words(
     nats_server: NatsServer, make_bus: MakeBus, tmp_path: Path
 ) -> None:
@@ -187,6 +192,7 @@ checks = [{{ kind = "tcp", host = "127.0.0.1", port = {free_ports(1)[0]} }}]
         assert (await made.group("failed")).reason == reply.error
 
 
+@pytest.mark.slow
 async def test_a_stubborn_workload_is_killed_with_all_its_processes(
     nats_server: NatsServer, make_bus: MakeBus, tmp_path: Path
 ) -> None:
@@ -202,6 +208,7 @@ async def test_a_stubborn_workload_is_killed_with_all_its_processes(
         assert stopped.took >= 0.3
 
 
+@pytest.mark.slow
 async def test_a_killed_service_adopts_what_it_finds(
     nats_server: NatsServer, make_bus: MakeBus, tmp_path: Path
 ) -> None:
@@ -225,6 +232,7 @@ async def test_a_killed_service_adopts_what_it_finds(
         assert gone(pid)
 
 
+@pytest.mark.slow
 async def test_an_orderly_end_leaves_the_workload(
     nats_server: NatsServer, make_bus: MakeBus, tmp_path: Path
 ) -> None:
@@ -238,6 +246,7 @@ async def test_an_orderly_end_leaves_the_workload(
         assert not gone(pid)
 
 
+@pytest.mark.slow
 async def test_without_a_majority_it_stops_in_time_and_stays_stopped(alpha: Host) -> None:
     await alpha.done("start", 1, "a")
     pid = await alpha.pid()
@@ -265,6 +274,7 @@ async def test_without_a_majority_it_stops_in_time_and_stays_stopped(alpha: Host
     await alpha.done("start", 2, "d")
 
 
+@pytest.mark.slow
 async def test_a_stubborn_workload_dies_before_the_lease_does(
     nats_server: NatsServer, make_bus: MakeBus, tmp_path: Path
 ) -> None:
@@ -282,6 +292,7 @@ async def test_a_stubborn_workload_dies_before_the_lease_does(
         assert stopped.killed
 
 
+@pytest.mark.slow
 async def test_back_without_a_bus_after_the_lease_everything_is_stopped(
     alpha: Host, nats_server: NatsServer, tmp_path: Path
 ) -> None:
@@ -300,6 +311,7 @@ async def test_back_without_a_bus_after_the_lease_everything_is_stopped(
     assert stopped.causationid is not None
 
 
+@pytest.mark.slow
 async def test_a_new_boot_reports_stopped_at_the_old_epoch(alpha: Host) -> None:
     await alpha.done("start", 7, "a")
     pid = await alpha.pid()
@@ -312,6 +324,7 @@ async def test_a_new_boot_reports_stopped_at_the_old_epoch(alpha: Host) -> None:
         await alpha.order("start", 8, "c", boot=BOOT, timeout=0.5)
 
 
+@pytest.mark.slow
 async def test_without_a_bus_it_stops_in_time(alpha: Host, nats_server: NatsServer) -> None:
     await alpha.done("start", 1, "a")
     pid = await alpha.pid()
@@ -325,6 +338,7 @@ async def test_without_a_bus_it_stops_in_time(alpha: Host, nats_server: NatsServ
     assert stopped.correlationid == (await alpha.event(LeaseLost)).correlationid
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(os.geteuid() != 0, reason="needs root: the fallback is in /run")
 async def test_a_stop_needs_no_journal_and_a_start_does(alpha: Host, tmp_path: Path) -> None:
     await alpha.done("start", 1, "a")
@@ -347,6 +361,7 @@ async def test_a_stop_needs_no_journal_and_a_start_does(alpha: Host, tmp_path: P
     assert await alpha.pid() != pid
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("left", [b"{", None], ids=["corrupt", "lost"])
 async def test_without_its_journal_it_finds_and_stops_what_runs(
     alpha: Host, tmp_path: Path, left: bytes | None

@@ -10,6 +10,8 @@ from tests.support.buses import MakeBus
 from tests.support.nats import NatsServer
 from tests.support.recovery_host import BOOT, Host, host, workloads
 
+pytestmark = pytest.mark.slow
+
 GROUP = """
 [groups.web]
 nodes = ["alpha", "beta"]

@@ -17,6 +17,8 @@ from tests.support.recovery_host import PATIENCE, PROFILE, Host, host
 from tests.support.recovery_hung import hung_log, hung_program
 from tests.support.waiting import gone, until
 
+pytestmark = pytest.mark.slow
+
 PROGRAM = """
 [groups.web]
 nodes = ["alpha", "beta"]

@@ -3,6 +3,8 @@
 import json
 from pathlib import Path
 
+import pytest
+
 from holdfast.events import decode_data
 from holdfast.events.hands import GroupStopped, ResourceFailed, ResourceStarted, ResourceStopped
 from holdfast.events.health import HealthSignal
@@ -54,6 +56,7 @@ async def test_a_command_resource(
         assert not (tmp_path / "flag").exists()
 
 
+@pytest.mark.slow
 async def test_a_stop_command_that_does_nothing_is_not_believed(
     nats_server: NatsServer, make_bus: MakeBus, tmp_path: Path
 ) -> None:
@@ -66,6 +69,7 @@ async def test_a_stop_command_that_does_nothing_is_not_believed(
         assert made.all(GroupStopped) == []
 
 
+@pytest.mark.slow
 async def test_a_stop_command_that_hangs_is_killed_and_not_believed(
     nats_server: NatsServer, make_bus: MakeBus, tmp_path: Path
 ) -> None:
@@ -76,6 +80,7 @@ async def test_a_stop_command_that_hangs_is_killed_and_not_believed(
         await made.group("unknown")
 
 
+@pytest.mark.slow
 async def test_what_runs_before_the_first_order_is_stopped(
     nats_server: NatsServer, make_bus: MakeBus, tmp_path: Path
 ) -> None:
@@ -100,6 +105,7 @@ async def volume_signal(made: Host, state: str) -> HealthSignal:
     return found()[-1]
 
 
+@pytest.mark.slow
 async def test_a_volume_is_activated_at_the_epoch_and_its_health_is_told(
     nats_server: NatsServer, make_bus: MakeBus, tmp_path: Path
 ) -> None:

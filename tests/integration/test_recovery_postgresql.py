@@ -18,6 +18,7 @@ BIN = Path(f"/usr/lib/postgresql/{POSTGRESQL}/bin")
 WRITES = "create table t as select generate_series(1, 1000000000) g"
 
 pytestmark = [
+    pytest.mark.slow,
     pytest.mark.skipif(os.geteuid() != 0, reason="needs root: su"),
     pytest.mark.skipif(not BIN.exists(), reason=f"needs Debian's postgresql-{POSTGRESQL}"),
 ]

@@ -13,6 +13,8 @@ from tests.support.nats import NatsServer
 from tests.support.recovery_host import PATIENCE, Host, host, workloads
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.slow
+
 NODES = 'nodes = ["alpha", "beta"]'
 GROUP = f"""
 [groups.web]

@@ -16,6 +16,8 @@ from tests.support.nats import NatsServer
 from tests.support.recovery_host import BOOT, Host, host, workloads
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.slow
+
 GROUPS = """
 [groups.web]
 nodes = ["alpha", "beta"]

@@ -20,6 +20,8 @@ from tests.support.recovery_armed import answered, armed_start
 from tests.support.recovery_host import BOOT, PATIENCE, host
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.slow
+
 GROUPS = """
 [nodes.alpha.watchdog]
 device = "{folder}/dog.socket"

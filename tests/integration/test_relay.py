@@ -113,6 +113,7 @@ async def test_a_reader_is_told_when_no_server_has_the_states(server, buses, tmp
             await reader.client.request(f"{GET}.{STATE}", b"", timeout=10)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("token", [b"\xff", b"a\x0cb", b"x" * 4000, b"*", b">.>", b"a..b", b""])
 async def test_the_relay_outlasts_a_malformed_subject(token, server, buses, tmp_path):
     reader, _, decider = buses

@@ -129,6 +129,7 @@ async def test_bad_messages_are_recorded_once(start: Start, bus: Bus, tmp_path: 
     assert counts == [1, 10]
 
 
+@pytest.mark.slow
 async def test_a_defect_ends_it_with_1_and_is_recorded(
     start: Start, bus: Bus, tmp_path: Path
 ) -> None:
@@ -145,6 +146,7 @@ async def test_a_defect_ends_it_with_1_and_is_recorded(
     assert "KeyError" in last.reason
 
 
+@pytest.mark.slow
 async def test_a_damaged_spool_is_set_aside_and_said(
     start: Start, bus: Bus, tmp_path: Path
 ) -> None:
@@ -160,6 +162,7 @@ async def test_a_damaged_spool_is_set_aside_and_said(
     assert "set aside" in service.log
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("environment", "said"),
     [
@@ -179,6 +182,7 @@ async def test_a_bad_environment_ends_it_with_2_and_names_the_cure(
     assert "Traceback" not in service.log
 
 
+@pytest.mark.slow
 async def test_a_mistake_in_the_cluster_file_costs_no_restart(
     start: Start, bus: Bus, tmp_path: Path
 ) -> None:
@@ -197,6 +201,7 @@ async def test_a_mistake_in_the_cluster_file_costs_no_restart(
     assert "votres" in problems[1]
 
 
+@pytest.mark.slow
 async def test_without_a_bus_it_says_so_waits_and_can_be_stopped(
     start: Start, nats_server: NatsServer, tmp_path: Path
 ) -> None:

@@ -128,6 +128,7 @@ async def test_epochs_and_idempotence(storage: Storage) -> None:
     assert len(storage.host.all(VolumeActivated)) == 1
 
 
+@pytest.mark.slow
 async def test_a_folder_receives_no_guest_and_stays_active(storage):
     assert (await storage.order("activate", 3)).ok
     assert "driver `replicated`" in (await storage.order("receive", 3)).error
@@ -135,6 +136,7 @@ async def test_a_folder_receives_no_guest_and_stays_active(storage):
     assert (await storage.order("release", 3)).event, "it was still active"
 
 
+@pytest.mark.slow
 async def test_it_remembers_when_killed_and_the_volume_was_emptied(storage: Storage) -> None:
     assert (await storage.order("activate", 5)).ok
     storage.kill()
@@ -144,6 +146,7 @@ async def test_it_remembers_when_killed_and_the_volume_was_emptied(storage: Stor
     assert "epoch 4 is past" in (await storage.order("activate", 4)).error
 
 
+@pytest.mark.slow
 async def test_a_folder_that_lost_its_mark_is_another_one(storage: Storage) -> None:
     assert (await storage.order("activate", 1)).ok
     assert (await storage.order("release", 1)).ok
@@ -156,6 +159,7 @@ async def test_a_folder_that_lost_its_mark_is_another_one(storage: Storage) -> N
     assert (await storage.order("activate", 3)).ok
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("storage", [0.5], indirect=True)
 async def test_a_volume_that_hangs_is_refused_in_time_and_the_service_goes_on(
     storage: Storage,
@@ -179,6 +183,7 @@ async def test_a_volume_that_hangs_is_refused_in_time_and_the_service_goes_on(
     assert storage.end() == 0
 
 
+@pytest.mark.slow
 async def test_a_failing_volume_is_told_until_it_is_well(storage: Storage) -> None:
     assert (await storage.order("activate", 1)).ok
     storage.volume.rename(storage.volume.with_name("gone"))
@@ -190,6 +195,7 @@ async def test_a_failing_volume_is_told_until_it_is_well(storage: Storage) -> No
     await until(lambda: storage.pulses[-1].signals == [], within=PATIENCE, what="well again")
 
 
+@pytest.mark.slow
 async def test_a_takeover_by_another_node_is_noticed(storage: Storage) -> None:
     assert (await storage.order("activate", 1)).ok
     beta = DirectoryDriver(str(storage.volume), "beta")

@@ -17,6 +17,8 @@ from tests.support.buses import WITHIN, MakeBus, led, writable, written
 from tests.support.nats import MakeServers, NatsServer
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.slow
+
 Seen = list[tuple[int, int]]
 
 

@@ -147,6 +147,7 @@ async def test_the_python_subscriber_sees_everything(
     await _see_everything([sys.executable, str(EXAMPLES / "subscribe.py")], servers, tmp_path)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("example", ["subscribe.py", "follow.py"])
 async def test_a_key_that_is_taken_back_ends_the_program_with_an_error(
     example: str, make_nats: MakeServers, tmp_path: Path
@@ -164,6 +165,7 @@ async def test_a_key_that_is_taken_back_ends_the_program_with_an_error(
     assert "Authorization Violation" in said
 
 
+@pytest.mark.slow
 async def test_the_shell_subscriber_hears_of_each_incident_whichever_host_dies(
     servers: list[NatsServer], tmp_path: Path
 ) -> None:
@@ -194,12 +196,14 @@ def _trigger(envelope: Envelope) -> str:
     return f"trigger {encode_envelope(envelope).decode()}"
 
 
+@pytest.mark.slow
 async def test_the_node_subscriber_sees_everything(
     servers: list[NatsServer], tmp_path: Path
 ) -> None:
     await _see_everything(await asyncio.to_thread(node_example, tmp_path), servers, tmp_path)
 
 
+@pytest.mark.slow
 async def test_who_follows_the_record_has_each_event_once_whatever_dies(
     servers: list[NatsServer], tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -238,6 +242,7 @@ async def _all_acknowledged(servers: list[NatsServer], folder: Path, events: int
         raise BusError("not yet", place="reader", cure="wait")
 
 
+@pytest.mark.slow
 async def test_a_reader_may_listen_and_read_and_nothing_else(
     servers: list[NatsServer], tmp_path: Path
 ) -> None:

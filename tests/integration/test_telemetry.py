@@ -239,6 +239,7 @@ def test_a_dead_collector_slows_nothing(black_hole: str) -> None:
     assert time.perf_counter() - before < SHUTDOWN_WITHIN + EXPORT_TIMEOUT
 
 
+@pytest.mark.slow
 async def test_a_service_measures_itself(
     nats_server: NatsServer, make_bus: MakeBus, collector: Collector, tmp_path: Path
 ) -> None:

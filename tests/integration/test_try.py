@@ -3,10 +3,14 @@
 import json
 import socket
 
+import pytest
+
 from holdfast.console.sandbox.demo.processes import run
 from holdfast.wire import StatusReply
 from tests.support.cluster import RunningCluster
 from tests.support.cluster_fixture import running
+
+pytestmark = pytest.mark.slow
 
 GROUP = """
 [groups.later]

@@ -19,7 +19,7 @@ from holdfast.console.provision.permissions import grant, inbox, users
 from holdfast.console.sandbox.local_cluster import LocalCluster
 from holdfast.errors import HoldfastError
 
-pytestmark = pytest.mark.asyncio(loop_scope="module")
+pytestmark = [pytest.mark.slow, pytest.mark.asyncio(loop_scope="module")]
 
 DEADLINE = 90.0
 _numbers = itertools.count(1)

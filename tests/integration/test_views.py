@@ -16,6 +16,8 @@ from tests.support.view_content import data_of
 from tests.support.volume_agents import SIZE, VOLUME, WITHIN, hosts
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.slow
+
 MIB = 1 << 20
 OLD = Random(1).randbytes(MIB)
 

@@ -18,6 +18,8 @@ from tests.support.nbd_client import Client, request
 from tests.support.volume_agents import BOOT, VOLUME, WITHIN, hosts
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.slow
+
 OLD, HELD = b"o" * 4096, b"h" * 4096
 soon = partial(until, within=WITHIN)
 

@@ -15,6 +15,8 @@ from tests.support.disks import Snapshot
 from tests.support.volume_agents import WITHIN, hosts
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.slow
+
 MIB = 1 << 20
 
 

@@ -28,6 +28,8 @@ from tests.support.nats import NatsServer, free_ports
 from tests.support.volume_agents import SIZE, VOLUME, WITHIN, Host
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.slow
+
 EVERY, HEARD_FOR = 0.2, 1.5
 MIB = 1 << 20
 

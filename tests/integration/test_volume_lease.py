@@ -133,6 +133,7 @@ async def test_what_another_node_has_taken_over_stays_shut(
     assert node.memory.of("v").since == 100.0
 
 
+@pytest.mark.slow
 async def test_what_is_seen_to_be_another_s_is_told_of_no_lease(node: Node) -> None:
     await node.sees(3)
     node.volume_lease.renew(lease(100.0, 150.0))
@@ -141,6 +142,7 @@ async def test_what_is_seen_to_be_another_s_is_told_of_no_lease(node: Node) -> N
     assert node.told == [150.0]
 
 
+@pytest.mark.slow
 async def test_without_a_majority_nobody_can_tell(
     node: Node, nats_cluster: list[NatsServer]
 ) -> None:

@@ -24,6 +24,8 @@ from tests.support.collector import Collector, strings
 from tests.support.volume_agents import BOOT, SIZE, VOLUME, WITHIN, Host
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.slow
+
 MIB = 1 << 20
 
 

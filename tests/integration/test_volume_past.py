@@ -3,8 +3,12 @@ were taken out of it since."""
 
 import asyncio
 
+import pytest
+
 from tests.support.volume_agents import VOLUME, WITHIN, Host
 from tests.support.waiting import until
+
+pytestmark = pytest.mark.slow
 
 MIB = 1 << 20
 

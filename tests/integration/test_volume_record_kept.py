@@ -19,6 +19,8 @@ from holdfast.wire.volumes import AcceptLoss, FallBackVolume
 from tests.support.volume_agents import VOLUME, WITHIN, Host
 from tests.support.waiting import until
 
+pytestmark = pytest.mark.slow
+
 
 @asynccontextmanager
 async def frozen(host: Host) -> AsyncIterator[None]:

@@ -141,6 +141,7 @@ async def test_a_restarted_voter_refuses_what_it_refused_before(
     assert 0 < abstains.wait <= TIMING.ttl
 
 
+@pytest.mark.slow
 async def test_a_voter_that_lost_its_disk_learns_the_terms_of_the_others(
     votes: Votes, make_bus: MakeBus, nats_server: NatsServer
 ) -> None:
@@ -222,6 +223,7 @@ async def test_a_voter_votes_among_the_voters_of_its_memory_whatever_the_file_sa
     assert not voter.misled
 
 
+@pytest.mark.slow
 async def test_a_voter_learns_nothing_from_voters_of_another_cluster_file(
     votes: Votes, make_bus: MakeBus, nats_server: NatsServer
 ) -> None:
@@ -329,6 +331,7 @@ async def test_a_copy_of_a_voter_does_not_vote_beside_it(
     await until(lambda: copies.said["first"][-1] == "", what="it is alone again")
 
 
+@pytest.mark.slow
 async def test_a_new_list_takes_over_the_terms_and_outlives_a_restart(votes, make_bus, nats_server):
     bus = await make_bus([nats_server])
     new = ["c", "d", "e"]

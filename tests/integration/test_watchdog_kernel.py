@@ -13,7 +13,7 @@ import pytest
 
 from holdfast.timing import PROFILES
 from tests.support.uml import ENDED, MODULES, Guest, booted, module
-from tests.volumes.tools import absent, need
+from tests.volumes.tools import need
 
 pytestmark = [pytest.mark.fencing, pytest.mark.timeout(300)]
 TIMING = PROFILES["standard"]
@@ -35,7 +35,7 @@ def guest(folder: Path, scene: str, *modules: str, device: str) -> Iterator[Gues
     for name, *parameters in (text.split() for text in modules):
         path = module(name)
         if path is None:
-            absent(f"no {name} module in {MODULES} (Debian: user-mode-linux)")
+            pytest.skip(f"no {name} module in {MODULES} (Debian: user-mode-linux)")
         loads.append(f"insmod {path} {' '.join(parameters)}")
     commands = [
         f"if [ -e {folder}/booted ]; then exit 0; fi",

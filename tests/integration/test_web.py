@@ -76,6 +76,7 @@ async def test_on_loopback_anybody_there_may_look_and_nobody_act(
             assert (await call(url, "/api/session", {"link": "a.b"})).status == 401
 
 
+@pytest.mark.slow
 async def test_beyond_loopback_there_is_tls_and_a_sign_in_that_holds_on_both_places(
     tmp_path: Path, nats_server: NatsServer
 ) -> None:
@@ -148,6 +149,7 @@ async def test_beyond_loopback_there_is_tls_and_a_sign_in_that_holds_on_both_pla
         await eventually(has_the_new_certificate, "the renewed certificate is served")
 
 
+@pytest.mark.slow
 @pytest.mark.skipif(not shutil.which("nginx"), reason="needs nginx")
 async def test_behind_the_manuals_nginx_each_browser_has_its_own_address(
     tmp_path: Path, nats_server: NatsServer

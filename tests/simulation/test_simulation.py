@@ -15,6 +15,7 @@ from tests.simulation.simulator.world import World
 ROOT = Path(__file__).parents[2]
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", [7, 23], ids=["told to people", "volumes"])
 def test_a_seed_is_the_whole_history(seed: int) -> None:
     """Other processes and other hash seeds: the same bytes."""

@@ -11,6 +11,7 @@ from tests.simulation.volumes.run import run
 SEEDS = int(os.environ.get("CRASH_SEEDS", "500"))
 
 
+@pytest.mark.slow
 @pytest.mark.timeout(900)
 def test_no_crash_breaks_a_promise() -> None:
     found: list[str] = []

@@ -13,12 +13,14 @@ from tests.simulation.voter_storm import Storm
 pytestmark = pytest.mark.timeout(600)
 
 
+@pytest.mark.slow
 def test_clusters_change_their_voters_among_faults():
     results = [run(FIRST_SEED + seed) for seed in range(SEEDS // 25)]
     assert {one.seed: one.violation for one in results if one.violation} == {}
     assert sum(one.seen["voters changed"] for one in results) > len(results) / 2
 
 
+@pytest.mark.slow
 def test_no_order_of_cluster_files_makes_two_holders():
     storms = [Storm(seed) for seed in range(SEEDS // 8)]
     assert {seed: broken for seed, one in enumerate(storms) if (broken := one.run())} == {}

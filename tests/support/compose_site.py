@@ -11,8 +11,7 @@ import pytest
 
 from tests.support import machine
 from tests.support.containers import docker
-from tests.support.lab import Lab
-from tests.support.lab import missing as no_lab
+from tests.support.lab import Lab, unusable
 from tests.support.machine import Machine
 from tests.support.workstation import Workstation
 
@@ -66,7 +65,7 @@ def compose_site(
     folder: Path, images: Sequence[str], names: Sequence[str] = ("alpha", "beta", "witness")
 ) -> Iterator[ComposeSite]:
     """Switched on, with these images. Skips where there can be no such machines."""
-    if reason := machine.missing() or no_lab():
+    if reason := machine.missing() or unusable():
         pytest.skip(reason)
     saved = folder / "images.tar"
     docker("save", "--output", str(saved), *images, timeout=300)

@@ -14,8 +14,6 @@ import subprocess
 from collections.abc import Iterable, Iterator, Sequence
 from pathlib import Path
 
-import pytest
-
 LAN, SAN = "lan", "san"
 NETS = {LAN: "10.77.0", SAN: "10.79.0"}
 OUT = "10.78.0"
@@ -71,14 +69,6 @@ def unusable() -> str:
         return f"no network namespace can be made: {made.stderr.strip()}"
     run("ip", "netns", "del", name)
     return ""
-
-
-def missing() -> str:
-    """The same for a test; in CI, which has what it takes, that is a failure."""
-    reason = unusable()
-    if reason and os.environ.get("CI") == "true":
-        pytest.fail(reason)
-    return reason
 
 
 @contextlib.contextmanager

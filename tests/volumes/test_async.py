@@ -15,7 +15,7 @@ import pytest
 
 from holdfast.clock import monotonic
 from holdfast.storage_replication.control import Bounds, State
-from tests.support.lab import missing
+from tests.support.lab import unusable
 from tests.support.replicated import Volume
 from tests.volumes.journal import BLOCK, Journal
 from tests.volumes.members import members
@@ -130,7 +130,7 @@ class Run:
 @pytest.fixture(scope="module")
 def no_lab() -> str:
     """Why there are no cuts here; empty: there are."""
-    return missing()
+    return unusable()
 
 
 @pytest.mark.parametrize("seed", range(SEED, SEED + RUNS))

@@ -14,7 +14,7 @@ from random import Random
 import pytest
 
 from tests.support import linearizable
-from tests.support.lab import missing
+from tests.support.lab import unusable
 from tests.support.replicated import Volume
 from tests.volumes.faults import Faults
 from tests.volumes.members import members
@@ -31,7 +31,7 @@ FAULTS = 3
 @pytest.fixture(scope="module")
 def no_lab() -> str:
     """Why there are no partitions here; empty: there are."""
-    return missing()
+    return unusable()
 
 
 @pytest.mark.parametrize("seed", range(SEED, SEED + RUNS))

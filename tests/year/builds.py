@@ -27,6 +27,7 @@ RELEASED = {
     "0.8.1": "d2347a1a",
     "0.8.2": "2601af44",
     "0.8.3": "353d7c8e",
+    "0.8.4": "1521b4b1",
 }
 """The commit of each version that a year can begin with, the oldest first."""
 CACHE = ROOT / ".year/software"

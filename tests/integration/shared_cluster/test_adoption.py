@@ -72,6 +72,7 @@ async def adopted(cluster: RunningCluster, owner: str, pid: int, since: str) -> 
     assert seen.data["instance"].startswith(f"{pid}:")
 
 
+@pytest.mark.slow
 async def test_services_that_stand_still_are_started_again(cluster: RunningCluster) -> None:
     """Of each kind one, where no lease of a group is in danger."""
     owner, group, pid = await cluster.owner(), await cluster.group(), await cluster.workload()

@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import os
 import shutil
 import subprocess
 import uuid
@@ -92,7 +91,7 @@ def served(folder: Path) -> Iterator[Host]:
 @pytest.fixture
 def a(tmp_path_factory: pytest.TempPathFactory) -> Iterator[Host]:
     if not all(shutil.which(one, path="/usr/sbin") for one in ("sshd", "fence_virsh")):
-        (pytest.fail if os.environ.get("CI") == "true" else pytest.skip)("no sshd or fence_virsh")
+        pytest.skip("no sshd or fence_virsh")
     with served(tmp_path_factory.mktemp("a")) as host:
         yield host
 

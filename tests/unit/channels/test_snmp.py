@@ -46,6 +46,7 @@ async def test_traps_are_read_with_the_mib(tmp_path: Path) -> None:
     assert odd.count("\t") == first.count("\t")
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("settings", "more"),
     [

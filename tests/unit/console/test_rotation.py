@@ -143,6 +143,7 @@ def _crash_at_each_write(site: Site, rotation: Rotation, step: Step) -> None:
                 return
 
 
+@pytest.mark.slow
 def test_everything_is_replaced_whichever_write_is_cut_short(tmp_path: Path) -> None:
     site = Site(tmp_path)
     old, secrets = shutil.copytree(site.copies, tmp_path / "old"), _secrets(site.out)
@@ -177,6 +178,7 @@ def test_old_folders_work_until_the_pause_is_over(tmp_path: Path) -> None:
     site.assert_works()
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("names", [(), ("beta", "ann")])
 def test_other_commands_may_distribute_at_any_step(tmp_path: Path, names: tuple[str, ...]) -> None:
     site = Site(tmp_path, tls=False)

@@ -5,6 +5,7 @@ import re
 import subprocess
 import sys
 
+import pytest
 from rich.console import Console
 
 from holdfast.client import terminal
@@ -25,6 +26,7 @@ def test_the_help_has_every_command_once():
     assert sorted(listed) == sorted(name for name in build() if not name.startswith("-"))
 
 
+@pytest.mark.slow
 def test_bash_completes_commands_and_options(tmp_path):
     (tmp_path / "script").write_text(holdfast("completion", "bash"))
 

@@ -35,6 +35,7 @@ def tries(world: World) -> list[float]:
     ]
 
 
+@pytest.mark.slow
 def test_what_fails_everywhere_is_tried_for_ever_and_ever_more_rarely() -> None:
     world = running()
     fails_everywhere(world)

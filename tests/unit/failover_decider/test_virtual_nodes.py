@@ -115,6 +115,7 @@ def test_the_devices_of_a_guest_are_checked_after_each_boot() -> None:
     assert all("another hypervisor" in one for one in alarms)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(
     ("places", "reason"),
     [

@@ -33,6 +33,7 @@ def spinning(nice: int):
             process.kill()
 
 
+@pytest.mark.slow
 @needs_schedstat
 @pytest.mark.parametrize("after", [False, True])
 async def test_the_neighbour_is_reported_before_the_first_time_out(after: bool) -> None:

@@ -1,11 +1,14 @@
 """The hands' invariants under any sequence of orders, failures, restarts and ends of the lease."""
 
+import pytest
 from hypothesis import settings
 from hypothesis import strategies as st
 from hypothesis.stateful import RuleBasedStateMachine, initialize, invariant, precondition, rule
 
 from holdfast.recovery.core.messages import ActionDone, LeaseEnded
 from tests.support.recovery_world import World, plan_of, resource
+
+pytestmark = pytest.mark.slow
 
 STEPS = st.sampled_from([1, 1, 1, 0, -1, 2])
 """Mostly the next epoch, as deciders send it, now and then one that is not."""

@@ -100,6 +100,7 @@ LINKS = st.lists(
 """Per renewal: which voters are reached (a mask), how late votes come, whether they are lost."""
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("profile", sorted(PROFILES))
 @settings(max_examples=60, deadline=None)
 @given(links=LINKS, rates=st.lists(st.floats(0.99, 1.01), min_size=3, max_size=3))

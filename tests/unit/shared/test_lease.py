@@ -37,6 +37,7 @@ CLOCKS = st.builds(
 )
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize(("voters", "holders"), [(3, 2), (3, 3), (5, 2), (5, 3)])
 @given(seed=st.integers(0, 2**32))
 @settings(max_examples=60, deadline=None)
@@ -53,6 +54,7 @@ def test_never_two_believers(voters: int, holders: int, seed: int) -> None:
         assert len(w.believers()) <= 1, (seed, number)
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("voters", [3, 5])
 @given(seed=st.integers(0, 2**32))
 @settings(max_examples=60, deadline=None)
@@ -118,6 +120,7 @@ def test_a_long_promise_of_too_few_voters_is_given_back_too() -> None:
     assert answer(voters["v0"], _claim("b", 9), 2 * TTL).vote.granted
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("voters", [3, 5])
 @pytest.mark.parametrize("scales", [(1.0, SHORT), (SHORT, 1.0)])
 @given(seed=st.integers(0, 2**32))

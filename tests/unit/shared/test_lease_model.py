@@ -14,11 +14,12 @@ RUN = Path(__file__).parents[2] / "model" / "run"
 WITHIN = 100.0
 
 needs_spin = pytest.mark.skipif(
-    not os.environ.get("CI") and not (shutil.which("spin") and shutil.which("gcc")),
+    not (shutil.which("spin") and shutil.which("gcc")),
     reason="needs spin and gcc (Debian packages of these names)",
 )
 
 
+@pytest.mark.slow
 @needs_spin
 def test_small_configurations_hold_and_planted_bugs_are_found() -> None:
     names = ["network5", "takeover", "margin", "abstention", "learn-either"]

@@ -149,6 +149,7 @@ def promoted(config=CONFIG):
     return drbd_rules.promote(NEW, config, "alpha", 1, MIRRORED, at=NOW)
 
 
+@pytest.mark.slow
 @settings(max_examples=300)
 @given(st.lists(st.tuples(st.sampled_from("pphhwwcrld"), st.sampled_from(NODES)), min_size=30))
 def test_whoever_is_promoted_has_every_acknowledged_write(steps):

@@ -242,6 +242,7 @@ def grown(world: World, leader: Primary) -> list[int]:
     return ended
 
 
+@pytest.mark.slow
 def test_what_is_new_is_zero_everywhere_before_anybody_sees_it() -> None:
     """Whatever the devices held there, and wherever the first attempt was interrupted."""
     for moment in range(40):
@@ -437,6 +438,7 @@ def test_lag_is_what_the_member_has_not_applied() -> None:
     assert lag.exceeded(15.0)
 
 
+@pytest.mark.slow
 def test_the_lag_of_however_many_writes_takes_little_memory_and_is_never_told_too_low() -> None:
     """A follower that is away may lack millions of them within its bound."""
     lag, most = Lag(1 << 50, 1e9), 3 * peer.MAX_LAG_ENTRIES

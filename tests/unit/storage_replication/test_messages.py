@@ -199,6 +199,7 @@ def frames(draw: st.DrawFn, kinds: list[Kind], epoch: int) -> tuple[Frame, bytes
     return found[0], payload
 
 
+@pytest.mark.slow
 @given(st.lists(frames(list(Kind), 2), max_size=20))
 @example([(Frame(Kind.HELLO, 0, 2, 0, 0, 0), hello(2**63))])
 @example([(Frame(Kind.HELLO, 0, 2, 0, 0, 0), hello(2**64 - 1))])
@@ -218,6 +219,7 @@ def test_no_frames_break_a_replica(came: list[tuple[Frame, bytes] | None]) -> No
     assert replica.disk.superblock.size <= 4 * SIZE
 
 
+@pytest.mark.slow
 @given(st.lists(frames(list(Kind), 1), max_size=20))
 @settings(max_examples=60, deadline=None)
 def test_no_frames_break_a_primary(came: list[tuple[Frame, bytes] | None]) -> None:

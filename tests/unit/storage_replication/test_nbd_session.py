@@ -316,6 +316,7 @@ any_request = st.builds(
 )
 
 
+@pytest.mark.slow
 @given(
     st.lists(st.one_of(any_request, st.binary(max_size=60)), max_size=12),
     st.integers(1, 200),

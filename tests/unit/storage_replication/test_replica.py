@@ -215,6 +215,7 @@ def test_a_member_whose_resync_stands_still_is_lost(monkeypatch: pytest.MonkeyPa
     assert [event.reason for event in lost] == ["alive, but made no progress for 10 s"]
 
 
+@pytest.mark.slow
 def test_clients_wait_for_one_in_a_resync_no_longer_than_for_a_silent_one(
     monkeypatch: pytest.MonkeyPatch,
 ) -> None:

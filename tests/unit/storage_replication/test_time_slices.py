@@ -103,6 +103,7 @@ def test_others_are_served_meanwhile_and_what_overlaps_waits() -> None:
     assert a[: SIZE // 2] == bytes(SIZE // 2 - SECTOR) + b"n" * SECTOR
 
 
+@pytest.mark.slow
 @pytest.mark.parametrize("seed", range(20))
 def test_members_end_up_the_same_whatever_is_mixed(seed: int) -> None:
     world, leader = quiet()

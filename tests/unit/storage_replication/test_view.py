@@ -93,6 +93,7 @@ def test_holes_stay_holes_and_take_no_space():
     assert view.extents(0, MIB) == [(8192, *hole), (4096, *full), (MIB - 12288, *hole)]
 
 
+@pytest.mark.slow
 def test_one_block_status_covers_a_long_run_of_data_and_finds_its_end():
     data = Data(4 * MIB)
     data.pwrite(0, b"x" * 2 * MIB)

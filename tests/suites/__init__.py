@@ -1,0 +1,1 @@
+"""Runs the suites of table.toml, and keeps their results by commit: `make suite`."""

@@ -1,0 +1,98 @@
+"""The results of suites, in SUITE_RESULTS/REVISION/SUITE/ beside their output and progress."""
+
+import hashlib
+import json
+import os
+import platform
+import subprocess
+import time
+from dataclasses import asdict, dataclass, field
+from pathlib import Path
+
+from tests.suites.table import Suite
+
+UNVERSIONED = "unversioned"
+_SOURCE = ("--", ".", ":!docs/evidence", ":!docs/trace.png")  # suites write those
+
+
+def _system() -> str:
+    name = platform.freedesktop_os_release()["PRETTY_NAME"]
+    return f"{name}, Python {platform.python_version()}"
+
+
+@dataclass(frozen=True)
+class Run:
+    verdict: str
+    """passed, failed, incomplete, interrupted or not run."""
+    detail: str = ""
+    seconds: int = 0
+    settings: str = ""
+    ended: float = field(default_factory=time.time)
+    system: str = field(default_factory=_system)
+
+
+def revision() -> str:
+    """The commit of this checkout, with a digest of the uncommitted changes if it has any."""
+
+    def git(*words: str) -> bytes:
+        return subprocess.check_output(["git", *words], stderr=subprocess.DEVNULL, timeout=60)
+
+    try:
+        commit = git("rev-parse", "HEAD").decode()[:12]
+        changes = git("diff", "--no-ext-diff", "--binary", "HEAD", *_SOURCE)
+        new = git("ls-files", "-z", "--others", "--exclude-standard", *_SOURCE)
+    except (OSError, subprocess.SubprocessError):
+        return UNVERSIONED
+    for name in filter(None, new.split(b"\0")):
+        changes += b"%s %d" % (name, os.lstat(name).st_mtime_ns)
+    return f"{commit}+{_digest(changes)}" if changes else commit
+
+
+def _digest(content: bytes) -> str:
+    return hashlib.sha256(content).hexdigest()[:8]
+
+
+def _read(file: Path) -> list[Run]:
+    lines = file.read_text("utf-8").splitlines() if file.exists() else []
+    return [Run(**json.loads(line)) for line in lines]
+
+
+class Results:
+    """The results of one revision."""
+
+    def __init__(self, revision: str) -> None:
+        self.revision = revision
+        self._root = Path(os.environ.get("SUITE_RESULTS") or ".suites").absolute()
+
+    def folder(self, suite: Suite) -> Path:
+        """A run with other settings has its own, so it never counts for the whole suite."""
+        suffix = f"+{_digest(suite.settings.encode())}" if suite.settings else ""
+        return self._root / self.revision / f"{suite.name}{suffix}"
+
+    def add(self, suite: Suite, run: Run) -> None:
+        self.folder(suite).mkdir(parents=True, exist_ok=True)
+        with (self.folder(suite) / "runs.jsonl").open("a", encoding="utf-8") as file:
+            file.write(json.dumps(asdict(run)) + "\n")
+
+    def runs(self, suite: Suite) -> list[Run]:
+        return _read(self.folder(suite) / "runs.jsonl")
+
+    def summary(self, suite: Suite) -> str:
+        """The last verdict. A pass does not hide that the same code has failed."""
+        *earlier, last = self.runs(suite) or [Run("not run")]
+        failures = sum(run.verdict == "failed" for run in earlier)
+        return last.verdict + (f", after {failures} failed" if failures else "")
+
+    def in_turn(self, suites: list[Suite]) -> list[Suite]:
+        """The suite whose last pass is oldest comes first.
+
+        A fresh clone has no results, so there the revision decides where the turn begins.
+        """
+
+        def last_pass(suite: Suite) -> float:
+            files = self._root.glob(f"*/{suite.name}/runs.jsonl")
+            runs = [run for file in files for run in _read(file)]
+            return max((run.ended for run in runs if run.verdict == "passed"), default=0.0)
+
+        first = int(_digest(self.revision.encode()), 16) % len(suites)
+        return sorted(suites[first:] + suites[:first], key=last_pass)

@@ -1,0 +1,139 @@
+"""`make suite` on a small repository of its own, and the project's table and Makefile."""
+
+import os
+import re
+import subprocess
+import sys
+from pathlib import Path
+
+import pytest
+
+from tests.suites import table
+from tests.suites.results import Results, Run
+from tests.volumes.tools import need
+
+ROOT = Path(__file__).parents[3]
+TABLE = """
+harmless_skips = ["this kernel"]
+[suites.tests]
+about = ""
+minutes = 1
+commands = ["echo first >>ran", "pytest -p tests.suites.progress -p xdist -n ${WORKERS:-0}"]
+[suites.shell]
+about = ""
+minutes = 0.1
+commands = ["echo ${WORD:-shell} >>ran; ${THEN:-}"]
+[suites.needy]
+about = ""
+minutes = 1
+programs = ["no-such-program"]
+commands = ["echo needy >>ran"]
+"""
+TESTS = """
+import os, pytest
+
+@pytest.fixture
+def cleaned(name):
+    yield
+    assert os.environ.get(name) != "unclean"
+
+@pytest.mark.parametrize("name", ["one", "two"])
+def test_it(name, cleaned):
+    with open("ran", "a") as file:
+        print(name, file=file)
+    if os.environ.get(name, "unclean") != "unclean":
+        pytest.skip(os.environ[name])
+"""
+
+
+def commit():
+    git = "git -c user.name=a -c user.email=a@example.org -c commit.gpgsign=false"
+    script = f"git init -q && git add . && {git} commit -qnm a --allow-empty"
+    subprocess.run(["sh", "-c", script], check=True, timeout=60)
+
+
+@pytest.fixture
+def suites(tmp_path, monkeypatch):
+    """Runs the runner; gives its exit code, its output, and what its suites ran."""
+    need("git")
+    monkeypatch.chdir(tmp_path)
+    Path("table.toml").write_text(TABLE)
+    Path("test_it.py").write_text(TESTS)
+    Path(".gitignore").write_text("ran\n.suites\n__pycache__\n")
+    commit()
+    base = {"PATH": os.environ["PATH"], "PYTHONPATH": ROOT, "PYTEST_DISABLE_PLUGIN_AUTOLOAD": "1"}
+
+    def run(*words, **variables):
+        Path("ran").write_text("")
+        command = [sys.executable, "-m", "tests.suites", "--table", "table.toml", *words]
+        env = base | variables | {"TMPDIR": tmp_path.parent}
+        done = subprocess.run(command, env=env, capture_output=True, text=True, timeout=200)
+        return done.returncode, done.stdout + done.stderr, Path("ran").read_text().split()
+
+    return run
+
+
+@pytest.mark.slow
+@pytest.mark.parametrize("workers", ["0", "1"])
+def test_a_suite_resumes_until_nothing_fails_or_is_skipped(suites, workers):
+    code, said, ran = suites("tests", WORKERS=workers, two="unclean")
+    assert (code, ran) == (1, ["first", "one", "two"]), said
+    code, said, ran = suites("tests", WORKERS=workers, two="needs fio")
+    assert (code, ran) == (1, ["two"]), said
+    assert "incomplete, after 1 failed: skipped: needs fio" in said
+    code, said, ran = suites("tests", WORKERS=workers, two="this kernel has nbd")
+    assert (code, ran) == (0, ["two"]), said
+    assert "passed, after 1 failed" in said
+    assert suites("tests", WORKERS=workers)[::2] == (0, [])
+
+
+@pytest.mark.slow
+def test_a_pass_counts_only_for_its_commit_and_settings(suites):
+    assert suites("shell", WORD="other")[::2] == (0, ["other"])
+    assert "passed" not in suites()[1]
+    assert suites("shell")[::2] == (0, ["shell"])
+    assert "passed" in suites()[1]
+    assert suites("shell", "--force")[::2] == (0, ["shell"])
+    Path("test_it.py").write_text("")
+    assert "passed" not in suites()[1]
+    commit()
+    assert suites("shell")[::2] == (0, ["shell"])
+    code, said, _ = suites("shell", THEN="touch new")
+    assert (code, "the checkout changed" in said) == (1, True)
+
+
+def test_what_is_lacking_is_named_and_never_passes(suites):
+    code, said, ran = suites("needy", "shell")
+    assert (code, ran) == (1, ["shell"])
+    assert "not run: needs no-such-program" in said
+    assert suites("needy", "--force")[::2] == (1, ["needy"])
+    assert suites("shell", "typo")[::2] == (2, [])
+
+
+def test_what_does_not_fit_is_named(suites):
+    code, said, ran = suites("tests", "shell", "--within", "100")
+    assert (code, ran) == (0, ["shell"])
+    assert "NOT RUN, for lack of time: tests" in said
+
+
+def test_every_sample_gets_its_turn(tmp_path, monkeypatch):
+    monkeypatch.setenv("SUITE_RESULTS", str(tmp_path))
+    samples = table.load().select(["samples"])
+    names = {one.name for one in samples}
+    assert {Results(str(n)).in_turn(samples)[0].name for n in range(100)} == names
+    for number in range(len(samples)):
+        results = Results(str(number))
+        first = results.in_turn(samples)[0]
+        results.add(first, Run("passed"))
+        names.remove(first.name)
+
+
+def test_every_documented_target_and_suite_exists():
+    pages = [*ROOT.glob("*.md"), *ROOT.glob("docs/**/*.md"), *ROOT.glob("tests/*/*.md")]
+    text = "\n".join(page.read_text("utf-8") for page in pages)
+    targets = {*re.findall(r"`make ([a-z-]+)", text)} - {"test"}  # its recipe runs despite -n
+    assert len(targets) > 20
+    command = ["make", "--dry-run", *targets]
+    plan = subprocess.check_output(command, cwd=ROOT, text=True, timeout=60)
+    named = re.findall(r"(?:suite NAME=|suites .*--force )([a-z][a-z-]+)", text + plan)
+    assert len(table.load().select(named)) > 20
