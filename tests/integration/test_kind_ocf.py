@@ -60,7 +60,7 @@ def acted(folder: Path, action: str, code: int) -> tuple[int, str]:
 def test_what_an_agent_starts_holds_nobody_up_and_its_last_reason_is_told(tmp_path: Path) -> None:
     assert acted(tmp_path, "start", 0)[0] == 0
     code, said = acted(tmp_path, "start", 1)
-    subprocess.run(["kill", *(tmp_path / "agent.pids").read_text().split()])
+    subprocess.run(["sh", "-c", "kill $(cat agent.pids)"], cwd=tmp_path)
     assert (code, said) == (1, "the disk is full (the agent's exit code is 1)")
 
 

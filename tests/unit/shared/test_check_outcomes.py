@@ -24,11 +24,13 @@ from holdfast.events import Health
 from holdfast.http_client import MAX_BODY
 from holdfast.local.threads import MAX_THREADS, Loop
 from tests.unit.shared.test_checks import PATIENCE, serving
+from tests.volumes.tools import need
 
 OK, FAILED, UNKNOWN = Health.OK, Health.FAILED, Health.UNKNOWN
 
 
 def test_a_silent_name_server_fails_no_live_server_and_hides_no_dead_one(tmp_path):
+    need("unshare", "ip")
     apart = ["unshare", "--map-root-user", "--net", "--mount"]
     if subprocess.run([*apart, "true"], check=False).returncode:
         pytest.skip("needs namespaces")
