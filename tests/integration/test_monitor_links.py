@@ -1,6 +1,7 @@
 """Link events of a real kernel, in a network namespace made for it."""
 
 import asyncio
+import shlex
 import subprocess
 import sys
 
@@ -70,7 +71,7 @@ async def test_carrier_lost_and_regained_is_seen_as_it_happens() -> None:
         session.order("ip link add eth0 type veth peer name far")
         session.order("ip link add dark type veth peer name side")
         session.order("ip link set eth0 up; ip link set far up")
-        session.order(f"{sys.executable} -c '{_WATCH}' & probe=$!")
+        session.order(f"{shlex.quote(sys.executable)} -c '{_WATCH}' & probe=$!")
         await session.hears("link-eth0 ok")
         await session.hears("links ok")
         session.order("ip link set far down")

@@ -2,6 +2,7 @@
 
 import os
 import pwd
+import shutil
 import subprocess
 import sys
 import tempfile
@@ -106,10 +107,11 @@ def test_nats_server_reads_its_configuration_as_another_user_and_nobody_else_doe
         given += ["--store", f"{folder}/js", "--out", str(bus)]
         assert run(monkeypatch, *given, "--user", "nobody") == 0
         assert "cannot enter" not in capsys.readouterr().out
+        server = shutil.copy(find_nats_server(), folder)  # the checkout may be closed to others
 
         def tried() -> subprocess.CompletedProcess[str]:
             return subprocess.run(
-                [find_nats_server(), "-t", "-c", bus / "nats.conf"],
+                [server, "-t", "-c", bus / "nats.conf"],
                 user=nats.pw_uid,
                 group=nats.pw_gid,
                 extra_groups=[],
