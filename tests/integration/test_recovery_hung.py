@@ -69,6 +69,19 @@ async def test_killed_while_a_program_hangs_it_finds_that_one_when_it_is_back(
             assert program.runs == [await alpha.pid()], "executed once"
 
 
+async def test_a_state_folder_that_does_not_answer_costs_no_lease(nats_server, make_bus, tmp_path):
+    bus, groups = await make_bus([nats_server]), PROCESS.format(folder=tmp_path)
+    async with host(bus, nats_server, tmp_path, groups, profile="tolerant") as alpha:
+        assert (await alpha.done("start", 1, "a")).error == ""
+        pid = await alpha.pid()
+        os.mkfifo(tmp_path / "unread")  # to open it for writing blocks
+        (tmp_path / "unread").replace(tmp_path / "state/recovery/lease.json.new")
+        end = clock.monotonic() + 1.2 * PROFILES["tolerant"].ttl
+        await until(lambda: alpha.pulses[-1].now > end, what="a pulse after a whole lease")
+        assert alpha.pulses[-1].lease_valid
+        assert not gone(pid)
+
+
 async def test_a_start_that_hangs_is_given_up_stopped_and_not_done_later(
     nats_server: NatsServer, make_bus: MakeBus, tmp_path: Path
 ) -> None:

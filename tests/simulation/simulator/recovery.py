@@ -102,7 +102,7 @@ class RecoveryService(Service):
         self.has_watchdog = device is not None
         self._last_pet_at = 0.0
         self._starting = 0
-        self.tenure = Tenure(stop_before=timing.stop_before)
+        self.tenure = Tenure(stop_before=timing.stop_before, kill_before=timing.kill_before)
         self.actors: dict[str, Actor] = {}
         self._alarm_at = 0.0
         self._pulse_soon = False

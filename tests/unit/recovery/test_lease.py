@@ -48,6 +48,15 @@ def test_a_restart_is_no_gap_while_the_lease_lasts() -> None:
     assert ended.advance(20.0, 11.0)[0].since == 11.0
 
 
+def test_a_vote_that_is_read_after_the_kill_hides_no_loss() -> None:
+    tenure, _ = Tenure(stop_before=1.0, kill_before=0.5).advance(10.0, 5.0)
+    assert tenure.advance(11.0, 9.49)[1] is None, "nothing was killed yet"
+    tenure, change = tenure.advance(11.0, 9.5)
+    assert change == "lost"
+    tenure, change = tenure.advance(11.0, 9.6)
+    assert (change, tenure.since) == ("acquired", 9.6)
+
+
 def test_a_lease_taken_away_is_lost_at_once() -> None:
     tenure, _ = Tenure(stop_before=1.0).advance(10.0, 5.0)
     assert tenure.advance(0.0, 5.1)[1] == "lost"

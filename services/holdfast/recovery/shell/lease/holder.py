@@ -5,6 +5,7 @@ A dead voter delays nobody: each request is a task of its own with its own deadl
 
 import asyncio
 import logging
+import threading
 from collections.abc import Callable
 from typing import Literal
 
@@ -39,6 +40,7 @@ class Tenure(msgspec.Struct, frozen=True):
     """
 
     stop_before: float
+    kill_before: float = 0.0
     valid_until: float = 0.0
     held: bool = False
     since: float = 0.0
@@ -58,7 +60,9 @@ class Tenure(msgspec.Struct, frozen=True):
     ) -> tuple["Tenure", Literal["acquired", "lost"] | None]:
         """What votes and the passing of time make of it. Call at `act_until` at the latest."""
         ends = valid_until - self.stop_before
-        new = replace(self, valid_until=valid_until, held=now < ends)
+        # After a stall, votes can be read when the dead man's switch has already killed.
+        killed = self.held and now >= self.valid_until - self.kill_before
+        new = replace(self, valid_until=valid_until, held=now < ends and not killed)
         if new.held and not self.held:
             return replace(new, since=now), "acquired"
         if self.held and not new.held:
@@ -102,13 +106,16 @@ class LeaseHolder:
             # Above those of earlier processes of this boot, whose requests may still arrive.
             next_round=int(clock.monotonic() * 1000) + 1,
         )
-        self.tenure = Tenure(stop_before=timing.stop_before)
+        self.tenure = Tenure(stop_before=timing.stop_before, kill_before=timing.kill_before)
         self.voted: Callable[[str, float], None] = lambda _voter, _now: None
         """Told who answered, and when."""
         self._asking: set[asyncio.Task[None]] = set()
         self._alarm: asyncio.TimerHandle | None = None
         self._stored = StoredLease(boot=boot)
         self._restore(journal.load_lease())
+        self._newest = self._stored
+        self._storing: asyncio.Task[None] | None = None
+        self._file_lock = threading.Lock()
 
     @property
     def valid_until(self) -> float:
@@ -135,9 +142,9 @@ class LeaseHolder:
         """Renew until cancelled. The lease is not released: the workloads need it (I10)."""
         try:
             while True:
-                # One look at the clock for both: no gap can hide between them.
+                # The request's time is read before the poll's: no gap can hide between them.
                 now = clock.monotonic()
-                self._poll(now)
+                self._poll()
                 self._ask_all(now)
                 # Timers stand still while the machine is suspended: the next look is not theirs.
                 await asyncio.sleep(ticks.until(self._timing.renew_every))
@@ -145,6 +152,7 @@ class LeaseHolder:
             if self._alarm is not None:
                 self._alarm.cancel()
             await end(*self._asking)
+            self._write()
 
     async def release(self) -> None:
         """Nothing runs here, and the machine ends: its next boot need not wait for the old lease.
@@ -198,10 +206,10 @@ class LeaseHolder:
         self._holder = before.given_back(now)
         if self._holder is before:
             return
-        self._poll(now)
+        self._poll()
         if self._stored.valid_until != self._holder.valid_until:
             self._holder = before
-            self._poll(now)
+            self._poll()
 
     async def _ask(self, voter: str, request: Renew | Claim) -> None:
         timeout = self._timing.renew_every * ANSWER_WITHIN_ROUNDS
@@ -216,13 +224,14 @@ class LeaseHolder:
         now = clock.monotonic()
         before, self._holder = self._holder, self._holder.on_vote(vote, now)
         if (self.valid_until, self.term) != (before.valid_until, before.term):
-            self._poll(now)
+            self._poll()
         self.voted(voter, now)
 
-    def _poll(self, now: float) -> None:
+    def _poll(self) -> None:
         """Compare the lease with the clock: first the switches, then the file, then the groups."""
         valid_until = self._holder.valid_until
         self._dead_man.arm(valid_until - self._timing.kill_before)
+        now = clock.monotonic()  # after that, so the switch cannot have fired unnoticed
         self._polled(valid_until)
         self.tenure, change = self.tenure.advance(valid_until, now)
         boot, since = self._holder.boot, self.tenure.since
@@ -237,17 +246,24 @@ class LeaseHolder:
         self._alarm = None
         if self.tenure.held:
             loop = asyncio.get_running_loop()
-            self._alarm = loop.call_later(self.tenure.act_until - now, self._alarmed)
-
-    def _alarmed(self) -> None:
-        self._poll(clock.monotonic())
+            self._alarm = loop.call_later(self.tenure.act_until - now, self._poll)
 
     def _store(self, lease: StoredLease) -> None:
-        if lease == self._stored:
-            return
-        try:
-            self._journal.store_lease(lease)
-            self._stored = lease
-        except JournalError as error:
-            # Only a restart of this service would miss it, and then stop early rather than late.
-            _log.error("%s", error)
+        """A mere renewal is written by a thread: a busy disk must not delay the next one."""
+        before, self._newest = self._newest, lease
+        same = (lease.term, lease.since) == (before.term, before.since)
+        if not same or lease.valid_until < before.valid_until:
+            self._write()
+        elif lease != self._stored and (self._storing is None or self._storing.done()):
+            self._storing = asyncio.create_task(asyncio.to_thread(self._write), name="lease file")
+
+    def _write(self) -> None:
+        with self._file_lock:
+            if (lease := self._newest) == self._stored:
+                return
+            try:
+                self._journal.store_lease(lease)
+                self._stored = lease
+            except JournalError as error:
+                # Only a restart of this service would miss it, and stop early rather than late.
+                _log.error("%s", error)
