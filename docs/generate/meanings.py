@@ -109,7 +109,8 @@ MEANINGS: dict[str, dict[str, str]] = {
         "or let writes wait for it (`hold`)",
         "nbd_clients": "who may use `nbd_port` besides the members: names of "
         "[certificates](volumes.md#clients-on-other-machines), such as `nbd@backup` or a place",
-        "member_timeout": "silence after which a member is taken out; default the "
+        "member_timeout": "silence after which a member is taken out; above 10 s also the time "
+        "for which its disk may stall; default the "
         "stall limit of [the profile](tuning.md#profiles)",
         "resync_min_rate": "what a resync compares each second however busy the clients are, such "
         "as `100MiB`; default `64MiB`, or `resync_max_rate` if that is lower",

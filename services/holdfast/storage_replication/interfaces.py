@@ -90,6 +90,10 @@ class DataFile(BlockFile, Protocol):
         """How many bytes at the start of a range are a hole."""
         ...
 
+    def peek(self, offset: int, length: int) -> bytes | bytearray | None:
+        """As `pread` if the range is cached. Otherwise None, and the disk may begin to read it."""
+        ...
+
     def prefetch(self, offset: int, length: int) -> None:
         """Begin to read a range into the cache, without waiting."""
         ...

@@ -89,6 +89,8 @@ class SimFile:
         self._cached: dict[int, list[tuple[int, bytes]]] = {}
         self._writes = 0
         self._failed = False
+        self.evicts = False
+        """Some reads miss the cache."""
         self.bad: set[int] = set()
         """Starts of sectors that cannot be read until they are written."""
 
@@ -106,6 +108,10 @@ class SimFile:
         if self._failed or self._power.fails() or self._unreadable(offset, length):
             _refuse()
         return bytes(self.memory[offset : offset + length])
+
+    def peek(self, offset: int, length: int) -> bytes | None:
+        cached = not self.evicts or (offset // SECTOR + self._writes) % 3
+        return self.pread(offset, length) if cached else None
 
     def read_disk(self, offset: int, length: int) -> bytes:
         """What is dirty there is written first, and then clean."""

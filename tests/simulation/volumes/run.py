@@ -5,6 +5,7 @@ from dataclasses import dataclass
 from random import Random
 
 from holdfast.storage_replication.engine.replica import Replica
+from holdfast.structs import replace
 from tests.simulation.volumes import arrivals, repairs, snapshots, views
 from tests.simulation.volumes.disks import SECTOR
 from tests.simulation.volumes.history import Violation
@@ -35,6 +36,10 @@ class Result:
 def run(seed: int) -> Result:
     """The whole history of a seed."""
     world = World(seed)
+    if seed % 3 == 0:  # so that writes meet the bound
+        world.settings = replace(world.settings, unflushed=128 << 10)
+    for machine in world.machines.values():
+        machine.data.evicts = True
     violation = ""
     try:
         if seed % REPAIRS == REPAIRS - 1 and not world.asynchronous:

@@ -241,7 +241,7 @@ class World:
         for name, peer in list(primary.members.peers.items()):
             other = self.machines[name]
             reachable = frozenset((machine.name, name)) not in self.cuts
-            if peer.link is None and reachable and isinstance(other.process, Replica):
+            if peer.wants_link(self.loop.now) and reachable and isinstance(other.process, Replica):
                 near, far = self._wire(machine, other)
                 machine.ends.append(near)
                 other.ends.append(far)

@@ -27,7 +27,7 @@ _PART = 1 << 20
 MAX_EXTENTS = 1024
 """How many `extents` tells at once: it runs in the event loop."""
 AHEAD = 1024 * 1024
-"""How far a sequential reader is read ahead of."""
+"""How much is read ahead at a time, twice as far in front of a sequential reader."""
 _CLEARED = 64 << 20
 """Bytes zeroed in one call: others that change the file wait for it."""
 _UNCHECKED = 4 << 20
@@ -146,7 +146,7 @@ class RawFile:
         self._direct = Direct(self._fd)
         self._clearing = Workers("zeroing", 1)
         self._can_peek = True
-        self._read_up_to = 0
+        self._last_read = 0
         self._unchecked: float = math.inf
         """Bytes that may be written before the free space is looked at again."""
 
@@ -162,9 +162,7 @@ class RawFile:
     def pread(self, offset: int, length: int) -> bytes | bytearray:
         """Exactly `length` bytes; waits for the disk. Raises OSError."""
         self._require_sound()
-        if offset == self._read_up_to and offset % AHEAD < length:
-            os.posix_fadvise(self._fd, offset + AHEAD, AHEAD, os.POSIX_FADV_WILLNEED)
-        self._read_up_to = offset + length
+        self._read_ahead(offset, length)
         data = os.pread(self._fd, length, offset)
         if len(data) == length:
             return data
@@ -206,6 +204,7 @@ class RawFile:
         self._require_sound()
         if not (self._can_peek and hasattr(os, "RWF_NOWAIT")):  # some builds of Python lack it
             return None
+        self._read_ahead(offset, length)
         data = bytearray(length)
         try:
             got = os.preadv(self._fd, [data], offset, os.RWF_NOWAIT)
@@ -294,6 +293,12 @@ class RawFile:
                 if not zero:
                     self.zero(offset, length, punch=True)
                 offset += length
+
+    def _read_ahead(self, offset: int, length: int) -> None:
+        """A sequential reader's requests may arrive slightly out of order."""
+        if 0 < abs(offset - self._last_read) <= AHEAD and offset % AHEAD < length:
+            os.posix_fadvise(self._fd, offset + 2 * AHEAD, AHEAD, os.POSIX_FADV_WILLNEED)
+        self._last_read = offset
 
     def _require_sound(self) -> None:
         if self._flusher.failed:

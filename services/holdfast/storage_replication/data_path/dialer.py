@@ -102,7 +102,7 @@ class Dialer:
         peers = self._primary.members.peers
         for name, dial in list(self._dials.items()):
             peer = peers.get(name)
-            if peer is not None and peer.link is None and dial.due:
+            if peer is not None and peer.wants_link(self._primary.now()) and dial.due:
                 dial.task = asyncio.create_task(self._dial(dial))
                 dial.task.add_done_callback(partial(_ended, dial))
 

@@ -146,6 +146,10 @@ class Peer:
     progress: tuple[int, int, int] = (0, 0, 0)
     """Applied, flushed, compared: when it was looked at last."""
     progress_at: float = 0.0
+    stalls: int = 0
+    """How often it was lost for making no progress, without a long time in between."""
+    retry_at: float = 0.0
+    """The end of the pause after the last of those."""
     seen: bool = False
     """It was fed by this primary before, so it lacks something if it has lost its memory."""
     settling: int = 0
@@ -186,6 +190,10 @@ class Peer:
     """Why it did not take part when it was last asked."""
     reported_refusal: str = ""
     """The refusal of its own that people were told of; empty: it has taken part since."""
+
+    def wants_link(self, now: float) -> bool:
+        """Whether to connect. A member that counts gets no pause, since writes may wait for it."""
+        return self.link is None and (self.counts or now >= self.retry_at)
 
     def abandon_fetches(self) -> None:
         """The link is gone."""

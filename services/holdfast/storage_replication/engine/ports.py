@@ -20,7 +20,7 @@ class TimeSlices:
         self, soon: Callable[[Callable[[], None]], object], most: int = SLICE_BYTES
     ) -> None:
         self.most = most
-        self._soon = soon
+        self.soon = soon
         self._left = most
         self._waiting: deque[Callable[[], None]] = deque()
         self._due = self._serving = False
@@ -30,7 +30,7 @@ class TimeSlices:
         another try. Who waits is served in order."""
         if not self._due:
             self._due = True
-            self._soon(self._next_slice)
+            self.soon(self._next_slice)
         if self._left <= 0 or (self._waiting and not self._serving):
             self._waiting.append(again)
             return False
@@ -49,7 +49,7 @@ class TimeSlices:
             self._serving = False
         if self._waiting and not self._due:
             self._due = True
-            self._soon(self._next_slice)
+            self.soon(self._next_slice)
 
 
 class Settings(msgspec.Struct, frozen=True, kw_only=True):
@@ -66,6 +66,8 @@ class Settings(msgspec.Struct, frozen=True, kw_only=True):
     """After the service refused."""
     window: int = 64 << 20
     """Written and not yet acknowledged; more is held."""
+    unflushed: int = 64 << 20
+    """Written and not yet durable, at most; less where a disk is slow."""
     held: int = 256 << 20
     """Of writes that wait; more is answered with ENOBUFS."""
     hot_extents: int = 1 << 17

@@ -180,7 +180,7 @@ class Primary:
             self.replies.reads.read(offset, length, done)
             self.upkeep.latency(began, self.now())
         else:
-            self.replies.reads.read(offset, length, done)
+            self.replies.reads.read_in_parallel(offset, length, done, self._ports.slices)
 
     def extents(self, offset: int, length: int) -> list[Extent]:
         """As `Volume.extents`. What is not settled yet is told as data."""
@@ -206,6 +206,7 @@ class Primary:
             or self._holds > 0
             or now >= self.replies.valid_until
             or self.replies.pending.bytes > self._settings.window
+            or self.stream.unflushed.bytes > self.stream.unflushed.limit
             or (bool(self.counted.following) and self.counted.exceeded(now))
             or (bool(self.counted.backlogs) and self.counted.flooded)
         )
@@ -246,6 +247,7 @@ class Primary:
         try:
             replies, moved = self.replies, True
             while moved and not self._ended:
+                self._write_back()
                 acknowledged = replies.acknowledge()
                 moved = replies.answer_flushes()
                 moved |= replies.answer_reads()
@@ -254,6 +256,13 @@ class Primary:
                 moved |= acknowledged and bool(replies.pending)
         finally:
             self._advancing = False
+
+    def _write_back(self) -> None:
+        unflushed = self.stream.unflushed
+        if unflushed.bytes:
+            unflushed.flushed(self.counted.flushed(), self.now())
+            if unflushed.due:
+                self.stream.flush()
 
     def _release(self) -> bool:
         moved = False

@@ -14,6 +14,7 @@ from holdfast.storage_replication.disk.bitmap import Bitmap
 from holdfast.storage_replication.disk.member import MemberDisk
 from holdfast.storage_replication.engine.admission import UnappliedWrites
 from holdfast.storage_replication.engine.counted_members import CountedMembers
+from holdfast.storage_replication.engine.ports import TimeSlices
 from holdfast.storage_replication.interfaces import Done, ReadDone
 
 _SHIFT = 16
@@ -108,12 +109,32 @@ class Reads:
 
     def read(self, offset: int, length: int, done: ReadDone) -> None:
         """Now, or when it may be."""
-        if not self.must_wait(offset, length):
+        if self._ended:
+            done(self._ended, b"")
+        elif not self.must_wait(offset, length):
             self._answer(offset, length, done)
         elif len(self._waiting) >= MAX_WAITING:
             done(errno.ENOBUFS, b"")
         else:
             self._waiting.append((offset, length, done))
+
+    def read_in_parallel(
+        self, offset: int, length: int, done: ReadDone, slices: TimeSlices
+    ) -> None:
+        """As `read`. What is not cached is read in the next turn, so that the disk gets all reads
+        of this turn at once."""
+        if self.must_wait(offset, length):
+            self.read(offset, length, done)
+            return
+        try:
+            data = self._disk.file.peek(offset, length)
+        except OSError:
+            self._recover(offset, length, partial(self._recovered, offset, length, done))
+            return
+        if data is None:
+            slices.soon(partial(self.read, offset, length, done))
+        else:
+            done(0, data)
 
     def answer(self) -> bool:
         """Answer those that need not wait any more; whether there were any."""

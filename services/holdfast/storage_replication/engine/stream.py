@@ -19,6 +19,7 @@ from holdfast.storage_replication.engine.frames import (
 )
 from holdfast.storage_replication.engine.peer import FED, Peer, Phase
 from holdfast.storage_replication.engine.ports import Ports, Settings
+from holdfast.storage_replication.engine.unflushed import Unflushed
 
 AT_ONCE, THIS_TURN, WITH_FLUSH = range(3)
 """When a write leaves for the members."""
@@ -69,6 +70,7 @@ class Stream:
         """Of the last write that is answered before it is durable."""
         self.flush_times = FlushTimes()
         """Of the own disk."""
+        self.unflushed = Unflushed(settings.unflushed)
         self.misses = 0
         """Writes that have missed the activity log since the last tick."""
         self.watches: list[Watch] = []
@@ -202,6 +204,7 @@ class Stream:
         leaves: int,
     ) -> None:
         self.seq = seq = self.seq + 1
+        self.unflushed.wrote(len(data))
         header = b""
         first, last = offset // self._chunk, (offset + length - 1) // self._chunk
         for peer in self._fed:
@@ -268,6 +271,7 @@ class Stream:
                 # They sync while this disk does.
                 peer.link.send(encode(Kind.FLUSH, self.epoch, seq, flags=flags), at_once=True)
         self.flush_times.began(seq, now)
+        self.unflushed.flushing(seq, now)
         return seq
 
     def _sync(self, seq: int) -> None:

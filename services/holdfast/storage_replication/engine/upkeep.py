@@ -8,6 +8,7 @@ from holdfast.storage_replication.engine.peer import FED, Peer, Phase
 from holdfast.storage_replication.engine.ports import Differences, MemberSilent, Ports, Settings
 from holdfast.storage_replication.engine.stream import Stream
 from holdfast.storage_replication.engine.verify import Verify
+from holdfast.timing import backoff
 
 _BURST = 0.3
 """Seconds' worth of comparing that may pile up."""
@@ -21,6 +22,15 @@ VERIFY_RATE = 8 << 20
 """Bytes a second that a verify compares however busy the clients are."""
 _STOOD_STILL = 0.5
 """Seconds between two ticks."""
+FIRST_PAUSE, LONGEST_PAUSE, STALLS_COUNT_FOR = 5.0, 600.0, 3600.0
+
+
+def _pause(peer: Peer, now: float) -> None:
+    """Each stall has held the clients up, so a member that keeps stalling is tried more rarely."""
+    earlier = peer.stalls if now - peer.retry_at < STALLS_COUNT_FOR else 0
+    pause = backoff(FIRST_PAUSE, LONGEST_PAUSE, earlier, factor=4)
+    peer.stalls, peer.retry_at = earlier + 1, now + pause
+    peer.refusal = f"it cannot keep up, and gets a pause of {pause:g} s: check its disk and network"
 
 
 class Upkeep:
@@ -89,6 +99,7 @@ class Upkeep:
             if now - peer.heard_at >= settings.member_timeout:
                 self._members.lose(peer, f"silent for {now - peer.heard_at:.1f} s")
             elif limit := self._stalled(peer, now):
+                _pause(peer, now)
                 self._members.lose(peer, f"alive, but made no progress for {limit:g} s")
             elif now - peer.pinged_at >= settings.ping_interval:
                 peer.pinged_at = now

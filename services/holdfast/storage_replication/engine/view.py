@@ -309,6 +309,11 @@ class ViewedFile:
         self.uses += 1
         return self.data.pread(offset, length)
 
+    def peek(self, offset: int, length: int) -> bytes | bytearray | None:
+        """As `DataFile.peek`."""
+        self.uses += 1
+        return self.data.peek(offset, length)
+
     def read_disk(self, offset: int, length: int) -> bytes | bytearray:
         """As `DataFile.read_disk`."""
         return self.data.read_disk(offset, length)
