@@ -10,7 +10,8 @@ import re
 import selectors
 import signal
 import subprocess
-from collections.abc import Mapping, Sequence
+from collections.abc import Callable, Iterator, Mapping, Sequence
+from contextvars import ContextVar
 from dataclasses import dataclass, replace
 from typing import Any, BinaryIO, cast
 
@@ -32,6 +33,8 @@ _READ = 1024 * 1024
 _LAUNCH = ("/bin/sh", "-c", 'exec "$@"', "sh")
 _OF_THE_SHELL = re.compile(r"^sh: (line )?1: (exec: )?")
 _stuck: dict[int, "_Program"] = {}
+Turn = Callable[[], contextlib.AbstractAsyncContextManager[None]]
+_turn: ContextVar[Turn] = ContextVar("turn", default=contextlib.nullcontext)
 
 
 @dataclass(frozen=True, slots=True, kw_only=True)
@@ -72,6 +75,16 @@ class Ended:
         return printable(f"{self.how}: {said}" if said else self.how)
 
 
+@contextlib.contextmanager
+def in_turns(turn: Turn) -> Iterator[None]:
+    """Each `run` of this task, and of the tasks that it creates meanwhile, first takes a turn."""
+    token = _turn.set(turn)
+    try:
+        yield
+    finally:
+        _turn.reset(token)
+
+
 async def run(
     command: Sequence[str],
     within: float | None,
@@ -91,13 +104,18 @@ async def run(
     `new_session` the program stays in the host's session, by which a host that is simulated on a
     shared machine is fenced.
     """
+    group: dict[str, Any] = {"start_new_session": True} if new_session else {"process_group": 0}
+    async with _turn.get()():
+        program = _start(command, environment, given, merged, most, group)
+        if isinstance(program, Ended):
+            return program
+        program.cut_off = cut_off
+        return await _finish(program, within)
+
+
+async def _finish(program: "_Program", within: float | None) -> Ended:
     import asyncio  # not at the top: the kinds' own programs start for every probe
 
-    group: dict[str, Any] = {"start_new_session": True} if new_session else {"process_group": 0}
-    program = _start(command, environment, given, merged, most, group)
-    if isinstance(program, Ended):
-        return program
-    program.cut_off = cut_off
     loop, dead = asyncio.get_running_loop(), asyncio.Event()
 
     def on_ready() -> None:

@@ -8,8 +8,8 @@ import pytest
 from holdfast.config.model import CommandCheck, ProcessResource
 from holdfast.kinds.base import ResourceState, RunAction, Running, Stopped
 from holdfast.local.stopping import end
-from holdfast.recovery.shell.groups import executor
 from holdfast.recovery.shell.groups.executor import Executor
+from holdfast.recovery.shell.turns import Turns
 from holdfast.structs import replace
 from tests.support.waiting import until
 
@@ -95,9 +95,8 @@ class Hanging:
 
 
 @pytest.mark.parametrize(("pause", "later"), [(3600.0, []), (0.0, range(8, 20))])
-async def test_starts_take_turns_but_wait_for_none_that_hangs(monkeypatch, pause, later):
-    monkeypatch.setattr(executor, "TURN_PAUSE", pause)
-    kind, turns, configs = Hanging(), executor.Turns(), {"db": ProcessResource(command=["db"])}
+async def test_starts_take_turns_but_wait_for_none_that_hangs(pause, later):
+    kind, turns, configs = Hanging(), Turns(pause=pause), {"db": ProcessResource(command=["db"])}
     actions = [replace(start(0.0), number=number, timeout=3600.0) for number in range(20)]
     actions.append(replace(actions[0], number=99, move="a paused guest waits"))
     tasks = [

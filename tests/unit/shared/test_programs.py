@@ -78,3 +78,13 @@ def test_a_program_that_outlives_the_kill_is_left_behind_and_not_started_again(r
             state.write("THAWED")
         psutil.wait_procs(stuck, LONG)
         os.rmdir(group)
+
+
+async def test_programs_in_turns_wait_for_each_other_and_hold_up_no_others(tmp_path):
+    turns = asyncio.Semaphore(1)
+    async with turns:
+        with programs.in_turns(lambda: turns):
+            waiting = asyncio.create_task(programs.run(["touch", f"{tmp_path}/ran"], 60))
+        assert (await programs.run(["sh", "-c", "exec true"], 60)).ok
+        assert not (tmp_path / "ran").exists()
+    assert (await waiting).ok

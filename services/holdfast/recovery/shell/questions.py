@@ -6,9 +6,11 @@ from holdfast.bus import subjects
 from holdfast.bus.bus import BusError
 from holdfast.kinds.base import Host
 from holdfast.kinds.vm.route import without_tls
+from holdfast.local import programs
 from holdfast.recovery.shell.groups.actor import Actor
 from holdfast.recovery.shell.readiness import settings
 from holdfast.recovery.shell.readiness.survey import Surveyor
+from holdfast.recovery.shell.turns import Turns
 from holdfast.service import Runtime
 from holdfast.structs import replace
 from holdfast.wire import PreflightReply, PreflightRequest
@@ -19,6 +21,8 @@ from holdfast.wire.observations import MONITOR_WITHIN, ObservationsReply, Observ
 from holdfast.wire.surveys import Survey
 
 Question = PreflightRequest | Survey | ObservationsRequest | Describe | Compared | NeedsRequest
+MOST_PROGRAMS, TURN_PAUSE = 4, 0.5
+"""Of all inspections together. Their programs share the processors with the lease's renewal."""
 
 
 class Questions:
@@ -28,10 +32,17 @@ class Questions:
         self, rt: Runtime, actors: Mapping[str, Actor], unreleased: Callable[[], dict[str, str]]
     ) -> None:
         self._rt, self._actors, self._unreleased = rt, actors, unreleased
+        self._turns = Turns(MOST_PROGRAMS, TURN_PAUSE)
         self._surveyor = Surveyor(Host(rt.place, rt.boot), rt.secrets)
 
     async def answer(self, asked: Question) -> Message | None:
         """None if it is meant for another boot, or is about a group that this node lacks."""
+        if isinstance(asked, Describe) or (isinstance(asked, PreflightRequest) and asked.thorough):
+            with programs.in_turns(self._turns.taken):  # no move waits for these
+                return await self._answer(asked)
+        return await self._answer(asked)
+
+    async def _answer(self, asked: Question) -> Message | None:
         if isinstance(asked, ObservationsRequest):
             return await self._ask_monitor(asked)
         if asked.boot != self._rt.boot:

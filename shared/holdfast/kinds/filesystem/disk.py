@@ -4,6 +4,7 @@ By the kernel's nbd driver, else by nbdfuse and a loop device. What is attached 
 before it is done, so that any later run undoes just that.
 """
 
+import contextlib
 import os
 import time
 from pathlib import Path
@@ -25,6 +26,7 @@ SERVED_WITHIN = 30.0
 RELEASED_WITHIN = 10.0
 """Seconds for the kernel to let go of a loop device that nobody has mounted any more."""
 ASK_AGAIN = 0.05
+LARGEST_REQUEST_KIB = 256
 _BLOCKS = Path("/sys/block")
 
 
@@ -61,6 +63,8 @@ class Disk:
         if known is None:
             raise Problem(f"this node cannot attach a volume as a device: {lacking}")
         found = self._loop(known.path) if known.how == "file" else known.path
+        if self.replicated:
+            _shorten_queue(found)
         LINKS.mkdir(exist_ok=True)
         new = self.link.with_name(f".{self.volume}.{os.getpid()}")
         new.symlink_to(found)
@@ -180,6 +184,14 @@ class Disk:
         if code:
             raise Problem(f"no loop device is available: {last(output)}")
         return last(output)
+
+
+def _shorten_queue(device: str) -> None:
+    """A commit waits behind the device's 128 requests, which by default may hold 160 MiB."""
+    limit = _BLOCKS / Path(device).name / "queue/max_sectors_kb"
+    with contextlib.suppress(OSError):  # a container may have /sys read-only
+        if int(limit.read_text()) > LARGEST_REQUEST_KIB:
+            limit.write_text(str(LARGEST_REQUEST_KIB))
 
 
 def release_loops(file: str) -> None:

@@ -42,13 +42,9 @@ class FilesystemResource(
     start_timeout: Positive = 60.0
     stop_timeout: Positive = 60.0
 
-    def commands(self, socket: str = "") -> CommandResource:
-        """A program of ours starts, stops and looks: what hangs in the kernel hangs only that.
-
-        `socket`: where the node serves the volume, for a start.
-        """
-        run = [sys.executable, "-I", "-m", "holdfast.kinds.filesystem"]
-        task = Task(
+    def task(self) -> Task:
+        """What the program of this kind is given."""
+        return Task(
             mountpoint=os.path.normpath(self.mountpoint),
             volume=self.volume or "",
             device=self.device or "",
@@ -58,11 +54,18 @@ class FilesystemResource(
             locks=self.locks,
             stop_timeout=self.stop_timeout,
         )
+
+    def commands(self, socket: str = "") -> CommandResource:
+        """A program of ours starts, stops and looks: what hangs in the kernel hangs only that.
+
+        `socket`: where the node serves the volume, for a start.
+        """
+        run = [sys.executable, "-I", "-m", "holdfast.kinds.filesystem"]
         return CommandResource(
             start=[*run, "start"],
             stop=[*run, "stop"],
             probe=[*run, "probe"],
-            environment={TASK: msgspec.json.encode(task).decode(), SOCKET: socket},
+            environment={TASK: msgspec.json.encode(self.task()).decode(), SOCKET: socket},
             after=self.after,
             start_timeout=self.start_timeout,
             stop_timeout=self.stop_timeout,

@@ -15,16 +15,18 @@ from holdfast.checks import command
 from holdfast.checks.result import CheckResult
 from holdfast.events.fields import Health
 from holdfast.kinds.base import Report, ResourceState
+from holdfast.kinds.filesystem import progress
 from holdfast.kinds.filesystem.probe import Answer
 from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.local import mounts, programs
 from holdfast.local.environment import clean_environment
+from holdfast.local.stopping import end
 
 POLL_INTERVAL, WITHIN = 10.0, 5.0
 GLANCE_EVERY = 1.0
 """Seconds between two readings of the mount table, which cost nothing."""
 HANGS = 30.0
-"""Seconds without an answer after which it has failed: a slow disk is nobody's death."""
+"""Seconds without an answer or a completed write after which the file system has failed."""
 _HEALTH: dict[int, Health] = {
     Answer.THERE: Health.OK,
     Answer.FAILED: Health.FAILED,
@@ -43,31 +45,40 @@ class FilesystemWatcher:
 
     def __init__(self, config: FilesystemResource) -> None:
         self._point = os.path.normpath(config.mountpoint)
-        commands = config.commands()
+        self._task, commands = config.task(), config.commands()
+        self._alive_at = clock.monotonic()
+        """When a look last answered, or the disk last completed a write during one."""
         self._look = [*commands.probe[:-1], "look"]
         self._environment = clean_environment() | commands.environment
 
     async def run(self, report: Report) -> None:
         """Report each look."""
-        answered = clock.monotonic()
         with _changes() as changed:
             while True:
                 changed.clear()
                 result = await self._poll(report)
                 now = clock.monotonic()
                 if "exit_code" in result.measurements:
-                    answered = now
-                report(*judge(result, now - answered))
+                    self._alive_at = now
+                report(*judge(result, now - self._alive_at))
                 await self._wait_for_change(changed, now + POLL_INTERVAL)
 
     async def _poll(self, report: Report) -> CheckResult:
         """A slow one goes on: if each were cut short, a busy host would never get an answer."""
-        slow = f"its disk does not answer: a check takes more than {WITHIN:g} s"
-        late = asyncio.get_running_loop().call_later(WITHIN, report, Health.UNKNOWN, slow)
+        began = clock.monotonic()
+        look = asyncio.create_task(programs.run(self._look, None, self._environment), name="look")
         try:
-            return command.result_of(await programs.run(self._look, HANGS, self._environment))
+            async with progress.observed(self._task) as disk:
+                while (left := max(began, disk.wrote_at) + HANGS - clock.monotonic()) > 0:
+                    await asyncio.wait([look], timeout=min(WITHIN, left))
+                    self._alive_at = max(self._alive_at, disk.wrote_at)
+                    if look.done():
+                        return command.result_of(look.result())
+                    why = "is slow" if disk.wrote_at > began else "does not answer"
+                    report(Health.UNKNOWN, f"its disk {why}: a check takes more than {WITHIN:g} s")
         finally:
-            late.cancel()
+            await end(look)
+        return command.result_of(programs.Ended(how="did not end; killed", late=True))
 
     async def _wait_for_change(self, changed: asyncio.Event, until: float) -> None:
         """Until something is mounted or unmounted, or this one has other options. The kernel tells

@@ -364,6 +364,8 @@ class Actor:
             await self._store(self.state)
         for effect in effects:
             await self._carry_out(effect, answer, defer=defer)
+        if self.state.work is None:
+            self._executor.overtime = 0.0
         self._changes.set()
         self._changes = asyncio.Event()
         self._changed()
@@ -380,7 +382,8 @@ class Actor:
                 self._emitter.refused(effect)
                 _answer(answer, effect.reply)
             case Reply():
-                _answer(answer, self._unless_unstored(effect.reply))
+                reply = replace(effect.reply, takes=effect.reply.takes + self._executor.overtime)
+                _answer(answer, self._unless_unstored(reply))
 
     async def _store(self, state: GroupState, *, defer: bool = False) -> None:
         try:

@@ -18,11 +18,12 @@ from holdfast.recovery.core.plan import GroupPlan
 from holdfast.recovery.core.state import GroupState, blank
 from holdfast.recovery.shell.emitter import Emitter
 from holdfast.recovery.shell.groups.actor import Actor, Inputs
-from holdfast.recovery.shell.groups.executor import Executor, Turns
+from holdfast.recovery.shell.groups.executor import Executor
 from holdfast.recovery.shell.groups.footprints import FootprintTracker
 from holdfast.recovery.shell.groups.wrappers import ChangedKind, ConfirmedKind, UnmanagedKind
 from holdfast.recovery.shell.journal import Journal
 from holdfast.recovery.shell.maintenance import Maintenance
+from holdfast.recovery.shell.turns import Turns
 from holdfast.structs import replace
 from holdfast.workloads.deadman import DeadMan
 

@@ -6,7 +6,6 @@ cannot tell fails neither, since no other node would do better; the monitor repo
 
 import asyncio
 import contextlib
-from collections.abc import AsyncIterator
 
 from holdfast import checks, clock
 from holdfast.checks import databases
@@ -21,10 +20,13 @@ from holdfast.kinds.base import (
     TooSlow,
     Unable,
 )
+from holdfast.kinds.filesystem.progress import SAMPLE_EVERY, observed
+from holdfast.kinds.filesystem.section import FilesystemResource
 from holdfast.local.stopping import end
 from holdfast.recovery.core.messages import ActionDone, RunAction
 from holdfast.recovery.core.plan import OVERTIME
 from holdfast.recovery.shell.groups.wrappers import ConfirmedKind, discard, migrate, receive
+from holdfast.recovery.shell.turns import Turns
 from holdfast.structs import replace
 from holdfast.wire import Transfer
 
@@ -34,34 +36,6 @@ SLOW_EVERY = 2.0
 """The same for what is slower than it may be, and goes on."""
 UNSEEN_START = 3.0
 """Seconds that a start is given to come up, or to end, when a check cannot see the resource."""
-MOST_TURNS = 8
-TURN_PAUSES, TURN_PAUSE = 4, 0.025
-
-
-class Turns:
-    """Spreads the starts of a node over time: dozens at once would leave the lease unrenewed.
-
-    A turn ends with its start, or after a few short pauses, so a start that waits or hangs holds up
-    no other. Pauses last longer while the event loop lags, and then fewer starts begin.
-    """
-
-    def __init__(self) -> None:
-        self._free = asyncio.Semaphore(MOST_TURNS)
-
-    @contextlib.asynccontextmanager
-    async def taken(self) -> AsyncIterator[None]:
-        """Wait for a turn, in the order of arrival."""
-        await self._free.acquire()
-        turn = asyncio.create_task(self._last(), name="turn")
-        turn.add_done_callback(lambda _: self._free.release())
-        try:
-            yield
-        finally:
-            turn.cancel()
-
-    async def _last(self) -> None:
-        for _ in range(TURN_PAUSES):
-            await asyncio.sleep(TURN_PAUSE)
 
 
 class Ended(ActionFailed):
@@ -87,7 +61,9 @@ class Executor:
         self._kinds, self._configs, self._node = kinds, configs, node
         self._started: dict[str, Running] = {}
         self.slow = ""
-        """What a start waits for that is beyond its time-out, in words."""
+        """What an action waits for that is beyond its time-out, in words."""
+        self.overtime = 0.0
+        """Seconds by which slow disks have prolonged the job in progress."""
         self.transfer: Transfer | None = None
         """The progress of the migration in flight."""
         self.throttle = 0
@@ -139,7 +115,7 @@ class Executor:
                     running = await self._start(kind, action)
                 return replace(done, instance=running.instance, migrated_at=running.resumed_at)
             case "stop":
-                stopped = await self._stop(kind, action)
+                stopped = await self._stop_patiently(kind, action)
                 return replace(
                     done, found=stopped.found, killed=stopped.killed, screenshot=stopped.screenshot
                 )
@@ -165,6 +141,29 @@ class Executor:
             if kind.alive(action.known):
                 raise RunsOn(str(error) or repr(error)) from error
             raise
+
+    async def _stop_patiently(self, kind: Kind, action: RunAction) -> Stopped:
+        """An unmount that is still writing has not failed: fencing would lose what is unwritten."""
+        config = self._configs[action.resource]
+        if not isinstance(config, FilesystemResource):
+            return await self._stop(kind, action)
+        async with observed(config.on_node(self._node).task()) as disk:
+
+            def advances() -> bool:
+                return clock.monotonic() - disk.wrote_out_at < action.timeout / 2
+
+            try:
+                return await self._stop(kind, action)
+            except (ActionFailed, TimeoutError):
+                if not advances():
+                    raise
+            self.slow = f"{action.resource} is still being written out to its slow disk"
+            self.overtime += action.timeout + OVERTIME
+            while disk.unmounting and advances():
+                began = clock.monotonic()
+                await asyncio.sleep(SAMPLE_EVERY)
+                self.overtime += clock.monotonic() - began
+        return await self._stop(kind, action)
 
     async def _stop(self, kind: Kind, action: RunAction) -> Stopped:
         """A Redis in a long script would be killed at the time-out, with its data unsaved."""
