@@ -121,7 +121,7 @@ soak: $(STAMP)
 	$(BIN)/python -m tests.simulation.simulator soak $(N) $(FIRST) $(FIGURES)
 
 # Measures beside peers in one run (root; installs Debian packages): docs/benchmarks. WHAT is failover,
-# volumes, drivers, views, rehearsal, migration, idle or growth; N the faults or rounds. tests/benchmarks/README.md has the times.
+# cost, volumes, drivers, views, rehearsal, migration, idle or growth; N the faults or rounds. tests/benchmarks/README.md has the times.
 WHAT ?= failover
 bench: N = $(if $(filter failover,$(WHAT)),20,5)
 bench: $(STAMP)

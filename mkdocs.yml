@@ -140,6 +140,7 @@ nav:
       - Benchmarks:
           - Failover: docs/benchmarks/failover.md
           - docs/benchmarks/examples.md
+          - Cost of a volume: docs/benchmarks/cost.md
           - Storage drivers: docs/benchmarks/drivers.md
           - Volumes: docs/benchmarks/volumes.md
           - docs/benchmarks/data-path.md

@@ -10,6 +10,7 @@ import pytest
 
 from holdfast.kinds.volume.attaching import device
 from holdfast.kinds.volume.attaching.attachments import AttachError, Attachment
+from holdfast.structs import replace
 from tests.support.data_path import DataPath, running
 from tests.volumes.tools import run
 
@@ -37,6 +38,10 @@ def main() -> None:
         done = device.attach(wanted, str(path.socket))
         assert device.alive(done)
         assert device.free() != Path(done.path)
+        assert not device.exhausted()
+        last = device.attach(replace(wanted, path=str(device.free())), str(path.socket))
+        assert device.exhausted()
+        device.detach(last)
         run("mkfs.ext4", "-q", "-F", done.path)
         run("mount", done.path, mount)
         (mount / "there").write_bytes(b"there" * 1000)

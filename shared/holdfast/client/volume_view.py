@@ -96,6 +96,8 @@ def details(copy: VolumePulse, seen: MemberPulse | None) -> Iterator[str]:
     elif copy.role == "primary" and copy.driver not in _OWNED:
         use = copy.socket if copy.driver == "drbd" else number(copy.clients, "client")
         yield f"{size(copy.size)}, {use}"
+        if copy.attached_by:
+            yield f"mounted through {copy.attached_by}"
     if seen is None:
         return
     if not seen.connected:

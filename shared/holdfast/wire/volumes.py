@@ -126,6 +126,8 @@ class VolumePulse(msgspec.Struct, frozen=True, kw_only=True):
     filled: Count | None = None
     """Of a primary: the size of the volume that its mounted file system was last grown to. None:
     Holdfast has mounted none."""
+    attached_by: Text = ""
+    """Of a primary: `nbd` or `nbdfuse`, if Holdfast has mounted a file system on the volume."""
     not_grown: Reason = ""
     """Of a primary: why the volume, or its file system, lacks the configured size."""
     never_member: bool = False

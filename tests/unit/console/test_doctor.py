@@ -23,7 +23,9 @@ from holdfast.console.doctor.hosts import remotes_of
 from holdfast.errors import HoldfastError
 from holdfast.local import facts
 from holdfast.local.facts import Facts, Plan, System
+from holdfast.structs import replace
 from holdfast.wire import GroupStatus, MarkStatus, StatusReply, Tried
+from holdfast.wire.volumes import VolumePulse, VolumeStatus
 
 IPMI = '{ agent = "fence_ipmilan", level = 1, options = { ip = "10.0.9.1" } }'
 OUTLET = '{ agent = "fence_apc_snmp", level = 2, plug = "4", options = { ip = "10.0.9.20" } }'
@@ -90,6 +92,19 @@ def write(root: Path, files: dict[str, str]) -> None:
     for name, text in files.items():
         (root / name).parent.mkdir(parents=True, exist_ok=True)
         (root / name).write_text(text)
+
+
+def test_the_way_of_each_mounted_volume_is_named():
+    pulse = VolumePulse(volume="data", standing="in_sync", role="primary", epoch=1, size=1)
+    volumes = [
+        VolumeStatus(node=node, heard=True, pulse=replace(pulse, attached_by=way))
+        for node, way in {"alpha": "nbd", "beta": "nbdfuse", "gamma": ""}.items()
+    ]
+    has(
+        lines("attach", running=Running(status=replace(running().status, volumes=volumes))),
+        "pass alpha: data is mounted through nbd; ",
+        "pass beta: data is mounted through nbdfuse; with nbd-client",
+    )
 
 
 def test_the_gathering_imports_the_standard_library_only():

@@ -16,7 +16,7 @@ _FOR_VOLUMES = ("mkfs.ext4", "fusermount3", "nbdfuse", "rsync")
 _VOLUMES_APT, _VOLUMES_DNF = packages(_FOR_VOLUMES)
 APT = {
     "python": ["python3-venv"],
-    "volumes": _VOLUMES_APT,
+    "volumes": [*_VOLUMES_APT, "nbd-client"],  # RHEL has that program only in EPEL
     "fencing": ["fence-agents", "ipmitool", "snmp"],
 }
 DNF = {
@@ -47,7 +47,7 @@ def needs(cluster: ClusterFile, place: str) -> dict[str, str]:
     """The rows of the tables that the place needs, each with a shell's test that it is met."""
     tests = {"python": _HAS_PYTHON}
     if place in cluster.nodes:
-        tests["volumes"] = _has(*_FOR_VOLUMES)
+        tests["volumes"] = f"{_has(*_FOR_VOLUMES)} && ({_has('nbd-client')} || ! {_has('apt-get')})"
     if _agents(cluster) and place in cluster.cluster.all_voters():
         tests["fencing"] = _has(*_agents(cluster))
     return tests

@@ -43,6 +43,7 @@ CHECKS: dict[str, Check] = {
     "setup": cluster_checks.setup,
     "rehearse": cluster_checks.rehearsed,
     "moved": cluster_checks.moved,
+    "attach": cluster_checks.attachments,
     "notify": cluster_checks.notifications,
     "upgrade": cluster_checks.rollout,
 }

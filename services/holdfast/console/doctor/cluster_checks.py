@@ -166,6 +166,25 @@ def rehearsed(evidence: Evidence) -> Iterator[Verdict]:
         yield Verdict("skip", "no group has a standby")
 
 
+def attachments(evidence: Evidence) -> Iterator[Verdict]:
+    """Which way the file systems on replicated volumes take to their data paths."""
+    if evidence.running is None:
+        yield _not_running(evidence)
+        return
+    # No warning: the kernel may lack the driver, and then there is nothing to do.
+    hints = {"nbdfuse": "; with nbd-client, and a kernel that has nbd, it would be faster"}
+    found = [
+        Verdict(
+            "pass",
+            f"{one.pulse.volume} is mounted through {way}{hints.get(way, '')}",
+            place=one.node,
+        )
+        for one in evidence.running.status.volumes
+        if (way := one.pulse.attached_by)
+    ]
+    yield from found or [Verdict("skip", "no replicated volume is reported as mounted")]
+
+
 def moved(evidence: Evidence) -> Iterator[Verdict]:
     """Only a move shows that a group works on another node."""
     running, cluster = evidence.running, evidence.cluster

@@ -7,13 +7,11 @@ import asyncio
 import logging
 from collections.abc import Callable
 
-import msgspec
-
 from holdfast.config.model import ClusterFile
 from holdfast.config.volume_check import mounting
 from holdfast.kinds.filesystem import notes
 from holdfast.kinds.filesystem.section import FilesystemResource
-from holdfast.kinds.filesystem.task import GROWN, TASK, Problem, Task
+from holdfast.kinds.filesystem.task import GROWN, Problem
 from holdfast.local import mounts, programs
 from holdfast.local.environment import clean_environment
 from holdfast.storage_replication.shell.worker import StillHanging, Worker
@@ -53,8 +51,16 @@ class FilesystemGrowth:
         self._worker = Worker(f"mount-{volume}")
         self.filled: int | None = None
         """As `VolumePulse.filled`."""
+        self._device = ""
         self.problem = ""
         """Why the file system does not fill the volume; empty: it does, or nothing has failed."""
+
+    @property
+    def attached_by(self) -> str:
+        """As `VolumePulse.attached_by`."""
+        if self.filled is None or not self._device:
+            return ""
+        return "nbd" if self._device.startswith("/dev/nbd") else "nbdfuse"
 
     async def run(self) -> None:
         """Until cancelled."""
@@ -81,10 +87,11 @@ class FilesystemGrowth:
         return problem
 
     async def _read(self, resource: FilesystemResource) -> None:
-        task = msgspec.json.decode(resource.commands().environment[TASK], type=Task)
+        task = resource.task()
 
         def read() -> None:
             note = notes.read(replace(task, mountpoint=mounts.resolve(task.mountpoint)))
+            self._device = note.device if note is not None else ""
             self.filled = note.filled if note is not None and note.mount is not None else None
 
         try:

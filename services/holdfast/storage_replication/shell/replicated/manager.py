@@ -252,6 +252,7 @@ class ReplicatedVolumes:
             differs_from=differs_from,
             undoes_repairs=state is not None and state.version > 0,
             filled=filesystem.filled,
+            attached_by=filesystem.attached_by,
             not_grown=(agent.growth.problem or filesystem.problem)[:500],
             earlier_tls=agent.supervisor.earlier_tls,
             export_lost=agent.arrivals.lost or UNSET,

@@ -56,7 +56,7 @@ def attach(
         )
         store.keep(done)
         return done
-    if device.possible():
+    if device.possible() and not (device.exhausted() and file.possible()):
         wanted = Attachment(volume=volume, uri=uri, how="device", path="", identity=which)
         return _device(store, wanted, path)
     if file.possible():

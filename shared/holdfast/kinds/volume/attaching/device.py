@@ -31,6 +31,11 @@ def possible() -> bool:
     return bool(_devices())
 
 
+def exhausted() -> bool:
+    """Whether every device of the driver is in use."""
+    return all(map(_client, _devices()))
+
+
 def free() -> Path:
     """A device that nobody uses. Raises AttachError."""
     for name in _devices():
@@ -98,9 +103,10 @@ def _wait(done: Callable[[], bool], path: Path, what: str) -> None:
 
 
 def _devices() -> list[str]:
-    """Without partitions, the lowest first."""
+    """Without partitions, the lowest first. A container sees devices in /sys that it lacks."""
     names = [path.name for path in BLOCKS.glob("nbd*") if re.fullmatch(r"nbd\d+", path.name)]
-    return sorted(names, key=lambda name: int(name[3:]))
+    present = [name for name in names if os.access(f"/dev/{name}", os.W_OK)]
+    return sorted(present, key=lambda name: int(name[3:]))
 
 
 def _client(name: str) -> int:

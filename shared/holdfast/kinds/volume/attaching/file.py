@@ -44,7 +44,8 @@ def attach(attachment: Attachment) -> Attachment:
     log = _log(path)
     with open(log, "wb", opener=private) as output, block_device.inherit_io_flusher():
         process = subprocess.Popen(
-            ["nbdfuse", str(path), attachment.uri],
+            # One connection keeps a scan in order, and one process serves all of them anyway.
+            ["nbdfuse", "-C", "1", str(path), attachment.uri],
             stdin=subprocess.DEVNULL,
             stdout=output,
             stderr=output,

@@ -1,0 +1,1 @@
+"""What a service loses on a volume, against the plain disk: `make bench WHAT=cost`."""
