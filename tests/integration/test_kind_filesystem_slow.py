@@ -2,7 +2,6 @@
 
 import asyncio
 import contextlib
-import os
 import signal
 
 import pytest
@@ -16,6 +15,7 @@ from tests.support.mounting import Mounted
 from tests.support.recovery_host import host
 from tests.support.slow_disk import slow_disk
 from tests.support.waiting import until
+from tests.volumes.tools import run
 
 pytestmark = pytest.mark.slow
 RATE = 4 << 20
@@ -27,12 +27,9 @@ def disk(tmp_path):
         yield made
 
 
-def write(path, seconds, *, queued=False):
-    """As much as the disk needs so many seconds for. `queued`: its writing begins at once."""
-    with path.open("wb") as file:
-        file.write(b"x" * (seconds * RATE))
-        if queued:
-            os.posix_fadvise(file.fileno(), 0, 0, os.POSIX_FADV_DONTNEED)
+def write(path, seconds):
+    """Into the page cache, as much as the disk needs so many seconds for."""
+    path.write_bytes(b"x" * (seconds * RATE))
 
 
 async def test_the_probe_fails_only_when_writes_no_longer_complete(disk, tmp_path, monkeypatch):
@@ -41,19 +38,21 @@ async def test_the_probe_fails_only_when_writes_no_longer_complete(disk, tmp_pat
     config = FilesystemResource(mountpoint=str(tmp_path / "root"), device=str(disk.device))
     mounted, reports = Mounted(config), []
     mounted.ok("start")
-    writing = asyncio.create_task(asyncio.to_thread(write, mounted.root / "dump", 20, queued=True))
+    await asyncio.to_thread(write, mounted.root / "dump", 20)
+    # A freeze holds the probe's write: first while the disk works, and then while it is idle.
+    freeze = await asyncio.create_subprocess_exec("fsfreeze", "--freeze", mounted.root)
     watching = asyncio.create_task(watch.make(config, KNOWN).run(lambda *one: reports.append(one)))
     try:
-        await until(lambda: sum("is slow" in why for _, why in reports[-9:]) == 9)
-        assert Health.FAILED not in dict(reports)
-        disk.server.send_signal(signal.SIGSTOP)
-        await until(lambda: reports[-1][0] is Health.FAILED)
-        disk.server.send_signal(signal.SIGCONT)
+        try:
+            await until(lambda: Health.FAILED in dict(reports))
+            assert freeze.returncode == 0, "it has failed while its disk was writing"
+            assert any("is slow" in why for _, why in reports)
+        finally:
+            await freeze.wait()
+            run("fsfreeze", "--unfreeze", mounted.root)
         await until(lambda: reports[-1][0] is Health.OK)
     finally:
-        disk.server.send_signal(signal.SIGCONT)
         await end(watching)
-        await writing
     mounted.ok("stop")
 
 

@@ -65,7 +65,7 @@ class FilesystemWatcher:
 
     async def _poll(self, report: Report) -> CheckResult:
         """A slow one goes on: if each were cut short, a busy host would never get an answer."""
-        began = clock.monotonic()
+        began, told = clock.monotonic(), ""
         look = asyncio.create_task(programs.run(self._look, None, self._environment), name="look")
         try:
             async with progress.observed(self._task) as disk:
@@ -75,7 +75,9 @@ class FilesystemWatcher:
                     if look.done():
                         return command.result_of(look.result())
                     why = "is slow" if disk.wrote_at > began else "does not answer"
-                    report(Health.UNKNOWN, f"its disk {why}: a check takes more than {WITHIN:g} s")
+                    why = f"its disk {why}: a check takes more than {WITHIN:g} s"
+                    if why != told:
+                        report(Health.UNKNOWN, told := why)
         finally:
             await end(look)
         return command.result_of(programs.Ended(how="did not end; killed", late=True))
