@@ -17,10 +17,13 @@ SLOW_MACHINE = 2
 
 
 def show(table: Table, results: Results) -> None:
-    say(f"{'NAME':16} minutes  {'on ' + results.revision:25} covers")
-    for name, suite in table.suites.items():
-        say(f"{name:16} {suite.minutes:7g}  {results.summary(suite):25} {suite.about}")
-    say("\nRun one with `make suite NAME=chaos`. NAME=all is what a release needs.")
+    head = f"{'NAME':16} minutes  {'on ' + results.revision:25} covers"
+    rows = [
+        f"{name:16} {suite.minutes:7g}  {results.summary(suite):25} {suite.about}"
+        for name, suite in table.suites.items()
+    ]
+    hint = "Run one with `make suite NAME=chaos`. NAME=all is what a release needs."
+    say("\n".join([head, *rows, "", hint]))
 
 
 def attempt(
