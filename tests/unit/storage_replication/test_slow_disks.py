@@ -46,6 +46,15 @@ def test_no_flush_has_much_before_it(slow, monkeypatch):
     assert losses(world) == []
 
 
+def test_a_long_member_timeout_lets_writes_wait_for_a_stalled_copy(monkeypatch):
+    world, leader = configured(member_timeout=25.0, idle=1000.0)
+    slow_down(world, "b", 20.0, monkeypatch)
+    world.reports.clear()
+    world.history.issue(1, 1, 64, 64)
+    assert done(world, leader.write, 64 * SECTOR, content(1), True, within=22.0) == 0
+    assert losses(world) == []
+
+
 def test_the_limit_follows_the_disk():
     unflushed, now, seq = Unflushed(64 * MIB), 0.0, 0
     for rate, limit in ((1000, 64), (10, 20), (1, 8), (1000, 64)):

@@ -400,7 +400,6 @@ def _settings(order: Promote) -> Settings:
         min_rate=bounds.resync_min_rate,
         max_rate=bounds.resync_max_rate,
         member_timeout=bounds.member_timeout,
-        stall=max(Settings().stall, bounds.member_timeout),
         ping_interval=min(0.5, bounds.member_timeout / 3),
         max_lag_bytes=bounds.max_lag_bytes,
         max_lag_seconds=bounds.max_lag_seconds,

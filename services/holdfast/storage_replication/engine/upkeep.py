@@ -143,6 +143,8 @@ class Upkeep:
         full = peer.backlog is not None and peer.backlog.full
         settings = self._settings
         limit = min(settings.member_timeout, settings.stall) if full else settings.stall
+        if peer.phase is Phase.STREAMING and peer.lag is None:
+            limit = max(limit, settings.member_timeout)  # the operator's choice to wait longer
         done = (peer.applied, peer.flushed, 0 if resync is None else resync.progress.done)
         if not (behind or full) or done != peer.progress:
             peer.progress, peer.progress_at = done, now
