@@ -23,6 +23,9 @@ OPEN_ENDED = "+open-ended"
 """Holdfast's own: after an export's name, it names the same export with the size OPEN_ENDED_SIZE.
 For a client that cannot learn a new size, and whose user keeps to the real one."""
 OPEN_ENDED_SIZE = 1 << 60
+FUSE_SOCKET = ".fuse"
+"""Holdfast's own: after the path of a data path's socket, it names a datagram socket. That takes an
+export's name with the descriptor of a new FUSE mount, which the data path then serves."""
 
 GREETING = struct.Struct(">QQH")
 CLIENT_FLAGS = struct.Struct(">I")

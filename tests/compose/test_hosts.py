@@ -81,7 +81,7 @@ def deploy_example(site: ComposeSite, image: str) -> Client:
 def serving(alpha: Machine) -> tuple[str, str]:
     """What tells whether the database, or a process behind its disk, was restarted."""
     started = alpha.docker("inspect", "--format", "{{.State.StartedAt}}", "shop-database")
-    return started, alpha.shell("pgrep -x nbdfuse; pgrep -f 'replication[.]data_path'")
+    return started, alpha.shell("pgrep -f 'replication[.]data_path'")
 
 
 def crash(site: ComposeSite, service: str) -> None:

@@ -1,4 +1,4 @@
-"""File systems that are really mounted: of devices, of folders, and of volumes by nbdfuse."""
+"""File systems that are really mounted: of devices, of folders, and of volumes by FUSE."""
 
 import os
 import shutil

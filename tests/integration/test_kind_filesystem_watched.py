@@ -9,16 +9,13 @@ from collections.abc import AsyncIterator, Iterator
 from contextlib import asynccontextmanager, contextmanager
 from pathlib import Path
 
-import msgspec
 import pytest
 
 from holdfast.events.fields import Health
 from holdfast.events.hands import ResourceStarted, ResourceStopped
 from holdfast.kinds.base import ResourceState
-from holdfast.kinds.filesystem import notes, watch
+from holdfast.kinds.filesystem import watch
 from holdfast.kinds.filesystem.section import FilesystemResource
-from holdfast.kinds.filesystem.task import Task
-from holdfast.kinds.volume.attaching.attachments import Attachment
 from holdfast.local import mounts
 from holdfast.local.stopping import end
 from tests.support.buses import MakeBus
@@ -110,12 +107,6 @@ async def test_what_others_do_to_a_mount_is_seen(
         await seen.is_now(Health.FAILED, "was unmounted")
 
 
-def nbdfuse_of(root: str) -> int:
-    """Its pid, as noted."""
-    note = notes.folder(Task(mountpoint=root)) / ".v1.json"
-    return msgspec.json.decode(note.read_bytes(), type=Attachment).pid
-
-
 async def test_a_disk_that_hangs_hangs_nobody(
     tmp_path: Path, monkeypatch: pytest.MonkeyPatch
 ) -> None:
@@ -128,7 +119,7 @@ async def test_a_disk_that_hangs_hangs_nobody(
         config = FilesystemResource(mountpoint=root, volume="v1", type="ext4")
         it = Mounted(config, path.socket)
         it.ok("start")
-        pid = nbdfuse_of(root)
+        pid = path.pid
         async with watched(config) as seen:
             await seen.is_now(Health.OK, "mounted")
             os.kill(pid, signal.SIGSTOP)

@@ -2,8 +2,8 @@
 
 The kernel is shared by all hosts here: it keeps mounts and loop devices of a host that is dead, and
 /run what was noted of them. PostgreSQL's backends are in sessions of their own, so that whoever
-kills the host's misses them. None of them can reach the volume any more, because nbdfuse and the
-data path are gone.
+kills the host's misses them. None of them can reach the volume any more, because the data path
+is gone.
 """
 
 import contextlib

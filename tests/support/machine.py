@@ -51,7 +51,7 @@ def missing() -> str:
 def _end(unshare: subprocess.Popen[bytes]) -> None:
     """Kill a machine's processes, and keep its mounts until all have ended.
 
-    The last process of a mount namespace unmounts everything as it exits. If that is nbdfuse, it
+    The last process of a mount namespace unmounts everything as it exits. If it serves FUSE, it
     waits for ever for a write to its own file, and blocks a loop device of the real machine.
     """
     child = subprocess.check_output(["pgrep", "-P", str(unshare.pid)], timeout=WITHIN)

@@ -1,4 +1,4 @@
-"""`holdfast volume attach` and `detach` on a real cluster, by nbdfuse."""
+"""`holdfast volume attach` and `detach` on a real cluster, by FUSE."""
 
 import asyncio
 import contextlib

@@ -127,7 +127,7 @@ class VolumePulse(msgspec.Struct, frozen=True, kw_only=True):
     """Of a primary: the size of the volume that its mounted file system was last grown to. None:
     Holdfast has mounted none."""
     attached_by: Text = ""
-    """Of a primary: `nbd` or `nbdfuse`, if Holdfast has mounted a file system on the volume."""
+    """Of a primary: `nbd` or `FUSE`, if Holdfast has mounted a file system on the volume."""
     not_grown: Reason = ""
     """Of a primary: why the volume, or its file system, lacks the configured size."""
     never_member: bool = False

@@ -35,8 +35,9 @@ Taken {taken}. Machine: {machine}.
 ## How it is measured
 - The last two columns are medians of {runs} rounds, divided by that of the plain disk. In each
   round a load runs on all three in turn, for at most {seconds} s.
-- Both are ext4, [attached](../volumes.md#how-a-volume-is-attached) through **{way}** by the same
-  code. nbdkit is written in C and replicates nothing, so it shows what that way alone costs.
+- Both are ext4, [attached](../volumes.md#how-a-volume-is-attached) through **{way}**. For FUSE,
+  Holdfast serves the file itself, and nbdkit needs nbdfuse. nbdkit is written in C and replicates
+  nothing, so it shows what a disk in user space costs.
 - The cluster runs on one machine, without TLS. Both copies share its cores and the plain disk.
   A real network adds its round trip to each commit.
 - pgbench runs its simple update at scale {scale}. fio runs the other loads, on {mib} MiB.

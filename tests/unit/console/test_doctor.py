@@ -98,12 +98,12 @@ def test_the_way_of_each_mounted_volume_is_named():
     pulse = VolumePulse(volume="data", standing="in_sync", role="primary", epoch=1, size=1)
     volumes = [
         VolumeStatus(node=node, heard=True, pulse=replace(pulse, attached_by=way))
-        for node, way in {"alpha": "nbd", "beta": "nbdfuse", "gamma": ""}.items()
+        for node, way in {"alpha": "nbd", "beta": "FUSE", "gamma": ""}.items()
     ]
     has(
         lines("attach", running=Running(status=replace(running().status, volumes=volumes))),
         "pass alpha: data is mounted through nbd; ",
-        "pass beta: data is mounted through nbdfuse; with nbd-client",
+        "pass beta: data is mounted through FUSE; with nbd-client",
     )
 
 

@@ -24,7 +24,7 @@ async def attach(
 ) -> int:
     """Attach a volume as a disk on the host where its group runs, and print its path.
 
-    It is a block device if the kernel has nbd (root, nbd-client), else a file (nbdfuse). Repeating
+    It is a block device if the kernel has nbd (root, nbd-client), else a file (FUSE). Repeating
     the command prints the same path.
     Exit code 0: attached; 1: this host has neither, and only the URI is printed.
 

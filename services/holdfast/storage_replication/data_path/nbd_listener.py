@@ -47,6 +47,7 @@ class NbdListener:
         server = self._server = Server(Export(name=self._name, size=volume.size), volume)
         if (unix := private or self._unix) is not None:
             with self._unless_cut(server):
+                server.listen_fuse(unix)
                 await server.listen_unix(unix)
         return self._server is server
 

@@ -35,6 +35,7 @@ async def serve(settings: Settings) -> int:
     places = []
     if settings.unix:
         await server.listen_unix(settings.unix)
+        server.listen_fuse(settings.unix)
         places.append(f"unix:{settings.unix}")
     if settings.tcp:
         host, port = settings.tcp[0], await listen_tcp(server, settings.tcp, tls)

@@ -13,7 +13,9 @@ from msgspec.structs import replace
 
 from holdfast.errors import HoldfastError
 from holdfast.local import unix_path
+from holdfast.nbd_protocol import FUSE_SOCKET, MAX_STRING
 from holdfast.storage_replication.interfaces import Volume
+from holdfast.storage_replication.nbd import fuse
 from holdfast.storage_replication.nbd.connection import Admits, Connection
 from holdfast.storage_replication.nbd.options import Export
 
@@ -82,11 +84,13 @@ class Server:
         self._rooms: list[ConnectionSlots] = []
         self._bound: list[Path] = []
         self._none_left = asyncio.Event()
+        self._fuse_socket: socket.socket | None = None
+        self._files: list[fuse.FuseFile] = []
 
     @property
     def connections(self) -> int:
         """How many clients there are."""
-        return sum(len(room) for room in self._rooms)
+        return sum(len(room) for room in self._rooms) + len(self._files)
 
     async def listen_unix(self, path: Path) -> None:
         """Take clients at `path`, which only this user may use. Raises CannotListen.
@@ -101,6 +105,33 @@ class Server:
             lambda: Connection(self._export, self._volume, room, None), sock=sock, backlog=BACKLOG
         )
         self._listening.append(server)
+
+    def listen_fuse(self, path: Path) -> None:
+        """Take FUSE mounts beside the socket at `path`. Without that, clients use nbdfuse."""
+        beside = path.with_name(path.name + FUSE_SOCKET)
+        try:
+            sock = self._fuse_socket = unix_socket(beside, socket.SOCK_DGRAM)
+        except CannotListen as error:
+            _log.warning("%s: %s", beside, error.problem)
+            return
+        self._bound.append(beside)
+        sock.setblocking(False)
+        asyncio.get_running_loop().add_reader(sock.fileno(), self._take_mount, sock)
+
+    def _take_mount(self, sock: socket.socket) -> None:
+        try:
+            name, fds, _, _ = socket.recv_fds(sock, MAX_STRING, 1)
+        except OSError:
+            return
+        export = self._export
+        for fd in fds:
+            os.set_inheritable(fd, False)
+            room = len(self._files) < MAX_CONNECTIONS
+            if room and export.is_called(name) and os.fstat(fd).st_rdev == fuse.DEVICE:
+                size = export.shown_as(name).size
+                self._files.append(fuse.FuseFile(fd, export, self._volume, size, self._emptied))
+            else:
+                os.close(fd)
 
     async def listen_tcp(
         self, host: str, port: int, tls: ssl.SSLContext | None, admits: Admits | None = None
@@ -130,6 +161,8 @@ class Server:
         for room in self._rooms:
             for connection in room.connections:
                 connection.end()
+        for file in self._files:
+            file.end()
         self._none_left.clear()
         self._emptied()
         try:
@@ -145,6 +178,8 @@ class Server:
         for room in self._rooms:
             for connection in room.connections:
                 connection.abort()
+        for file in self._files:
+            file.abort()
 
     def resize(self, size: int) -> None:
         """Whoever connects from now on is told this size; whoever is connected may use it."""
@@ -155,6 +190,9 @@ class Server:
             room.shut()
         for server in self._listening:
             server.close()
+        if (sock := self._fuse_socket) is not None and sock.fileno() >= 0:
+            asyncio.get_running_loop().remove_reader(sock.fileno())
+            sock.close()
         while self._bound:
             self._bound.pop().unlink(missing_ok=True)
 
@@ -164,18 +202,19 @@ class Server:
         return room
 
     def _emptied(self) -> None:
+        self._files = [file for file in self._files if file.open]
         if not self.connections:
             self._none_left.set()
 
 
-def unix_socket(path: Path) -> socket.socket:
+def unix_socket(path: Path, type: int = socket.SOCK_STREAM) -> socket.socket:
     """Bound at `path`, for this user only; one that nobody listens at is replaced.
 
     Raises CannotListen.
     """
-    sock = socket.socket(socket.AF_UNIX, socket.SOCK_STREAM)
+    sock = socket.socket(socket.AF_UNIX, type)
     try:
-        _clear(path)
+        _clear(path, type)
         umask = os.umask(0o177)
         try:
             with unix_path.address(path) as short:
@@ -192,10 +231,10 @@ def unix_socket(path: Path) -> socket.socket:
     return sock
 
 
-def _clear(path: Path) -> None:
+def _clear(path: Path, type: int) -> None:
     """Remove the socket of a server that died. Raises OSError if one listens there, or if it is
     anything else: to `connect` a file, the volume's own perhaps, is the same as such a socket."""
-    with socket.socket(socket.AF_UNIX, socket.SOCK_STREAM) as probe:
+    with socket.socket(socket.AF_UNIX, type) as probe:
         probe.setblocking(False)
         try:
             with unix_path.address(path) as short:

@@ -60,7 +60,7 @@ class FilesystemGrowth:
         """As `VolumePulse.attached_by`."""
         if self.filled is None or not self._device:
             return ""
-        return "nbd" if self._device.startswith("/dev/nbd") else "nbdfuse"
+        return "nbd" if self._device.startswith("/dev/nbd") else "FUSE"
 
     async def run(self) -> None:
         """Until cancelled."""

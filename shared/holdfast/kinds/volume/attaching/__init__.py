@@ -1,1 +1,1 @@
-"""A volume as a disk of this host: by the kernel's nbd driver, or as a file by nbdfuse."""
+"""A volume as a disk of this host: by the kernel's nbd driver, or as a file by FUSE."""

@@ -64,7 +64,7 @@ def attach(
         wanted = Attachment(volume=volume, uri=uri, how="file", path=path_in_store, identity=which)
         store.keep(wanted)
         try:
-            done = file.attach(wanted)
+            done = file.hand_over(wanted, export, path) or file.attach(wanted)
         except AttachError:
             store.forget(volume)
             raise

@@ -36,6 +36,8 @@ class Attachment(msgspec.Struct, frozen=True, kw_only=True):
     """Whom the kernel names for the device; of nbdfuse. 0: it was not finished."""
     ticks: int = 0
     """Of nbdfuse: its start, which with the pid names the process."""
+    direct: bool = False
+    """The data path serves the file itself, so there is no process."""
 
 
 class AttachmentStore:
@@ -67,7 +69,7 @@ class AttachmentStore:
             os.close(descriptor)
 
     def file_of(self, volume: str) -> Path:
-        """Where nbdfuse shows it."""
+        """Where FUSE shows it."""
         return self.folder / volume
 
     def read(self, volume: str) -> Attachment | None:

@@ -1,10 +1,15 @@
-"""A volume as a file: nbdfuse, for a kernel without nbd, and for users who are not root."""
+"""A volume as a FUSE file, for a kernel without nbd, and for users who are not root.
+
+The data path serves the file itself. nbdfuse does that for a view, and for the data path of an
+earlier version, which runs on through an upgrade.
+"""
 
 import contextlib
 import os
 import resource
 import select
 import shutil
+import socket
 import subprocess
 import time
 from pathlib import Path
@@ -14,8 +19,9 @@ from msgspec.structs import replace
 from holdfast.clock import monotonic
 from holdfast.kinds.volume.attaching.attachments import AttachError, Attachment
 from holdfast.kinds.volume.attaching.in_use import in_use, users
-from holdfast.local import absent, block_device, child_log, pidfds, proctable, programs
+from holdfast.local import absent, block_device, child_log, pidfds, proctable, programs, unix_path
 from holdfast.local.files import private
+from holdfast.nbd_protocol import FUSE_SOCKET
 
 WITHIN = 20.0
 """Seconds to begin, and to end: what was written is written out then."""
@@ -30,15 +36,45 @@ def possible() -> bool:
 
 
 def alive(attachment: Attachment) -> bool:
-    """Whether it is there, and nbdfuse behind it."""
+    """Whether it is there, and its server behind it."""
     try:
-        return _mounted(Path(attachment.path)) and _runs(attachment)
-    except OSError:  # nbdfuse died: the mount answers nothing
+        os.statvfs(attachment.path)  # which the kernel never answers from a cache
+        return _mounted(Path(attachment.path)) and (attachment.direct or _runs(attachment))
+    except OSError:  # its server died: the mount answers nothing
         return False
 
 
+def hand_over(attachment: Attachment, export: str, served_at: str) -> Attachment | None:
+    """Mount the file, and let the data path at that socket serve it. None: that did not work, and
+    nothing is left of it. Raises AttachError."""
+    done = replace(attachment, direct=True)
+    with contextlib.suppress(OSError), contextlib.ExitStack() as stack:
+        data_path = stack.enter_context(socket.socket(socket.AF_UNIX, socket.SOCK_DGRAM))
+        data_path.settimeout(WITHIN)
+        data_path.connect(stack.enter_context(unix_path.address(Path(served_at + FUSE_SOCKET))))
+        for fd in _mount(Path(attachment.path)):
+            stack.callback(os.close, fd)
+            socket.send_fds(data_path, [export.encode()], [fd])
+    if alive(done):
+        return done
+    detach(done)
+    return None
+
+
+def _mount(path: Path) -> list[int]:
+    """The descriptor of a new FUSE mount, as libfuse gets it from fusermount3. Raises OSError."""
+    path.touch(mode=0o600)
+    ours, theirs = socket.socketpair()
+    with ours, theirs:
+        command = ["fusermount3", "-o", "fsname=holdfast,subtype=holdfast", "--", str(path)]
+        environment = os.environ | {"_FUSE_COMMFD": str(theirs.fileno())}
+        programs.run_blocking(command, WITHIN, environment, pass_fds=[theirs.fileno()])
+        ours.setblocking(False)
+        return socket.recv_fds(ours, 1, 1)[1]
+
+
 def attach(attachment: Attachment) -> Attachment:
-    """Show the volume as the file. Raises AttachError; then nothing is left of it."""
+    """Show the volume as the file, by nbdfuse. Raises AttachError; then nothing is left of it."""
     path = Path(attachment.path)
     path.touch(mode=0o600)
     log = _log(path)

@@ -1,7 +1,7 @@
 """The size of a served volume, and of the device that is attached to it.
 
 NBD cannot tell a connected client of a new size. So the device is told directly: the kernel's nbd
-driver by an ioctl; a loop device by its size limit, over an nbdfuse file that has no real end.
+driver by an ioctl; a loop device by its size limit, over a FUSE file that has no real end.
 """
 
 import ctypes
