@@ -391,6 +391,8 @@ class State(Message, frozen=True, kw_only=True, tag="state"):
     False from the data path of an earlier version."""
     waiting: Arrival | None = None
     """A replica: its waiting export."""
+    primary_silent: bool = False
+    """A replica: the link to its primary is open, but not even pings arrive."""
 
     @property
     def leads(self) -> bool:

@@ -25,8 +25,10 @@ from holdfast.storage_replication.data_path.orders import Orders
 from holdfast.storage_replication.data_path.state import state
 from holdfast.storage_replication.data_path.views import Views
 from holdfast.storage_replication.engine.ports import FallbackLost
+from holdfast.storage_replication.engine.replica import Replica
 
 STATE_EVERY = 1.0
+SILENT_AFTER = 1.0
 DRAIN = 10.0
 LAST_FLUSH = 30.0
 """Seconds."""
@@ -76,7 +78,8 @@ class Member:
         self._orders = Orders(node, self._send_state)
         self._views = Views(node, settings)
         self.port = 0
-        self._state_sent_at = 0.0
+        self._state_sent_at = self._heard_at = 0.0
+        self._frames, self._primary_silent = 0, False
         self._superblock = node.disk.superblock
         self._timer: asyncio.TimerHandle | None = None
         self.control: ControlSocket
@@ -108,8 +111,17 @@ class Member:
         self._node.tick()
         self._views.tick()
         changed = self._node.changed or self._node.disk.superblock is not self._superblock
-        if changed or clock.monotonic() - self._state_sent_at >= STATE_EVERY:
+        if self._listen() or changed or clock.monotonic() - self._state_sent_at >= STATE_EVERY:
             self._send_state()
+
+    def _listen(self) -> bool:
+        """Whether the primary has fallen silent since the last tick, or is no longer so."""
+        role, now, before = self._node.role, clock.monotonic(), self._primary_silent
+        frames = role.frames if isinstance(role, Replica) and role.followed else 0
+        if not frames or frames != self._frames:
+            self._frames, self._heard_at = frames, now
+        self._primary_silent = now - self._heard_at >= SILENT_AFTER
+        return self._primary_silent != before
 
     async def end(self) -> int:
         """Demote, make all durable and remember that; the exit code."""
@@ -149,4 +161,6 @@ class Member:
         self._node.disk.note_failure()
         self._node.changed = False
         self._superblock = self._node.disk.superblock
-        self.control.send(state(self._node, self._settings.volume, self.port))
+        self.control.send(
+            state(self._node, self._settings.volume, self.port, primary_silent=self._primary_silent)
+        )

@@ -10,7 +10,7 @@ from holdfast.storage_replication.engine.primary import Primary
 from holdfast.storage_replication.engine.replica import Replica
 
 
-def state(node: Node, volume: str, port: int) -> State:
+def state(node: Node, volume: str, port: int, *, primary_silent: bool = False) -> State:
     """As it is now."""
     own, role = node.disk.superblock, node.role
     primary = role if isinstance(role, Primary) else None
@@ -43,6 +43,7 @@ def state(node: Node, volume: str, port: int) -> State:
         stale=own.stale,
         settled=isinstance(role, Replica) and bool(role.followed) and role.consistent,
         waiting=None if node.waiting is None else node.waiting.arrival,
+        primary_silent=primary_silent,
     )
 
 

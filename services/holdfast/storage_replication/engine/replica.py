@@ -55,6 +55,8 @@ class Replica:
         self._queued = 0
         self._resting = False
         """The next frame zeroes, and this turn of the loop has done enough of that."""
+        self.frames = 0
+        """How many have arrived."""
         self._holds = 0
         self._settled = False
         self._gate = WriteGate(disk, report, self._opened)
@@ -103,6 +105,7 @@ class Replica:
 
         `payload` is valid only during the call.
         """
+        self.frames += 1
         if self.disk.failed:
             link.close()
         elif frame.kind is Kind.HELLO:

@@ -27,6 +27,8 @@ from holdfast.volumes import VolumeRecord
 
 CONNECT_WITHIN = 0.5
 """Seconds."""
+SILENT_WITHIN = 0.02
+"""The same for a former primary that has fallen silent, since the outage lasts meanwhile."""
 CHANGE_WITHIN = 8.0
 """Seconds: a change of JetStream's leader may take that long."""
 PROMOTE_WITHIN = 20.0
@@ -39,17 +41,17 @@ RESTORE_SOCKET = "restore.sock"
 _log = logging.getLogger("holdfast.storage")
 
 
-async def reachable(copy: LocalCopy, names: list[str]) -> set[str]:
+async def reachable(copy: LocalCopy, names: list[str], silent: str = "") -> set[str]:
     """Those of these members whose data path takes connections."""
-    answers = await asyncio.gather(*(_reachable(copy, name) for name in names))
+    answers = await asyncio.gather(*(_reachable(copy, name, silent) for name in names))
     return {name for name, answers_us in zip(names, answers, strict=True) if answers_us}
 
 
-async def _reachable(copy: LocalCopy, name: str) -> bool:
+async def _reachable(copy: LocalCopy, name: str, silent: str) -> bool:
     if name not in copy.hosts:
         return False
     try:
-        async with asyncio.timeout(CONNECT_WITHIN):
+        async with asyncio.timeout(SILENT_WITHIN if name == silent else CONNECT_WITHIN):
             _, writer = await asyncio.open_connection(*copy.hosts[name])
     except (OSError, TimeoutError):
         return False
@@ -127,7 +129,7 @@ class Role:
         copy = self._copy
         seen = self._record_store.record(self._volume)
         others = [name for name in (seen.in_sync if seen else []) if name != copy.node]
-        present = await reachable(copy, others)
+        present = await reachable(copy, others, state.primary if state.primary_silent else "")
         found: list[tuple[VolumeRecord, Promoted]] = []
         at = clock.wall_time()
         led = (state.epoch, state.primary) == (epoch, copy.node)
