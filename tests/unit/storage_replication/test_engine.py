@@ -485,3 +485,15 @@ def test_a_flush_after_which_nothing_was_written_is_not_repeated() -> None:
     assert answered == [0] * 5, "at once"
     wrote(2)
     assert flushed(1) > 0
+
+
+def test_what_an_async_copy_caches_beyond_a_limit_counts_as_lag() -> None:
+    lag = Lag(100, 5.0)
+    lag.flushing(2, peer.MAX_CACHED)
+    lag.flushing(4, 100)
+    lag.applied(3)
+    assert not lag.exceeded(0.0)
+    lag.applied(5)
+    assert lag.exceeded(0.0)
+    lag.flushed(2)
+    assert not lag.exceeded(0.0)

@@ -149,7 +149,7 @@ class Membership:
         peer.flush_times.ended(seq, peer.heard_at)
         peer.applied = max(peer.applied, seq)
         if peer.lag is not None:
-            peer.lag.applied(seq)
+            peer.lag.flushed(seq)
         if peer.backlog is not None:
             peer.backlog.applied(seq, peer.heard_at)
         if peer.resync is not None:

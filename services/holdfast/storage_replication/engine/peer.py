@@ -19,6 +19,8 @@ from holdfast.storage_replication.interfaces import Link, ReadDone
 
 MAX_LAG_ENTRIES = 65536
 """Writes told apart; of more, two neighbours count as one, lacking until both are there."""
+MAX_CACHED = 256 << 20
+"""Bytes in an async member's page cache beyond which they count against its bound."""
 BACKLOG_SECONDS = 0.25
 """Seconds."""
 _MIN_WRITE_COST = 4096
@@ -35,6 +37,21 @@ class Lag:
         self.max_bytes, self.max_seconds = max_bytes, max_seconds
         self.bytes = 0
         self._open: deque[tuple[int, int, float]] = deque()
+        self._flushes: deque[tuple[int, int]] = deque()
+        self._applied_flushes: deque[tuple[int, int]] = deque()
+        self._cached = 0
+        """Bytes that the member has applied, was told to flush, and has not flushed."""
+
+    def flushing(self, seq: int, size: int) -> None:
+        """The member is told to flush `size` more bytes."""
+        if size:
+            self._flushes.append((seq, size))
+
+    def flushed(self, seq: int) -> None:
+        """Everything up to `seq` is durable there."""
+        self.applied(seq)
+        while self._applied_flushes and self._applied_flushes[0][0] <= seq:
+            self._cached -= self._applied_flushes.popleft()[1]
 
     def wrote(self, seq: int, size: int, now: float) -> None:
         """A write that the member does not have yet."""
@@ -47,6 +64,9 @@ class Lag:
         """The member has everything up to `seq`."""
         while self._open and self._open[0][0] <= seq:
             self.bytes -= self._open.popleft()[1]
+        while self._flushes and self._flushes[0][0] <= seq:
+            self._cached += self._flushes[0][1]
+            self._applied_flushes.append(self._flushes.popleft())
 
     def _join(self) -> None:
         """Two of them have the number of the later and the age of the older: never less lag."""
@@ -58,16 +78,18 @@ class Lag:
 
     def clear(self) -> None:
         """The member is not counted on any more."""
-        self._open.clear()
-        self.bytes = 0
+        for queue in (self._open, self._flushes, self._applied_flushes):
+            queue.clear()
+        self.bytes = self._cached = 0
 
     def seconds(self, now: float) -> float:
         """Age of the oldest write that the member does not have; 0.0: it has all."""
         return now - self._open[0][2] if self._open else 0.0
 
     def exceeded(self, now: float) -> bool:
-        """Whether one more write would be more than may be lost."""
-        return self.bytes >= self.max_bytes or self.seconds(now) >= self.max_seconds
+        """Whether one more write would be more than may be lost, or than the member may cache."""
+        behind = self.bytes + max(0, self._cached - MAX_CACHED)
+        return behind >= self.max_bytes or self.seconds(now) >= self.max_seconds
 
 
 class Backlog:

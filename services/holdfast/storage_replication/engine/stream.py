@@ -260,10 +260,13 @@ class Stream:
     def _send_flush(self, now: float) -> int:
         self.seq = self.flushing = seq = self.seq + 1
         self._flush_due = False
+        size = self.unflushed.flushing(seq, now)
         for peer in self._fed:
             flags = 0
             if peer.phase is Phase.STREAMING:
                 peer.flush_times.began(seq, now)
+                if peer.lag is not None:
+                    peer.lag.flushing(seq, size)
                 # The lag of an async member goes by what it has applied.
                 if peer.sole_answer and peer.lag is None and peer.applied >= self._awaited:
                     flags = SOLE_ANSWER
@@ -271,7 +274,6 @@ class Stream:
                 # They sync while this disk does.
                 peer.link.send(encode(Kind.FLUSH, self.epoch, seq, flags=flags), at_once=True)
         self.flush_times.began(seq, now)
-        self.unflushed.flushing(seq, now)
         return seq
 
     def _sync(self, seq: int) -> None:

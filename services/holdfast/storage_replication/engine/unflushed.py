@@ -38,11 +38,12 @@ class Unflushed:
         self.bytes += size
         self._uncovered += size
 
-    def flushing(self, seq: int, now: float) -> None:
-        """The flush with this sequence number begins."""
-        if self._uncovered:
-            self._flushes.append((seq, self._uncovered, self.bytes, now))
-            self._uncovered = 0
+    def flushing(self, seq: int, now: float) -> int:
+        """The flush with this sequence number begins; the bytes since the one before."""
+        size, self._uncovered = self._uncovered, 0
+        if size:
+            self._flushes.append((seq, size, self.bytes, now))
+        return size
 
     def flushed(self, seq: int, now: float) -> None:
         """Everything up to `seq` is durable on the copies that writes wait for."""
