@@ -94,6 +94,7 @@ nav:
       - Doctor and bug reports: docs/doctor.md
       - docs/health.md
       - docs/layers.md
+      - docs/slow-storage.md
       - docs/hardware.md
       - docs/replay.md
   - Integrate:

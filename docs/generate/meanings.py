@@ -242,7 +242,7 @@ MEANINGS: dict[str, dict[str, str]] = {
         "group moves to a calmer host; without it, `slow_restart_after`",
         "slow_restart_after": "how long the checks of a [slow resource]"
         "(layers.md#a-resource-that-is-slow) may fail before it is restarted whatever the cause; "
-        "without it, 1 min",
+        "without it, 1 min, or 15 min for [slow storage](slow-storage.md)",
     },
     **notifications.MEANINGS,
     **web.MEANINGS,

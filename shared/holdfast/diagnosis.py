@@ -115,8 +115,8 @@ class Cause(StrEnum):
 
     # A resource is slow, and a restart is unlikely to cure that. It is the last resort.
     SLOW_STORAGE = ("slow_storage", "the storage is slow",
-        [_found(ProbeName.HUNG_IO, ProbeName.SLOW_COPY),
-         _found(ProbeName.NEIGHBOUR.of("io"), ProbeName.OWN_LOAD)],
+        [_found(ProbeName.HUNG_IO, ProbeName.SLOW_COPY, ProbeName.SLOW_DISK),
+         _found(ProbeName.NEIGHBOUR.of("io"), ProbeName.OWN_LOAD, ProbeName.SLOW_DISK)],
         Response.REPORT, True)
     OWN_LIMIT = ("own_limit", "the resource is held back by its own limit",
         [_found(ProbeName.OWN_LIMIT)], Response.REPORT, True)
@@ -161,7 +161,7 @@ class Cause(StrEnum):
         if self.slowness_only and any(not one.slow for one in _RESOURCE_FAILED.matching(signals)):
             return []
         matches = [condition.matching(signals) for condition in self.conditions]
-        return [one for found in matches for one in found] if all(matches) else []
+        return [*dict.fromkeys(one for found in matches for one in found)] if all(matches) else []
 
 
 WITHOUT_ACTION = (Response.REPORT, Response.MOVE_IF_LASTING)

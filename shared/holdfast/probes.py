@@ -154,6 +154,8 @@ class ProbeName(StrEnum):
         "The resource seldom waits for `cpu`, `memory` or `io` that others use.")
     OWN_LOAD = ("own-load", "application", "monitor", _ADVISORY,
         "The resource's tasks seldom wait for each other.")
+    SLOW_DISK = ("slow-disk", "storage", "monitor", _ADVISORY,
+        "No check times out while the resource waits for its group's busy storage.")
     OWN_LIMIT = ("own-limit", "application", "monitor", _ADVISORY,
         "The resource is seldom throttled by a limit of its own control group.")
     KILLED_BY_LIMIT = ("killed-by-limit", "application", "monitor", _EVIDENCE,

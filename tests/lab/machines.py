@@ -147,6 +147,16 @@ class Machine:
         for net in networks:
             lab.run("ip", "-n", self.namespace, "link", "set", self._tap(net), "nomaster")
 
+    @contextlib.contextmanager
+    def receiving_at(self, network: int, rate: str) -> Iterator[None]:
+        """Its port of the switch has this rate, and a buffer of 200 ms."""
+        tc, port = ("tc", "-n", self.namespace, "qdisc"), ("dev", self._tap(network), "root")
+        lab.run(*tc, "add", *port, "tbf", "rate", rate, "burst", "128k", "latency", "200ms")
+        try:
+            yield
+        finally:
+            lab.run(*tc, "del", *port)
+
     def plug_in(self, *networks: int) -> None:
         """Again."""
         for net in networks:

@@ -31,7 +31,7 @@ def _resources(type):
 
 
 def _reach(host, _):
-    """alpha attaches with the kernel's nbd driver, beta with nbdfuse and a loop device."""
+    """alpha attaches with the kernel's nbd driver, beta with FUSE and a loop device."""
     if host.name == "beta":
         host.run("rm $(realpath $(command -v nbd-client))")
 

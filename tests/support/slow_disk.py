@@ -7,6 +7,7 @@ import subprocess
 import time
 from types import SimpleNamespace
 
+from holdfast.kinds.filesystem import tuning
 from tests.support.loop_device import loop_device
 from tests.support.mounting import need_mounts
 from tests.volumes.tools import DEADLINE, run
@@ -33,6 +34,7 @@ def slow_disk(folder, size, rate):
         with loop_device(shown) as device:
             try:
                 run("losetup", "--direct-io=on", device)
+                tuning.reset(device)  # a simulated host may have lost its power with this device
                 yield SimpleNamespace(device=device, server=server)
             finally:
                 server.send_signal(signal.SIGCONT)

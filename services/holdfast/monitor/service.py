@@ -7,6 +7,7 @@ from collections import deque
 from holdfast import clock
 from holdfast.bus import subjects
 from holdfast.checks import names
+from holdfast.config import moving
 from holdfast.errors import HoldfastError
 from holdfast.events import Draft
 from holdfast.events.fields import resource_entity
@@ -103,7 +104,8 @@ class Monitor:
         section = self._started.section(self._rt.cluster, watched)
         probes = resource_probes(section, self._rt.place, watched, self._strains.sampled)
         probes = self._guests.extend(probes, self._rt.cluster, watched)
-        return self._strains.around(probes, section, watched)
+        storage = moving.storage(self._rt.cluster, watched.group, self._rt.place)
+        return self._strains.around(probes, section, watched, storage)
 
     def _reconfigured(self) -> None:
         """The cluster file is another one now."""

@@ -265,6 +265,10 @@ class Thresholds(Section, frozen=True, kw_only=True):
         """Seconds for which a resource's checks may fail before any cause allows its restart."""
         return self.slow_restart_after or 60.0
 
+    def slow_disk_lasts(self) -> float:
+        """The same while the resource waits for storage that completes requests."""
+        return self.slow_restart_after or 900.0
+
 
 class Telemetry(Section, frozen=True, kw_only=True):
     """`[telemetry]`: OTLP over HTTP; off unless an endpoint is given."""

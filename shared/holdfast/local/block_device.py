@@ -45,15 +45,6 @@ def node(device: str) -> str:
     return "/dev/" + (_BY_NUMBER / device).resolve().name.replace("!", "/")
 
 
-def completed_writes(device: str) -> int:
-    """How many writes, discards and flushes the device has completed; 0 if that is not known."""
-    try:
-        fields = (_BY_NUMBER / device / "stat").read_text().split()
-    except OSError:
-        return 0
-    return sum(map(int, (*fields[4:5], *fields[11:12], *fields[15:16])))
-
-
 def open_reading(device: str, flags: int) -> int:
     """Open the device, whatever has become of its names. May hang. Raises OSError."""
     flags |= os.O_RDONLY | os.O_CLOEXEC

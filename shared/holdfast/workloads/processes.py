@@ -18,7 +18,7 @@ from collections.abc import Callable, Iterable
 from dataclasses import dataclass
 
 from holdfast import clock
-from holdfast.local import pidfds, proctable
+from holdfast.local import action_time, pidfds, proctable
 from holdfast.local.cgroup import Cgroup
 from holdfast.local.proctable import Process, Table
 
@@ -206,9 +206,9 @@ async def wait_gone(workload: Workload, timeout: float) -> bool:
 
     Its control groups then get up to EXIT_WITHIN more to count as empty.
     """
-    deadline = clock.monotonic() + timeout
+    deadline = action_time.now() + timeout
     while present := members(workload):
-        left = deadline - clock.monotonic()
+        left = deadline - action_time.now()
         if left <= 0:
             return False
         if group := next((one for one in workload.cgroups if one.populated()), None):

@@ -2,8 +2,7 @@
 
 import signal
 
-from holdfast import clock
-from holdfast.local import proctable
+from holdfast.local import action_time, proctable
 from holdfast.local.proctable import Stat
 from holdfast.workloads import processes
 from holdfast.workloads.processes import Process, Workload
@@ -23,14 +22,14 @@ async def terminate(workload: Workload, timeout: float) -> tuple[bool, bool]:
     The program is asked first, then what it leaves behind, parents before their children. Together
     they have `timeout` seconds.
     """
-    deadline = clock.monotonic() + timeout
+    deadline = action_time.now() + timeout
     present = await processes.members_in_thread(workload)
     found = bool(present)
-    while present and clock.monotonic() < deadline:
+    while present and action_time.now() < deadline:
         asked = _next(workload.leader, present)
         for process in asked:
             processes.send(process, signal.SIGTERM)
-        while asked and (left := deadline - clock.monotonic()) > 0:
+        while asked and (left := deadline - action_time.now()) > 0:
             await processes.wait_ended(asked, left)
             asked = {process for process in asked if processes.alive(process)}
         present = await processes.members_in_thread(workload)

@@ -235,3 +235,11 @@ def test_an_entry_of_an_earlier_version_counts_from_the_next_signal(world: World
     assert world.phase == "active"
     times_out(world, Cause.OWN_LOAD, LIMIT)
     assert world.phase == "recovering"
+
+
+def test_a_disk_that_makes_progress_withholds_the_restart_for_longer(world: World) -> None:
+    for later, phase in ((0, "active"), (899, "active"), (1, "recovering")):
+        world.now += later
+        slow = about(world, "web", "slow-disk", "degraded")
+        pulse(world, about(world, "web", "http-1", slow=True), slow)
+        assert (world.phase, world.last(CauseDiagnosed).data.cause) == (phase, "slow_storage")

@@ -25,6 +25,8 @@ LINGER = 30.0
 """Seconds for which a finding outlasts its last sample, so that it does not flap."""
 BACKLOG = 10.0
 """Seconds that a resource gets to work off its requests once it no longer waits."""
+STALLS_FOR = 15.0
+"""Seconds for which slow storage may complete nothing, as while a stalled copy is taken out."""
 UNEXPLAINED = 2
 """Time-outs in a row without any waiting, after which a finding excuses nothing."""
 
@@ -116,6 +118,16 @@ def judge(before: Reading, after: Reading, level: float = STALLED) -> Strain | N
         return Strain("cpu", cpu, "own" if own else "others")
     io = stall("io", "full")
     return Strain("io", io, "others") if io >= level else None
+
+
+def slow_disk(before: Reading, after: Reading, found: Strain | None, completed_at: float) -> bool:
+    """Whether the resource waits for its storage, which has completed a request lately.
+
+    PSI does not count a wait for a file system's journal, so a blocked thread is evidence too.
+    """
+    blocked = all(any(task.state == "D" for task in one.tasks.values()) for one in (before, after))
+    waits = found.scarce == "io" if found else blocked
+    return waits and after.at - completed_at < STALLS_FOR
 
 
 def _scheduled(before: Reading, after: Reading) -> tuple[float, float]:

@@ -9,9 +9,10 @@ import math
 from msgspec import UNSET, UnsetType
 
 from holdfast.config.model import VolumeResource
-from holdfast.diagnosis import Diagnosis, Response, concerning, diagnose
+from holdfast.diagnosis import Cause, Diagnosis, Response, concerning, diagnose
 from holdfast.events import Health, Layer
 from holdfast.events.fields import resource_entity
+from holdfast.probes import ProbeName
 from holdfast.recovery.core import escalation, restart
 from holdfast.recovery.core.messages import ChecksPassed, SignalReceived
 from holdfast.recovery.core.plan import GroupPlan
@@ -127,6 +128,12 @@ def _failing_since(state: GroupState, resource: str, signal: SignalSummary) -> f
 
 def _limit(plan: GroupPlan, diagnosis: Diagnosis) -> float:
     """Seconds for which the checks may fail without a restart. A move goes first."""
+    probes = {ProbeName.family_of(one.probe) or one.probe for one in diagnosis.evidence}
+    if diagnosis.cause is Cause.SLOW_STORAGE and probes & {
+        ProbeName.SLOW_DISK,
+        ProbeName.SLOW_COPY,
+    }:
+        return plan.slow_disk_restart_after
     move_begins_by = {
         Response.SWITCH_OVER: VOLUME_MOVE_GOES_FIRST,
         Response.MOVE_IF_LASTING: plan.neighbour_move_after + MOVE_BEGINS_WITHIN,

@@ -41,6 +41,9 @@ class GroupPlan:
     neighbour_move_after: float = Thresholds().neighbour_lasts()
     moving: tuple[str, ...] | None = None
     """The folders that follow the group; None if it has no other node."""
+    storage: tuple[str, ...] = ()
+    """The paths whose progress tells slow storage from storage that hangs."""
+    slow_disk_restart_after: float = Thresholds().slow_disk_lasts()
 
     @property
     def startable(self) -> tuple[str, ...]:
@@ -115,6 +118,8 @@ def plans(cluster: ClusterFile, node: str, boot: str) -> dict[str, GroupPlan]:
             restart_after=cluster.monitor.slowness_lasts(),
             neighbour_move_after=cluster.monitor.neighbour_lasts(),
             moving=tuple(moving.folders(cluster, name, node)) if len(group.nodes) > 1 else None,
+            storage=tuple(moving.storage(cluster, name, node)),
+            slow_disk_restart_after=cluster.monitor.slow_disk_lasts(),
         )
         for name, group in cluster.groups.items()
         if node in group.nodes
@@ -141,6 +146,8 @@ def with_retired(plan: GroupPlan, left: Mapping[str, Resource]) -> GroupPlan:
         restart_after=plan.restart_after,
         neighbour_move_after=plan.neighbour_move_after,
         moving=plan.moving,
+        storage=plan.storage,
+        slow_disk_restart_after=plan.slow_disk_restart_after,
     )
 
 

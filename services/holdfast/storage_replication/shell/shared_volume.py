@@ -12,6 +12,7 @@ from holdfast.config.volumes import DirectoryVolume, SharedVolume
 from holdfast.errors import HoldfastError
 from holdfast.events import EventData
 from holdfast.events.storage import VolumeActivated, VolumeRefused, VolumeReleased
+from holdfast.local import action_time
 from holdfast.storage_replication.core.epochs import Mark, refusal
 from holdfast.storage_replication.shell.drivers.base import (
     Driver,
@@ -180,7 +181,8 @@ class SharedVolumeAgent:
         """Run blocking work, by default with a probe's deadline. Returns the problem, or ""."""
         within = within or self.config.probe_deadline
         try:
-            await worker.run(work, within)
+            async with action_time.observing([self._driver.place]):
+                await worker.run(work, within)
         except StillHanging:
             return "an earlier access still hangs: its storage does not answer"
         except TimeoutError:

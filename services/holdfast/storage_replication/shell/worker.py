@@ -5,6 +5,8 @@ import contextlib
 import threading
 from collections.abc import Callable
 
+from holdfast.local import action_time
+
 
 class StillHanging(Exception):
     """The piece before has not come back."""
@@ -45,7 +47,7 @@ class Worker:
                 loop.call_soon_threadsafe(settle, error)
 
         threading.Thread(target=body, name=self._name, daemon=True).start()
-        async with asyncio.timeout(deadline):
+        async with action_time.timeout(deadline):
             await asyncio.shield(future)
 
 

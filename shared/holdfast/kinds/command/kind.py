@@ -7,7 +7,6 @@ from collections.abc import Callable
 from pathlib import Path
 from typing import ClassVar
 
-from holdfast import clock
 from holdfast.checks import probe
 from holdfast.checks.probe import Answer
 from holdfast.kinds.base import (
@@ -25,7 +24,7 @@ from holdfast.kinds.command.section import CommandResource
 from holdfast.kinds.program import ProgramSection
 from holdfast.kinds.section import ResourceSection
 from holdfast.kinds.site import Site
-from holdfast.local import cgroup, programs
+from holdfast.local import action_time, cgroup, programs
 from holdfast.local.cgroup import Cgroup
 from holdfast.local.child_log import KILLED, last_line, size
 from holdfast.local.environment import of_resource
@@ -70,7 +69,10 @@ class CommandKind:
         log: Path,
         dead_man: DeadMan,
         spawned: Callable[[Spawned], None],
+        start_verifies: bool = False,
     ) -> None:
+        """`start_verifies`: the start command checks its own result, so a start needs no probe."""
+        self._start_verifies = start_verifies
         self._config, self._node, self._log = config, node, log
         self._dead_man, self._spawned = dead_man, spawned
         self._launcher = Launcher()
@@ -84,9 +86,10 @@ class CommandKind:
         Where the probe says that it cannot run, nothing is executed. The caller limits the time.
         """
         await self._end_earlier(action)
-        answer, output = await self._ask(action, action.timeout)
-        if answer is Answer.ABSENT:
-            raise Unable(f"it cannot run here, nothing was executed: the probe {output}")
+        if not self._start_verifies:
+            answer, output = await self._ask(action, action.timeout)
+            if answer is Answer.ABSENT:
+                raise Unable(f"it cannot run here, nothing was executed: the probe {output}")
         token = action.known.token
 
         group = cgroup.of_log(self._log)
@@ -107,12 +110,13 @@ class CommandKind:
             self._dead_man.drop(token)
         if code != 0:
             raise ActionFailed(f"the start command {output}")
-        await self._until_it_runs(action)
+        if not self._start_verifies:
+            await self._until_it_runs(action)
         return Running(epoch_instance(action), lives=lambda: self._lives(action))
 
     async def _until_it_runs(self, action: RunAction) -> None:
         """A little less than the caller waits, so that the reason is told."""
-        asked = clock.monotonic()
+        asked = action_time.now()
         pause = ASK_AGAIN
         while True:
             answer, output = await self._ask(action, action.timeout)
@@ -120,8 +124,8 @@ class CommandKind:
                 return
             # What says neither yes nor no, as a database in its recovery, lives.
             more = 0.0 if answer is Answer.STOPPED else action.patience
-            if clock.monotonic() + pause > asked + 0.9 * action.timeout + more:
-                waited = clock.monotonic() - asked
+            if action_time.now() + pause > asked + 0.9 * action.timeout + more:
+                waited = action_time.now() - asked
                 raise ActionFailed(
                     f"after the start command, the probe {output}, even {waited:.0f} s later; "
                     "if it needs longer, raise `start_timeout`"
@@ -150,7 +154,7 @@ class CommandKind:
         What was not started here since it was last seen to be stopped does not run because a probe
         cannot tell: it may be gone with the program, which nobody has to switch off a host for.
         """
-        deadline = clock.monotonic() + action.timeout
+        deadline = action_time.now() + action.timeout
         await self._end_earlier(action)
         # A probe that hangs with the resource must leave the stop command its time.
         first = action.timeout / 4 if action.known.may_run else action.timeout
@@ -165,12 +169,12 @@ class CommandKind:
         if known.state == "stopped" and answer is not Answer.RUNNING:
             return Stopped(found=False)
         found = answer is Answer.RUNNING or (known.may_run and answer is not Answer.STOPPED)
-        code, how = await self._run(self._config.stop, action, deadline - clock.monotonic())
+        code, how = await self._run(self._config.stop, action, deadline - action_time.now())
         killed = last_line(self._log, self._before).startswith(KILLED)
         doubted = self.may_be_half_up and known.may_run and code not in {0, *self.cannot_stop}
         pause = ASK_AGAIN
         while True:
-            left = deadline - clock.monotonic()
+            left = deadline - action_time.now()
             answer, output = await self._ask(action, max(left, LAST_PROBE))
             if answer is Answer.STOPPED and not doubted:
                 return Stopped(found=found, killed=killed)
@@ -246,7 +250,7 @@ class CommandKind:
             born(process)
 
         try:
-            async with asyncio.timeout(timeout):
+            async with action_time.timeout(timeout):
                 child = await self._launcher.launch(
                     command,
                     environment=self._environment(action),
@@ -285,13 +289,18 @@ class CommandKind:
         return ours | {logins.VARIABLE: logins.of_log(self._log)} | self._config.environment
 
 
-def make(config: ResourceSection, site: Site) -> CommandKind:
+def make(config: ResourceSection, site: Site, *, start_verifies: bool = False) -> CommandKind:
     """For this kind, and for every other one that consists of commands."""
     commands = config.commands()
     if commands is None:
         raise TypeError(f"{type(config).__name__} has no commands, and its kind no `make`")
     return CommandKind(
-        commands, node=site.node, log=site.log, dead_man=site.dead_man, spawned=site.spawned
+        commands,
+        node=site.node,
+        log=site.log,
+        dead_man=site.dead_man,
+        spawned=site.spawned,
+        start_verifies=start_verifies,
     )
 
 

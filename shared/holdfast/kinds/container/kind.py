@@ -4,7 +4,6 @@ import asyncio
 import contextlib
 import threading
 
-from holdfast import clock
 from holdfast.kinds.base import (
     ActionFailed,
     Data,
@@ -26,6 +25,7 @@ from holdfast.kinds.container.models import KILLED
 from holdfast.kinds.container.options import mount
 from holdfast.kinds.container.readiness import bring_up, ended
 from holdfast.kinds.container.section import ContainerResource
+from holdfast.local import action_time
 from holdfast.workloads.footprint import Footprint
 
 KILL_GRACE = 4.0
@@ -72,7 +72,7 @@ class ContainerKind:
     async def start(self, action: RunAction) -> Running:
         """Start it, or adopt what runs; up is what its health check says."""
         limit = action.timeout + action.patience
-        retry_until = clock.monotonic() + max(0.8 * limit, limit - REPORT_WITHIN)
+        retry_until = action_time.now() + max(0.8 * limit, limit - REPORT_WITHIN)
         try:
             engine = await self._answering(0.8 * action.timeout)
             await self._guard.allow()
@@ -83,7 +83,7 @@ class ContainerKind:
             raise explain_start_failure(error, self._config.image) from error
         try:
             await calm(engine, containers)
-            project, retry_for = bool(self._config.compose), retry_until - clock.monotonic()
+            project, retry_for = bool(self._config.compose), retry_until - action_time.now()
             found = await bring_up(engine, containers, project=project, retry_for=retry_for)
         except Refused as error:
             raise await self._refused(engine, error) from error
@@ -97,7 +97,7 @@ class ContainerKind:
 
     async def stop(self, action: RunAction) -> Stopped:
         """Stop it; kill what is left when its time is over."""
-        known, deadline = action.known, clock.monotonic() + action.timeout
+        known, deadline = action.known, action_time.now() + action.timeout
         try:
             async with self._guard.stopping():
                 grace = 0.8 * action.timeout if known.may_run else 0.0
@@ -171,13 +171,13 @@ class ContainerKind:
             await calm(engine, found)
         running = [one for one in found if one.up]
         for layer in reversed(layers(running)):
-            seconds = max(0.0, deadline - clock.monotonic())
+            seconds = max(0.0, deadline - action_time.now())
             stops = [engine.stop(one.id, seconds) for one in layer]
             with contextlib.suppress(TimeoutError):
                 async with asyncio.timeout(seconds + KILL_GRACE / 2):
                     await asyncio.gather(*stops, return_exceptions=True)
         while left := [one for one in await self._members.find(engine) if one.up]:
-            if clock.monotonic() > deadline + KILL_GRACE:
+            if action_time.now() > deadline + KILL_GRACE:
                 raise ActionFailed(f"{left[0].called} is {left[0].describe()} after SIGKILL")
             for one in left:
                 await engine.kill(one.id)
@@ -203,13 +203,13 @@ class ContainerKind:
 
     async def _answering(self, within: float, *, stopping: bool = False) -> Engine:
         """The engine, once it answers: one that is restarted is back within seconds."""
-        deadline = clock.monotonic() + within
+        deadline = action_time.now() + within
         engine = find(self._config.engine)
         while True:
             try:
                 await engine.ping()
             except NoEngine:
-                if clock.monotonic() >= deadline or (stopping and self._guard.over):
+                if action_time.now() >= deadline or (stopping and self._guard.over):
                     raise
                 await asyncio.sleep(POLL_AGAIN)
             else:

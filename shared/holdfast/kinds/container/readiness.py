@@ -4,13 +4,13 @@ import asyncio
 import math
 from dataclasses import dataclass, field
 
-from holdfast import clock
 from holdfast.kinds.base import ActionFailed
 from holdfast.kinds.container.connection import Refused, Unsure
 from holdfast.kinds.container.creation import SECOND
 from holdfast.kinds.container.engine import Engine
 from holdfast.kinds.container.members import ending, layers
 from holdfast.kinds.container.models import SERVICE, Container
+from holdfast.local import action_time
 from holdfast.timing import backoff
 
 POLL_AGAIN, POLL_AT_LEAST = 0.1, 2.0
@@ -28,7 +28,7 @@ async def bring_up(
     started again for `retry_for` seconds, also if it had been up. Returns the containers as they
     were last seen: each is up, or has ended with 0.
     """
-    start = _Start(engine, ending(containers), project, clock.monotonic() + retry_for)
+    start = _Start(engine, ending(containers), project, action_time.now() + retry_for)
     found: list[Container] = []
     for layer in layers(containers):
         for one in layer:
@@ -61,7 +61,7 @@ class _Start:
             awaited = [one for one in found if one.up and one.run not in self.working]
             if not failed and not awaited:
                 return found
-            if failed and (not self.project or clock.monotonic() >= self.retry_until):
+            if failed and (not self.project or action_time.now() >= self.retry_until):
                 raise await ended(self.engine, failed[0])
             for one in awaited:
                 if one.labels.get(SERVICE) not in self.to_end and await _works(self.engine, one):

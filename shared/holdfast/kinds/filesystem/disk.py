@@ -1,18 +1,17 @@
 """A volume as a block device, for one mount: /dev/holdfast/<volume>.
 
-By the kernel's nbd driver, else by nbdfuse and a loop device. What is attached is noted in /run
+By the kernel's nbd driver, else by FUSE and a loop device. What is attached is noted in /run
 before it is done, so that any later run undoes just that.
 """
 
-import contextlib
 import os
 import time
 from pathlib import Path
 
-from holdfast.kinds.filesystem import needs, notes
+from holdfast.kinds.filesystem import needs, notes, tuning
 from holdfast.kinds.filesystem.files import unless_gone
 from holdfast.kinds.filesystem.programs import last, run
-from holdfast.kinds.filesystem.task import SOCKET, Problem, Task
+from holdfast.kinds.filesystem.task import DEVICES, SOCKET, Problem, Task
 from holdfast.kinds.volume.attaching import attach as attaching
 from holdfast.kinds.volume.attaching import disk, sizing
 from holdfast.kinds.volume.attaching.attachments import AttachError, Attachment, AttachmentStore
@@ -20,13 +19,12 @@ from holdfast.kinds.volume.attaching.in_use import users
 from holdfast.local import absent, mounts
 from holdfast.nbd_protocol import OPEN_ENDED
 
-LINKS = Path("/dev/holdfast")
+LINKS = Path(DEVICES)
 SERVED_WITHIN = 30.0
 """Seconds: a data path that died is started again within some, and this perhaps sooner."""
 RELEASED_WITHIN = 10.0
 """Seconds for the kernel to let go of a loop device that nobody has mounted any more."""
 ASK_AGAIN = 0.05
-LARGEST_REQUEST_KIB = 256
 _BLOCKS = Path("/sys/block")
 
 
@@ -56,7 +54,7 @@ class Disk:
             with self._store.locked(self.volume):
                 identity, export = self._identity(path), self.volume
                 if self.replicated and sizing.grows_online(path, export):
-                    export += OPEN_ENDED  # only nbdfuse uses this name
+                    export += OPEN_ENDED  # only a FUSE file uses this name
                 known = attaching.attach(self._store, self.volume, export, path, identity)
         except AttachError as error:
             raise Problem(f"{error.place}: {error.problem}; {error.cure}") from error
@@ -64,7 +62,7 @@ class Disk:
             raise Problem(f"this node cannot attach a volume as a device: {lacking}")
         found = self._loop(known.path) if known.how == "file" else known.path
         if self.replicated:
-            _shorten_queue(found)
+            tuning.apply(found)
         LINKS.mkdir(exist_ok=True)
         new = self.link.with_name(f".{self.volume}.{os.getpid()}")
         new.symlink_to(found)
@@ -127,7 +125,7 @@ class Disk:
         if found := self._devices():
             return f"{found[0]} is still attached"
         if known.how == "file" and mounts.at(mounts.read(), known.path):
-            return f"nbdfuse still shows it at {known.path}"
+            return f"FUSE still shows it at {known.path}"
         return ""
 
     def detach(self) -> None:
@@ -138,6 +136,8 @@ class Disk:
         devices = self._devices()
         if self.link.is_symlink() and os.readlink(self.link) in devices:
             self.link.unlink()
+        for device in devices if known.how != "disk" else ():
+            tuning.reset(device)
         try:
             if known.how == "file":
                 release_loops(known.path)
@@ -184,14 +184,6 @@ class Disk:
         if code:
             raise Problem(f"no loop device is available: {last(output)}")
         return last(output)
-
-
-def _shorten_queue(device: str) -> None:
-    """A commit waits behind the device's 128 requests, which by default may hold 160 MiB."""
-    limit = _BLOCKS / Path(device).name / "queue/max_sectors_kb"
-    with contextlib.suppress(OSError):  # a container may have /sys read-only
-        if int(limit.read_text()) > LARGEST_REQUEST_KIB:
-            limit.write_text(str(LARGEST_REQUEST_KIB))
 
 
 def release_loops(file: str) -> None:

@@ -8,10 +8,10 @@ from pathlib import Path
 
 from holdfast.kinds.base import Kind, Trial
 from holdfast.kinds.command import kind
-from holdfast.kinds.filesystem import needs, origin
+from holdfast.kinds.filesystem import needs
 from holdfast.kinds.filesystem.disk import LINKS
 from holdfast.kinds.filesystem.section import FilesystemResource
-from holdfast.kinds.filesystem.task import ALONE, FIRST
+from holdfast.kinds.filesystem.task import ALONE, FIRST, path_of
 from holdfast.kinds.site import Site
 from holdfast.local import block_device, image, mounts
 from holdfast.local.environment import of_resource
@@ -83,7 +83,7 @@ def _normal(path: str) -> str:
 
 def _disk(source: str) -> str:
     """The same text for every name of one disk, also of an absent one; "" for what is no disk."""
-    path = origin.path_of(source)
+    path = path_of(source)
     if not path.startswith("/dev/") or "\0" in path:  # any other path might hang
         return ""
     return "" if os.path.isdir(path) else block_device.number(path) or os.path.realpath(path)
@@ -91,7 +91,8 @@ def _disk(source: str) -> str:
 
 def make(config: FilesystemResource, site: Site) -> Kind:
     """For recovery."""
-    return kind.make(config.commands(site.volumes.get(config.volume or "", "")), site)
+    commands = config.commands(site.volumes.get(config.volume or "", ""))
+    return kind.make(commands, site, start_verifies=True)
 
 
 async def missing(config: FilesystemResource) -> str:

@@ -11,7 +11,7 @@ from collections.abc import Callable
 from holdfast.kinds.filesystem import content, notes, origin
 from holdfast.kinds.filesystem.disk import Disk
 from holdfast.kinds.filesystem.programs import last, log, run
-from holdfast.kinds.filesystem.task import BIND, Problem, Task
+from holdfast.kinds.filesystem.task import BIND, Problem, Task, path_of
 from holdfast.local import block_device, mounts
 
 _EXT = ("ext2", "ext3", "ext4")
@@ -83,7 +83,7 @@ def start(task: Task, mount: Callable[[str, str], None] | None = None) -> None:
     if task.volume:
         device = Disk(task).attach()
     else:
-        device = origin.path_of(task.device)
+        device = path_of(task.device)
         if origin.is_local(device) and not os.path.exists(device):
             raise Problem(f"{device} is not there on this node: is its disk connected?")
     hidden = _make_room(task.mountpoint)
@@ -99,8 +99,9 @@ def start(task: Task, mount: Callable[[str, str], None] | None = None) -> None:
         _mount(task, type, device)
     else:
         mount(device, task.mountpoint)
-    if there := mounts.at(mounts.read(), task.mountpoint):
-        origin.remember(task, there)
+    if (there := mounts.at(mounts.read(), task.mountpoint)) is None or there.type == "autofs":
+        raise Problem(f"{task.name} is not mounted afterwards: remove `bg` and `nofail`, if given")
+    origin.remember(task, there)
     _unlock(task)
 
 

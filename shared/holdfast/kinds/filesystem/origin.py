@@ -11,20 +11,10 @@ from collections.abc import Sequence
 from holdfast.kinds.filesystem import notes
 from holdfast.kinds.filesystem.disk import Disk
 from holdfast.kinds.filesystem.notes import Note, Seen
-from holdfast.kinds.filesystem.task import Task
+from holdfast.kinds.filesystem.task import Task, path_of
 from holdfast.local import block_device, mounts
 from holdfast.local.mounts import Mount
 from holdfast.structs import replace
-
-_TAGS = {tag: f"/dev/disk/by-{tag.lower()}/" for tag in ("UUID", "LABEL", "PARTUUID", "PARTLABEL")}
-
-
-def path_of(device: str) -> str:
-    """As mount takes it; tags as the links that udev makes for them."""
-    tag, equals, value = device.partition("=")
-    if not equals or tag not in _TAGS:
-        return device
-    return _TAGS[tag] + value.strip("\"'").replace("/", r"\x2f").replace(" ", r"\x20")
 
 
 def is_local(source: str) -> bool:

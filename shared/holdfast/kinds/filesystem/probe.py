@@ -10,7 +10,7 @@ from enum import IntEnum
 
 from holdfast.kinds.filesystem import mounting, notes, origin, remains
 from holdfast.kinds.filesystem.disk import Disk
-from holdfast.kinds.filesystem.task import ALONE, FIRST, Problem, Task
+from holdfast.kinds.filesystem.task import ALONE, FIRST, Problem, Task, path_of
 from holdfast.local import block_device, mounts
 from holdfast.local.mounts import NETWORK, Mount
 
@@ -143,7 +143,7 @@ def _touch(folder: str) -> None:
 
 def check(task: Task, known: list[str]) -> None:
     """Raises Problem, OSError."""
-    device = origin.path_of(task.device)
+    device = path_of(task.device)
     if ALONE in known and origin.is_local(device) and not os.path.exists(device):
         raise Problem(f"{device} is not there on this node: is its disk connected?")
     there = mounts.at(mounts.read(), task.mountpoint)

@@ -10,10 +10,13 @@ TASK, SOCKET = "HOLDFAST_FILESYSTEM", "HOLDFAST_VOLUME_SOCKET"
 FIRST, ALONE = "first", "alone"
 """Arguments of `try`: the group runs nowhere; no earlier resource could bring its device."""
 BIND = "bind"
+DEVICES = "/dev/holdfast"
+"""Has a link to the device of each mounted volume."""
 GROWABLE = ("ext3", "ext4", "xfs", "btrfs")
 """The types that follow the size of their volume."""
 GROWN = "has grown"
 """How the last line of `grow` ends if the file system is larger than before."""
+_TAGS = {tag: f"/dev/disk/by-{tag.lower()}/" for tag in ("UUID", "LABEL", "PARTUUID", "PARTLABEL")}
 
 
 class Problem(Exception):
@@ -48,6 +51,12 @@ class Task(msgspec.Struct, frozen=True, kw_only=True):
         return f"volume {self.volume}" if self.volume else self.device
 
     @property
+    def storage(self) -> list[str]:
+        """For `Progress`. The device also shows a check before the mount, and an unmount."""
+        device = f"{DEVICES}/{self.volume}" if self.volume else path_of(self.device)
+        return [self.mountpoint, device] if device.startswith("/dev/") else [self.mountpoint]
+
+    @property
     def binds(self) -> bool:
         """Whether it is a folder of a file system that stays mounted elsewhere."""
         return self.type == BIND or not {"bind", "rbind"}.isdisjoint(self.options.split(","))
@@ -56,6 +65,14 @@ class Task(msgspec.Struct, frozen=True, kw_only=True):
     def read_only(self) -> bool:
         """Whether it was asked for like this."""
         return "ro" in self.options.split(",")
+
+
+def path_of(device: str) -> str:
+    """As mount takes it; tags as the links that udev makes for them."""
+    tag, equals, value = device.partition("=")
+    if not equals or tag not in _TAGS:
+        return device
+    return _TAGS[tag] + value.strip("\"'").replace("/", r"\x2f").replace(" ", r"\x20")
 
 
 def given() -> Task:

@@ -24,7 +24,7 @@ from holdfast.kinds.filesystem.remains import Remains
 from holdfast.kinds.filesystem.stacked import Placed, Use
 from holdfast.kinds.filesystem.task import Problem, Task
 from holdfast.kinds.filesystem.users import User
-from holdfast.local import mounts, pidfds, proctable
+from holdfast.local import mounts, pidfds, proctable, progress
 from holdfast.local.child_log import KILLED
 from holdfast.local.mounts import NETWORK, Mount
 from holdfast.structs import replace
@@ -71,6 +71,13 @@ class _Ending:
         self._points = {task.mountpoint}
         """Where the host had it mounted."""
         self.killed = set[int]()
+        self._storage = progress.Progress(task.storage)
+        self._storage.sample()
+
+    def _overdue(self) -> bool:
+        """The time that slow storage takes does not count: a killed user has to wait for that."""
+        self._storage.sample()
+        return time.monotonic() >= self._until + min(self._storage.busy, progress.LONGEST)
 
     def unmount(self, *, thorough: bool = False) -> Remains:
         """Take it out of the table of every namespace; what is left. Raises Problem: in use."""
@@ -84,7 +91,7 @@ class _Ending:
             # New namespaces make new copies for as long as the host has the mount.
             free.sort(key=lambda one: one.foreign and _key(one) not in first)
             why = self._release(free[0], left) if free else self._leave_namespace(left)
-            if why and time.monotonic() >= self._until:
+            if why and self._overdue():
                 overdue[_key((free or left.placed)[0])] = why
             elif why:
                 time.sleep(TRY_AGAIN)
@@ -103,7 +110,7 @@ class _Ending:
             left = self.unmount(thorough=True)
             found = remains.lazy_users(note) or (left.search([]).users() if left.loops else [])
             uses = stacked.uses([], left.loops)
-            if time.monotonic() >= self._until and (busy := remains.busy(note)):
+            if self._overdue() and (busy := remains.busy(note)):
                 raise Problem(f"{self._task.name} is unmounted, but {busy}: {_who(found, uses)}")
             self._end(found)
             self._let_go(uses)
@@ -127,7 +134,7 @@ class _Ending:
         uses = stacked.uses([placed], left.loops)
         self._end(found)
         self._let_go(uses)
-        if time.monotonic() < self._until:
+        if not self._overdue():
             return f"{placed} is in use"
         if inner := [] if placed.foreign else mounts.upon(mounts.read(), placed.mount):
             return f"{placed} is in use: {inner[0].source} is mounted within, at {inner[0].point}"

@@ -15,10 +15,9 @@ from holdfast.checks import command
 from holdfast.checks.result import CheckResult
 from holdfast.events.fields import Health
 from holdfast.kinds.base import Report, ResourceState
-from holdfast.kinds.filesystem import progress
 from holdfast.kinds.filesystem.probe import Answer
 from holdfast.kinds.filesystem.section import FilesystemResource
-from holdfast.local import mounts, programs
+from holdfast.local import mounts, programs, progress
 from holdfast.local.environment import clean_environment
 from holdfast.local.stopping import end
 
@@ -45,7 +44,7 @@ class FilesystemWatcher:
 
     def __init__(self, config: FilesystemResource) -> None:
         self._point = os.path.normpath(config.mountpoint)
-        self._task, commands = config.task(), config.commands()
+        self._storage, commands = config.task().storage, config.commands()
         self._alive_at = clock.monotonic()
         """When a look last answered, or the disk last completed a write during one."""
         self._look = [*commands.probe[:-1], "look"]
@@ -67,17 +66,18 @@ class FilesystemWatcher:
         """A slow one goes on: if each were cut short, a busy host would never get an answer."""
         began, told = clock.monotonic(), ""
         look = asyncio.create_task(programs.run(self._look, None, self._environment), name="look")
+        disk, until = progress.Progress(self._storage), began + progress.LONGEST
         try:
-            async with progress.observed(self._task) as disk:
-                while (left := max(began, disk.wrote_at) + HANGS - clock.monotonic()) > 0:
-                    await asyncio.wait([look], timeout=min(WITHIN, left))
-                    self._alive_at = max(self._alive_at, disk.wrote_at)
-                    if look.done():
-                        return command.result_of(look.result())
-                    why = "is slow" if disk.wrote_at > began else "does not answer"
-                    why = f"its disk {why}: a check takes more than {WITHIN:g} s"
-                    if why != told:
-                        report(Health.UNKNOWN, told := why)
+            while clock.monotonic() < min(max(began, disk.wrote_at), until) + HANGS:
+                await asyncio.wait([look], timeout=progress.SAMPLE_EVERY)
+                if look.done():
+                    return command.result_of(look.result())
+                disk.sample()
+                self._alive_at = max(self._alive_at, min(disk.wrote_at, until))
+                why = "is slow" if disk.wrote_at > began else "does not answer"
+                why = f"its disk {why}: a check takes more than {WITHIN:g} s"
+                if why != told and clock.monotonic() - began >= WITHIN:
+                    report(Health.UNKNOWN, told := why)
         finally:
             await end(look)
         return command.result_of(programs.Ended(how="did not end; killed", late=True))

@@ -1,9 +1,17 @@
-"""The `folders` kind for recovery: whether this node could give the files their owners."""
+"""The `folders` kind for recovery, and whether this node could give the files their owners."""
 
 import asyncio
 
+from holdfast.kinds.base import Kind
+from holdfast.kinds.command import kind
 from holdfast.kinds.folders import idmap
 from holdfast.kinds.folders.section import FoldersResource
+from holdfast.kinds.site import Site
+
+
+def make(config: FoldersResource, site: Site) -> Kind:
+    """For recovery."""
+    return kind.make(config, site, start_verifies=True)
 
 
 async def missing(config: FoldersResource) -> str:

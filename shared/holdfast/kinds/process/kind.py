@@ -4,12 +4,11 @@ import asyncio
 from collections.abc import Callable
 from pathlib import Path
 
-from holdfast import clock
 from holdfast.kinds.base import ActionFailed, ResourceState, RunAction, Running, Spawned, Stopped
 from holdfast.kinds.command.kind import missing
 from holdfast.kinds.process.section import ProcessResource, filled
 from holdfast.kinds.site import Site
-from holdfast.local import cgroup, proctable
+from holdfast.local import action_time, cgroup, proctable
 from holdfast.local.cgroup import Cgroup
 from holdfast.local.child_log import last_line
 from holdfast.local.environment import clean_environment
@@ -71,12 +70,12 @@ class ProcessKind:
 
     async def stop(self, action: RunAction) -> Stopped:
         """In order, with all that it started, until none of that is left."""
-        deadline = clock.monotonic() + action.timeout
+        deadline = action_time.now() + action.timeout
         try:
             found, killed = await terminate(self._workload(action.known), action.timeout)
         except NotEnded as error:
             raise ActionFailed(str(error)) from error
-        if not await self._launcher.settled(deadline - clock.monotonic()):
+        if not await self._launcher.settled(deadline - action_time.now()):
             raise ActionFailed(HANGS)
         await asyncio.to_thread(self._cgroup().remove)
         by_dead_man = self._dead_man.drop(action.known.token)

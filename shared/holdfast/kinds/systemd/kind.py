@@ -5,7 +5,6 @@ import contextlib
 import logging
 import os
 
-from holdfast import clock
 from holdfast.kinds.base import (
     ActionFailed,
     Data,
@@ -24,7 +23,7 @@ from holdfast.kinds.systemd import family
 from holdfast.kinds.systemd.guard import UNITS, Guard, guardable
 from holdfast.kinds.systemd.manager import Manager, Unit, booted, manager
 from holdfast.kinds.systemd.section import SystemdResource
-from holdfast.local import cgroup
+from holdfast.local import action_time, cgroup
 from holdfast.workloads.footprint import Footprint
 
 NO_SYSTEMD = "systemd does not run this machine"
@@ -100,7 +99,7 @@ class SystemdKind:
         if not booted():
             return Stopped(found=False)
         self._forbid()
-        began = clock.monotonic()
+        began = action_time.now()
         async with manager() as systemd:
             units = await self._guarded_family(systemd)
             self._forbid()  # also those that were not known until now
@@ -217,7 +216,7 @@ class SystemdKind:
         names, killed = running, False
         while names:
             with contextlib.suppress(TimeoutError):
-                async with asyncio.timeout(max(0.1, deadline - clock.monotonic())):
+                async with action_time.timeout(max(0.1, deadline - action_time.now())):
                     await systemd.stop_all(names)
             units = await family.read(systemd, self._unit)
             left = [unit for unit in units if not unit.down]
@@ -227,8 +226,8 @@ class SystemdKind:
             names = [unit.name for unit in left]
             if killed:
                 raise ActionFailed(f"{left[0].name} is {left[0].describe()} after SIGKILL")
-            if clock.monotonic() >= deadline:
-                killed, deadline = True, clock.monotonic() + KILL_GRACE
+            if action_time.now() >= deadline:
+                killed, deadline = True, action_time.now() + KILL_GRACE
                 for name in names:
                     await systemd.kill(name)
         return False
@@ -250,7 +249,7 @@ async def _stop_containers(containers: list[tuple[Engine, Container]], deadline:
 
     async def stop(engine: Engine, container: Container) -> bool:
         with contextlib.suppress(ActionFailed):  # the kernel has the last word
-            await engine.stop(container.id, deadline - clock.monotonic())
+            await engine.stop(container.id, deadline - action_time.now())
             ended = await engine.container(container.id)
             return ended is not None and ended.state.exit_code == KILLED
         return False

@@ -2,6 +2,7 @@
 
 import asyncio
 import contextlib
+import shutil
 import signal
 from collections import Counter
 from collections.abc import AsyncIterator
@@ -281,7 +282,9 @@ async def manager(watch: str = "") -> AsyncIterator[Manager]:
         async with asyncio.timeout(ANSWER_WITHIN):
             bus = await MessageBus(bus_type=BusType.SYSTEM).connect()
     except FileNotFoundError as error:
-        cure = "if it is not installed, run `apt-get install dbus` or `dnf install dbus`"
+        cure = "run `apt-get install dbus` or `dnf install dbus`"
+        if shutil.which("dbus-daemon") or shutil.which("dbus-broker"):
+            cure = "see `systemctl status dbus`, and whether recovery can see /run/dbus"
         raise ActionFailed(f"systemd cannot be asked over D-Bus: {error}; {cure}") from error
     except (OSError, TimeoutError, EOFError) as error:
         raise ActionFailed(f"systemd cannot be asked over D-Bus: {error}") from error

@@ -5,7 +5,6 @@ from typing import Literal
 
 from msgspec import UNSET
 
-from holdfast import clock
 from holdfast.bus import subjects
 from holdfast.bus.bus import Bus, BusError
 from holdfast.kinds.base import (
@@ -18,7 +17,7 @@ from holdfast.kinds.base import (
 )
 from holdfast.kinds.site import Site
 from holdfast.kinds.volume.section import VolumeResource
-from holdfast.local import block_device
+from holdfast.local import action_time, block_device
 from holdfast.wire import Acknowledged, VolumeOrder
 from holdfast.workloads.footprint import Device, Footprint
 
@@ -93,16 +92,16 @@ class VolumeKind:
             return  # it was begun alongside the group's first volume, and a paused guest waits
         self._done = None
         subject = subjects.command(self._node, "storage_replication")
-        deadline = clock.monotonic() + run.timeout
+        deadline = action_time.now() + run.timeout
         problem = "there was no time to ask"
-        while (left := deadline - clock.monotonic()) > 0:
+        while (left := deadline - action_time.now()) > 0:
             try:
                 reply = await self._bus.request(
                     subject, order, Acknowledged, timeout=min(left, LONGEST_REQUEST)
                 )
             except BusError as error:
                 problem = error.problem
-                await asyncio.sleep(min(RETRY_AFTER, max(0.0, deadline - clock.monotonic())))
+                await asyncio.sleep(min(RETRY_AFTER, max(0.0, deadline - action_time.now())))
                 continue
             if not reply.ok:
                 raise ActionFailed(f"volume {self._config.volume}: {reply.error}")

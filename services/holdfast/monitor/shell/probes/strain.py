@@ -1,4 +1,4 @@
-"""The probes `neighbour-*`, `own-load` and `own-limit`: why a resource is slow.
+"""The probes `neighbour-*`, `own-load`, `own-limit` and `slow-disk`: why a resource is slow.
 
 Nothing is read while checks answer promptly. A check that has used a quarter of its deadline starts
 a sample, which is judged before the check's result is reported. The host's processes are read only
@@ -8,14 +8,14 @@ to name the neighbour of a new finding.
 import asyncio
 import contextlib
 import logging
-from collections.abc import Awaitable, Callable, Iterable, Mapping
+from collections.abc import Awaitable, Callable, Iterable, Mapping, Sequence
 from pathlib import Path
 
 from holdfast import checks, clock
 from holdfast.checks.result import CheckResult
 from holdfast.config.model import Resource
 from holdfast.events.fields import Health, Layer, resource_entity
-from holdfast.local import ticks
+from holdfast.local import progress, ticks
 from holdfast.local.threads import SharedCall
 from holdfast.monitor.core import strain
 from holdfast.monitor.core.neighbours import REHEARSAL, User, busiest
@@ -59,6 +59,7 @@ class StrainProbe:
         self._scanned: tuple[strain.Scarce, Reading] = "cpu", Reading(at=0.0)
         self._naming, self._opened = asyncio.Lock(), asyncio.Event()
         self._in_a_row: dict[str, int] = {}
+        self.storage = progress.Progress(())
 
     def location(self) -> Location:
         """Where the resource's processes are, as recovery said last."""
@@ -70,6 +71,8 @@ class StrainProbe:
         last = await _within(self._poll)
         for probe in _PROBES:
             report(self._shown[probe] if probe in self.findings else self._sound(probe, last))
+        if ProbeName.SLOW_DISK in self.findings:
+            report(self._shown[ProbeName.SLOW_DISK])
         while True:
             self._opened.clear()
             poll = ticks.within(POLL + ticks.BASE) if self.polled else None
@@ -86,6 +89,8 @@ class StrainProbe:
 
     async def begin(self) -> Reading | None:
         """The first reading of a sample."""
+        if self.storage.paths:
+            self.storage.sample()
         return await _within(self._read)
 
     async def end(self, check: str, before: Reading | None, *, timed_out: bool) -> bool:
@@ -93,15 +98,23 @@ class StrainProbe:
         if before is None:
             return False
         await asyncio.sleep(MIN_WINDOW - _age(before))
-        after = await _within(self._read)
+        after = await self.begin()
         found = strain.judge(before, after) if after else None
+        if (
+            timed_out
+            and after
+            and strain.slow_disk(before, after, found, self.storage.completed_at)
+        ):
+            self._open(ProbeName.SLOW_DISK, "it waits for its storage, which completes requests")
+            return True
         return await self._count(check, found, 1 if timed_out else strain.NEAR_IN_A_ROW)
 
     def busy(self, reason: str) -> None:
         """The server has told a check that it is busy, which needs no sample."""
-        probe = ProbeName.OWN_LOAD
+        self._open(ProbeName.OWN_LOAD, printable(f"it says that it is busy: {reason}"))
+
+    def _open(self, probe: str, said: str) -> None:
         if probe not in self.findings:
-            said = printable(f"it says that it is busy: {reason}")
             self._shown[probe] = self._subject(probe).seen(Health.DEGRADED, said)
             self._report(self._shown[probe])
         self.findings.confirm(probe, clock.monotonic())
@@ -171,6 +184,7 @@ class StrainProbe:
 
     def _subject(self, probe: str) -> Subject:
         layer = Layer.HOST_OS if probe in _NEIGHBOURS else Layer.APPLICATION
+        layer = Layer.STORAGE if probe == ProbeName.SLOW_DISK else layer
         return replace(self.subject, probe=probe, layer=layer)
 
 
@@ -199,7 +213,11 @@ class Strains:
                 self._named[name], self._locations[name] = named, counters.locate(*named)
 
     def around(
-        self, probes: Iterable[Probe], resource: Resource | None, watched: WatchedResource
+        self,
+        probes: Iterable[Probe],
+        resource: Resource | None,
+        watched: WatchedResource,
+        storage: Sequence[str] = (),
     ) -> list[Probe]:
         """The other probes of a resource, together with those of its strain and its kills."""
         name, probes = _name(watched), list(probes)
@@ -215,6 +233,7 @@ class Strains:
             strained = StrainProbe(subject, name, self._locations)
             kills = KillsProbe(replace(subject, probe=ProbeName.KILLED_BY_LIMIT), strained.location)
             known = self._probes[name] = strained, kills
+        known[0].storage = progress.Progress(storage)
         known[0].polled = resource is None or not checks.active(resource)
         self._after[name] = [f"{watched.group}/{one}" for one in resource.after] if resource else []
         return [*reversed(known), *(AfterKills(probe, known[1]) for probe in probes)]

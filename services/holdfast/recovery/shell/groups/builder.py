@@ -79,7 +79,7 @@ class Builder:
         for tracker in self._trackers.pop(plan.group, []):
             tracker.pause()
         kinds = {name: self._confirmed(plan, name, kind) for name, kind in kinds.items()}
-        executor = Executor(kinds, plan.resources, plan.node, self._turns)
+        executor = Executor(kinds, plan.resources, plan.node, self._turns, plan.storage)
         actor = Actor(
             plan,
             state,

@@ -6,9 +6,12 @@ cannot tell fails neither, since no other node would do better; the monitor repo
 
 import asyncio
 import contextlib
+from collections.abc import Sequence
+from pathlib import Path
 
 from holdfast import checks, clock
 from holdfast.checks import databases
+from holdfast.checks.result import CheckResult
 from holdfast.config.model import ProcessCheck, RedisCheck, Resource
 from holdfast.kinds.base import (
     ActionFailed,
@@ -20,8 +23,9 @@ from holdfast.kinds.base import (
     TooSlow,
     Unable,
 )
-from holdfast.kinds.filesystem.progress import SAMPLE_EVERY, observed
 from holdfast.kinds.filesystem.section import FilesystemResource
+from holdfast.local import action_time
+from holdfast.local.cgroup import Cgroup
 from holdfast.local.stopping import end
 from holdfast.recovery.core.messages import ActionDone, RunAction
 from holdfast.recovery.core.plan import OVERTIME
@@ -55,8 +59,10 @@ class Executor:
         configs: dict[str, Resource],
         node: str = "",
         turns: Turns | None = None,
+        storage: Sequence[str] = (),
     ) -> None:
-        """`turns`: those of the node, shared with its other groups."""
+        """`turns`: those of the node, shared with its other groups. `storage`: as in the plan."""
+        self._storage = storage
         self._turns = turns or Turns()
         self._kinds, self._configs, self._node = kinds, configs, node
         self._started: dict[str, Running] = {}
@@ -86,7 +92,8 @@ class Executor:
         began = clock.monotonic()
         failed = ActionDone(number=action.number, ok=False, took=0.0)
         try:
-            done = await self._run(action)
+            async with self._observing(action, began):
+                done = await self._run(action)
         except ActionFailed as error:
             done = replace(
                 failed,
@@ -105,6 +112,27 @@ class Executor:
             self.slow, self.transfer, self.throttle = "", None, 0
         return replace(done, took=clock.monotonic() - began)
 
+    def _observing(
+        self, action: RunAction, began: float
+    ) -> contextlib.AbstractAsyncContextManager[None]:
+        """Slow storage prolongs the action: neither a kill nor another node would cure that."""
+
+        def waiting() -> set[int]:
+            groups, pids = self.processes(action.resource)
+            return set(pids).union(*(Cgroup(Path(one)).pids() for one in groups))
+
+        def excused(seconds: float) -> None:
+            self.overtime += seconds
+            if clock.monotonic() - began > action.timeout:
+                self.slow = f"the {action.verb} of {action.resource} waits for its slow disk"
+
+        config = self._configs[action.resource]
+        if isinstance(config, FilesystemResource):  # its users are stopped, so the work is its own
+            return action_time.observing(config.on_node(self._node).task().storage, None, excused)
+        return action_time.observing(
+            self._storage, None if config.brings_data else waiting, excused
+        )
+
     async def _run(self, action: RunAction) -> ActionDone:
         kind = self._kinds[action.resource]
         done = ActionDone(number=action.number, ok=True, took=0.0)
@@ -115,7 +143,7 @@ class Executor:
                     running = await self._start(kind, action)
                 return replace(done, instance=running.instance, migrated_at=running.resumed_at)
             case "stop":
-                stopped = await self._stop_patiently(kind, action)
+                stopped = await self._stop(kind, action)
                 return replace(
                     done, found=stopped.found, killed=stopped.killed, screenshot=stopped.screenshot
                 )
@@ -142,29 +170,6 @@ class Executor:
                 raise RunsOn(str(error) or repr(error)) from error
             raise
 
-    async def _stop_patiently(self, kind: Kind, action: RunAction) -> Stopped:
-        """An unmount that is still writing has not failed: fencing would lose what is unwritten."""
-        config = self._configs[action.resource]
-        if not isinstance(config, FilesystemResource):
-            return await self._stop(kind, action)
-        async with observed(config.on_node(self._node).task()) as disk:
-
-            def advances() -> bool:
-                return clock.monotonic() - disk.wrote_out_at < action.timeout / 2
-
-            try:
-                return await self._stop(kind, action)
-            except (ActionFailed, TimeoutError):
-                if not advances():
-                    raise
-            self.slow = f"{action.resource} is still being written out to its slow disk"
-            self.overtime += action.timeout + OVERTIME
-            while disk.unmounting and advances():
-                began = clock.monotonic()
-                await asyncio.sleep(SAMPLE_EVERY)
-                self.overtime += clock.monotonic() - began
-        return await self._stop(kind, action)
-
     async def _stop(self, kind: Kind, action: RunAction) -> Stopped:
         """A Redis in a long script would be killed at the time-out, with its data unsaved."""
         own = self._configs[action.resource].checks if action.known.may_run else []
@@ -174,17 +179,17 @@ class Executor:
             if isinstance(check, RedisCheck)
         ]
         try:
-            async with asyncio.timeout(action.timeout + OVERTIME):
+            async with action_time.timeout(action.timeout + OVERTIME):
                 return await kind.stop(action)
         finally:
             await end(*scripts)
 
     async def _start(self, kind: Kind, action: RunAction) -> Running:
-        progress, began = [""], clock.monotonic()
+        progress, began = [""], action_time.now()
         limit = action.timeout + action.patience
         slow = asyncio.get_running_loop().call_later(action.timeout, self._report_slow, action)
         try:
-            async with asyncio.timeout(limit):
+            async with action_time.timeout(limit):
                 running = self._started[action.resource] = await kind.start(action)
                 await self._until_ready(action, running, progress, began + limit)
         except TimeoutError:
@@ -223,15 +228,15 @@ class Executor:
         self, action: RunAction, running: Running, progress: list[str], until: float
     ) -> None:
         """`until`: when the start's time is over. A check that cannot tell must not use it up."""
-        setting, now = self._setting(action), clock.monotonic()
+        setting, now = self._setting(action), action_time.now()
         unseen_until = now + min(UNSEEN_START, (until - now) / 4)
         for check in checks.active(self._configs[action.resource]).values():
             while True:
-                result = await checks.run(check, setting, (until - clock.monotonic()) / 4)
+                result = await checks.run(check, setting, (until - action_time.now()) / 4)
                 if result.alive:
                     break
                 progress[0] = result.reason
-                enough = result.unknown and clock.monotonic() >= unseen_until
+                enough = result.unknown and action_time.now() >= unseen_until
                 if (self.slow or enough) and running.lives and not await running.lives():
                     raise ActionFailed(f"it ended while it was starting: {result.reason}")
                 if enough:
@@ -249,13 +254,22 @@ class Executor:
                 passed += 1
                 continue
             for _ in range(check.failures):
-                result = await checks.run(check, setting)
+                result = await self._check(check, setting)
                 if result.ok or result.unknown:
                     break
             else:
                 raise ActionFailed(f"check {checks.kind(check)}: {result.reason}")
             passed += result.ok
         return passed
+
+    async def _check(self, check: checks.ActiveCheck, setting: checks.Setting) -> CheckResult:
+        """A check that times out is repeated until its deadline has passed in the action's time."""
+        began, before = action_time.now(), self.overtime
+        while (result := await checks.run(check, setting)).slow and self.overtime > before:
+            if action_time.now() - began >= check.deadline:
+                break
+            before = self.overtime
+        return result
 
     def _setting(self, action: RunAction) -> checks.Setting:
         config = self._configs[action.resource]

@@ -30,6 +30,7 @@ from holdfast.kinds.base import (
     epoch_instance,
 )
 from holdfast.kinds.command.kind import CommandKind
+from holdfast.local import action_time
 from holdfast.recovery.shell.groups import footprints
 from holdfast.recovery.shell.groups.footprints import (
     WHILE_RUNNING,
@@ -110,7 +111,7 @@ class ConfirmedKind:
         await self._tracker.trace(action.known, TRACE_WITHIN)
         await discard(self._kind, action)
         await self._tracker.trace(action.known, strict=True)
-        await _end_processes(self._tracker.footprint, clock.monotonic())
+        await _end_processes(self._tracker.footprint, action_time.now())
         if action.known.state == "stopped":
             self._release()
 
@@ -121,7 +122,7 @@ class ConfirmedKind:
 
     async def stop(self, action: RunAction) -> Stopped:
         """Let the kind stop the resource, then end what the kernel still has of it."""
-        began, known = clock.monotonic(), action.known
+        began, known = action_time.now(), action.known
         self._tracker.pause()
         try:
             if not action.move:
@@ -190,7 +191,7 @@ async def _end_processes(footprint: Footprint, deadline: float) -> tuple[bool, b
     workload, ended = footprint.workload(), (False, False)
     if footprint.populated():
         try:
-            ended = await terminate(workload, max(LAST_GRACE, deadline - clock.monotonic()))
+            ended = await terminate(workload, max(LAST_GRACE, deadline - action_time.now()))
         except NotEnded as error:
             raise ActionFailed(f"of the processes that it left: {error}") from error
         if footprint.populated():
@@ -204,10 +205,10 @@ async def _confirm_released(footprint: Footprint) -> None:
     """Return once no mount, device or address is left. Raises ActionFailed."""
     if not (footprint.mounts or footprint.devices or footprint.addresses):
         return
-    deadline = clock.monotonic() + RELEASED_WITHIN
+    deadline = action_time.now() + RELEASED_WITHIN
     await asyncio.to_thread(footprints.remove_addresses, footprint)
     while left := await asyncio.to_thread(footprints.leftover, footprint):
-        if clock.monotonic() >= deadline:
+        if action_time.now() >= deadline:
             raise ActionFailed(f"it was reported stopped, but {left}: release that by hand")
         await asyncio.sleep(POLL)
 

@@ -21,7 +21,7 @@ from pathlib import Path
 from holdfast.config.volumes import NFS_RECOVERY, NasVolume
 from holdfast.kinds.filesystem.kind import HELPERS
 from holdfast.kinds.filesystem.section import FilesystemResource
-from holdfast.local import mounts, programs
+from holdfast.local import action_time, mounts, programs
 from holdfast.local.environment import clean_environment
 from holdfast.storage_replication.core.epochs import Mark, refusal
 from holdfast.storage_replication.shell.drivers.base import ProbeResult, VolumeProblem
@@ -129,7 +129,8 @@ class NasDriver:
     def release(self) -> None:
         """On return no write of this node is left that could still reach the server."""
         with self._mounting:
-            _run("unmounting", self._mount.stop, self._mount.environment, self._config.takes)
+            mount = self._mount
+            _run("unmounting", mount.stop, mount.environment, self._config.takes, self.place)
 
     def probe(self, active: Mark) -> None:
         """By a write to the server."""
@@ -208,7 +209,16 @@ def mount_options(config: NasVolume, *, fenced: bool) -> str:
     return ",".join([*options, *filter(None, [config.options])])
 
 
-def _run(what: str, argv: list[str], environment: dict[str, str], within: float) -> None:
-    result = asyncio.run(programs.run(argv, within, clean_environment() | environment))
+def _run(
+    what: str, argv: list[str], environment: dict[str, str], within: float, *storage: str
+) -> None:
+    async def run() -> programs.Ended:
+        async with action_time.observing(storage), action_time.timeout(within):
+            return await programs.run(argv, None, clean_environment() | environment)
+
+    try:
+        result = asyncio.run(run())
+    except TimeoutError:
+        raise VolumeProblem(f"{what} failed: it did not end within {within:g} s") from None
     if not result.ok:
         raise VolumeProblem(f"{what} failed: {result.reason}")

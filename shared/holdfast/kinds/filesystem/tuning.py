@@ -1,0 +1,41 @@
+"""Bounds what waits in front of a replicated volume's block device, for as long as it is attached.
+
+A kernel may lack a setting, and a container may have /sys read-only. The volume works without.
+"""
+
+import contextlib
+from pathlib import Path
+
+QUEUE = 32, 256
+"""Requests, and KiB of each. A commit waits behind them, and by default they may hold 160 MiB."""
+MOST_DIRTY = 256 << 20
+"""Bytes of the file system's page cache that an unmount or a `sync` has to write. Linux 6.2."""
+_USUAL_QUEUE = 128, 1280
+_BLOCKS = Path("/sys/block")
+
+
+def apply(device: str) -> None:
+    """After the device is attached."""
+    folder = _BLOCKS / Path(device).name
+    _limit_requests(folder, *QUEUE)
+    with contextlib.suppress(OSError):  # also refused if the host's own limit is lower
+        (folder / "bdi/max_bytes").write_text(str(MOST_DIRTY))
+        # Without a minimum, a device that was idle has to earn its share first.
+        (folder / "bdi/min_bytes").write_text(str(MOST_DIRTY // 4))
+        (folder / "bdi/strict_limit").write_text("1")
+
+
+def reset(device: str) -> None:
+    """Before the device is detached: its next user would inherit the settings."""
+    folder = _BLOCKS / Path(device).name
+    _limit_requests(folder, *_USUAL_QUEUE)
+    with contextlib.suppress(OSError):
+        for name, value in (("strict_limit", "0"), ("min_ratio", "0"), ("max_ratio", "100")):
+            (folder / "bdi" / name).write_text(value)
+
+
+def _limit_requests(folder: Path, number: int, kib: int) -> None:
+    with contextlib.suppress(OSError):
+        most = int((folder / "queue/max_hw_sectors_kb").read_text())
+        (folder / "queue/max_sectors_kb").write_text(str(min(kib, most)))
+        (folder / "queue/nr_requests").write_text(str(number))
