@@ -12,6 +12,8 @@ import uuid
 from collections.abc import Iterator
 from pathlib import Path
 
+import pytest
+
 from tests.apps import mirror
 from tests.lab.container_host import ContainerHost
 from tests.lab.machines import HERE_OCTET, LAN, OUT
@@ -25,6 +27,7 @@ _MOUNT = """
 mount -o loop "${1%/*}/disk.img" "$1"
 export SYSTEMD_NSPAWN_TMPFS_TMP=0
 """
+_THROTTLE = Path("/sys/fs/cgroup/blkio/blkio.throttle.write_bps_device")
 _NETWORK = f"""\
 [Match]
 Name=eth{LAN}
@@ -89,6 +92,31 @@ class DebianHost(ContainerHost):
                 yield self.root
             finally:
                 self.root = mount_point
+
+    @contextlib.contextmanager
+    def disk_limited(self, rate: int) -> Iterator[None]:
+        """The running host's disk writes at most `rate` bytes a second."""
+        number = os.fstat(self._disk_root).st_dev
+        disk = f"{os.major(number)}:{os.minor(number)}"
+        file, limited, free = _THROTTLE, f"{disk} {rate}", f"{disk} 0"
+        if not file.exists():
+            file, limited, free = self._cgroup / "io.max", f"{disk} wbps={rate}", f"{disk} wbps=max"
+        if not file.exists():
+            pytest.skip("needs the controller blkio, or io for the children of this control group")
+        file.write_text(limited)
+        try:
+            yield
+        finally:
+            file.write_text(free)
+
+    @contextlib.contextmanager
+    def frozen(self) -> Iterator[None]:
+        """No process of the host runs, while its clock does."""
+        (self._cgroup / "cgroup.freeze").write_text("1")
+        try:
+            yield
+        finally:
+            (self._cgroup / "cgroup.freeze").write_text("0")
 
     def switch_on(self) -> None:
         self._await_disk()
